@@ -114,8 +114,11 @@ impl FromStr for Shard {
 }
 
 impl Shard {
-    fn contains(self, cell: &Cell) -> bool {
-        cell.number % self.of == self.number % self.of
+    fn select<T>(self, all: Vec<T>) -> Vec<T> {
+        all.into_iter()
+            .skip(self.number - 1)
+            .step_by(self.of)
+            .collect()
     }
 }
 
@@ -183,10 +186,12 @@ impl Run {
             )
             .into());
         }
-        let in_shard = |cell: &Cell| self.shard.is_none_or(|shard| shard.contains(cell));
+        if let Some(shard) = self.shard {
+            cells = shard.select(cells);
+        }
         Ok(Campaign {
             name,
-            cells: cells.into_iter().filter(in_shard).collect(),
+            cells,
             of,
             resume: self.resume,
             fail_fast: self.fail_fast,
@@ -234,26 +239,12 @@ mod tests {
 
     #[test]
     fn shards_partition_the_plan() {
-        let text = "name: p\nsystem: {use: raft-node}\nworkloads: [{kind: register}]\n";
-        let source = ordeal_control::yaml::source::Source {
-            file: "p.yaml".into(),
-            text: text.into(),
-        };
-        let loaded = playbook::parse(source).unwrap();
-        let cells = matrix::repeated(vec![loaded], 40, 10);
+        let runs: Vec<u32> = (0..10).collect();
         for of in 1..=12 {
-            let mut seeds = Vec::new();
-            for number in 1..=of {
-                let shard = Shard { number, of };
-                seeds.extend(
-                    cells
-                        .iter()
-                        .filter(|cell| shard.contains(cell))
-                        .map(|cell| cell.seed),
-                );
-            }
-            seeds.sort_unstable();
-            assert_eq!(seeds, (40..50).collect::<Vec<u64>>(), "{of} shards");
+            let shards = (1..=of).map(|number| Shard { number, of }.select(runs.clone()));
+            let mut together: Vec<u32> = shards.flatten().collect();
+            together.sort_unstable();
+            assert_eq!(together, runs, "{of} shards");
         }
     }
 }
