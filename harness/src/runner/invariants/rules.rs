@@ -131,7 +131,8 @@ impl Group {
                 ));
             }
         }
-        if before.connection != now.connection {
+        // While it shuts down, etcd's Raft library reports an empty state.
+        if before.connection != now.connection || now.state.term == 0 {
             return results;
         }
         results.push((
