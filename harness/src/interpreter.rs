@@ -117,6 +117,7 @@ impl Recording {
         self.tally.count(&CompletedOp {
             workload: measurement.workload,
             f: line.f,
+            key: line.key.or(line.value[0][1].as_str()).unwrap_or_default(),
             outcome: measurement.outcome,
             error: line.error,
             node: measurement.home,

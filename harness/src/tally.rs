@@ -41,6 +41,8 @@ pub struct CompletedOp<'a> {
     /// Index of the workload.
     pub workload: usize,
     pub f: &'a str,
+    /// Its key, or the first one of a transaction. Empty if it has none.
+    pub key: &'a str,
     pub is_read_only: bool,
     pub outcome: Outcome,
     pub error: Option<&'a str>,
@@ -75,6 +77,8 @@ pub struct Counts {
     pub clock_uncertainty: Option<Duration>,
     /// Outcomes by period, index of the workload, and function.
     outcomes: BTreeMap<(Period, usize, String), Outcomes>,
+    /// For each workload and key with a final read: true if one succeeded.
+    final_reads: BTreeMap<(usize, String), bool>,
     pub errors: BTreeMap<String, u64>,
     /// Outcomes of all operations but reads, by second of the run.
     pub writes: Vec<Outcomes>,
@@ -218,6 +222,10 @@ impl Counts {
         }
         self.count_write(completion);
         let is_ok = completion.outcome == Outcome::Ok;
+        if self.period == Period::Final {
+            let key = (completion.workload, completion.key.to_owned());
+            *self.final_reads.entry(key).or_default() |= is_ok;
+        }
         if (is_ok || completion.refused) && self.healed_ns.is_some_and(|healed| time_ns > healed) {
             let first = &mut self.recovered_ns[completion.node];
             *first = Some(first.map_or(time_ns, |first| first.min(time_ns)));
@@ -256,6 +264,18 @@ impl Counts {
     fn note_gap(&mut self, time_ns: u64) {
         let gap_ns = time_ns.saturating_sub(self.last_ok_ns);
         self.longest_gap_ns = self.longest_gap_ns.max(gap_ns);
+    }
+
+    /// The numbers of a workload's keys whose final read was tried, and for which it succeeded.
+    pub fn keys_read(&self, workload: usize) -> (u64, u64) {
+        let tried = self
+            .final_reads
+            .iter()
+            .filter(|((of, _), _)| *of == workload);
+        (
+            tried.clone().count() as u64,
+            tried.filter(|(_, is_ok)| **is_ok).count() as u64,
+        )
     }
 
     /// The longest time without an `ok` operation.
@@ -305,6 +325,7 @@ mod tests {
             workload: 0,
             is_read_only: true,
             f: "read",
+            key: "",
             outcome,
             error: None,
             node,
@@ -327,6 +348,23 @@ mod tests {
         let at = |quantile| counts.latencies_us["read"].value_at_quantile(quantile);
         assert!((499_000..=501_000).contains(&at(0.5)), "{}", at(0.5));
         assert!((989_000..=991_000).contains(&at(0.99)), "{}", at(0.99));
+    }
+
+    #[test]
+    fn a_key_counts_as_read_if_any_of_its_final_reads_succeeded() {
+        let tally = Tally::new(1);
+        tally.enter(Period::Final);
+        for (key, outcome) in [
+            ("a", Outcome::Ok),
+            ("a", Outcome::Fail),
+            ("b", Outcome::Fail),
+        ] {
+            tally.count(&CompletedOp {
+                key,
+                ..completion(outcome, 0, 5)
+            });
+        }
+        assert_eq!(tally.counts().keys_read(0), (2, 1));
     }
 
     #[test]

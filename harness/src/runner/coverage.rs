@@ -105,11 +105,12 @@ pub(super) fn measure(loaded: &Loaded, tally: &Tally, faults: &[FaultRecord]) ->
 fn never_succeeded(loaded: &Loaded, counts: &Counts) -> Vec<Coverage> {
     let mut goals = Vec::new();
     for (at, load) in loaded.playbook.workloads.iter().enumerate() {
+        let place = loaded.source.place(&["workloads".into(), at.into()]);
+        let line = place.map(|it| it.line);
         let mut require = |what: &str, outcomes: Outcomes| {
             if outcomes.ok == 0 && outcomes.total() > 0 {
-                let place = loaded.source.place(&["workloads".into(), at.into()]);
                 let name = format!("ok {what} of the workload {}", load.kind.name());
-                goals.push(Coverage::at_least(name, 1, 0, place.map(|it| it.line)));
+                goals.push(Coverage::at_least(name, 1, 0, line));
             }
         };
         // Under contention, every `cas` may rightly fail.
@@ -127,9 +128,13 @@ fn never_succeeded(loaded: &Loaded, counts: &Counts) -> Vec<Coverage> {
             require("writes", writes);
         }
         // A `dequeue` may fail because the queue is empty. The model notices a queue that was not drained.
-        if load.kind != Kind::Queue {
-            let reads = counts.sum(|period, workload, _| workload == at && period == Period::Final);
-            require("final reads", reads);
+        let (tried, read) = counts.keys_read(at);
+        if load.kind != Kind::Queue && read < tried {
+            let name = format!(
+                "keys with ok final reads of the workload {}",
+                load.kind.name()
+            );
+            goals.push(Coverage::at_least(name, tried, read, line));
         }
     }
     goals

@@ -15,8 +15,8 @@ use tokio::sync::watch;
 use crate::interpreter::{Following, Sink, Worker, run_workers};
 use crate::runner::plan::Plan;
 
-/// Time limit for all final reads together.
-const FINAL_READS_MAX: Duration = Duration::from_secs(30);
+/// The final reads may take this long, or a quarter of the run if that is more.
+const FINAL_READS_TIME: Duration = Duration::from_secs(30);
 
 /// How many programs start at the same time, per processor.
 const STARTS_PER_PROCESSOR: usize = 2;
@@ -88,17 +88,18 @@ pub(super) async fn final_reads(plan: &Plan, mut workers: Vec<Worker>, sink: Arc
         let own: Vec<&mut Worker> = own.collect();
         let invoked = own.iter().map(|it| planned.operations(it.slot()) - it.left);
         let invoked = invoked.max().unwrap_or(0);
-        for worker in own {
-            worker.generator = worker
-                .kind
-                .final_reads(planned.context(worker.slot()), invoked);
+        let contexts: Vec<_> = own.iter().map(|it| planned.context(it.slot())).collect();
+        let generators = planned.load.kind.final_reads(&contexts, invoked);
+        for (worker, generator) in own.into_iter().zip(generators) {
+            worker.generator = generator;
             worker.pace = None;
             worker.left = u64::MAX;
         }
     }
     let (stop, stopped) = watch::channel(false);
+    let limit = FINAL_READS_TIME.max(plan.loaded.playbook.time.total().0 / 4);
     let deadline = tokio::spawn(async move {
-        tokio::time::sleep(FINAL_READS_MAX).await;
+        tokio::time::sleep(limit).await;
         stop.send_replace(true);
     });
     let mut workers = run_workers(workers, sink, stopped).await;

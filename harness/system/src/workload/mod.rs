@@ -234,20 +234,32 @@ impl Kind {
         }
     }
 
-    /// Generates the final reads of a process, after all faults are healed. `invoked` is the largest
+    /// Generates the final reads of each process, after all faults are healed. `invoked` is the largest
     /// number of operations that a process of the workload has invoked.
-    pub fn final_reads(self, context: GeneratorContext<'_>, invoked: u64) -> Box<dyn Generator> {
-        match self {
-            Kind::Append | Kind::RwTransactions => {
-                Box::new(transaction::final_reads(context, invoked))
+    pub fn final_reads(
+        self,
+        processes: &[GeneratorContext<'_>],
+        invoked: u64,
+    ) -> Vec<Box<dyn Generator>> {
+        let Some(&context) = processes.first() else {
+            return Vec::new();
+        };
+        let keys = context.keys();
+        let reads = final_reads::FinalReads::new(match (self, self.properties().final_read) {
+            (Kind::Append | Kind::RwTransactions, _) => transaction::final_reads(context, invoked),
+            (Kind::Bank, _) => vec![bank::read(&keys)],
+            (_, Some(f)) => (0..keys.count())
+                .map(|at| Invocation::new(f, ()).on(keys.name(at)))
+                .collect(),
+            (_, None) => Vec::new(),
+        });
+        let generator = |context: &GeneratorContext<'_>| -> Box<dyn Generator> {
+            match self {
+                Kind::Queue => Box::new(queue::Drain::new(*context)),
+                _ => Box::new(reads.reader(context.slot)),
             }
-            Kind::Queue => Box::new(queue::Drain::new(context)),
-            Kind::Bank => Box::new(final_reads::FinalReads::new([bank::read(&context.keys())])),
-            _ => match self.properties().final_read {
-                Some(f) => Box::new(final_reads::FinalReads::every_key(f, context)),
-                None => Box::new(final_reads::FinalReads::new([])),
-            },
-        }
+        };
+        processes.iter().map(generator).collect()
     }
 }
 
@@ -368,8 +380,7 @@ mod tests {
     fn final_reads_include_every_key_that_a_transaction_used() {
         let load = load(Kind::Append);
         let mut read = Vec::new();
-        for number in 0..5 {
-            let mut reads = load.kind.final_reads(context(&load, number, 3), 200);
+        for mut reads in load.kind.final_reads(&[context(&load, 4, 3)], 200) {
             while let Some(invocation) = reads.next() {
                 reads.completed(&invocation, Completion::Ok(&invocation.value));
                 read.push(invocation.value[0][1].clone());

@@ -11,7 +11,6 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
 use super::GeneratorContext;
-use super::final_reads::FinalReads;
 use crate::generator::{Generator, Invocation, Unique};
 
 /// The number of transactions, over all processes, after which a key is replaced.
@@ -45,14 +44,16 @@ impl Transactions {
     }
 }
 
-/// Divides all keys that were ever in use among the processes, the newest first. Without these reads,
-/// the loss of a replaced key would go unnoticed.
-pub(super) fn final_reads(context: GeneratorContext<'_>, invoked: u64) -> FinalReads {
+/// A read of each key that was ever in use, the newest first. Without these, the loss of a replaced key
+/// would go unnoticed.
+pub(super) fn final_reads(context: GeneratorContext<'_>, invoked: u64) -> Vec<Invocation> {
     let (slot, prefix) = (context.slot, context.prefix());
     let keys = (invoked * slot.of as u64 / KEY_LIVES) as usize + context.key_count();
-    let own = (slot.number..keys).step_by(slot.of).rev();
     let read = |key| json!([["r", format!("{prefix}{key}"), null]]);
-    FinalReads::new(own.map(|key| Invocation::new("txn", read(key))))
+    (0..keys)
+        .rev()
+        .map(|key| Invocation::new("txn", read(key)))
+        .collect()
 }
 
 impl Generator for Transactions {
