@@ -1,7 +1,8 @@
 //! Writes the history of a run.
 //!
 //! Each invocation is passed to the kernel before its request is sent, so the history is complete
-//! even if the harness is killed. The file is synced to disk twice a second.
+//! even if the harness is killed. The file is synced to disk twice a second. A long history is split
+//! into [`segments`], which are compressed in the background.
 //!
 //! Lines from client hosts arrive late and out of order. They are held back until every host has
 //! promised that it has no earlier ones. So at any moment, the file is complete up to its last line.
@@ -9,10 +10,12 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use ordeal_checker::history::segments::{self, Segment};
 use ordeal_checker::history::{Op, Process, Type};
 use ordeal_control::secrets;
 use serde::Serialize;
@@ -23,19 +26,32 @@ const SYNC_INTERVAL: Duration = Duration::from_millis(500);
 /// Completions are buffered up to this size, or until the next invocation.
 const BUFFER_BYTES_MAX: usize = 64 << 10;
 
-/// Writes `history.jsonl`.
+/// A new segment begins at this size, after about 2.5 million operations.
+const SEGMENT_BYTES: u64 = 512 << 20;
+
 #[derive(Debug)]
 pub struct Recorder {
     start: Instant,
-    file: File,
     lines: Mutex<Lines>,
+    /// Locked before `lines`.
+    segments: Mutex<Segments>,
     /// The first error. Nothing is recorded after it, and the run must end.
     error: OnceLock<String>,
 }
 
-/// Lines that are not in the file yet.
-#[derive(Debug, Default)]
+#[derive(Debug)]
+struct Segments {
+    run: PathBuf,
+    bytes_max: u64,
+    /// None while the history has a single file.
+    current: Option<Segment>,
+    compressing: Option<JoinHandle<()>>,
+}
+
+/// The current file, and the lines that are not in it yet.
+#[derive(Debug)]
 struct Lines {
+    file: Arc<File>,
     next_index: u64,
     buffer: Vec<u8>,
     /// For each client host, the earliest time that its future lines can have.
@@ -101,14 +117,25 @@ impl<'a> From<&'a Op> for Line<'a> {
 }
 
 impl Recorder {
-    /// Creates the history of a run that started at `start`.
-    pub fn create(file: &Path, start: Instant) -> io::Result<Recorder> {
-        let mut file = File::create_new(file)?;
+    /// Creates the history in the folder of a run that started at `start`.
+    pub fn create(run: &Path, start: Instant) -> io::Result<Recorder> {
+        let mut file = File::create_new(run.join(segments::FILE))?;
         file.write_all(b"{\"ordeal\":\"history\",\"version\":1}\n")?;
         Ok(Recorder {
             start,
-            file,
-            lines: Mutex::default(),
+            lines: Mutex::new(Lines {
+                file: Arc::new(file),
+                next_index: 0,
+                buffer: Vec::new(),
+                watermarks: Vec::new(),
+                held: BTreeMap::new(),
+            }),
+            segments: Mutex::new(Segments {
+                run: run.to_owned(),
+                bytes_max: SEGMENT_BYTES,
+                current: None,
+                compressing: None,
+            }),
             error: OnceLock::new(),
         })
     }
@@ -122,6 +149,10 @@ impl Recorder {
 
     fn lines(&self) -> MutexGuard<'_, Lines> {
         self.lines.lock().expect("no writer panics")
+    }
+
+    fn segments(&self) -> MutexGuard<'_, Segments> {
+        self.segments.lock().expect("no writer panics")
     }
 
     /// Nanoseconds since the start of the run.
@@ -178,7 +209,7 @@ impl Recorder {
 
     fn write(&self, lines: &mut Lines) {
         if self.error.get().is_none() {
-            self.check((&self.file).write_all(&lines.buffer));
+            self.check(lines.file.write_all(&lines.buffer));
         }
         lines.buffer.clear();
     }
@@ -199,10 +230,30 @@ impl Recorder {
         self.error.get().cloned()
     }
 
-    /// Syncs the history to disk.
-    pub fn sync(&self) {
+    /// Syncs the history to disk, and begins a new segment if it is time.
+    fn sync(&self) {
+        let mut segments = self.segments();
         self.write(&mut self.lines());
-        self.check(self.file.sync_data());
+        // Without the lock, so that the workers go on.
+        let file = Arc::clone(&self.lines().file);
+        self.check(file.sync_data());
+        let is_full = file
+            .metadata()
+            .is_ok_and(|it| it.len() >= segments.bytes_max);
+        if is_full && !segments.is_compressing() && self.error.get().is_none() {
+            self.check(segments.rotate(&mut self.lines().file));
+        }
+    }
+
+    /// Syncs the history, and compresses the rest of a long one. Nothing may be recorded afterwards.
+    pub fn finish(&self) {
+        self.segments().bytes_max = u64::MAX;
+        self.sync();
+        let mut segments = self.segments();
+        segments.wait();
+        if let Some(last) = segments.current.take() {
+            compress(&last);
+        }
     }
 
     /// Syncs regularly until nothing can be recorded any more.
@@ -213,6 +264,40 @@ impl Recorder {
             // A sync can be slow and must not block the workers.
             let _ = tokio::task::spawn_blocking(move || recorder.sync()).await;
         }
+    }
+}
+
+impl Segments {
+    /// Continues the history in a new file, and starts to compress the old one.
+    fn rotate(&mut self, file: &mut Arc<File>) -> io::Result<()> {
+        file.sync_data()?;
+        let full = match self.current.take() {
+            Some(segment) => segment,
+            None => Segment::split_off(&self.run)?,
+        };
+        let (next, next_file) = full.create_next()?;
+        (self.current, *file) = (Some(next), Arc::new(next_file));
+        self.compressing = Some(std::thread::spawn(move || compress(&full)));
+        Ok(())
+    }
+
+    fn is_compressing(&self) -> bool {
+        self.compressing
+            .as_ref()
+            .is_some_and(|it| !it.is_finished())
+    }
+
+    fn wait(&mut self) {
+        if let Some(thread) = self.compressing.take() {
+            // A segment that was not compressed can still be read.
+            let _ = thread.join();
+        }
+    }
+}
+
+fn compress(segment: &Segment) {
+    if let Err(error) = segment.compress() {
+        tracing::warn!(%error, "cannot compress a segment of the history");
     }
 }
 
@@ -242,14 +327,16 @@ impl Lines {
 
 #[cfg(test)]
 mod tests {
+    use ordeal_checker::history::{ReadOptions, read_file};
+
     use super::*;
 
     /// A recorder, and a function that returns the processes of the lines in its file.
     fn recorder() -> (Recorder, impl Fn() -> Vec<String>) {
         let folder = tempfile::tempdir().unwrap();
-        let recorder = Recorder::create(&folder.path().join("history"), Instant::now()).unwrap();
+        let recorder = Recorder::create(folder.path(), Instant::now()).unwrap();
         let written = move || {
-            let text = std::fs::read_to_string(folder.path().join("history")).unwrap();
+            let text = std::fs::read_to_string(folder.path().join(segments::FILE)).unwrap();
             let process = |line| {
                 serde_json::from_str::<Op>(line)
                     .unwrap()
@@ -287,11 +374,35 @@ mod tests {
     }
 
     #[test]
+    fn a_long_history_is_compressed_and_can_be_read_at_any_time() {
+        let folder = tempfile::tempdir().unwrap();
+        let recorder = Recorder::create(folder.path(), Instant::now()).unwrap();
+        recorder.segments().bytes_max = 200;
+        let read = || read_file(folder.path(), ReadOptions::default());
+        for process in 0..20 {
+            recorder.invoke(line(process));
+            recorder.sync();
+            let history = read().unwrap();
+            assert!(
+                history
+                    .rows()
+                    .map(|op| op.process)
+                    .eq((0..=process).map(Process::Client))
+            );
+            recorder.segments().wait();
+        }
+        recorder.finish();
+        assert_eq!(read().unwrap().len(), 20);
+        assert!(!folder.path().join(segments::FILE).exists());
+
+        std::fs::remove_file(folder.path().join("history/000002.blocks")).unwrap();
+        assert!(read().is_err(), "a history with a hole must not be checked");
+    }
+
+    #[test]
     fn a_full_disk_is_reported() {
-        let recorder = Recorder {
-            file: File::options().write(true).open("/dev/full").unwrap(),
-            ..recorder().0
-        };
+        let recorder = recorder().0;
+        recorder.lines().file = Arc::new(File::options().write(true).open("/dev/full").unwrap());
         recorder.invoke(line(0));
         assert!(recorder.error().unwrap().contains("cannot write"));
     }

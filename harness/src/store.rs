@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use anyhow::{Context, Result, bail};
+use ordeal_checker::history::segments;
 use ordeal_control::digest::sha256;
 use ordeal_control::secrets;
 pub(crate) use ordeal_control::secrets::MASK;
@@ -77,7 +78,7 @@ impl RunFolder {
             bail!("the name of the run is empty; run `ordeal runs` for a list");
         }
         for path in [store.join(name), PathBuf::from(name)] {
-            if path.join("run.json").is_file() || path.join("history.jsonl").is_file() {
+            if path.join("run.json").is_file() || segments::exists(&path) {
                 let path = path.canonicalize()?;
                 return Ok(RunFolder { path, _lock: None });
             }

@@ -104,6 +104,19 @@ impl Block {
     }
 }
 
+/// Writes all ops of a history as blocks.
+pub(super) fn write(history: &History, output: &mut dyn io::Write) -> io::Result<()> {
+    const BLOCK_BYTES: usize = 1 << 20;
+    let mut block = Block::default();
+    for row in 0..history.len() {
+        block.push(history, row);
+        if block.bytes() >= BLOCK_BYTES || row + 1 == history.len() {
+            block.flush(output)?;
+        }
+    }
+    Ok(())
+}
+
 fn put_number(column: &mut Vec<u8>, mut number: u64) {
     while number >= 0x80 {
         column.push(number as u8 | 0x80);

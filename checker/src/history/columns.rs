@@ -301,7 +301,7 @@ impl History {
     }
 
     /// The name of the node that an op is about.
-    pub(crate) fn node(&self, row: usize) -> Option<ValueId> {
+    pub fn node(&self, row: usize) -> Option<ValueId> {
         self.node.get(row)
     }
 

@@ -21,6 +21,7 @@ mod op;
 mod order;
 mod polysi;
 mod scan;
+pub mod segments;
 mod sessions;
 mod source;
 mod text;

@@ -11,6 +11,7 @@ use super::columns::History;
 use super::error::{Clock, ReadError};
 use super::op::{Op, Process, Type};
 use super::order::in_order;
+use super::segments::{self, Segment};
 use super::{blocks, edn, fields, jepsen, json, jsonl, polysi, text, tuples};
 use crate::budget::process_memory::GrowthLimit;
 
@@ -326,6 +327,11 @@ fn locate(path: &Path) -> io::Result<Vec<PathBuf>> {
 /// # Errors
 /// If there is no history, or it cannot be opened.
 pub fn open(path: &Path) -> io::Result<(Box<dyn Read>, u64)> {
+    for folder in [&path.join(segments::FOLDER), path] {
+        if Segment::first(folder).exists() {
+            return segments::open(folder);
+        }
+    }
     let (mut all, mut length): (Box<dyn Read>, u64) = (Box::new(io::empty()), 0);
     for path in locate(path)? {
         let file = File::open(path)?;

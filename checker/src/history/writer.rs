@@ -4,10 +4,9 @@ use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
-use super::blocks::{self, Block};
 use super::columns::History;
 use super::source::Format;
-use super::{edn, jsonl};
+use super::{blocks, edn, jsonl};
 
 /// Writes a history to a file, one part after another.
 pub struct Writer {
@@ -76,7 +75,6 @@ fn write_part(
     format: Format,
     is_first: bool,
 ) -> io::Result<()> {
-    const BLOCK_BYTES: usize = 1 << 20;
     let mut output = BufWriter::new(output);
     match format {
         Format::Jsonl => jsonl::write(part, &mut output, is_first)?,
@@ -85,13 +83,7 @@ fn write_part(
             if is_first {
                 output.write_all(blocks::MAGIC)?;
             }
-            let mut block = Block::default();
-            for row in 0..part.len() {
-                block.push(part, row);
-                if block.bytes() >= BLOCK_BYTES || row + 1 == part.len() {
-                    block.flush(&mut output)?;
-                }
-            }
+            blocks::write(part, &mut output)?;
         }
         _ => {
             return Err(io::Error::other(

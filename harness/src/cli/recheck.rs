@@ -52,7 +52,7 @@ impl Recheck {
         } else {
             Results::unfinished(false)
         };
-        let properties = judge::judge(&folder.file("history.jsonl"), &parts)?;
+        let properties = judge::judge(folder.path(), &parts)?;
         let results = results.with_properties(properties);
         folder.write_json("results.json", &results)?;
         let report = Report::read(folder.path())?;

@@ -96,10 +96,9 @@ struct Action {
 
 impl FaultLog {
     pub(super) fn add(&mut self, line: &Line<'_>) {
-        let action = line
-            .value
-            .map(|value| serde_json::from_str::<Action>(value.get()));
-        let Some(Ok(action)) = action else { return };
+        let Ok(action) = serde_json::from_str::<Action>(&line.value) else {
+            return;
+        };
         if let Some(kind) = line.f.strip_prefix("start-") {
             let fault = FaultView {
                 kind: kind.to_owned(),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
+use ordeal_checker::history::segments;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -26,7 +27,7 @@ impl Folder {
         let results = path.join("results.json");
         let results = if results.is_file() {
             read_json(&results)?
-        } else if path.join("history.jsonl").is_file() {
+        } else if segments::exists(path) {
             Results::unfinished(store::is_running(path))
         } else {
             return Err(ReportError::NotARun {
@@ -44,10 +45,6 @@ impl Folder {
             results,
             playbook: std::fs::read_to_string(path.join("playbook.yaml")).unwrap_or_default(),
         }
-    }
-
-    pub(super) fn history(&self) -> PathBuf {
-        self.path.join("history.jsonl")
     }
 
     /// The name of the run, as `ordeal` commands take it: the name of its folder.

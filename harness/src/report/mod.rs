@@ -110,7 +110,7 @@ impl Report {
             Some(focus_ns) => Moments::new(vec![focus_ns], Vec::new()),
             None => moments(&folder.results, &nodes),
         };
-        let timeline = Timeline::read(&folder.history(), worked_ns, &moments)?;
+        let timeline = Timeline::read(&folder.path, worked_ns, &moments)?;
         let mut faults = faults::views(&folder.results.faults, &timeline.faults, timeline.end_ns);
         for fault in &mut faults {
             fault.cut_off = nodes.cut_off_by(fault);

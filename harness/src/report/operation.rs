@@ -2,8 +2,8 @@
 
 use std::borrow::Cow;
 
-use ordeal_checker::history::{Process, Type};
-use serde::{Deserialize, Serialize, Serializer};
+use ordeal_checker::history::{History, Process, Type, ValueId};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::value::RawValue;
 
 use super::axis::{clip, seconds};
@@ -15,7 +15,7 @@ const VALUE_BYTES_MAX: usize = 300;
 /// The system worked as it should, so the report counts them as answered.
 pub(super) const CONDITION_ERRORS: [&str; 2] = ["mismatch", "held"];
 
-/// A line of a history. Keys and values stay unparsed.
+/// A line of a history. Keys and values are JSON text, or empty for null.
 #[derive(Deserialize)]
 pub(super) struct Line<'a> {
     #[serde(default)]
@@ -26,12 +26,43 @@ pub(super) struct Line<'a> {
     pub(super) type_: Type,
     #[serde(borrow)]
     pub(super) f: Cow<'a, str>,
-    #[serde(borrow)]
-    key: Option<&'a RawValue>,
-    #[serde(borrow)]
-    pub(super) value: Option<&'a RawValue>,
+    #[serde(borrow, default, deserialize_with = "unparsed")]
+    key: Cow<'a, str>,
+    #[serde(borrow, default, deserialize_with = "unparsed")]
+    pub(super) value: Cow<'a, str>,
     error: Option<String>,
     node: Option<String>,
+}
+
+fn unparsed<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Cow<'de, str>, D::Error> {
+    let value = Option::<&RawValue>::deserialize(deserializer)?;
+    Ok(value.map_or("", RawValue::get).into())
+}
+
+impl<'a> Line<'a> {
+    pub(super) fn of(history: &'a History, row: usize) -> Self {
+        let op = history.row(row);
+        let json = |id: ValueId| {
+            if id.is_null() {
+                Cow::default()
+            } else {
+                history.values().json(id)
+            }
+        };
+        Line {
+            index: history.index(row),
+            time: op.time,
+            process: op.process,
+            type_: op.type_,
+            f: op.f.into(),
+            key: json(op.key),
+            value: json(op.value),
+            error: history.error(row),
+            node: history
+                .node(row)
+                .map(|id| json(id).trim_matches('"').to_owned()),
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -53,7 +84,7 @@ pub(super) struct Operation {
 impl Operation {
     /// An operation whose outcome is not known yet.
     pub(super) fn invoke(line: &Line<'_>) -> Self {
-        let key = line.key.map_or("", RawValue::get).trim_matches('"');
+        let key = line.key.trim_matches('"');
         Self {
             index: line.index,
             start_ns: line.time,
@@ -94,7 +125,7 @@ impl Operation {
 }
 
 fn value(line: &Line<'_>) -> String {
-    clip(line.value.map_or("", RawValue::get), VALUE_BYTES_MAX)
+    clip(&line.value, VALUE_BYTES_MAX)
 }
 
 /// A list, which takes half the space of an object. `toOperation` in `data.js` reads it.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 
-use ordeal_checker::history::{Process, Type};
+use ordeal_checker::history::{self, Process, ReadOptions, Type, segments};
 
 use super::ReportError;
 use super::excerpt::{Excerpt, Moments};
@@ -52,17 +52,18 @@ pub(super) struct Timeline {
 }
 
 impl Timeline {
-    /// Reads a history. The timeline is empty if there is none, because the run failed early.
+    /// Reads the history of a run. The timeline is empty if there is none, because the run failed early.
     pub(super) fn read(
         path: &Path,
         worked_ns: Option<u64>,
         moments: &Moments,
     ) -> Result<Self, ReportError> {
         let timeline = Self::new(worked_ns, moments);
-        let filled = match std::fs::File::open(path) {
+        let filled = match std::fs::File::open(path.join(segments::FILE)) {
             Ok(file) => timeline.fill(BufReader::with_capacity(1 << 20, file)),
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(timeline),
-            Err(error) => Err(error),
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),
+            Err(_) if segments::exists(path) => timeline.fill_from_segments(path),
+            Err(_) => Ok(timeline),
         };
         filled.map_err(|source| ReportError::Read {
             path: path.to_owned(),
@@ -101,6 +102,25 @@ impl Timeline {
             }
             text.clear();
         }
+        Ok(self.finish())
+    }
+
+    fn fill_from_segments(mut self, run: &Path) -> std::io::Result<Self> {
+        let options = ReadOptions {
+            independent: Some(false),
+            ..ReadOptions::default()
+        };
+        history::read_parts(&mut history::open(run)?.0, options, 0, &mut |part| {
+            for row in 0..part.len() {
+                self.add_line(&Line::of(&part, row));
+            }
+            Ok(())
+        })
+        .map_err(std::io::Error::other)?;
+        Ok(self.finish())
+    }
+
+    fn finish(mut self) -> Self {
         for operation in std::mem::take(&mut self.pending).values() {
             self.add(operation);
         }
@@ -110,7 +130,7 @@ impl Timeline {
         while self.all.buckets.len() > buckets_wanted.max(BUCKETS_MIN) {
             self.merge_buckets();
         }
-        Ok(self)
+        self
     }
 
     fn add_line(&mut self, line: &Line<'_>) {
@@ -248,6 +268,22 @@ mod tests {
         assert_eq!(timeline.outage_ns, Some((0, 900_000_000)));
         let first = timeline.all.columns(timeline.bucket_ns).p50[0];
         assert!(first.is_some_and(|seconds| (0.9..0.91).contains(&seconds)));
+    }
+
+    #[test]
+    fn a_compressed_history_shows_the_same_operations() {
+        let text = r#"{"index":0,"time":0,"process":0,"type":"invoke","f":"cas","key":"k","value":[1,2]}
+{"index":1,"time":9,"process":0,"type":"fail","f":"cas","value":null,"error":"no","node":"n1"}
+"#;
+        let run = tempfile::tempdir().unwrap();
+        std::fs::write(run.path().join(segments::FILE), text).unwrap();
+        segments::Segment::split_off(run.path())
+            .unwrap()
+            .compress()
+            .unwrap();
+        let compressed = Timeline::read(run.path(), None, &Moments::default()).unwrap();
+        let shown = |it: Timeline| serde_json::to_string(&it.operations.view()).unwrap();
+        assert_eq!(shown(compressed), shown(read(text)));
     }
 
     #[test]

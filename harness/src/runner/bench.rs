@@ -71,8 +71,7 @@ pub async fn bench(folder: &Path, options: &BenchOptions) -> Result<BenchFigures
     let server = Server::start()?;
     let plan = plan(server.address, options)?;
     let start = Instant::now();
-    let history = folder.join("history.jsonl");
-    let recorder = Arc::new(Recorder::create(&history, start)?);
+    let recorder = Arc::new(Recorder::create(folder, start)?);
     let syncing = tokio::spawn(Arc::clone(&recorder).sync_until_error());
     let tally = Arc::new(Tally::new(1));
     // Dropping the sender would stop the workers.
@@ -81,7 +80,7 @@ pub async fn bench(folder: &Path, options: &BenchOptions) -> Result<BenchFigures
     run_workers(workers, Recording::new(&recorder, &tally), stopped).await;
     let seconds = start.elapsed().as_secs_f64();
     syncing.abort();
-    recorder.sync();
+    recorder.finish();
     if let Some(error) = recorder.error() {
         anyhow::bail!(error);
     }
@@ -93,7 +92,7 @@ pub async fn bench(folder: &Path, options: &BenchOptions) -> Result<BenchFigures
         seconds,
         rate: counted.total() as f64 / seconds,
         wrk_rate: None,
-        history_bytes: std::fs::metadata(&history)?.len(),
+        history_bytes: ordeal_checker::history::open(folder)?.1,
         memory_run_bytes: peak_memory()?,
         check_seconds: None,
         memory_check_bytes: None,
@@ -104,7 +103,7 @@ pub async fn bench(folder: &Path, options: &BenchOptions) -> Result<BenchFigures
     }
     if !options.no_check {
         let began = Instant::now();
-        let properties = judge::judge(&history, &plan.parts())?;
+        let properties = judge::judge(folder, &plan.parts())?;
         figures.check_seconds = Some(began.elapsed().as_secs_f64());
         figures.memory_check_bytes = Some(peak_memory()?);
         figures.verdict = properties.first().map(|property| property.verdict.name());

@@ -1,11 +1,9 @@
 //! The check of a recorded history, workload by workload.
 
-use std::fs::File;
-
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use ordeal_checker::history::{Format, ReadOptions};
+use ordeal_checker::history::{self, ReadOptions};
 use ordeal_checker::{Options, Report, Source, Task, check_source};
 
 use crate::record::Part;
@@ -36,18 +34,17 @@ fn property_name(part: &Part, options: &Options) -> String {
     part.kind.clone()
 }
 
-/// Checks every part of a history.
-pub fn judge(history: &Path, parts: &[Part]) -> Result<Vec<Property>> {
-    let what = || format!("cannot read {}", history.display());
+/// Checks every part of the history in the folder of a run.
+pub fn judge(run: &Path, parts: &[Part]) -> Result<Vec<Property>> {
+    let what = || format!("cannot read the history in {}", run.display());
     let source = Source {
-        input: &mut File::open(history).with_context(what)?,
+        input: &mut history::open(run).with_context(what)?.0,
         options: ReadOptions {
-            format: Format::of_name(history),
             independent: Some(false),
             ..ReadOptions::default()
         },
         renames: &[],
-        folder: history.parent().unwrap_or(history),
+        folder: run,
     };
     let tasks: Vec<Task> = parts
         .iter()

@@ -23,13 +23,13 @@ use crate::record::Part;
 /// How long to wait when there is nothing new to read.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The least time between two checks.
+/// The minimum time between two checks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Checks take one part in so many of the time, on one thread: the clients need the processors.
+/// Checks take a tenth of the time of one thread, because the clients need the processors.
 const TIME_SHARE: u32 = 10;
 
-/// The most time that one check may take.
+/// The time limit of one check.
 const CHECK_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// The size at which checking stops, so that a long run needs no more memory.
@@ -89,7 +89,7 @@ impl Workload {
         })
     }
 
-    /// Checks what there is, and returns the reason when the whole history cannot be valid any more.
+    /// Checks the operations so far. Returns the reason if no later ones can make them valid.
     fn check(&mut self) -> Option<String> {
         if self.history.len() == self.checked {
             return None;
@@ -126,8 +126,9 @@ fn follow(file: &Path, parts: &[Part], stop: &AtomicBool) -> std::io::Result<Opt
                 return Ok(Some(reason));
             }
             let bytes = workloads.iter().map(|it| it.history.memory_bytes());
-            if bytes.sum::<usize>() > HISTORY_BYTES_MAX {
-                tracing::info!("the history is large: the rest is checked after the run");
+            // The file is moved when the history is split into segments.
+            if bytes.sum::<usize>() > HISTORY_BYTES_MAX || !file.exists() {
+                tracing::warn!("the history is large: the rest is checked after the run");
                 return Ok(None);
             }
             let pause = started.elapsed() * (TIME_SHARE - 1);

@@ -34,6 +34,7 @@ use std::time::{Instant, SystemTime};
 use anyhow::{Context, Result, anyhow, bail};
 use futures::FutureExt;
 use ordeal_checker::Verdict;
+use ordeal_checker::history::segments;
 use ordeal_control::Control;
 use ordeal_control::cluster::{Cluster, Kind};
 use ordeal_control::daemon::{Daemon, State};
@@ -158,11 +159,11 @@ pub async fn run(context: RunContext<'_>) -> Result<(RunRecord, Results)> {
     }
     outcome.collect(folder.write_json("run.json", &record));
 
-    let history = folder.file("history.jsonl");
-    let properties = if history.is_file() && unreliable.is_none() {
+    let path = folder.path().to_owned();
+    let properties = if segments::exists(&path) && unreliable.is_none() {
         context.progress.phase("check");
         let parts = plan.parts();
-        let judging = tokio::task::spawn_blocking(move || judge::judge(&history, &parts));
+        let judging = tokio::task::spawn_blocking(move || judge::judge(&path, &parts));
         let judged = judging.await.context("the check panicked");
         let mut properties = outcome.collect(judged.flatten()).unwrap_or_default();
         properties.push(crashes::judge(
@@ -399,14 +400,14 @@ async fn run_workloads(
         .context("cannot prepare the hosts for faults")?;
     progress.phase("start clients");
     let clients = Clients::start(plan, context.cluster, &folder.file("logs")).await?;
-    let history = folder.file("history.jsonl");
     let recorder =
-        Recorder::create(&history, Instant::now()).context("cannot create the history")?;
+        Recorder::create(folder.path(), Instant::now()).context("cannot create the history")?;
     let recorder = Arc::new(recorder.merging(plan.loaded.playbook.client_hosts.len()));
     let now = humantime::format_rfc3339_micros(SystemTime::now());
     outcome.history_began = Some(now.to_string());
     let ending = &context.ending;
     let _live_check = if plan.stop_on_violation {
+        let history = folder.file(segments::FILE);
         Some(LiveCheck::start(history, plan.parts(), ending.clone())?)
     } else {
         None
@@ -476,7 +477,7 @@ async fn run_workloads(
     outcome.faults.extend(actions.await.unwrap_or_default());
     outcome.phases.end(&recorder);
     syncing.abort();
-    recorder.sync();
+    recorder.finish();
     outcome.errors.extend(recorder.error());
     outcome.clients_failed = recording.failure.initialized();
     outcome.errors.extend(recording.failure.get().cloned());

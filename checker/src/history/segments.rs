@@ -1,0 +1,175 @@
+//! The files in which a run records its history.
+//!
+//! A short run has only [`FILE`]. When that has grown large, it moves into [`FOLDER`] as the first of
+//! numbered *segments*, so that nobody mistakes a part of the history for the whole:
+//!
+//! ```text
+//! history/000001.blocks    compressed
+//! history/000002.jsonl     complete, and being compressed
+//! history/000003.jsonl     being written
+//! ```
+//!
+//! A segment is synced before the next one is created, and its lines are deleted only after its blocks
+//! are synced. So a crash at any moment leaves a prefix of the history, and a history can be read while
+//! it is being recorded.
+
+use std::fs::{self, File};
+use std::io::{self, BufRead, BufReader, Cursor, Read, Write};
+use std::ops::RangeInclusive;
+use std::path::{Path, PathBuf};
+
+use super::columns::History;
+use super::{blocks, jsonl};
+
+/// The name of a history that has a single file.
+pub const FILE: &str = "history.jsonl";
+
+/// The name of the folder with the segments.
+pub const FOLDER: &str = "history";
+
+/// True if the folder of a run has a history.
+pub fn exists(run: &Path) -> bool {
+    run.join(FILE).is_file() || Segment::first(&run.join(FOLDER)).exists()
+}
+
+/// One segment of a history.
+#[derive(Clone, Debug)]
+pub struct Segment {
+    folder: PathBuf,
+    number: u32,
+}
+
+impl Segment {
+    pub(super) fn first(folder: &Path) -> Segment {
+        Segment {
+            folder: folder.to_owned(),
+            number: 1,
+        }
+    }
+
+    /// Turns the [`FILE`] of a run into its first segment.
+    ///
+    /// # Errors
+    /// If the file cannot be moved.
+    pub fn split_off(run: &Path) -> io::Result<Segment> {
+        let first = Segment::first(&run.join(FOLDER));
+        fs::create_dir(&first.folder)?;
+        fs::rename(run.join(FILE), first.path("jsonl"))?;
+        File::open(run)?.sync_all()?;
+        Ok(first)
+    }
+
+    /// Creates the next segment, and returns its file for writing. This one must be complete and synced.
+    ///
+    /// # Errors
+    /// If the file cannot be created.
+    pub fn create_next(&self) -> io::Result<(Segment, File)> {
+        let next = self.with_number(self.number + 1);
+        let file = File::create_new(next.path("jsonl"))?;
+        File::open(&self.folder)?.sync_all()?;
+        Ok((next, file))
+    }
+
+    /// Replaces the lines of a complete segment with blocks.
+    ///
+    /// # Errors
+    /// If reading or writing fails. The lines are kept then.
+    pub fn compress(&self) -> io::Result<()> {
+        let mut draft = tempfile::NamedTempFile::new_in(&self.folder)?;
+        draft.write_all(blocks::MAGIC)?;
+        encode(File::open(self.path("jsonl"))?, &mut draft)?;
+        draft.as_file().sync_all()?;
+        draft.persist(self.path("blocks"))?;
+        File::open(&self.folder)?.sync_all()?;
+        fs::remove_file(self.path("jsonl"))
+    }
+
+    fn with_number(&self, number: u32) -> Segment {
+        Segment {
+            number,
+            ..self.clone()
+        }
+    }
+
+    fn path(&self, extension: &str) -> PathBuf {
+        self.folder.join(format!("{:06}.{extension}", self.number))
+    }
+
+    pub(super) fn exists(&self) -> bool {
+        self.path("jsonl").is_file() || self.path("blocks").is_file()
+    }
+
+    /// The blocks of the segment. The lines are tried first: once they are gone, the blocks exist.
+    fn open(&self) -> io::Result<Box<dyn Read>> {
+        if let Ok(lines) = File::open(self.path("jsonl")) {
+            let mut blocks = Vec::new();
+            encode(lines, &mut blocks)?;
+            return Ok(Box::new(Cursor::new(blocks)));
+        }
+        let file = File::open(self.path("blocks"))
+            .map_err(|error| io::Error::other(format!("segment {}: {error}", self.number)))?;
+        let mut blocks = BufReader::new(file);
+        blocks.skip_until(b'\n')?;
+        Ok(Box::new(blocks))
+    }
+}
+
+/// Converts lines to blocks.
+fn encode(lines: File, output: &mut dyn Write) -> io::Result<()> {
+    let mut lines = BufReader::with_capacity(4 << 20, lines);
+    let mut reader = jsonl::Reader::default();
+    loop {
+        let mut part = History::new();
+        let has_more = reader.advance(&mut lines, &mut part);
+        blocks::write(&part, output)?;
+        if !has_more.map_err(io::Error::other)? {
+            return Ok(());
+        }
+    }
+}
+
+/// All segments in a folder as one stream of blocks, and its approximate length.
+pub(super) fn open(folder: &Path) -> io::Result<(Box<dyn Read>, u64)> {
+    /// Blocks are about this many times smaller than lines.
+    const COMPRESSION: u64 = 12;
+    // The last segment is chosen now. If one that is created later were read too, the lines that were
+    // appended to its predecessor in the meantime would be missing.
+    let (mut last, mut length) = (1, 0);
+    for entry in folder.read_dir()? {
+        let entry = entry?;
+        if let Some((stem, extension)) = entry.file_name().to_string_lossy().split_once('.')
+            && let Ok(number) = stem.parse()
+        {
+            last = last.max(number);
+            let bytes = entry.metadata().map_or(0, |it| it.len());
+            length += bytes / if extension == "jsonl" { COMPRESSION } else { 1 };
+        }
+    }
+    let stream = Stream {
+        first: Segment::first(folder),
+        unopened: 1..=last,
+        current: Box::new(blocks::MAGIC),
+    };
+    Ok((Box::new(stream), length))
+}
+
+struct Stream {
+    first: Segment,
+    unopened: RangeInclusive<u32>,
+    current: Box<dyn Read>,
+}
+
+impl Read for Stream {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        loop {
+            let length = self.current.read(buffer)?;
+            if length > 0 || buffer.is_empty() {
+                return Ok(length);
+            }
+            let Some(number) = self.unopened.next() else {
+                return Ok(0);
+            };
+            self.current = self.first.with_number(number).open()?;
+        }
+    }
+}
