@@ -434,26 +434,47 @@ cut_power() { # PIDFILE FOLDER UNSYNCED SEED
 }
 
 # Copies files while the daemon is paused, and restores them later after killing it.
-rollback() { # PIDFILE FILES SECONDS
+rollback() { # PIDFILE FILES SECONDS DATA-FOLDER...
     copy=/var/tmp/ordeal-rollback.$id
     sh "$home/daemon" status "$1" | grep -q '^running' || fail "busy: its daemon is not running"
     note "remove $copy" "resume $1" "start $1"
     sh "$home/daemon" pause "$1" >/dev/null || exit 1
     IFS=
-    for path in $2; do
-        [ ! -L "$path" ] || fail "cannot roll back $path: it is a symbolic link; name its target"
-    done
+    check_confined "$@"
     (umask 077 && set -C && tar --sparse -cP -- $2 >"$copy") || fail "cannot copy $2"
     sh "$home/daemon" resume "$1" >/dev/null && sleep "$3" && locked restore "$@"
 }
 
-restore() { # PIDFILE FILES
+# Fails unless all matches are in a data folder. Links, and patterns that match `..`, can lead outside.
+check_confined() { # PIDFILE FILES SECONDS DATA-FOLDER...
+    pattern=$2
+    shift 3
+    for path in $pattern; do
+        [ ! -L "$path" ] || fail "cannot roll back $path: it is a symbolic link; name its target"
+        real=$(realpath -m -- "$path") || exit 1
+        for folder; do
+            folder=$(realpath -m -- "$folder") || exit 1
+            case $real/ in "$folder"/*) continue 2 ;; esac
+        done
+        fail "cannot roll back $path: $real is outside the system's data folders"
+    done
+}
+
+restore() { # PIDFILE FILES SECONDS DATA-FOLDER...
     [ -e "$copy" ] || fail "the fault was healed before the rollback"
     sh "$home/daemon" kill "$1" >/dev/null || exit 1
-    for path in $2; do
-        if [ -d "$path" ]; then find "$path" -xdev -mindepth 1 -delete; else rm -f -- "$path"; fi || exit 1
+    check_confined "$@"
+    # Healing removes $copy, which is about to become the only copy of the data.
+    mv -T -- "$copy" "$copy.tar" || exit 1
+    replace_files "$2" "$copy.tar" || fail "cannot restore $2; the data is saved in $copy.tar"
+    rm -f -- "$copy.tar"
+}
+
+replace_files() { # FILES ARCHIVE
+    for path in $1; do
+        if [ -d "$path" ]; then find "$path" -xdev -mindepth 1 -delete; else rm -f -- "$path"; fi || return 1
     done
-    tar -xPf "$copy" && find $2 -xdev \( -type f -o -type d \) -exec sync {} +
+    tar -xPf "$2" && find $1 -xdev \( -type f -o -type d \) -exec sync {} +
 }
 
 damage() { # PIDFILE FILES truncate|flip PER_MILLE BYTES
@@ -548,7 +569,7 @@ damage) # ID PIDFILE FILES HOW PER_MILLE BYTES
     shift
     damage "$@"
     ;;
-rollback) # ID PIDFILE FILES SECONDS
+rollback) # ID PIDFILE FILES SECONDS DATA-FOLDER...
     id=$1
     shift
     rollback "$@"

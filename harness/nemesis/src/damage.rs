@@ -4,9 +4,11 @@
 //! Truncates the newest file that matches, or flips one bit in it. A rollback first copies all files
 //! and folders that match, lets the daemon work on, and then restores the copies.
 
+use std::path::Path;
 use std::time::Duration;
 
 use ordeal_control::yaml::units::Span;
+use ordeal_system::System;
 use rand::{Rng, RngExt};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -61,6 +63,20 @@ impl Damage {
     pub fn rolls_back(&self) -> bool {
         self.how == Harm::Rollback
     }
+
+    /// A rollback deletes all matching files, so they must be in one of the system's data folders.
+    fn check_confined(&self, data: &[String]) -> Result<(), String> {
+        let files = Path::new(&self.files);
+        let is_inside = data.iter().any(|folder| files.starts_with(folder));
+        if self.rolls_back() && (!is_inside || self.files.contains("..")) {
+            return Err(format!(
+                "cannot roll back {}: expected a path in the system's `data:` folders [{}]",
+                self.files,
+                data.join(", ")
+            ));
+        }
+        Ok(())
+    }
 }
 
 impl FaultKind for Damage {
@@ -72,23 +88,16 @@ impl FaultKind for Damage {
         if self.by.0 > Duration::from_secs(30) {
             return Err("expected at most 30s for `by`".into());
         }
-        // A rollback deletes what matches.
-        let fixed = self
-            .files
-            .split('/')
-            .take_while(|it| !it.contains(['*', '?', '[']));
-        let is_deep = fixed.filter(|it| !matches!(*it, "" | ".")).count() >= 3;
-        if self.rolls_back()
-            && !(self.files.starts_with('/') && is_deep && !self.files.contains(".."))
-        {
-            return Err(
-                "a rollback needs an absolute path in `files`, at least three levels deep".into(),
-            );
-        }
         Ok(())
     }
 
+    fn check_system(&self, system: &System) -> Result<(), String> {
+        self.check_confined(&system.definition.data)
+    }
+
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
+        self.check_confined(&view.data)
+            .map_err(NemesisError::BadOptions)?;
         let targets = self.on.settle(view, rng)?;
         let how = match self.how {
             Harm::Truncate => "truncate",
@@ -96,11 +105,12 @@ impl FaultKind for Damage {
             Harm::Rollback => {
                 let done = format!("killed, with {} as it was {} earlier", self.files, self.by);
                 return Plan::on_each(targets, &done, |name| {
-                    let arguments = vec![
+                    let mut arguments = vec![
                         view.pidfile(name)?.to_owned(),
                         self.files.clone(),
                         self.by.0.as_secs_f64().to_string(),
                     ];
+                    arguments.extend_from_slice(&view.data);
                     Ok(Action::AgentKill("rollback", arguments))
                 });
             }
@@ -117,5 +127,26 @@ impl FaultKind for Damage {
             ];
             Ok(Action::AgentKill("damage", arguments))
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rollback_is_confined_to_the_data_folders() {
+        for (files, is_allowed) in [
+            ("/srv/db", true),
+            ("/srv/db/*.wal", true),
+            ("/srv/db*", false),
+            ("/srv/db/../www", false),
+            ("/var/lib/dpkg", false),
+        ] {
+            let options = serde_json::json!({"how": "rollback", "files": files});
+            let damage: Damage = serde_json::from_value(options).unwrap();
+            let checked = damage.check_confined(&["/srv/db".to_owned()]);
+            assert_eq!(checked.is_ok(), is_allowed, "{files}");
+        }
     }
 }

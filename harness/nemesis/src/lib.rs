@@ -89,6 +89,8 @@ pub struct Nemesis {
     daemons: BTreeMap<String, Daemon>,
     leaders: Leaders,
     message_kinds: BTreeMap<String, Pattern>,
+    /// The system's data folders.
+    data: Vec<String>,
     members: Option<Arc<Members>>,
     /// True if the members can change during the run, so that targets depend on the current ones.
     members_change: bool,
@@ -139,6 +141,7 @@ impl Nemesis {
             control,
             daemons,
             message_kinds: BTreeMap::new(),
+            data: Vec::new(),
             leaders,
             members: None,
             upgrader: None,
@@ -158,9 +161,10 @@ impl Nemesis {
         self
     }
 
-    /// Adds a system's kinds of messages.
+    /// Adds a system's data folders and message kinds.
     #[must_use]
-    pub fn with_messages_of(mut self, system: &System) -> Self {
+    pub fn with_system(mut self, system: &System) -> Self {
+        self.data.clone_from(&system.definition.data);
         if let Ok(messages) = system.messages() {
             self.message_kinds = messages.kinds.clone();
         }
@@ -415,6 +419,7 @@ impl Nemesis {
             down,
             there: None,
             message_kinds: self.message_kinds.clone(),
+            data: self.data.clone(),
             pidfiles: self
                 .daemons
                 .iter()

@@ -32,6 +32,8 @@ pub(crate) struct View {
     /// The node on which the event of `after` has happened.
     pub(crate) there: Option<String>,
     pub(crate) message_kinds: BTreeMap<String, Pattern>,
+    /// The system's data folders.
+    pub(crate) data: Vec<String>,
 }
 
 impl View {

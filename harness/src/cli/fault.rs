@@ -143,8 +143,7 @@ impl FaultVerb {
         let mut signals = signals::listen();
         let daemons = self.daemons(&control).await?;
         let journal = Journal::create(folder, cluster)?;
-        let (leader, members) = self.queries(cluster, &control)?;
-        let nemesis = Nemesis::new(control, journal, daemons, leader).with_members(members, true);
+        let nemesis = self.nemesis(cluster, control, journal, daemons)?;
         let seed = self.seed.unwrap_or_else(rand::random);
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let lasts = Duration::from(self.lasts);
@@ -170,19 +169,21 @@ impl FaultVerb {
         Ok(json!({"kind": kind, "nodes": targets, "description": description, "seed": seed}))
     }
 
-    /// Functions that query the leaders and the members.
-    fn queries(
+    /// Creates a nemesis for the cluster's system.
+    fn nemesis(
         &self,
         cluster: &Cluster,
-        control: &Arc<Control>,
-    ) -> anyhow::Result<(Leaders, Option<Arc<Members>>)> {
+        control: Arc<Control>,
+        journal: Journal,
+        daemons: BTreeMap<String, Daemon>,
+    ) -> anyhow::Result<Nemesis> {
         let hosts: Vec<&Host> = cluster.hosts.iter().collect();
         let system = system_of(cluster, self.system.as_deref());
         let system = system_on(&system, &BTreeMap::new(), &hosts)?;
-        let probes = Probes::new(Arc::clone(&system), Arc::clone(control));
+        let probes = Probes::new(Arc::clone(&system), Arc::clone(&control));
         let probes = Arc::new(probes.map_err(anyhow::Error::msg)?);
-        let members =
-            Members::new(system, Arc::clone(&probes), None).map_err(anyhow::Error::msg)?;
+        let members = Members::new(Arc::clone(&system), Arc::clone(&probes), None)
+            .map_err(anyhow::Error::msg)?;
         let members = members.map(Arc::new);
         let known = members.clone();
         let leaders: Leaders = Arc::new(move || {
@@ -196,7 +197,8 @@ impl FaultVerb {
             }
             .boxed()
         });
-        Ok((leaders, members))
+        let nemesis = Nemesis::new(control, journal, daemons, leaders);
+        Ok(nemesis.with_members(members, true).with_system(&system))
     }
 
     /// The daemon of each node. With several daemons, `--daemon` must select one.

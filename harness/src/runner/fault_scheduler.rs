@@ -103,7 +103,7 @@ impl FaultScheduler {
     ) -> FaultScheduler {
         let members_change = plan.members_change();
         let nemesis = nemesis.with_members(members.clone(), members_change);
-        let nemesis = Arc::new(nemesis.with_messages_of(&plan.system));
+        let nemesis = Arc::new(nemesis.with_system(&plan.system));
         let events = Events {
             nemesis: Arc::clone(&nemesis),
             system: Arc::clone(&plan.system),
