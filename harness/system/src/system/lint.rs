@@ -119,6 +119,12 @@ pub fn compile(
     Ok(system)
 }
 
+/// Protects folders such as `/var`, because data folders are emptied before a run.
+fn is_safe_to_empty(folder: &str) -> bool {
+    let names = folder.split('/').filter(|name| !matches!(*name, "" | "."));
+    folder.starts_with('/') && !folder.contains("..") && names.count() >= 2
+}
+
 struct Check<'a> {
     source: &'a Source,
     engine: Engine,
@@ -221,9 +227,7 @@ impl Check<'_> {
             self.node_text(content, &["files".into(), file.as_str().into()])?;
         }
         for (at, folder) in definition.data.iter().enumerate() {
-            // Protects folders such as `/var`, because data folders are emptied before a run.
-            if !folder.starts_with('/') || folder.contains("..") || folder.matches('/').count() < 2
-            {
+            if !is_safe_to_empty(folder) {
                 let path = ["data".into(), at.into()];
                 let message = format!(
                     "invalid data folder `{folder}`; it is emptied before a run, so the path must be absolute \
@@ -494,5 +498,18 @@ impl System {
                 .collect::<Vec<_>>()
                 .join(", ")
         ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_top_level_folder_is_never_a_data_folder() {
+        assert!(is_safe_to_empty("/srv/db/"));
+        for folder in ["/var", "/var/", "//", "/./var", "/var/x/..", "var/lib/x"] {
+            assert!(!is_safe_to_empty(folder), "{folder}");
+        }
     }
 }
