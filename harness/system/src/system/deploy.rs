@@ -354,11 +354,13 @@ impl Deployment {
         let definition = &self.system.definition;
         let paths = definition.data.iter().chain(definition.files.keys());
         // Power cuts need a disk apart from the root's. Syncing that one takes minutes on a busy host.
-        // The folder above is on the disk, even if the file system for disk faults covers the data.
+        // A data folder can be a mount point: of its disk, or of FUSE over its parent's disk.
         let script = "root=$(stat -c %d /)
             for path; do
-                path=${path%/*}
-                test \"$(stat -c %d -- \"$path\")\" = \"$root\" || sync --file-system -- \"$path\"
+                for place in \"$path\" \"${path%/*}\"; do
+                    [ -e \"$place\" ] && [ \"$(stat -c %d -- \"$place\")\" != \"$root\" ] || continue
+                    sync --file-system -- \"$place\" || exit
+                done
             done";
         let call = Call::script(script, paths);
         self.session(&node.name).run_with(call).await?;
