@@ -112,6 +112,11 @@ impl Journal {
         if file.try_lock().is_err() {
             return Err(JournalError::Busy(path.to_owned()));
         }
+        // An incomplete last line would corrupt the next one.
+        let bytes = std::fs::read(path).map_err(failed)?;
+        if let Some(end) = bytes.iter().rposition(|byte| *byte == b'\n') {
+            file.set_len(end as u64 + 1).map_err(failed)?;
+        }
         let journal = Self {
             file,
             path: path.to_owned(),
@@ -225,6 +230,11 @@ mod tests {
         let outstanding = read(&folder.path().join(FILE)).unwrap();
         assert_eq!(outstanding.faults, [entry(1), entry(3)]);
         assert_eq!(outstanding.tag, journal.tag());
+
+        drop(journal);
+        let path = folder.path().join(FILE);
+        Journal::resume(&path).unwrap().0.healed(1).unwrap();
+        assert_eq!(read(&path).unwrap().faults, [entry(3)]);
     }
 
     #[test]
