@@ -33,7 +33,7 @@ lives() { # PID
 # their environment, and the descendants of all these. The group alone is not enough, because some
 # daemons start children in sessions of their own, or let them outlive their parent.
 processes() { # [STATE]: leaves out processes in this state
-    marked=$(grep -lsF -- "ORDEAL_DAEMON=$pidfile" /proc/[0-9]*/environ 2>/dev/null | tr -dc '0-9\n')
+    marked=$(grep -lszxF -- "ORDEAL_DAEMON=$pidfile" /proc/[0-9]*/environ 2>/dev/null | tr -dc '0-9\n')
     cat /proc/[0-9]*/stat 2>/dev/null | awk -v group="$pid" -v all="$all $marked" -v except="${1-}" '
         BEGIN {
             count = split(all, ids, " ")
