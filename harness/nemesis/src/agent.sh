@@ -252,7 +252,7 @@ heal() {
 # Heals every fault of a TAG and ends its watchdog. "all" means every tag.
 heal_all() { # TAG
     if [ -d "$home/injector" ]; then
-        case $1 in all | "$(cat "$home/injector/tag" 2>/dev/null)") sh "$home/injector.sh" stop || return 1 ;; esac
+        case $1 in all | "$(cat "$home/injector/tag" 2>/dev/null)") sh "$home/injector.sh" stop || { heal_each "$1"; return 1; } ;; esac
     fi
     heal_each "$1" || return 1
     case $1 in all) rm -f -- "$home"/lease.* ;; *) rm -f -- "$home/lease.$1" ;; esac
