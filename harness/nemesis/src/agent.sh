@@ -600,6 +600,8 @@ clock) # ID RULE [MILLISECONDS]: the latter if the rule is only a jump
     can clock
     ! has_virtual_clock || { locked shift_virtual_clock "$@"; exit; }
     [ $# = 2 ] || fail "unsupported: strobe and rate only work in a run whose playbook has them"
+    # A second jump would record the wrong time as the one to restore.
+    ! grep -qs '^clock ' "$home"/undo/* || fail "busy: another clock fault is active"
     # Time services are stopped but not disabled, so that a reboot starts them again.
     services=$(systemctl list-units --plain --no-legend --state=active chrony.service chronyd.service \
         systemd-timesyncd.service ntpsec.service ntp.service ntpd.service openntpd.service 2>/dev/null | cut -d' ' -f1)
