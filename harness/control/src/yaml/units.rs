@@ -242,7 +242,8 @@ impl FromStr for Share {
 
 impl fmt::Display for Share {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}%", self.0 * 100.0)
+        // Rounded, because 0.07 * 100.0 is 7.000000000000001.
+        write!(f, "{}%", (self.0 * 1e12).round() / 1e10)
     }
 }
 
@@ -338,6 +339,7 @@ mod tests {
     #[test]
     fn shares_counts_and_rates_have_bounds() {
         assert_eq!("5%".parse(), Ok(Share(0.05)));
+        assert_eq!(Share(0.07).to_string(), "7%");
         assert!("101%".parse::<Share>().is_err());
         assert_eq!("2n".parse::<Count>().unwrap().on(5), 10);
         assert!("0".parse::<Count>().is_err());
