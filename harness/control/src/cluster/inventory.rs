@@ -306,10 +306,7 @@ mod tests {
             entry.contains("i.yaml:3:") && entry.contains("did you mean `address`?"),
             "{entry}"
         );
-        assert!(
-            error("hosts: [10.0.0.1, 10.0.0.1]").contains("same")
-                || error("hosts: [10.0.0.1, 10.0.0.1]").contains("two hosts")
-        );
+        assert!(error("hosts: [10.0.0.1, 10.0.0.1]").contains("two hosts"));
         assert!(
             error("hosts: [{name: a, address: 10.0.0.1}, {name: b, address: 10.0.0.1}]")
                 .contains("a and b")

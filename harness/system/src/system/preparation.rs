@@ -43,6 +43,7 @@ impl System {
         for command in install.build.iter().flat_map(|build| &build.commands) {
             let argv = argument::render(&self.engine, command, &Value::from(()));
             let argv = argv.map_err(|why| anyhow!("install: build: {why}"))?;
+            let argv: Vec<&str> = argv.iter().map(String::as_str).collect();
             run(&argv, &self.folder)?;
         }
         Ok(())
@@ -105,13 +106,7 @@ fn install_python(packages: &[String], tell: &dyn Fn(&str)) -> Result<()> {
     }
     tell(&format!("install Python packages: {}", packages.join(" ")));
     let here = Path::new("/");
-    let python = |arguments: &[&str]| {
-        let words = [PYTHON].iter().chain(arguments);
-        run(
-            &words.map(|word| (*word).to_owned()).collect::<Vec<_>>(),
-            here,
-        )
-    };
+    let python = |arguments: &[&str]| run(&[&[PYTHON][..], arguments].concat(), here);
     if python(&["-c", "import ensurepip, venv"]).is_err() {
         packages::install(&["python3-venv"]).map_err(anyhow::Error::msg)?;
     }
@@ -119,27 +114,17 @@ fn install_python(packages: &[String], tell: &dyn Fn(&str)) -> Result<()> {
         .to_str()
         .context("the path of the cache is not UTF-8")?;
     python(&["-m", "venv", "--clear", "--system-site-packages", path])?;
-    let pip = [
-        &format!("{path}/bin/python3"),
-        "-m",
-        "pip",
-        "install",
-        "--quiet",
-    ];
-    let pip = pip.iter().map(|word| (*word).to_owned());
-    let options = ["--disable-pip-version-check", "--no-input", "--"].map(str::to_owned);
-    run(
-        &pip.chain(options)
-            .chain(packages.iter().cloned())
-            .collect::<Vec<_>>(),
-        here,
-    )?;
+    let own_python = format!("{path}/bin/python3");
+    let mut pip = vec![own_python.as_str(), "-m", "pip", "install", "--quiet"];
+    pip.extend(["--disable-pip-version-check", "--no-input", "--"]);
+    pip.extend(packages.iter().map(String::as_str));
+    run(&pip, here)?;
     File::create(&complete)?;
     Ok(())
 }
 
 /// Runs a command on this machine.
-fn run(argv: &[String], folder: &Path) -> Result<()> {
+fn run(argv: &[&str], folder: &Path) -> Result<()> {
     let (program, arguments) = argv.split_first().context("empty command")?;
     let output = Command::new(program)
         .args(arguments)

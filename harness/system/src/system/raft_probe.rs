@@ -9,6 +9,7 @@ use serde_json::Value as Json;
 
 use super::definition::RaftDefinition;
 use super::http::{CompiledRequest, address_of};
+use super::lint::NODE;
 use super::template::{Engine, Expr, to_json};
 use super::{Node, System};
 use crate::http::{Address, Connection};
@@ -149,9 +150,8 @@ impl RaftProbe {
         let Some(raft) = &system.definition.raft else {
             return Ok(None);
         };
-        let names = ["node", "nodes", "founders", "members"];
         Ok(Some(RaftProbe {
-            request: CompiledRequest::compile(&system.engine, &raft.http, &names)?,
+            request: CompiledRequest::compile(&system.engine, &raft.http, &NODE)?,
             address: address_of(system, &raft.http, node)?,
             context: system.node_context(node),
             expressions: Expressions::compile(&system.engine, raft).map_err(|(_, why)| why)?,

@@ -8,7 +8,6 @@ mod bank;
 mod final_reads;
 mod load;
 mod lock;
-mod log;
 mod queue;
 mod register;
 mod single;
@@ -203,15 +202,16 @@ impl Kind {
     pub fn generator(self, context: GeneratorContext<'_>) -> Box<dyn Generator> {
         match self {
             Kind::Register | Kind::Kv => Box::new(register::Registers::new(context)),
-            Kind::Set | Kind::Counter | Kind::Monotonic | Kind::UniqueIds => {
-                Box::new(single::Single::new(context))
-            }
-            Kind::Queue => Box::new(queue::Queue::new(context)),
+            Kind::Set
+            | Kind::Counter
+            | Kind::Monotonic
+            | Kind::UniqueIds
+            | Kind::Queue
+            | Kind::Log => Box::new(single::Single::new(context)),
             Kind::Lock => Box::new(lock::Locks::new(context)),
             Kind::Append => Box::new(transaction::Transactions::new(context, "append")),
             Kind::RwTransactions => Box::new(transaction::Transactions::new(context, "w")),
             Kind::Bank => Box::new(bank::Bank::new(context)),
-            Kind::Log => Box::new(log::Log::new(context)),
         }
     }
 

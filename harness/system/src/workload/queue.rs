@@ -1,43 +1,11 @@
-//! Queues: items are enqueued and dequeued. At the end, all queues are drained.
+//! Drains all queues at the end of a run.
 
 use std::sync::Arc;
 
-use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
 
 use super::GeneratorContext;
-use crate::generator::{Completion, Generator, Invocation, Keys, Mix, Unique};
-
-#[derive(Debug)]
-pub(super) struct Queue {
-    random: ChaCha8Rng,
-    mix: Mix,
-    keys: Keys,
-    items: Unique,
-}
-
-impl Queue {
-    pub(super) fn new(context: GeneratorContext<'_>) -> Queue {
-        Queue {
-            random: context.random(),
-            mix: context.mix(),
-            keys: context.keys(),
-            items: Unique::new(context.slot),
-        }
-    }
-}
-
-impl Generator for Queue {
-    fn next(&mut self) -> Option<Invocation> {
-        let f = self.mix.choose(&mut self.random);
-        let key = self.keys.choose(&mut self.random);
-        let value = match f {
-            "enqueue" => self.items.take().into(),
-            _ => Value::Null,
-        };
-        Some(Invocation::new(f, value).on(self.keys.name(key)))
-    }
-}
+use crate::generator::{Completion, Generator, Invocation};
 
 /// A queue counts as drained after this many empty or failed dequeues in a row.
 const MISSES_MAX: u32 = 5;

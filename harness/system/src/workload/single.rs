@@ -1,4 +1,4 @@
-//! Workloads whose operations are independent of each other: sets, counters and ids.
+//! Workloads whose operations are independent of each other: sets, counters, ids, queues and logs.
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -36,7 +36,9 @@ impl Generator for Single {
         let f = self.mix.choose(&mut self.random);
         let key = self.keys.choose(&mut self.random);
         let value = match (self.kind, f) {
-            (Kind::Set, "add") => self.elements.take().into(),
+            (Kind::Set, "add") | (Kind::Queue, "enqueue") | (Kind::Log, "send") => {
+                self.elements.take().into()
+            }
             (Kind::Counter, "add") => self.random.random_range(1..=ADD_MAX).into(),
             _ => Value::Null,
         };
