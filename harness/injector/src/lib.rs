@@ -19,6 +19,8 @@ pub struct Setup {
     pub log: String,
     /// The folders to mount the file system over.
     pub folders: Vec<String>,
+    /// Log changes of names, so that a power cut with `strict: posix` can undo them.
+    pub logs_names: bool,
     /// The local port to which connections to other nodes are redirected.
     pub relay_port: Option<u16>,
     pub frame: Option<Frame>,

@@ -26,7 +26,7 @@ usage: ordeal-injector COMMAND      (ordeal runs this program on the nodes)
   remove ID                 end it, and print how many calls or messages it affected
   wait ID MILLISECONDS      print the event that fired a trigger, if there is one in time
   sync                      make all writes durable
-  cut-power UNSYNCED SEED   undo unsynced writes: lost, torn or reordered
+  cut-power UNSYNCED SEED   undo unsynced writes: lost, torn or reordered; add `posix` for names, too
   check                     fail if the injector has ended or has not worked correctly
   packets QUEUE NETEM...    shape the packets of a netfilter queue; needs no `serve`";
 
@@ -39,9 +39,10 @@ fn main() -> ExitCode {
         ["serve", setup] => server::serve(socket, setup),
         ["exec", program, ref arguments @ ..] => exec(socket, program, arguments),
         ["packets", queue, ref netem @ ..] => packets::run(queue, netem),
-        ["add" | "wait" | "cut-power", _, _] | ["remove", _] | ["sync" | "check"] => {
-            ask(socket, &arguments)
-        }
+        ["add" | "wait" | "cut-power", _, _]
+        | ["cut-power", _, _, "posix"]
+        | ["remove", _]
+        | ["sync" | "check"] => ask(socket, &arguments),
         _ => {
             eprintln!("{USAGE}");
             return ExitCode::from(64);

@@ -54,7 +54,7 @@ pub(crate) fn serve(socket: &str, setup: &str) -> Result<()> {
 impl Server {
     fn start(setup: &Setup) -> Result<Server> {
         let triggers = Arc::new(Triggers::new(setup));
-        let disks = (!setup.folders.is_empty()).then(|| Disks::mount(&setup.folders, &triggers));
+        let disks = (!setup.folders.is_empty()).then(|| Disks::mount(setup, &triggers));
         let relay = setup
             .relay_port
             .map(|port| Relay::start(port, setup.frame, &triggers));
@@ -79,9 +79,10 @@ impl Server {
             ["add", id, rule] => self.add(id, serde_json::from_str(rule)?)?,
             ["remove", id] => return self.remove(id),
             ["wait", id, ms] => return self.triggers.wait(id, Duration::from_millis(ms.parse()?)),
-            ["cut-power", unsynced, seed] => {
+            ["cut-power", unsynced, seed] | ["cut-power", unsynced, seed, "posix"] => {
+                let strict = request.ends_with(&["posix"]);
                 let unsynced = serde_json::from_value(unsynced.into())?;
-                let lost = self.disks()?.cut_power(unsynced, seed.parse()?)?;
+                let lost = self.disks()?.cut_power(unsynced, seed.parse()?, strict)?;
                 return Ok(format!("{lost} unsynced bytes are lost"));
             }
             ["sync"] => self.disks.iter().for_each(Disks::sync),

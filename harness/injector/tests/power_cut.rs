@@ -131,3 +131,18 @@ m = mmap.mmap(os.open(\"mapped\", os.O_RDWR), 0); m[:4] = b\"kept\"; m.flush(); 
     );
     assert_eq!(read, "kept\nkept\nkept\nkept\nmore");
 }
+
+#[test]
+fn a_strict_power_cut_keeps_only_the_names_in_synced_folders() {
+    let Some(disk) = Injector::start() else {
+        return;
+    };
+    let write = "cd data
+        echo 1 >removed; echo 2 >replaced; sync removed replaced .
+        rm removed; echo 3 >new; sync new; mv new replaced; ln replaced link
+        mkdir folder; echo 4 >folder/file; sync folder/file folder";
+    succeed(&mut disk.shell(write));
+    disk.ask(&["cut-power", "lost", "1", "posix"]);
+    let read = succeed(&mut disk.shell("cd data; test ! -e folder; ls; cat removed replaced"));
+    assert_eq!(read, "removed\nreplaced\n1\n2");
+}

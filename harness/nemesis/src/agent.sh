@@ -415,12 +415,13 @@ is_own_disk() { # FOLDER
 # Discards unsynced writes, as a power cut does: shuts down the file system without flushing its
 # journal, kills the daemon, and mounts the file system again. The injector's file system, if it is
 # mounted, undoes the writes itself.
-cut_power() { # PIDFILE FOLDER UNSYNCED SEED
+cut_power() { # PIDFILE FOLDER UNSYNCED SEED [posix]
     if has_disk_layer; then
         note "start $1"
-        sh "$home/daemon" kill "$1" >/dev/null && "$injector" cut-power "$3" "$4"
+        sh "$home/daemon" kill "$1" >/dev/null && "$injector" cut-power "$3" "$4" ${5+"$5"}
         return
     fi
+    [ $# = 4 ] || fail "unsupported: strict only works in a run whose playbook has it"
     [ "$3" = lost ] || fail "unsupported: $3 writes only work in a run whose playbook has them"
     can cut-power
     set -- "$1" $(df --output=source,target,fstype -- "$2" | tail -n 1)
@@ -559,7 +560,7 @@ fill) # ID FOLDER MB_MAX
     shift
     fill "$@"
     ;;
-cut-power) # ID PIDFILE FOLDER
+cut-power) # ID PIDFILE FOLDER UNSYNCED SEED [posix]
     id=$1
     shift
     cut_power "$@"

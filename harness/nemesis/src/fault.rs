@@ -137,7 +137,9 @@ impl Fault {
         {
             return Some(why);
         }
-        if kind.layer() == Some(Layer::Disk) && system.definition.data.is_empty() {
+        if matches!(kind.layer(), Some(Layer::Disk | Layer::StrictDisk))
+            && system.definition.data.is_empty()
+        {
             return Some(format!(
                 "the system `{name}` has no data folder; add `data:` to its file"
             ));
@@ -214,6 +216,7 @@ mod tests {
             r#"{"rate":{"kbit":512}}"#,
             r#"{"full-disk":{"on":["n1"]}}"#,
             r#"{"power-cut":{"on":"minority"}}"#,
+            r#"{"power-cut":{"strict":"posix"}}"#,
             r#"{"disk":{"stall-fsync":"3s","fail":"write"}}"#,
             r#"{"damage":{"files":"/var/lib/x/*.wal","how":"flip"}}"#,
             r#"{"clock":{"by":"1min","back":true}}"#,

@@ -31,6 +31,16 @@ pub struct PowerCut {
     /// The effect on unsynced writes.
     #[serde(default)]
     unsynced: Unsynced,
+    /// Also lose changes that ext4 and xfs would keep.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    strict: Option<Strict>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+enum Strict {
+    /// Creating, renaming and removing a file are only durable after an fsync of its folder.
+    Posix,
 }
 
 impl FaultKind for PowerCut {
@@ -43,6 +53,9 @@ impl FaultKind for PowerCut {
     }
 
     fn layer(&self) -> Option<Layer> {
+        if self.strict.is_some() {
+            return Some(Layer::StrictDisk);
+        }
         Some(match self.unsynced {
             Unsynced::Lost => Layer::DiskIfShared,
             Unsynced::Torn | Unsynced::Reordered => Layer::Disk,
@@ -52,12 +65,13 @@ impl FaultKind for PowerCut {
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
         let targets = self.on.settle(view, rng)?;
         Plan::on_each(targets, "without power", |name| {
-            let arguments = vec![
+            let mut arguments = vec![
                 view.pidfile(name)?.to_owned(),
                 self.folder.clone(),
                 format!("{:?}", self.unsynced).to_lowercase(),
                 rng.next_u64().to_string(),
             ];
+            arguments.extend(self.strict.map(|Strict::Posix| "posix".to_owned()));
             Ok(Action::AgentKill(COMMAND, arguments))
         })
     }

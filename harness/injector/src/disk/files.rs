@@ -20,6 +20,7 @@ use parking_lot::{Mutex, MutexGuard};
 use rustix::fs::{AtFlags, Mode, OFlags, Stat, Timespec, UTIME_NOW, UTIME_OMIT};
 
 use super::gate::{Execute, Gate};
+use super::names::{Change, Entry, NameLog};
 use super::undo::UndoLog;
 
 /// How long the kernel may remember names and attributes. Nobody else changes the folder below.
@@ -32,6 +33,8 @@ pub(super) const TOP: u64 = 1;
 pub(super) struct Disk {
     open: Arc<Mutex<Open>>,
     pub(super) undo: Arc<Mutex<UndoLog>>,
+    pub(super) names: Arc<Mutex<NameLog>>,
+    pub(super) logs_names: bool,
     /// The number of the top folder in the file system below.
     top: u64,
     pub(super) gate: Arc<Gate>,
@@ -61,7 +64,11 @@ pub(super) type Result<T> = std::result::Result<T, Errno>;
 
 impl Disk {
     /// Opens a folder, over which the file system is mounted next.
-    pub(super) fn over(folder: &Path, gate: Arc<Gate>) -> std::result::Result<Disk, Error> {
+    pub(super) fn over(
+        folder: &Path,
+        gate: Arc<Gate>,
+        logs_names: bool,
+    ) -> std::result::Result<Disk, Error> {
         let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
         let top = rustix::fs::open(folder, flags, Mode::empty())?;
         let number = rustix::fs::fstat(&top)?.st_ino;
@@ -74,6 +81,8 @@ impl Disk {
         Ok(Disk {
             open: Arc::new(Mutex::new(open)),
             undo: Arc::default(),
+            names: Arc::default(),
+            logs_names,
             top: number,
             gate,
         })
@@ -156,9 +165,35 @@ impl Disk {
         Ok(attributes)
     }
 
-    /// Finds a new file, and gives it to its owner.
+    pub(super) fn entry(&self, parent: INodeNo, name: &OsStr) -> Result<Entry> {
+        Ok(Entry {
+            parent: parent.0,
+            folder: self.file(parent)?,
+            name: name.to_owned(),
+        })
+    }
+
+    /// Applies a change of names, and logs it if it succeeds. The kernel locks the folders meanwhile.
+    pub(super) fn change_names(
+        &self,
+        describe: impl FnOnce() -> Change,
+        apply: impl FnOnce() -> rustix::io::Result<()>,
+    ) -> Result<()> {
+        let change = self.logs_names.then(describe);
+        apply().map_err(errno)?;
+        if let Some(change) = change {
+            self.names.lock().record(change);
+        }
+        Ok(())
+    }
+
+    /// Logs a new file, sets its owner, and adds a reference.
     pub(super) fn find_new(&self, parent: INodeNo, name: &OsStr, owner: Owner) -> Result<FileAttr> {
         let folder = self.file(parent)?;
+        if self.logs_names {
+            let entry = self.entry(parent, name)?;
+            self.names.lock().record(Change::Created(entry));
+        }
         let (uid, gid) = ids(Some(owner.uid), Some(owner.gid));
         rustix::fs::chownat(&*folder, name, uid, gid, AtFlags::SYMLINK_NOFOLLOW).map_err(errno)?;
         self.find(parent, name)
@@ -181,6 +216,7 @@ impl Disk {
         reply: ReplyEmpty,
     ) {
         let undo = Arc::clone(&self.undo);
+        let names = Arc::clone(&self.names);
         self.gate
             .pass(request, Call::Fsync, file, move |file, how| {
                 let sync = || {
@@ -192,6 +228,7 @@ impl Disk {
                             file.sync_all()?;
                         }
                         undo.lock().keep(number.0);
+                        names.lock().keep(number.0);
                     }
                     Ok(())
                 };

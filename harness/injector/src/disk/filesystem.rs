@@ -21,6 +21,7 @@ use super::files::{
     timespec,
 };
 use super::gate::Execute;
+use super::names::Change;
 
 fn answer_entry(reply: ReplyEntry, found: Result<FileAttr>) {
     match found {
@@ -162,14 +163,21 @@ impl Filesystem for Disk {
 
     fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let removed = self.file(parent).and_then(|folder| {
-            rustix::fs::unlinkat(&*folder, name, AtFlags::empty()).map_err(errno)
+            let entry = self.entry(parent, name)?;
+            self.change_names(
+                || Change::removal(entry),
+                || rustix::fs::unlinkat(&*folder, name, AtFlags::empty()),
+            )
         });
         answer(reply, removed);
     }
 
     fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let removed = self.file(parent).and_then(|folder| {
-            rustix::fs::unlinkat(&*folder, name, AtFlags::REMOVEDIR).map_err(errno)
+            self.change_names(
+                || Change::Irreversible,
+                || rustix::fs::unlinkat(&*folder, name, AtFlags::REMOVEDIR),
+            )
         });
         answer(reply, removed);
     }
@@ -210,7 +218,17 @@ impl Filesystem for Disk {
             if let (Some(file), Some(_)) = (stat_at(&from, name), stat_at(&to, new_name)) {
                 self.undo.lock().keep(file.st_ino);
             }
-            rustix::fs::renameat_with(&*from, name, &*to, new_name, flags).map_err(errno)
+            let (old, new) = (self.entry(parent, name)?, self.entry(new_parent, new_name)?);
+            let describe = || {
+                if (flags - RenameFlags::NOREPLACE).is_empty() {
+                    Change::rename(old, new)
+                } else {
+                    Change::Irreversible
+                }
+            };
+            self.change_names(describe, || {
+                rustix::fs::renameat_with(&*from, name, &*to, new_name, flags)
+            })
         };
         answer(reply, rename());
     }
@@ -226,7 +244,11 @@ impl Filesystem for Disk {
         let link = || -> Result<FileAttr> {
             let (file, folder) = (self.file(number)?, self.file(new_parent)?);
             let follow = AtFlags::SYMLINK_FOLLOW;
-            rustix::fs::linkat(CWD, path(&file), &*folder, new_name, follow).map_err(errno)?;
+            let entry = self.entry(new_parent, new_name)?;
+            self.change_names(
+                || Change::Created(entry),
+                || rustix::fs::linkat(CWD, path(&file), &*folder, new_name, follow),
+            )?;
             self.find(new_parent, new_name)
         };
         answer_entry(reply, link());

@@ -7,6 +7,7 @@
 mod files;
 mod filesystem;
 mod gate;
+mod names;
 mod undo;
 
 use std::io::ErrorKind;
@@ -14,9 +15,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::thread::spawn;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use fuser::{Config, INodeNo, MountOption, Notifier, Session, SessionACL};
-use ordeal_injector::Unsynced;
+use ordeal_injector::{Setup, Unsynced};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
@@ -30,7 +31,7 @@ pub(crate) struct Disks {
 }
 
 impl Disks {
-    pub(crate) fn mount(folders: &[String], triggers: &Arc<Triggers>) -> Result<Disks> {
+    pub(crate) fn mount(setup: &Setup, triggers: &Arc<Triggers>) -> Result<Disks> {
         // The kernel has applied the caller's mask already.
         rustix::process::umask(rustix::fs::Mode::empty());
         let gate = Arc::new(Gate::new(Arc::clone(triggers)));
@@ -42,9 +43,10 @@ impl Disks {
         config.acl = SessionACL::All;
         config.n_threads = Some(4);
         let mut mounts = Vec::new();
-        for folder in folders {
+        for folder in &setup.folders {
             let failed = || format!("cannot mount a FUSE file system over {folder}");
-            let disk = Disk::over(Path::new(folder), Arc::clone(&gate)).with_context(failed)?;
+            let disk = Disk::over(Path::new(folder), Arc::clone(&gate), setup.logs_names)
+                .with_context(failed)?;
             let session = Session::new(disk.clone(), folder, &config).with_context(failed)?;
             mounts.push((disk, session.notifier()));
             spawn(move || {
@@ -59,17 +61,29 @@ impl Disks {
     pub(crate) fn sync(&self) {
         for (disk, _) in &self.mounts {
             disk.undo.lock().keep_all();
+            disk.names.lock().keep_all();
         }
     }
 
     /// Undoes unsynced writes and returns the number of lost bytes. The daemon must have ended.
-    pub(crate) fn cut_power(&self, unsynced: Unsynced, seed: u64) -> Result<u64> {
+    /// With `strict`, unsynced changes of names are undone, too.
+    pub(crate) fn cut_power(&self, unsynced: Unsynced, seed: u64, strict: bool) -> Result<u64> {
+        ensure!(
+            !strict || self.mounts.iter().all(|(disk, _)| disk.logs_names),
+            "unsupported: `strict` only works in a run whose playbook has it"
+        );
         // This also writes pages that were changed through memory maps.
         self.drop_caches()?;
         let mut rng = StdRng::seed_from_u64(seed);
         let mut lost = 0;
-        for (disk, _) in &self.mounts {
+        for (disk, kernel) in &self.mounts {
             lost += disk.undo.lock().cut_power(unsynced, &mut rng)?;
+            let mut names = std::mem::take(&mut *disk.names.lock());
+            if strict {
+                for entry in names.undo().context("cannot undo unsynced names")? {
+                    kernel.inval_entry(INodeNo(entry.parent), &entry.name)?;
+                }
+            }
         }
         self.drop_caches()?;
         Ok(lost)

@@ -1,8 +1,8 @@
 //! The undo log: the synced contents of all sectors that were overwritten since a file's last fsync.
 //!
 //! A power cut must only produce states that ext4 and xfs can produce, or it would invent bugs. So
-//! sectors are atomic, appended data never has holes, and changes to folders are durable at once. To keep
-//! a write is always allowed, because a kernel may write back at any time.
+//! sectors are atomic, and appended data never has holes. Keeping a write is always allowed,
+//! because a kernel may write back at any time.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

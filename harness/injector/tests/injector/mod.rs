@@ -79,7 +79,7 @@ impl Injector {
         );
         let setup = json!({
             "pidfile": "pid", "log": "log", "folders": [top.path().join("data")],
-            "relay_port": 7719, "frame": {"length": "u16be", "plus": 2},
+            "relay_port": 7719, "frame": {"length": "u16be", "plus": 2}, "logs_names": true,
         });
         let server = Process(
             command(top.path(), &["serve", &setup.to_string()])

@@ -25,6 +25,8 @@ pub enum Layer {
     Disk,
     /// The same, unless the data is on a disk of its own that can be filled and shut down.
     DiskIfShared,
+    /// The file system, with an undo log of names.
+    StrictDisk,
     Clock,
     Relay,
     Log,
@@ -50,6 +52,10 @@ pub(super) async fn start(
     if layers.remove(&Layer::DiskIfShared) && !has_own_disk(session, &definition.data).await? {
         layers.insert(Layer::Disk);
     }
+    let logs_names = layers.contains(&Layer::StrictDisk);
+    if logs_names {
+        layers.insert(Layer::Disk);
+    }
     if layers.is_empty() {
         return Ok(false);
     }
@@ -72,6 +78,7 @@ pub(super) async fn start(
         } else {
             Vec::new()
         },
+        logs_names,
         relay_port: messages.map(|_| RELAY_PORT),
         frame: messages.and_then(|messages| messages.frame),
     };
