@@ -44,7 +44,6 @@ fn text(host: &Host, ssh: &Ssh) -> Result<String, ControlError> {
     let identity = ssh.identity.as_ref().map(|path| path.display().to_string());
     let options = [
         ("User", ssh.user.clone()),
-        ("Port", ssh.port.map(|port| port.to_string())),
         ("IdentityFile", identity.clone()),
         ("IdentitiesOnly", identity.map(|_| "yes".into())),
         ("UserKnownHostsFile", known_hosts.clone()),
@@ -52,7 +51,6 @@ fn text(host: &Host, ssh: &Ssh) -> Result<String, ControlError> {
             "GlobalKnownHostsFile",
             known_hosts.map(|_| "/dev/null".into()),
         ),
-        ("ProxyJump", ssh.jump.clone()),
     ];
     for (name, value) in options {
         if let Some(value) = value {
@@ -60,11 +58,25 @@ fn text(host: &Host, ssh: &Ssh) -> Result<String, ControlError> {
                 .expect("writing to a string cannot fail");
         }
     }
+    if let Some(jump) = &ssh.jump {
+        // `ssh` passes this value to a shell, and would keep quotes as part of it.
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || "@:,._-[]/".contains(c);
+        if !checked(host, "ProxyJump", jump)?.chars().all(is_allowed) {
+            return Err(bad_value(host, "ProxyJump", jump));
+        }
+        // The connection to the jump host reads this file, too, and must skip this section.
+        let name = ssh.host.rsplit('@').next().unwrap_or_default();
+        writeln!(text, "Host \"{name}\"\n  ProxyJump {jump}")
+            .expect("writing to a string cannot fail");
+    }
+    if let Some(port) = ssh.port {
+        writeln!(text, "  Port {port}").expect("writing to a string cannot fail");
+    }
     if let Some(path) = &ssh.config {
         let path = path.display().to_string();
         writeln!(
             text,
-            "Include \"{}\"",
+            "Host *\nInclude \"{}\"",
             checked(host, "configuration", &path)?
         )
         .expect("writing to a string cannot fail");
@@ -97,6 +109,8 @@ mod tests {
     fn text_for(user: &str) -> Result<String, ControlError> {
         let ssh = Ssh {
             user: Some(user.into()),
+            port: Some(2222),
+            jump: Some("admin@bastion".into()),
             ..Ssh::to("10.0.0.1")
         };
         let host = Host {
@@ -131,5 +145,11 @@ mod tests {
                 "{user:?}"
             );
         }
+    }
+
+    #[test]
+    fn a_jump_host_is_not_reached_through_itself() {
+        let section = "Host \"10.0.0.1\"\n  ProxyJump admin@bastion\n  Port 2222\n";
+        assert!(text_for("root").unwrap().ends_with(section));
     }
 }
