@@ -1,10 +1,9 @@
 name: vagrant
 about: >-
   Three virtual machines under kills, partitions, packet delay and clock jumps. `vagrant/try` boots
-  the machines and runs this playbook. A lab cannot change the clock, and not every lab can delay
-  packets. The defaults suit software emulation, which is about twenty times slower than the host:
-  long ticks, a light load, and time to install and heal each fault. With hardware virtualisation,
-  use `--set tick_ms=10 --set rate=500`.
+  the machines and runs this playbook. The defaults suit software emulation, which is about twenty
+  times slower than the host: long ticks, a light load, and time to install and heal each fault.
+  With hardware virtualisation, use `--set tick_ms=10 --set rate=500`.
 
 parameters:
   tick_ms: 50                 # election timeouts of 2.5 to 5 seconds

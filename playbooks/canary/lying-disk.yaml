@@ -1,6 +1,6 @@
 name: canary-lying-disk
 about: >-
-  The disks of all nodes report that data is synced although it is not. Then all nodes lose their power.
+  The disks of all nodes report that data is synced although it is not. Then all nodes lose power.
   No system can keep its promise on such disks, so the run must be invalid.
 
 system: {use: raft-node}

@@ -1,8 +1,8 @@
 name: faulty-disks
 about: >-
-  The disk of one node after the other gets slow, hangs, is full or reports errors. A node that cannot
-  sync its log must not acknowledge anything. It may stop, and returns when its disk works again. Try
-  other systems with `--set system=etcd`.
+  One disk at a time slows down, hangs, fills up or reports errors. A node that cannot
+  sync its log must not acknowledge anything. It may stop, and is restarted when its disk works
+  again. Try other systems with `--set system=etcd`.
 
 parameters: {system: raft-node}
 

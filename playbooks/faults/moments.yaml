@@ -1,6 +1,6 @@
 name: moments
 about: >-
-  Faults at the worst moments. The leader loses its power between a write and its fsync. Its successor
+  Faults at the worst moments. The leader loses power between a write and its fsync. Its successor
   is cut off as soon as it is elected. Later, a leader is paused right after it has acknowledged a write.
 
 parameters: {system: raft-node}   # try `--set system=etcd`

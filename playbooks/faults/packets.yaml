@@ -1,6 +1,6 @@
 name: packets
 about: >-
-  The packets of the leader are late, out of order, doubled, damaged, throttled and lost.
+  The leader's packets are delayed, reordered, duplicated, corrupted, throttled and dropped.
 
 parameters: {system: raft-node}   # try `--set system=etcd`
 

@@ -1,6 +1,6 @@
 name: power-cuts
 about: >-
-  All nodes lose their power under load. Unsynced writes are lost, torn, or reach the disk in another
+  All nodes lose power under load. Unsynced writes are lost, torn, or reach the disk in another
   order. Nothing that was acknowledged may be missing.
 
 parameters: {system: raft-node}   # try `--set system=etcd`

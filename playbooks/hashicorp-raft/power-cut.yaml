@@ -1,6 +1,6 @@
 name: hashicorp-raft-power-cut
 about: >-
-  Elements are added to a set while all nodes are killed or lose their power at once. The log is synced
+  Elements are added to a set while all nodes are killed or lose power at once. The log is synced
   before a write is acknowledged, so nothing may be lost.
 
 system: {use: hashicorp-raft}

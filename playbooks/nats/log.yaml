@@ -1,9 +1,8 @@
 name: nats-log
 about: >-
-  A replicated stream of NATS JetStream as a log. Nodes are killed and cut off, and once all of them
-  lose their power at the same time. With `sync_interval: always`, no acknowledged message may be
-  lost. By default, NATS syncs every two minutes, and the power cut must cost messages: `--set
-  sync_interval=2m`.
+  A replicated stream of NATS JetStream as a log. Nodes are killed and cut off, and then all lose
+  power at once. With `sync_interval: always`, no acknowledged message may be lost. By default, NATS
+  syncs every two minutes, and the power cut must lose messages: `--set sync_interval=2m`.
 
 parameters:
   sync_interval: always

@@ -4,8 +4,8 @@ about: >-
   are serializable, and that no acknowledged transaction is lost.
 
 parameters:
-  isolation: serializable       # what the clients ask PostgreSQL for
-  level: serializable           # what it promises then
+  isolation: serializable       # the level that clients request
+  level: serializable           # the level that is checked
   during: 20s
 
 system: {use: postgresql, with: {isolation: "${isolation}", fsync: "off"}}

@@ -1,6 +1,6 @@
 name: rabbitmq-queue
 about: >-
-  A quorum queue of RabbitMQ. Nodes are cut off and killed, at last all of them. No message whose
+  A quorum queue of RabbitMQ. Nodes are cut off and killed, finally all at once. No message whose
   publisher got a confirmation may be lost. A classic queue that is not durable loses its messages:
   `--set queue=transient`.
 

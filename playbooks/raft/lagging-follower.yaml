@@ -2,7 +2,7 @@ name: lagging-follower
 about: >-
   A follower is down while the log entries that it needs are compacted: nodes take a snapshot every
   200 entries and keep only 50. When it returns, it must be sent a snapshot. `grep installed logs/*`
-  in the run's folder shows one for each return. Its clients may not read old values afterwards.
+  in the run's folder shows one for each return. Its clients must not read old values afterwards.
 
 system:
   use: raft-node

@@ -2,7 +2,7 @@ name: log-divergence
 about: >-
   A leader that is cut off keeps accepting writes that it cannot commit. The others elect a new
   leader and commit different entries at the same indexes. When the partition heals, the old leader
-  truncates its conflicting entries. A write with an unknown outcome may not reappear after a later
+  truncates its conflicting entries. A write with an unknown outcome must not reappear after a later
   write has replaced it.
 
 system: {use: raft-node}

@@ -1,6 +1,6 @@
 name: power-loss
 about: >-
-  All nodes lose their power under load, again and again. Unsynced writes are lost, but no acknowledged
+  All nodes lose power under load, again and again. Unsynced writes are lost, but no acknowledged
   one is, and the cluster recovers by itself. canary/lying-disk shows what happens if fsync lies.
 
 system: {use: raft-node}

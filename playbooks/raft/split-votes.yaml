@@ -1,8 +1,8 @@
 name: split-votes
 about: >-
   Election timeouts that are too close together: six to twelve ticks of 2 ms. Several nodes ask for
-  votes before the first has its answers, so nobody wins, and the term in the report grows by many
-  for each killed leader. With `--set tick_ms=40` it grows by one, as in leader-crash.
+  votes before the first has its answers, so nobody wins, and the term in the report rises several
+  times for each killed leader. With `--set tick_ms=40` it grows by one, as in leader-crash.
 
 parameters:
   tick_ms: 2

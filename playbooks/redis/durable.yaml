@@ -1,6 +1,6 @@
 name: redis-durable
 about: >-
-  Transactions on one Redis server that is killed and loses its power. With `appendfsync always`, Redis
+  Transactions on one Redis server that is killed and loses power. With `appendfsync always`, Redis
   syncs its log before it acknowledges a change, so nothing may be lost. With
   `--set appendfsync=everysec`, it may lose the last second, and the run must be invalid.
 

@@ -1,7 +1,7 @@
 name: postgresql
 about: >-
-  A single PostgreSQL server from Debian's package `postgresql-15`. More nodes are more servers that
-  know nothing of each other.
+  A single PostgreSQL server from Debian's package `postgresql-15`. Additional nodes run independent
+  servers.
 
 parameters:
   isolation: serializable       # or `repeatable read`, or `read committed`

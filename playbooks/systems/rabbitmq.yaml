@@ -39,7 +39,7 @@ daemon:
     # A node that does not answer counts as down after about 5 s. Idle schedulers do not spin.
     RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: >-
       -setcookie ordeal -kernel net_ticktime 5 +sbwt none +sbwtdcpu none +sbwtdio none
-    RUNNING_UNDER_SYSTEMD: "true"   # otherwise a shell stays in front of the server
+    RUNNING_UNDER_SYSTEMD: "true"   # otherwise the server runs under a wrapper shell
   log: /var/log/ordeal-rabbitmq.log
 
 ready:

@@ -12,7 +12,7 @@ parameters:
   http_port: 7000
   peer_port: 7100
   groups: 1
-  group: null                 # the group whose members are shown or changed; null: the first, all
+  group: null                 # for membership commands; null shows the first group and changes all
   failpoints: []              # delays such as log-write=200@1; needs `binary: ordeal-node-bugs`
   prefer: null                # the node that leads whenever it can, such as n1
   flags: []                   # more flags for `ordeal-node serve`
@@ -22,7 +22,7 @@ install:
     - {from: "{{ binary }}", to: "/var/lib/ordeal/bin/{{ binary | split('/') | last }}"}
 
 data: [/var/lib/ordeal/data]
-secret: /var/lib/ordeal/secret  # with which the nodes recognise each other
+secret: /var/lib/ordeal/secret  # authenticates the nodes to each other
 
 daemon:
   argv:

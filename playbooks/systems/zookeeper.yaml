@@ -9,7 +9,7 @@ parameters:
   peer_port: 2888
   election_port: 3888
   admin_port: 8080
-  tick_ms: 500                  # servers lose each other after four ticks without a message
+  tick_ms: 500                  # servers disconnect after four ticks without a message
 
 install:
   packages:

@@ -1,5 +1,5 @@
-//! Debian packages that systems and their clients need. Their services are never started, and what was
-//! installed can be removed again.
+//! Debian packages that systems and their clients need. Their services are never started, and
+//! installed packages can be removed again.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -62,8 +62,8 @@ impl ReleasePackage {
     }
 }
 
-/// The packages that this machine lacks. `packages` maps each one to a program, or the path of a file,
-/// by which to see that it is installed.
+/// The packages that this machine lacks. `packages` maps each one to a program, or the path of a
+/// file, that the package provides.
 pub fn missing(packages: &BTreeMap<String, String>) -> Vec<&str> {
     let packages = packages.iter();
     let missing = packages.filter(|(_, provides)| programs::find(provides).is_none());

@@ -9,7 +9,7 @@ pub fn folder() -> Option<PathBuf> {
     Some(base("XDG_STATE_HOME", ".local/state")?.join("ordeal"))
 }
 
-/// The folder for files that can be made again. Services often have no `HOME`.
+/// The folder for files that can be recreated. Services often have no `HOME`.
 pub fn cache_folder() -> PathBuf {
     let base = base("XDG_CACHE_HOME", ".cache");
     base.unwrap_or_else(|| "/var/cache".into()).join("ordeal")

@@ -35,7 +35,7 @@ pub(crate) fn ask(mut server: &UnixStream, request: &[&str]) -> Result<String> {
 }
 
 pub(crate) fn serve(socket: &str, setup: &str) -> Result<()> {
-    // The harness notices a dead injector. It would blame the system for one that lacks a thread.
+    // Abort on any panic: the harness detects a dead injector, but not a dead thread.
     std::panic::set_hook(Box::new(|panic| {
         eprintln!("{panic}");
         std::process::abort();

@@ -1,6 +1,6 @@
 //! Triggers: wait for a log line, an fsync or a message, and freeze the daemon at that moment.
 //!
-//! The harness then has time to install any fault. To the daemon, the fault comes with the event.
+//! The harness then has time to install any fault. The daemon sees both at the same instant.
 
 use std::collections::BTreeMap;
 use std::fs::File;

@@ -11,7 +11,7 @@ use injector::{Injector, Process, succeed, wait_until};
 use serde_json::json;
 
 #[test]
-fn files_and_folders_behave_as_without_it() {
+fn file_operations_work_normally_without_faults() {
     let Some(disk) = Injector::start() else {
         return;
     };

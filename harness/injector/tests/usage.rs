@@ -3,7 +3,7 @@
 use std::process::Command;
 
 #[test]
-fn words_that_are_not_understood_end_the_program_with_its_usage() {
+fn invalid_arguments_print_the_usage() {
     for arguments in [&[][..], &["x"], &["add", "1"]] {
         let mut engine = Command::new(env!("CARGO_BIN_EXE_ordeal-injector"));
         let output = engine.args(arguments).output().expect("it runs");

@@ -11,7 +11,7 @@
 #     mount KIND DEVICE PLACE     mount a file system again
 #     rule                remove the fault's rule from the injector
 #     thaw PIDFILE        resume a daemon that a trigger may have frozen
-#     command ID          run the command that heals a fault of the user's own
+#     command ID          run the command that heals a user-defined fault
 #     clock UPTIME NOW SERVICE...     correct the clock, which showed NOW at UPTIME (both in
 #                                 milliseconds), and start the time services
 # A fault's ID is TAG-NUMBER, where TAG identifies a harness. `heal` runs the lines of such a file,
@@ -353,7 +353,7 @@ shape() { # NETEM-ARGUMENT... -- ADDRESS...
     case $(tc qdisc show dev "$device") in *"netem d2: "*) ;; *) fail "the netem queue is missing" ;; esac
 }
 
-# Does the same without netem: a program lets the packets go on. They pass freely if it ends.
+# Does the same without netem: the injector shapes the packets. They pass freely if it exits.
 queue() { # "NETEM-ARGUMENT..." ADDRESS...
     netem=$1
     shift

@@ -1,7 +1,7 @@
-//! Clock: lets a node's wall clock jump or strobe, or all its clocks run at another rate.
+//! Clock: makes a node's wall clock jump or strobe, or all its clocks run at another rate.
 //!
 //! In a run, the daemon has a virtual clock from the injector. Healing corrects its wall clock; its
-//! monotonic clock goes on from where it is, at the normal rate.
+//! monotonic clock continues without a jump, at the normal rate.
 //!
 //! Without a virtual clock, only jumps are possible. They set the clock of a virtual machine or real
 //! host and stop its time services. Labs and containers share the machine's clock and are refused.
@@ -17,7 +17,7 @@ use super::{Action, FaultKind, NemesisError, Plan, Target, View};
 
 const COMMAND: &str = "clock";
 
-/// Lets the wall clock jump, or all clocks run too fast or too slowly.
+/// Makes the wall clock jump, or all clocks run too fast or too slowly.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(
     deny_unknown_fields,
@@ -66,7 +66,7 @@ impl FaultKind for Clock {
     }
 
     fn layer(&self) -> Option<Layer> {
-        // Other processors have no virtual clock, but their hosts can jump.
+        // Other processors have no virtual clock, but a jump can set the host's real clock.
         (cfg!(target_arch = "x86_64") || !self.is_only_jump()).then_some(Layer::Clock)
     }
 

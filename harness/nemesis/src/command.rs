@@ -1,4 +1,4 @@
-//! Command: a fault of one's own, made of commands for a node.
+//! Command: a user-defined fault, made of commands that run on a node.
 //!
 //! Each node keeps the commands that heal and verify the fault, so that it is healed even if the harness
 //! dies.
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Action, FaultKind, NemesisError, Plan, Target, View};
 
-/// Runs a command as root, and another one to heal what it did.
+/// Runs a command as root, and another one to undo it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(
     deny_unknown_fields,

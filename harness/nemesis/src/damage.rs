@@ -2,7 +2,7 @@
 //! the daemon again, but does not repair the file.
 //!
 //! Truncates the newest file that matches, or flips one bit in it. A rollback first copies all files
-//! and folders that match, lets the daemon work on, and then restores the copies.
+//! and folders that match, lets the daemon keep running, and then restores the copies.
 
 use std::path::Path;
 use std::time::Duration;
@@ -29,7 +29,7 @@ pub struct Damage {
     files: String,
     /// The kind of damage.
     #[serde(default)]
-    how: Harm,
+    how: DamageKind,
     /// The number of bytes that `truncate` cuts off.
     #[serde(default = "default_bytes")]
     bytes: u32,
@@ -40,7 +40,7 @@ pub struct Damage {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-enum Harm {
+enum DamageKind {
     /// Cut off the end of the file.
     #[default]
     Truncate,
@@ -59,9 +59,9 @@ fn default_age() -> Span {
 }
 
 impl Damage {
-    /// True if the daemon works on for a while during the installation.
+    /// True if the daemon keeps running for a while as the fault is installed.
     pub fn rolls_back(&self) -> bool {
-        self.how == Harm::Rollback
+        self.how == DamageKind::Rollback
     }
 
     /// A rollback deletes all matching files, so they must be in one of the system's data folders.
@@ -100,9 +100,9 @@ impl FaultKind for Damage {
             .map_err(NemesisError::BadOptions)?;
         let targets = self.on.settle(view, rng)?;
         let how = match self.how {
-            Harm::Truncate => "truncate",
-            Harm::Flip => "flip",
-            Harm::Rollback => {
+            DamageKind::Truncate => "truncate",
+            DamageKind::Flip => "flip",
+            DamageKind::Rollback => {
                 let done = format!("killed, with {} as it was {} earlier", self.files, self.by);
                 return Plan::on_each(targets, &done, |name| {
                     let mut arguments = vec![

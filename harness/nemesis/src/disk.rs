@@ -1,7 +1,7 @@
 //! Disk: the data folder is slow, or its calls fail or lie.
 //!
-//! Before the daemon starts, a file system is mounted over the data folder of each node:
-//! that of the injector. It passes everything on until a fault is set.
+//! Before the daemon starts, the injector mounts its file system over each node's data folders. It
+//! forwards all calls unchanged until a fault is installed.
 
 use ordeal_control::yaml::units::{Share, Span};
 use ordeal_injector::{Call, DiskRule, Pattern, Rule};
@@ -12,7 +12,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Action, FaultKind, NemesisError, Plan, Target, View};
 
-/// Makes the disk of a node slow, or lets its calls fail. At least one option is needed besides `on`.
+/// Makes the disk of a node slow, or makes its calls fail. At least one option is needed besides
+/// `on`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(
     rename_all = "kebab-case",
@@ -23,10 +24,10 @@ pub struct Disk {
     /// The nodes whose disks are disturbed.
     #[serde(default = "Target::one")]
     on: Target,
-    /// How long each fsync takes at least.
+    /// The minimum duration of each fsync.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     stall_fsync: Option<Span>,
-    /// How long each read, write and fsync takes at least.
+    /// The minimum duration of each read, write and fsync.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     slow: Option<Span>,
     /// The calls that fail with an I/O error.
@@ -35,7 +36,7 @@ pub struct Disk {
     /// Nothing can be written: no space is left.
     #[serde(default)]
     full: bool,
-    /// fsync reports success without syncing. What is lost then shows after a `power-cut`.
+    /// fsync reports success without syncing. A later `power-cut` loses the data.
     #[serde(default)]
     lie: bool,
     /// The share of reads that return a wrong bit. The files stay intact.

@@ -12,7 +12,7 @@ pub enum NemesisError {
     NoLeader,
     /// Carries the target that matched no node.
     #[error("no node is available for `{0}`: it matches none, or other faults have stopped them")]
-    NobodyLeft(String),
+    NoTarget(String),
     #[error("{nodes} nodes are too few for this partition")]
     TooFew { nodes: usize },
     #[error("host {host}: ordeal has started no daemon there; deploy the system first")]
@@ -54,7 +54,7 @@ pub enum NemesisError {
     #[error("upgrade failed: {0}")]
     Upgrade(String),
     #[error("no node reports the members")]
-    NoRoster,
+    MembersUnknown,
     #[error("membership change skipped as unsafe: {0}")]
     Unsafe(String),
     #[error("membership change failed: {0}")]
@@ -75,9 +75,9 @@ impl NemesisError {
         matches!(
             self,
             Self::NoLeader
-                | Self::NobodyLeft(_)
+                | Self::NoTarget(_)
                 | Self::Busy { .. }
-                | Self::NoRoster
+                | Self::MembersUnknown
                 | Self::Unsafe(_)
                 | Self::Members(_)
         )

@@ -185,7 +185,7 @@ impl Fault {
         self.as_kind().targets_there()
     }
 
-    /// True if the daemon is to stand still from its `after` event until the fault is installed. Other
+    /// True if the daemon stays frozen from its `after` event until the fault is installed. Other
     /// faults need a daemon that responds.
     pub fn freezes_at_event(&self) -> bool {
         let works_when_frozen = match self {

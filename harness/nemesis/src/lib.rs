@@ -249,7 +249,7 @@ impl Nemesis {
         };
         let mut settled = fault.clone();
         let plan = settled.as_kind_mut().plan(&view, rng)?;
-        let (id, notes) = self.carry_out(&plan).await?;
+        let (id, notes) = self.execute(&plan).await?;
         Ok(Installed {
             id,
             kind: fault.kind(),
@@ -262,7 +262,7 @@ impl Nemesis {
     }
 
     /// Journals a plan and executes it. Returns its ID, and notes for its description.
-    async fn carry_out(&self, plan: &Plan) -> Result<(u64, Vec<String>), NemesisError> {
+    async fn execute(&self, plan: &Plan) -> Result<(u64, Vec<String>), NemesisError> {
         let id = {
             let mut next = self.next_id.lock();
             *next += 1;
@@ -389,7 +389,7 @@ impl Nemesis {
         for (node, from) in active.into_values().flat_map(|plan| plan.grudge) {
             grudges.entry(node).or_default().extend(from);
         }
-        let roster = match &self.members {
+        let members = match &self.members {
             Some(members) if self.members_change || fault.as_kind().needs_members() => {
                 members.configuration().await
             }
@@ -414,7 +414,7 @@ impl Nemesis {
                 .collect(),
             leader: leaders.choose(rng).cloned(),
             leaders,
-            roster,
+            members,
             grudges,
             down,
             there: None,

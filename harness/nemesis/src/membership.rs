@@ -1,7 +1,7 @@
 //! Membership changes: adds, promotes, demotes, removes or replaces a member, or transfers leadership.
 //!
-//! A change stays: later faults find the new configuration, and there is nothing to heal. A change that
-//! would lose the quorum is skipped, like any fault that comes at a bad moment.
+//! A change is permanent: later faults find the new configuration, and there is nothing to heal. A
+//! change that would lose the quorum is skipped, like any fault that comes at a bad moment.
 //!
 //! Works on every system whose file has a section `members`.
 
@@ -45,7 +45,7 @@ fn is_default(join: &Join) -> bool {
     *join == Join::default()
 }
 
-/// The form of a map, for reading.
+/// A membership change written as a map.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct Map {
@@ -79,9 +79,9 @@ impl Membership {
     }
 
     fn choose_change(&self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
-        let known = view.roster.as_ref().ok_or(NemesisError::NoRoster)?;
+        let known = view.members.as_ref().ok_or(NemesisError::MembersUnknown)?;
         let now = Configuration {
-            reachable: view.able(),
+            reachable: view.available(),
             ..known.clone()
         };
         let new = match self.change {
@@ -100,7 +100,7 @@ impl Membership {
         let fits = |node: &&String| eligible(node) && self.applies_to(node, view, &now);
         let candidates: Vec<&String> = view.nodes.iter().filter(fits).collect();
         if candidates.is_empty() {
-            return Err(NemesisError::NobodyLeft(format!("membership {self}")));
+            return Err(NemesisError::NoTarget(format!("membership {self}")));
         }
         let objection = |node: &str| match now.after(&self.steps(node, new.as_deref(), &now)) {
             Ok((_, objection)) => objection.filter(|_| !self.unsafely),
@@ -136,7 +136,7 @@ impl Membership {
         let free = |node: &&String| now.reachable.contains(*node) && !now.voters.contains(*node);
         let free: Vec<&String> = view.nodes.iter().filter(free).collect();
         let chosen = free.choose(rng).map(|node| (*node).clone());
-        chosen.ok_or_else(|| NemesisError::NobodyLeft(format!("membership {self}")))
+        chosen.ok_or_else(|| NemesisError::NoTarget(format!("membership {self}")))
     }
 
     fn applies_to(&self, node: &str, view: &View, now: &Configuration) -> bool {
@@ -227,8 +227,8 @@ impl fmt::Display for Membership {
 
 impl<'de> Deserialize<'de> for Membership {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Either;
-        impl<'de> Visitor<'de> for Either {
+        struct MembershipVisitor;
+        impl<'de> Visitor<'de> for MembershipVisitor {
             type Value = Membership;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -266,7 +266,7 @@ impl<'de> Deserialize<'de> for Membership {
                 })
             }
         }
-        deserializer.deserialize_any(Either)
+        deserializer.deserialize_any(MembershipVisitor)
     }
 }
 
@@ -304,7 +304,7 @@ mod tests {
     fn view() -> View {
         let mut view = View::of(&["n1", "n2", "n3", "n4", "n5"]);
         view.leader = Some("n1".into());
-        view.roster = Some(Configuration {
+        view.members = Some(Configuration {
             voters: set(&["n1", "n2", "n3"]),
             learners: set(&["n4"]),
             reachable: set(&["n1", "n2", "n3", "n4", "n5"]),

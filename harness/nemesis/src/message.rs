@@ -68,14 +68,14 @@ impl Message {
         if self.to == Target::One && from.len() == 1 {
             view.down.insert(from[0].clone());
         }
-        // `all` stays as it is, because the sender can be another one in a replay.
+        // `all` stays as it is, because the sender can differ in a replay.
         let mut to = match self.to {
             Target::All => view.nodes.clone(),
             _ => self.to.settle(&view, rng)?,
         };
         to.retain(|receiver| from.iter().any(|sender| sender != receiver));
         if to.is_empty() {
-            return Err(NemesisError::NobodyLeft(self.to.to_string()));
+            return Err(NemesisError::NoTarget(self.to.to_string()));
         }
         Ok(to)
     }

@@ -10,7 +10,7 @@ use rand::Rng;
 
 use super::{Action, NemesisError, Plan, Target, View};
 
-/// The agent's command, which fails on a host without netem.
+/// The agent's command, which fails on a host with neither netem nor the packet engine.
 pub(super) const COMMAND: &str = "shape";
 
 pub(super) const REQUIREMENT: Option<&str> = Some(COMMAND);

@@ -263,13 +263,13 @@ fn describe(grudge: &Grudge) -> String {
 
 impl<'de> Deserialize<'de> for Partition {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(ShapeOrMore)
+        deserializer.deserialize_any(PartitionVisitor)
     }
 }
 
-struct ShapeOrMore;
+struct PartitionVisitor;
 
-impl<'de> Visitor<'de> for ShapeOrMore {
+impl<'de> Visitor<'de> for PartitionVisitor {
     type Value = Partition;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -283,7 +283,7 @@ impl<'de> Visitor<'de> for ShapeOrMore {
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Partition, A::Error> {
         #[derive(Deserialize)]
         #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-        struct More {
+        struct Options {
             shape: Shape,
             #[serde(default)]
             groups: Vec<Vec<String>>,
@@ -292,12 +292,12 @@ impl<'de> Visitor<'de> for ShapeOrMore {
             #[serde(default)]
             grudge: Grudge,
         }
-        let More {
+        let Options {
             shape,
             groups,
             one_way,
             grudge,
-        } = More::deserialize(MapAccessDeserializer::new(map))?;
+        } = Options::deserialize(MapAccessDeserializer::new(map))?;
         if shape == Shape::Groups && groups.len() < 2 && grudge.is_empty() {
             return Err(de::Error::custom(
                 "`groups` needs at least two sides, such as `groups: [[n1, n2], [n3]]`",
@@ -382,7 +382,7 @@ mod tests {
     }
 
     #[test]
-    fn every_shape_works_from_its_smallest_number_of_nodes_on() {
+    fn every_shape_needs_exactly_its_minimum_number_of_nodes() {
         for shape in [
             Shape::One,
             Shape::Minority,

@@ -23,7 +23,7 @@ pub(crate) struct View {
     pub(crate) leader: Option<String>,
     pub(crate) leaders: Vec<String>,
     /// The members, if they can change and the system reports them.
-    pub(crate) roster: Option<Configuration>,
+    pub(crate) members: Option<Configuration>,
     /// The union of the grudges of all active faults.
     pub(crate) grudges: Grudge,
     /// Nodes whose daemon is stopped or paused by an active fault.
@@ -40,30 +40,30 @@ impl View {
     /// The nodes that targets such as `one` and `minority` choose from.
     pub(crate) fn voters(&self) -> Vec<&String> {
         let votes = |node: &&String| {
-            let roster = self.roster.as_ref();
-            roster.is_none_or(|roster| roster.voters.contains(*node))
+            let members = self.members.as_ref();
+            members.is_none_or(|members| members.voters.contains(*node))
         };
         self.nodes.iter().filter(votes).collect()
     }
 
     pub(crate) fn learners(&self) -> Vec<String> {
-        let learners = self.roster.iter().flat_map(|roster| &roster.learners);
+        let learners = self.members.iter().flat_map(|members| &members.learners);
         learners.cloned().collect()
     }
 
     /// The nodes that respond and that no active fault stops or separates from the leader.
-    pub(crate) fn able(&self) -> BTreeSet<String> {
+    pub(crate) fn available(&self) -> BTreeSet<String> {
         let drops = |a: &str, b: &str| self.grudges.get(a).is_some_and(|from| from.contains(b));
         let apart = |a: &str, b: &str| drops(a, b) || drops(b, a);
-        let able = |node: &&String| {
+        let available = |node: &&String| {
             !self.down.contains(*node)
                 && self
                     .leader
                     .as_deref()
                     .is_none_or(|leader| !apart(leader, node))
         };
-        let reachable = self.roster.iter().flat_map(|roster| &roster.reachable);
-        reachable.filter(able).cloned().collect()
+        let reachable = self.members.iter().flat_map(|members| &members.reachable);
+        reachable.filter(available).cloned().collect()
     }
 
     pub(crate) fn leader(&self) -> Result<&str, NemesisError> {
@@ -177,7 +177,7 @@ pub(crate) enum Action {
         after: Duration,
     },
     Pause,
-    /// Restarts the daemon with other parameters of the system.
+    /// Restarts the daemon with new system parameters.
     Upgrade(BTreeMap<String, serde_json::Value>),
 }
 

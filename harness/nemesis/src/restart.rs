@@ -1,6 +1,6 @@
 //! Restart: restarts the daemons one after the other, as a rolling upgrade does.
 //!
-//! The fault ends when the last daemon has started, so there is nothing to heal.
+//! Installation ends when the last daemon has started. Healing starts any that stopped since.
 
 use std::time::Duration;
 

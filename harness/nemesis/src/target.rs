@@ -161,7 +161,7 @@ impl Target {
             });
         }
         if chosen.is_empty() {
-            return Err(NemesisError::NobodyLeft(self.to_string()));
+            return Err(NemesisError::NoTarget(self.to_string()));
         }
         chosen.sort_by_key(|name| view.nodes.iter().position(|node| node == name));
         chosen.dedup();
@@ -189,13 +189,13 @@ impl Serialize for Target {
 
 impl<'de> Deserialize<'de> for Target {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(Words)
+        deserializer.deserialize_any(TargetVisitor)
     }
 }
 
-struct Words;
+struct TargetVisitor;
 
-impl<'de> Visitor<'de> for Words {
+impl<'de> Visitor<'de> for TargetVisitor {
     type Value = Target;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -280,7 +280,7 @@ mod tests {
         assert!(!chosen.contains(&"n1".to_owned()));
         assert!(matches!(
             choose("minority", &["n1", "n2"]),
-            Err(NemesisError::NobodyLeft(_))
+            Err(NemesisError::NoTarget(_))
         ));
     }
 

@@ -35,7 +35,7 @@ impl Nemesis {
             }
             Ok(Action::Agent("arm", arguments))
         })?;
-        Ok(self.carry_out(&plan).await?.0)
+        Ok(self.execute(&plan).await?.0)
     }
 
     /// Waits until a trigger fires. Returns the node, and a description of the event.

@@ -1,7 +1,8 @@
-//! Upgrade: restarts nodes one after the other with other parameters of the system, and keeps their data.
+//! Upgrade: restarts nodes one after the other with new system parameters, and keeps their data.
 //!
-//! The parameters can select another version, newer or older, or change the configuration. The change
-//! stays, so there is nothing to heal. An upgrade of only some nodes leaves a cluster of mixed versions.
+//! The parameters can select another version, newer or older, or change the configuration. The
+//! change is permanent, so there is nothing to heal. An upgrade of only some nodes leaves a cluster
+//! of mixed versions.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -120,7 +121,7 @@ impl Nemesis {
         Ok(notes)
     }
 
-    /// Starts a node and waits until it is ready. Returns the problem if it does not get ready.
+    /// Starts a node and waits until it is ready. Returns the problem if it does not become ready.
     async fn start_upgraded(
         &self,
         node: &Node,

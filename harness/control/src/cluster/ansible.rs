@@ -137,7 +137,7 @@ fn groups_of<'a>(host: &str, groups: &'a BTreeMap<String, Group>) -> Vec<&'a str
         .iter()
         .filter(|(_, group)| group.hosts.contains(host));
     let mut next: Vec<&str> = own.map(|(name, _)| name.as_str()).collect();
-    // Bounded, because the groups of a mistaken file may contain each other.
+    // Bounded, because the groups of an invalid file may contain each other.
     for _ in 0..groups.len() {
         found.retain(|group| !next.contains(group));
         found.splice(0..0, next.iter().copied());
@@ -321,7 +321,7 @@ ansible_ssh_private_key_file=~/.ssh/all
     }
 
     #[test]
-    fn mistakes_name_their_line() {
+    fn errors_include_the_line_number() {
         let error = |text: &str| from_ini(text).unwrap_err();
         assert!(error("[db]\nn1 user\n").starts_with("line 2: expected key=value"));
         assert!(error("[db:hosts]\nn1\n").contains("expected [group]"));

@@ -1,7 +1,7 @@
 //! Daemons on hosts.
 //!
 //! A daemon keeps running when the connection ends. It is identified by its process id and start
-//! time. To kill or suspend it means to do so to all its processes, also those that it started in
+//! time. Killing or suspending it affects all its processes, including those that it started in
 //! sessions of their own.
 
 use std::collections::BTreeMap;
@@ -53,7 +53,7 @@ pub enum State {
     Ended,
 }
 
-/// The end of a daemon that no command had ended.
+/// An exit of a daemon that the harness did not cause.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Exit {
     /// The exit code, or 128 plus the number of the signal that killed the daemon.
@@ -187,14 +187,14 @@ impl Daemon {
         }))
     }
 
-    /// Forgets how often the daemon has ended by itself, and its log.
+    /// Deletes the daemon's log and the record of its exits.
     pub async fn forget(&self, session: &Session) -> Result<(), ControlError> {
         let exits = format!("{}.exits", self.pidfile);
         session.run(["rm", "-f", "--", &self.log, &exits]).await?;
         Ok(())
     }
 
-    /// Makes sure that nobody starts the daemon [again](Self::start_again): it must be deployed anew.
+    /// Prevents [restarts](Self::start_again) until the daemon is redeployed.
     pub async fn set_aside(&self, session: &Session) -> Result<(), ControlError> {
         let [record, copy] = self.records();
         session.run(["rm", "-f", "--", &record, &copy]).await?;

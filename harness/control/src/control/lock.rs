@@ -40,23 +40,23 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(15);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
 const RECONNECT_INTERVAL: Duration = Duration::from_secs(1);
 
-// How to lock a host. The script knows these words.
+// The locking modes of the script.
 const TAKE: &str = "take";
 const SEIZE: &str = "seize";
 /// After a lost connection.
 const RESUME: &str = "resume";
 
-/// What a command does with the cluster.
+/// The purpose for which a command locks the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Use {
-    /// Has to be alone on the cluster, such as `deploy` and `restore`.
+    /// Needs exclusive access, such as `deploy` and `restore`.
     Exclusive,
     /// Tests the system. Operators may work on the cluster meanwhile, and the run records it.
     Run,
     /// Changes nodes or members, such as `upgrade`. One operator at a time.
     Operate,
     /// Changes single nodes at once, such as `kill`, `resume` and `fault`. Allowed during a run and
-    /// during another operator's command, to test it or to help it on.
+    /// during another operator's command, to test it or to unblock it.
     Intervene,
 }
 

@@ -1,4 +1,4 @@
-# Locks this host for a command of the harness, as long as that sends heartbeats.
+# Locks this host for a command of the harness, for as long as the command sends heartbeats.
 #
 # The lock is a file USE.PID, which contains a description of the command. The process PID, which
 # runs this script, keeps the file locked. Without such a process, the file is stale.

@@ -37,7 +37,7 @@ pub use channel::Channel;
 pub use error::{ConnectProblem, ControlError};
 pub use session::{Call, Output, Session};
 
-/// How long [`Control::connect_responsive`] waits for a host at least, once another one has responded.
+/// The minimum timeout of [`Control::connect_responsive`], once the first host has responded.
 const SLOW_HOST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The sessions with the hosts of a cluster.

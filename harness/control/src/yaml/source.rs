@@ -301,7 +301,7 @@ fn suggestion(message: &str) -> Option<String> {
     nearest(given, quoted).map(|near| format!("did you mean `{near}`?"))
 }
 
-/// The candidate that `given` is probably a slip of.
+/// The closest candidate, if `given` looks like a misspelling of it.
 pub fn nearest<'a>(given: &str, candidates: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     candidates
         .map(|candidate| (edits(given, candidate), candidate))

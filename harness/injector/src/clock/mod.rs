@@ -25,7 +25,7 @@ use vdso::Vdso;
 
 pub(crate) struct Clock {
     state: Mutex<State>,
-    /// Set if a process may have seen another time than it should.
+    /// Set if a process may have read an unintended time.
     pub(crate) failure: OnceLock<String>,
 }
 

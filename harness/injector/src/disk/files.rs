@@ -1,4 +1,4 @@
-//! The files and folders that the kernel knows, and how a call passes to the folder below.
+//! The inodes and handles of the file system, backed by the folder below the mount point.
 //!
 //! Each known file is held open without access to its content (`O_PATH`). Its content is opened through
 //! `/proc/self/fd`, so that no path has to be remembered when files are renamed.
@@ -23,10 +23,10 @@ use super::gate::{Execute, Gate};
 use super::names::{Change, Entry, NameLog};
 use super::undo::UndoLog;
 
-/// How long the kernel may remember names and attributes. Nobody else changes the folder below.
+/// How long the kernel may remember names and attributes. Only power cuts bypass it.
 pub(super) const CACHE_TIMEOUT: Duration = Duration::from_secs(3600);
 
-/// The number of the top folder.
+/// The inode number of the mount's root.
 pub(super) const TOP: u64 = 1;
 
 #[derive(Clone)]
@@ -35,7 +35,7 @@ pub(super) struct Disk {
     pub(super) undo: Arc<Mutex<UndoLog>>,
     pub(super) names: Arc<Mutex<NameLog>>,
     pub(super) logs_names: bool,
-    /// The number of the top folder in the file system below.
+    /// The root's inode number in the backing file system.
     top: u64,
     pub(super) gate: Arc<Gate>,
 }
@@ -63,7 +63,7 @@ pub(super) enum Handle {
 pub(super) type Result<T> = std::result::Result<T, Errno>;
 
 impl Disk {
-    /// Opens a folder, over which the file system is mounted next.
+    /// Opens the backing folder. Call this before mounting over it.
     pub(super) fn over(
         folder: &Path,
         gate: Arc<Gate>,
@@ -237,8 +237,8 @@ impl Disk {
     }
 }
 
-/// The flags for opening a file below. The kernel has followed links and says where to write. It sends
-/// truncation and the fsync of synchronous writes as calls of their own.
+/// The flags for opening a backing file. The kernel has followed links and says where to write. It
+/// sends truncation and the fsync of synchronous writes as calls of their own.
 pub(super) fn flags_below(flags: i32) -> OFlags {
     let handled = OFlags::NOFOLLOW | OFlags::APPEND | OFlags::DIRECT | OFlags::SYNC | OFlags::TRUNC;
     (OFlags::from_bits_retain(flags as u32) - handled) | OFlags::CLOEXEC

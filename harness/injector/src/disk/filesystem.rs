@@ -1,4 +1,4 @@
-//! The calls of the file system: each passes on to the folder below, after the gate has let it through.
+//! The FUSE operations, forwarded to the backing folder. Reads, writes and syncs pass the gate.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
@@ -312,7 +312,7 @@ impl Filesystem for Disk {
             let read = how.and_then(|how| {
                 let mut content = vec![0; size as usize];
                 let mut length = 0;
-                // A short answer would mean the end of the file.
+                // A short read would mean the end of the file.
                 while length < content.len() {
                     match file.read_at(&mut content[length..], offset + length as u64) {
                         Ok(0) => break,

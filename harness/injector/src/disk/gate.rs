@@ -1,7 +1,8 @@
 //! Applies the active faults to reads, writes and syncs.
 //!
 //! A delayed call waits on a thread of its own. As on a real disk, signals do not interrupt it. It ends
-//! early only if the fault is healed or the caller is killed, which could not exit otherwise.
+//! early only if the fault is healed or the caller is killed. A killed caller cannot exit until its
+//! call returns.
 
 use std::fs::File;
 use std::sync::Arc;

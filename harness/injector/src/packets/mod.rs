@@ -1,4 +1,4 @@
-//! The packet engine: does in user space what netem does, for kernels without it.
+//! The packet engine: emulates netem in user space, for kernels without it.
 //!
 //! iptables sends the node's outgoing packets to a netfilter queue. The engine releases them late,
 //! damaged or twice. If it ends, the kernel lets all packets pass. If the queue overflows, the kernel
@@ -20,7 +20,7 @@ use socket2::{Domain, Protocol, Socket, Type};
 
 /// The length of the queue.
 const PACKETS_MAX: u32 = 10_000;
-/// Room for a full queue, in case the engine gets no processor for a while.
+/// Room for a full queue, in case the engine is not scheduled for a while.
 const BUFFER_BYTES: i32 = 32 << 20;
 /// Marks the copies, which iptables must not send to the queue.
 const MARK: u32 = 0x7a11;
@@ -82,7 +82,7 @@ fn open(number: u16) -> Result<(Queue, RawFd)> {
     Ok((queue, socket))
 }
 
-/// Flips a bit behind the IP header. A damaged header could send the packet to a stranger.
+/// Flips a bit after the IP header. A damaged header could send the packet to another host.
 fn corrupt(packet: &mut [u8]) {
     let header = match packet.first() {
         Some(first) if first >> 4 == 4 => usize::from(first & 15) * 4,
@@ -99,7 +99,7 @@ fn copy(socket: &Socket, packet: &[u8]) {
         && packet[0] >> 4 == 4
     {
         let to = SocketAddr::from((Ipv4Addr::new(a, b, c, d), 0));
-        // The network can lose it as well.
+        // A failed send is ordinary packet loss.
         let _ = socket.send_to(packet, &to.into());
     }
 }

@@ -56,7 +56,7 @@ impl Shape {
         rand::random::<f64>() < self.corrupt
     }
 
-    /// When to let a packet go on.
+    /// The time at which to release a packet.
     pub(crate) fn due(&mut self, now: Instant, bytes: usize) -> Instant {
         let mut due = now;
         if self.rate > 0.0 {
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn the_words_of_netem_are_understood() {
+    fn netem_options_are_parsed() {
         let shape = parse("delay 100000us 20000us reorder 5%").unwrap();
         assert_eq!(shape.delay, Duration::from_millis(100));
         assert_eq!(

@@ -30,7 +30,7 @@ const MATCHED_BYTES_MAX: usize = 1024;
 
 pub(crate) struct Relay {
     pub(crate) rules: Rules<MessageRule>,
-    /// Set if the relay has closed a connection although no rule said so.
+    /// Set if the relay has closed a connection because of an error of its own.
     pub(crate) failure: OnceLock<String>,
     frame: Option<Frame>,
     triggers: Arc<Triggers>,

@@ -41,31 +41,31 @@ pub fn plan(
     at_once: usize,
     seed: u64,
 ) -> Vec<PlannedFault> {
-    let mut turns: Vec<Turns<'_>> = schedules
+    let mut planners: Vec<Planner<'_>> = schedules
         .iter()
         .enumerate()
-        .map(|(entry, schedule)| Turns::new(entry, schedule, seed))
+        .map(|(entry, schedule)| Planner::new(entry, schedule, seed))
         .collect();
     let mut planned = Vec::new();
-    for turn in &mut turns {
-        for at in turn.schedule.at.clone() {
-            turn.take(at, lasts, at_once, &mut planned, false);
+    for planner in &mut planners {
+        for at in planner.schedule.at.clone() {
+            planner.take(at, lasts, at_once, &mut planned, false);
         }
     }
-    while let Some(turn) = turns
+    while let Some(planner) = planners
         .iter_mut()
-        .filter(|turn| turn.next < lasts)
-        .min_by_key(|turn| turn.next)
+        .filter(|planner| planner.next < lasts)
+        .min_by_key(|planner| planner.next)
     {
-        let at = turn.next;
-        turn.take(at, lasts, at_once, &mut planned, true);
+        let at = planner.next;
+        planner.take(at, lasts, at_once, &mut planned, true);
     }
     planned.sort_by_key(|due| (due.at, due.entry));
     planned
 }
 
 /// The planning state of one schedule.
-struct Turns<'a> {
+struct Planner<'a> {
     entry: usize,
     schedule: &'a Schedule,
     random: ChaCha8Rng,
@@ -74,14 +74,14 @@ struct Turns<'a> {
     count: u32,
 }
 
-impl<'a> Turns<'a> {
-    fn new(entry: usize, schedule: &'a Schedule, seed: u64) -> Turns<'a> {
+impl<'a> Planner<'a> {
+    fn new(entry: usize, schedule: &'a Schedule, seed: u64) -> Planner<'a> {
         let mut random = super::random(seed, "faults", entry as u64);
         // The first interval is shortened at random, so that not all schedules start together.
         let next = schedule.every.map_or(Duration::MAX, |every| {
             vary(every, &mut random).mul_f64(random.random_range(0.2..=1.0))
         });
-        Turns {
+        Planner {
             entry,
             schedule,
             random,

@@ -1,4 +1,4 @@
-//! The members of a cluster, and what a change of them does to its quorum.
+//! The members of a cluster, and the effect of membership changes on its quorum.
 //!
 //! This is the only place that knows when a change is safe. The operator's commands, the nemesis and
 //! the conditions of playbooks use it. It is pure: [`Members`](super::Members) talks to the nodes.
@@ -102,7 +102,7 @@ impl fmt::Display for ChangeStep {
     }
 }
 
-/// The number of votes that decide among this many voters.
+/// The size of a majority of this many voters.
 pub fn quorum(voters: usize) -> usize {
     voters / 2 + 1
 }
@@ -142,7 +142,7 @@ impl Configuration {
             .count()
     }
 
-    /// True if enough voters are up to decide.
+    /// True if a majority of the voters is available.
     pub fn has_quorum(&self) -> bool {
         self.available_voters() >= quorum(self.voters.len())
     }
@@ -153,7 +153,7 @@ impl Configuration {
         self.available_voters().saturating_sub(required)
     }
 
-    /// Such as `1 of 3 voters reachable, 2 required`.
+    /// A summary such as `1 of 3 voters reachable, 2 required`.
     pub fn votes(&self) -> String {
         let (available, all) = (self.available_voters(), self.voters.len());
         let what = if !self.unready.is_empty() {
@@ -291,7 +291,7 @@ impl Configuration {
         Ok(())
     }
 
-    /// True if a change has taken effect. A configuration does not tell this of a transfer.
+    /// True if a change has taken effect. Always false for a transfer, which changes no members.
     pub(super) fn shows(&self, change: Change, target: &str, other: Option<&str>) -> bool {
         !self.changing
             && match change {

@@ -141,7 +141,7 @@ pub struct DaemonDefinition {
     pub env: BTreeMap<String, String>,
     /// The file for its output.
     pub log: String,
-    /// Texts that reveal a crash if a line of the log has them, in addition to panics, assertions and
+    /// Strings in the log that indicate a crash, in addition to panics, assertions and
     /// sanitizer errors.
     #[serde(default)]
     pub crash_log: Vec<String>,
@@ -203,7 +203,7 @@ fn half_a_minute() -> Span {
 pub struct MembersDefinition {
     /// Reads the membership from a node.
     pub view: ViewDefinition,
-    /// When nodes start that are not initial members.
+    /// When to start the nodes that are not initial members.
     #[serde(default)]
     pub starts: Starts,
     /// Adds the target as a voter, even if it does not have the log yet.
@@ -215,7 +215,7 @@ pub struct MembersDefinition {
     /// Turns the target from a learner into a voter.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub promote: Option<Query>,
-    /// The target, a voter, becomes a learner.
+    /// Turns the target from a voter into a learner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub demote: Option<Query>,
     /// Removes the target.
@@ -285,7 +285,7 @@ impl<'de> Deserialize<'de> for Query {
     }
 }
 
-/// When nodes start that are not initial members.
+/// When to start the nodes that are not initial members.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Starts {
@@ -316,8 +316,8 @@ pub struct ViewDefinition {
     /// True if the responding node has lost its data, and with it its vote.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wiped: Option<String>,
-    /// Identifies the cluster that the node's data belongs to. Nodes that report another one than most
-    /// voters are not counted as members.
+    /// Identifies the cluster that the node's data belongs to. Nodes that report a different
+    /// cluster than most voters are not counted as members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history: Option<String>,
     /// A number that grows with every change. If nodes disagree, the greatest version wins; without

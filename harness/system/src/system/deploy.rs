@@ -37,7 +37,7 @@ pub struct Deployment {
     layers: BTreeSet<injector::Layer>,
     /// The nodes on which the injector was started.
     injected: OnceLock<Vec<String>>,
-    /// The secret that the nodes share, once it was needed.
+    /// The secret that the nodes share. Read or generated on first use.
     secret: OnceCell<String>,
     /// The nodes that were upgraded, and the system with their parameters.
     upgraded: Mutex<BTreeMap<String, System>>,
@@ -74,7 +74,7 @@ impl Deployment {
         })
     }
 
-    /// Lets [`up`](Self::up) start these parts of the injector on each node.
+    /// Makes [`up`](Self::up) start these parts of the injector on each node.
     #[must_use]
     pub fn with_layers(mut self, layers: BTreeSet<injector::Layer>) -> Deployment {
         self.layers = layers;
@@ -113,7 +113,7 @@ impl Deployment {
         &self.daemons
     }
 
-    /// The versions of the system's packages, as far as they can be found out.
+    /// The versions of the system's packages, where available.
     pub async fn package_versions(&self) -> BTreeMap<String, String> {
         let definition = &self.system.definition;
         let exec = definition.client.exec.as_ref();
@@ -163,7 +163,7 @@ impl Deployment {
     }
 
     /// Installs the system, starts it, and waits until the founders of the cluster are ready.
-    /// Everything that this put on their disks is synced.
+    /// Then syncs the nodes' data and configuration.
     pub async fn up(&self, probes: &Probes) -> Result<()> {
         let nodes: Vec<&Node> = self.system.nodes.iter().collect();
         // Nodes of an earlier cluster that still run on other hosts must not join this one.
@@ -268,7 +268,7 @@ impl Deployment {
         self.reset(node, &self.system.node_context(node)).await
     }
 
-    /// Copies a system's files to a node. True if it did not have all of them.
+    /// Copies a system's files to a node. Returns true if any file changed.
     async fn upload(&self, system: &System, node: &Node) -> Result<bool> {
         let mut changed = false;
         for upload in system.uploads(node)? {
@@ -283,7 +283,7 @@ impl Deployment {
         Ok(changed)
     }
 
-    /// Gives a node the programs, files and command that follow from other parameters, and keeps its data.
+    /// Updates a node's programs, files and command for new parameters, and keeps its data.
     /// They take effect with the daemon's next start. Returns false if nothing has changed.
     pub async fn upgrade(
         &self,
@@ -461,8 +461,8 @@ impl Deployment {
         Ok(found)
     }
 
-    /// The lines of each kernel's log about processes that it killed for lack of memory, since this long
-    /// ago. Empty if the log cannot be read.
+    /// The lines of each kernel's log about processes that it killed for lack of memory, within the
+    /// last `since`. Empty if the log cannot be read.
     pub async fn memory_kills(&self, since: Duration) -> BTreeMap<String, Vec<String>> {
         let script = "read -r up _ </proc/uptime
             dmesg 2>/dev/null | awk -F '[][]' -v start=\"$up\" -v ago=\"$1\" \

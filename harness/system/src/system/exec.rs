@@ -3,7 +3,7 @@
 //! It reads one JSON object per line,
 //! `{"workload":"register","f":"read","key":"k1","value":null,"process":3,"node":{"name":"n1","id":1,"address":"10.0.0.1"}}`,
 //! and responds with one line, `{"type":"ok","value":5}`, `{"type":"fail","error":"refused"}` or
-//! `{"type":"info","error":"timeout"}`. What it writes to stderr is appended to a log file.
+//! `{"type":"info","error":"timeout"}`. Its stderr is appended to a log file.
 //!
 //! Usually one instance runs for each logical process, and speaks on stdin and stdout. If it exits or
 //! times out, the outcome is `info`, and the next operation starts a new instance. With `shared: true`,
@@ -54,7 +54,7 @@ const LOG_LINES: usize = 8;
 pub struct ExecClient {
     system: Arc<System>,
     kind: &'static str,
-    /// The folder for what the programs write to stderr.
+    /// The folder for the programs' stderr logs.
     logs: PathBuf,
     /// The program that serves all processes, with `shared: true`.
     shared: Mutex<Option<SharedProgram>>,
@@ -78,7 +78,7 @@ pub struct ExecConnection {
 
 #[derive(Debug)]
 enum Running {
-    /// A program of the process' own.
+    /// A program that serves only this process.
     Own(Box<OwnProgram>),
     /// A connection to a program that serves all processes.
     Shared(BufReader<UnixStream>),
@@ -145,7 +145,7 @@ impl ExecClient {
         }
     }
 
-    /// Creates the connection of a process, which has a number. Nothing is started yet.
+    /// Creates the connection of client `number`. Nothing is started yet.
     pub(super) fn connect(self: &Arc<Self>, number: usize, node: usize) -> ExecConnection {
         let log = if self.definition().shared {
             format!("client-{}.log", self.kind)
@@ -390,8 +390,8 @@ impl Running {
         }
     }
 
-    /// A line that the program wrote without being asked. It would be taken for the answer to the next
-    /// operation, and each later answer for that to the operation after its own.
+    /// A line that the program wrote without being asked. It would shift all later answers by one
+    /// operation.
     async fn unread_line(&mut self, limit: Duration) -> Option<String> {
         fn has_more(output: &BufReader<impl AsyncRead + AsFd>) -> bool {
             !output.buffer().is_empty()

@@ -1,4 +1,4 @@
-//! The local files that a system needs: what is uploaded to its nodes, and its client program.
+//! The local files that a system needs: uploads for its nodes, and its client program.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -10,7 +10,7 @@ use ordeal_control::packages::ReleasePackage;
 
 use super::{Node, System, argument};
 
-/// Extensions of scripts, by which an argument of the client's command is known to be a file.
+/// Extensions that identify an argument of the client's command as a script file.
 const SCRIPTS: [&str; 9] = ["py", "sh", "rb", "js", "mjs", "pl", "lua", "php", "jar"];
 
 /// A file to copy to one node.
@@ -71,7 +71,7 @@ impl System {
         }
     }
 
-    /// Checks that every file exists that is uploaded to hosts of this kind, and the client program.
+    /// Checks that the client program and all uploads for hosts of this kind exist.
     pub fn check_files(&self, kind: Kind) -> Result<()> {
         if self.definition.install.build.is_some() {
             // They are built before the run.

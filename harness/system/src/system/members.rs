@@ -10,7 +10,7 @@ use minijinja::value::{Serde, Value};
 use super::configuration::{Change, ChangeStep, Configuration, Join};
 use super::definition::{MembersDefinition, Query};
 use super::lint::{MEMBER, NODE, PROBE};
-use super::probe::{leaders, most};
+use super::probe::{leaders, likeliest_leader};
 use super::query::{CompiledQuery, Timeouts};
 use super::template::Expr;
 use super::{Deployment, Node, Probes, System};
@@ -19,10 +19,10 @@ use super::{Deployment, Node, Probes, System};
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Interval between checks whether a change has taken effect.
-const ASK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A learner this close to the end of the log has caught up: a growing log is never fully reached.
-const LAG_ENOUGH: u64 = 64;
+const CAUGHT_UP_LAG_MAX: u64 = 64;
 
 impl MembersDefinition {
     /// The changes that the system supports, by name.
@@ -41,7 +41,7 @@ impl MembersDefinition {
         known.filter_map(|(change, request)| Some((change.name(), request.as_ref()?)))
     }
 
-    /// How a new voter joins if nothing else is asked for: as a learner, if the system has learners.
+    /// The default way for a new voter to join: as a learner, if the system has learners.
     pub fn usual_join(&self) -> Join {
         if self.add.is_some() && self.add_learner.is_none() {
             Join::VoteAtOnce
@@ -95,7 +95,7 @@ impl Members {
         let query = Query::one_of(view.http.as_ref(), view.command.as_ref())?;
         let engine = &system.engine;
         let names = [&PROBE[..], &["target"]].concat();
-        let perhaps = |text: &Option<String>| {
+        let optional = |text: &Option<String>| {
             let compiled = text.as_ref().map(|text| engine.expression(text, &names));
             compiled.transpose()
         };
@@ -103,14 +103,14 @@ impl Members {
             view: CompiledView {
                 query: CompiledQuery::new(&system, &query, &NODE)?,
                 voters: engine.expression(&view.voters, &names)?,
-                version: perhaps(&view.version)?,
-                learners: perhaps(&view.learners)?,
-                changing: perhaps(&view.changing)?,
-                wiped: perhaps(&view.wiped)?,
-                history: perhaps(&view.history)?,
-                lag: perhaps(&view.lag)?,
+                version: optional(&view.version)?,
+                learners: optional(&view.learners)?,
+                changing: optional(&view.changing)?,
+                wiped: optional(&view.wiped)?,
+                history: optional(&view.history)?,
+                lag: optional(&view.lag)?,
             },
-            again: perhaps(&definition.again)?,
+            again: optional(&definition.again)?,
             probes,
             deployment,
             definition,
@@ -133,7 +133,7 @@ impl Members {
         let asked = self.system.nodes.iter().map(|node| self.answer(node));
         let (answers, mut groups) = tokio::join!(join_all(asked), self.probes.votes());
         let answers = self.system.nodes.iter().zip(answers);
-        let mut answers: BTreeMap<&str, Answered> = answers
+        let mut answers: BTreeMap<&str, NodeReport> = answers
             .filter_map(|(node, answer)| {
                 let answer = answer.ok()?;
                 let view = self.read(node, &answer).ok()?;
@@ -143,12 +143,12 @@ impl Members {
                 let history = history
                     .filter(Value::is_true)
                     .map(|history| history.to_string());
-                let answered = Answered {
+                let report = NodeReport {
                     answer,
                     view,
                     history,
                 };
-                Some((node.name.as_str(), answered))
+                Some((node.name.as_str(), report))
             })
             .collect();
         let responding = answers.keys().map(ToString::to_string).collect();
@@ -157,7 +157,10 @@ impl Members {
         for votes in &mut groups {
             votes.retain(|(node, _)| !strangers.contains(node));
         }
-        let configuration = self.latest(&answers, groups.first().and_then(|votes| most(votes)));
+        let configuration = self.latest(
+            &answers,
+            groups.first().and_then(|votes| likeliest_leader(votes)),
+        );
         let configuration = configuration.map(|configuration| Configuration {
             strangers,
             ..configuration
@@ -166,7 +169,7 @@ impl Members {
             let known = configuration.as_ref();
             known.is_none_or(|configuration| configuration.contains(node))
         };
-        // A node that was removed may believe in an old leader.
+        // A node that was removed may still report an old leader.
         for votes in &mut groups {
             votes.retain(|(node, _)| member(node));
         }
@@ -190,14 +193,10 @@ impl Members {
     /// else the one that most nodes report.
     fn latest(
         &self,
-        answers: &BTreeMap<&str, Answered>,
+        answers: &BTreeMap<&str, NodeReport>,
         leader: Option<&str>,
     ) -> Option<Configuration> {
-        let views = || {
-            answers
-                .iter()
-                .map(|(node, answered)| (*node, &answered.view))
-        };
+        let views = || answers.iter().map(|(node, report)| (*node, &report.view));
         // A node that waits to be added knows no members.
         let candidates = views().filter(|(_, view)| !view.voters.is_empty());
         let (_, latest) = candidates.max_by_key(|(node, view)| {
@@ -216,7 +215,7 @@ impl Members {
             reachable.extend(names.filter(|name| !latest.contains(name)));
         }
         // Only the node itself knows that it lost its data.
-        let wiped = answers.values().flat_map(|answered| &answered.view.wiped);
+        let wiped = answers.values().flat_map(|report| &report.view.wiped);
         Some(Configuration {
             wiped: wiped
                 .filter(|node| latest.voters.contains(*node))
@@ -249,13 +248,13 @@ impl Members {
     /// True if a member has the log, according to the leader.
     pub async fn has_caught_up(&self, node: &str) -> bool {
         let lag = self.observe().await.lags.remove(node);
-        lag.is_some_and(|lag| lag <= LAG_ENOUGH)
+        lag.is_some_and(|lag| lag <= CAUGHT_UP_LAG_MAX)
     }
 
     /// Takes one step of a change and waits until it has taken effect.
     ///
     /// Learners get the time `catch_up` to receive the log, or else the system's usual limit.
-    /// `progress` is told how many entries they lack.
+    /// `progress` receives the number of missing entries.
     pub async fn take(
         &self,
         step: &ChangeStep,
@@ -294,7 +293,7 @@ impl Members {
             let lag = self.observe().await.lags.remove(node);
             if let Some(lag) = lag {
                 progress(lag);
-                if lag <= LAG_ENOUGH {
+                if lag <= CAUGHT_UP_LAG_MAX {
                     return Ok(());
                 }
             }
@@ -304,7 +303,7 @@ impl Members {
                     "{node} timed out after {within:?} catching up: it lacks {lag} entries"
                 ));
             }
-            tokio::time::sleep(ASK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -331,22 +330,22 @@ impl Members {
             if self.is_done(change, target, other).await {
                 if tried && !accepted {
                     // It was accepted, and the response was lost.
-                    self.admit(change, target).await?;
+                    self.start_added(change, target).await?;
                 }
-                return self.dismiss(change, target, other).await;
+                return self.stop_removed(change, target, other).await;
             }
             if !accepted && let Some(leader) = self.coordinator(target).await {
                 tried = true;
                 match self.ask(&request, leader, target, other).await {
                     Ok(()) => {
                         accepted = true;
-                        self.admit(change, target).await?;
+                        self.start_added(change, target).await?;
                     }
                     Err(Refusal::Final(why)) => return Err(format!("{name} {target}: {why}")),
                     Err(Refusal::Temporary(why)) => problem = why,
                 }
             }
-            tokio::time::sleep(ASK_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         if accepted {
             problem = "the change was accepted but has not taken effect".into();
@@ -357,7 +356,7 @@ impl Members {
     }
 
     /// Starts a node that has been added, if it did not run before.
-    async fn admit(&self, change: Change, target: &str) -> Result<(), String> {
+    async fn start_added(&self, change: Change, target: &str) -> Result<(), String> {
         if !matches!(change, Change::Add | Change::AddLearner) || !self.system.starts_when_added() {
             return Ok(());
         }
@@ -372,7 +371,7 @@ impl Members {
     }
 
     /// Stops a node that has been removed, in systems where only members run.
-    async fn dismiss(
+    async fn stop_removed(
         &self,
         change: Change,
         target: &str,
@@ -517,7 +516,7 @@ impl Members {
     }
 }
 
-/// What the nodes of a system report about its members.
+/// The members and leaders, as reported by the nodes.
 #[derive(Clone, Debug, Default)]
 pub struct Observation {
     /// None if no node reports any members.
@@ -533,7 +532,7 @@ pub struct Observation {
 }
 
 /// A node's response to the view's request.
-struct Answered {
+struct NodeReport {
     answer: Value,
     /// The members that it reports.
     view: Configuration,
@@ -542,19 +541,19 @@ struct Answered {
 }
 
 /// The nodes whose data belongs to another cluster than that of most voters.
-fn strangers(answers: &BTreeMap<&str, Answered>) -> BTreeSet<String> {
+fn strangers(answers: &BTreeMap<&str, NodeReport>) -> BTreeSet<String> {
     let mut voters: BTreeMap<&str, (usize, u64)> = BTreeMap::new();
-    for (node, answered) in answers {
-        if let Some(history) = &answered.history {
+    for (node, report) in answers {
+        if let Some(history) = &report.history {
             let (count, version) = voters.entry(history).or_default();
-            *count += usize::from(answered.view.voters.contains(*node));
-            *version = answered.view.version.max(*version);
+            *count += usize::from(report.view.voters.contains(*node));
+            *version = report.view.version.max(*version);
         }
     }
     let ours = voters.into_iter().max_by_key(|(_, voters)| *voters);
     let ours = ours.map(|(history, _)| history.to_owned());
-    let differs = |answered: &Answered| answered.history.is_some() && answered.history != ours;
-    let strangers = answers.iter().filter(|(_, answered)| differs(answered));
+    let differs = |report: &NodeReport| report.history.is_some() && report.history != ours;
+    let strangers = answers.iter().filter(|(_, report)| differs(report));
     strangers.map(|(node, _)| (*node).to_owned()).collect()
 }
 
@@ -572,9 +571,9 @@ mod tests {
 
     #[test]
     fn a_node_with_other_data_than_most_voters_is_a_stranger() {
-        let answered = |node: &'static str, voters: &str, history: Option<&str>| {
+        let report = |node: &'static str, voters: &str, history: Option<&str>| {
             let voters = voters.split(' ').map(str::to_owned).collect();
-            let answered = Answered {
+            let report = NodeReport {
                 answer: Value::UNDEFINED,
                 view: Configuration {
                     voters,
@@ -582,13 +581,13 @@ mod tests {
                 },
                 history: history.map(str::to_owned),
             };
-            (node, answered)
+            (node, report)
         };
         let nodes = [
-            answered("n1", "n1", Some("restored")),
-            answered("n2", "n1 n2 n3", Some("old")),
-            answered("n3", "n1 n2 n3", Some("old")),
-            answered("n4", "", None),
+            report("n1", "n1", Some("restored")),
+            report("n2", "n1 n2 n3", Some("old")),
+            report("n3", "n1 n2 n3", Some("old")),
+            report("n4", "", None),
         ];
         assert_eq!(strangers(&nodes.into()), ["n1".to_owned()].into());
     }

@@ -118,7 +118,7 @@ impl System {
         minijinja::context! { node, nodes, founders, members }
     }
 
-    /// Like [`node_context`](Self::node_context), with the node `leader` if the system can tell it.
+    /// Like [`node_context`](Self::node_context), with the node `leader` if the system reports one.
     async fn leader_context(&self, node: &Node, probes: &Probes) -> anyhow::Result<Value> {
         let context = self.node_context(node);
         if self.definition.leader.is_none() {

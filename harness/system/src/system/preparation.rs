@@ -20,26 +20,26 @@ use crate::shipped;
 const PYTHON: &str = "/usr/bin/python3";
 
 impl System {
-    /// Installs and builds what a run needs on this machine. `tell` gets a line for each step that takes
+    /// Installs and builds what a run needs on this machine. `progress` gets a line for each step that takes
     /// long. The nodes of a lab use this machine's packages; other hosts install their own.
-    pub fn prepare_machine(&self, kind: Kind, tell: &dyn Fn(&str)) -> Result<()> {
+    pub fn prepare_machine(&self, kind: Kind, progress: &dyn Fn(&str)) -> Result<()> {
         let install = &self.definition.install;
         if let Some(build) = &install.build {
-            install_missing(&build.packages, tell)?;
+            install_missing(&build.packages, progress)?;
         }
         if kind == Kind::Lab {
-            install_missing(&install.packages, tell)?;
+            install_missing(&install.packages, progress)?;
         }
         for upload in self.all_uploads()? {
             if let Some(package) = upload.package.filter(|package| package.version().is_none()) {
-                tell(&format!(
+                progress(&format!(
                     "download {} of Debian {}",
                     package.name, package.release
                 ));
                 package.unpack().map_err(anyhow::Error::msg)?;
             }
         }
-        self.prepare_clients(tell)?;
+        self.prepare_clients(progress)?;
         for command in install.build.iter().flat_map(|build| &build.commands) {
             let argv = argument::render(&self.engine, command, &Value::from(()));
             let argv = argv.map_err(|why| anyhow!("install: build: {why}"))?;
@@ -50,22 +50,22 @@ impl System {
     }
 
     /// Installs the libraries of the client program on this machine.
-    pub fn prepare_clients(&self, tell: &dyn Fn(&str)) -> Result<()> {
+    pub fn prepare_clients(&self, progress: &dyn Fn(&str)) -> Result<()> {
         let Some(exec) = &self.definition.client.exec else {
             return Ok(());
         };
-        install_missing(&exec.packages, tell)?;
+        install_missing(&exec.packages, progress)?;
         if !exec.python.is_empty() {
-            install_python(&exec.python, tell)?;
+            install_python(&exec.python, progress)?;
         }
         Ok(())
     }
 }
 
-fn install_missing(needed: &BTreeMap<String, String>, tell: &dyn Fn(&str)) -> Result<()> {
+fn install_missing(needed: &BTreeMap<String, String>, progress: &dyn Fn(&str)) -> Result<()> {
     let missing = packages::missing(needed);
     if !missing.is_empty() {
-        tell(&format!("install {}", missing.join(" ")));
+        progress(&format!("install {}", missing.join(" ")));
         packages::install(&missing).map_err(anyhow::Error::msg)?;
     }
     Ok(())
@@ -94,7 +94,7 @@ fn python_folder(packages: &[String]) -> PathBuf {
 }
 
 /// Creates a Python environment with these packages, unless it exists.
-fn install_python(packages: &[String], tell: &dyn Fn(&str)) -> Result<()> {
+fn install_python(packages: &[String], progress: &dyn Fn(&str)) -> Result<()> {
     let folder = python_folder(packages);
     let complete = folder.join("complete");
     fs::create_dir_all(&folder)?;
@@ -104,7 +104,7 @@ fn install_python(packages: &[String], tell: &dyn Fn(&str)) -> Result<()> {
     if complete.exists() {
         return Ok(());
     }
-    tell(&format!("install Python packages: {}", packages.join(" ")));
+    progress(&format!("install Python packages: {}", packages.join(" ")));
     let here = Path::new("/");
     let python = |arguments: &[&str]| run(&[&[PYTHON][..], arguments].concat(), here);
     if python(&["-c", "import ensurepip, venv"]).is_err() {
@@ -134,9 +134,9 @@ fn run(argv: &[&str], folder: &Path) -> Result<()> {
     if output.status.success() {
         return Ok(());
     }
-    let said = [output.stdout, output.stderr].concat();
-    let said = String::from_utf8_lossy(&said);
-    let lines: Vec<&str> = said.trim().lines().collect();
+    let text = [output.stdout, output.stderr].concat();
+    let text = String::from_utf8_lossy(&text);
+    let lines: Vec<&str> = text.trim().lines().collect();
     let last = lines[lines.len().saturating_sub(20)..].join("\n");
     bail!("`{}` failed: {}\n{last}", argv.join(" "), output.status);
 }

@@ -121,7 +121,7 @@ impl Probes {
         leaders(&self.votes().await)
     }
 
-    /// For each group, the nodes that know its leader, and which one.
+    /// For each group, the leader that each node reports.
     pub(super) async fn votes(&self) -> Vec<Votes> {
         let Some(leader) = &self.leader else {
             return Vec::new();
@@ -183,8 +183,8 @@ impl Probes {
         Ok((numbers.collect(), context))
     }
 
-    /// A node's position in the log, and a hash of its data at that position. None if the system does not
-    /// describe how to find out.
+    /// A node's position in the log, and a hash of its data at that position. None if the system
+    /// has no `state` probe.
     pub async fn state(&self, node: &Node) -> Option<Result<(String, String), String>> {
         let answer = self.ask(self.state.as_ref()?, node).await;
         Some(answer.and_then(|answer| {
@@ -230,20 +230,20 @@ impl Probes {
     }
 }
 
-/// The nodes that know a leader, and which one.
+/// Pairs of a node and the leader that it reports.
 pub(super) type Votes = Vec<(String, String)>;
 
 /// The nodes that lead a group, in the order of the groups.
 pub(super) fn leaders(groups: &[Votes]) -> Vec<String> {
     let mut seen = BTreeSet::new();
-    let leaders = groups.iter().filter_map(|votes| most(votes));
+    let leaders = groups.iter().filter_map(|votes| likeliest_leader(votes));
     let leaders = leaders.filter(|leader| seen.insert(*leader));
     leaders.map(str::to_owned).collect()
 }
 
-/// The leader that most nodes name. One that knows that it leads comes before one that others still
-/// believe in.
-pub(super) fn most(votes: &[(String, String)]) -> Option<&str> {
+/// The leader that most nodes name. A node that names itself takes precedence over one that only
+/// others name.
+pub(super) fn likeliest_leader(votes: &[(String, String)]) -> Option<&str> {
     let mut counts: BTreeMap<&str, (bool, usize)> = BTreeMap::new();
     for (node, leader) in votes {
         let (leads, count) = counts.entry(leader).or_default();
@@ -292,7 +292,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_dead_leader_is_not_the_leader_because_others_still_name_it() {
+    fn a_live_leader_takes_precedence_over_stale_reports() {
         let votes = |votes: &[(&str, &str)]| -> Vec<(String, String)> {
             let votes = votes.iter();
             votes
@@ -306,7 +306,7 @@ mod tests {
             (&[], None),
         ];
         for (named, leader) in cases {
-            assert_eq!(most(&votes(named)), leader, "{named:?}");
+            assert_eq!(likeliest_leader(&votes(named)), leader, "{named:?}");
         }
     }
 }

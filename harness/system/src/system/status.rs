@@ -29,7 +29,8 @@ impl StatusCondition {
             .map(StatusCondition)
     }
 
-    /// Waits until the condition holds. It does not while the node fails to answer or lacks a value.
+    /// Waits until the condition holds. It counts as false while the node fails to answer or lacks
+    /// a value.
     pub async fn wait(&self, probes: &Probes, node: &Node) {
         let mut first = None;
         loop {

@@ -34,7 +34,7 @@ pub struct Load {
     /// default, each client starts the next operation when the previous one completes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate: Option<Rate>,
-    /// Clients whose node refuses an operation, because it is not the leader, go on with the leader.
+    /// Clients whose node refuses an operation, because it is not the leader, switch to the leader.
     /// If false, they stay with their node.
     #[serde(default = "yes")]
     pub follow_leader: bool,

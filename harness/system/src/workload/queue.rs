@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::GeneratorContext;
 use crate::generator::{Completion, Generator, Invocation};
 
-/// A queue counts as drained after this many empty or failed dequeues in a row.
+/// Draining a queue stops after this many empty or failed dequeues in a row.
 const MISSES_MAX: u32 = 5;
 
 /// Dequeues until all queues are empty, one queue after the other.

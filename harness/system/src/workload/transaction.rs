@@ -14,7 +14,7 @@ use super::GeneratorContext;
 use crate::generator::{Generator, Invocation, Unique};
 
 /// The number of transactions, over all processes, after which a key is replaced.
-const KEY_LIVES: u64 = 100;
+const TRANSACTIONS_PER_KEY: u64 = 100;
 
 #[derive(Debug)]
 pub(super) struct Transactions {
@@ -48,7 +48,7 @@ impl Transactions {
 /// would go unnoticed.
 pub(super) fn final_reads(context: GeneratorContext<'_>, invoked: u64) -> Vec<Invocation> {
     let (slot, prefix) = (context.slot, context.prefix());
-    let keys = (invoked * slot.of as u64 / KEY_LIVES) as usize + context.key_count();
+    let keys = (invoked * slot.of as u64 / TRANSACTIONS_PER_KEY) as usize + context.key_count();
     let read = |key| json!([["r", format!("{prefix}{key}"), null]]);
     (0..keys)
         .rev()
@@ -58,7 +58,7 @@ pub(super) fn final_reads(context: GeneratorContext<'_>, invoked: u64) -> Vec<In
 
 impl Generator for Transactions {
     fn next(&mut self) -> Option<Invocation> {
-        let oldest = self.count * self.processes / KEY_LIVES;
+        let oldest = self.count * self.processes / TRANSACTIONS_PER_KEY;
         self.count += 1;
         let length = self.random.random_range(1..=self.length_max);
         let mut operations: Vec<Value> = Vec::with_capacity(length + 1);

@@ -23,7 +23,7 @@
 //! With `--disk`, `/var/lib` is a small ext4 file system in a file on that disk. It can be filled up
 //! and can lose unsynced writes.
 //!
-//! Killing a node's init is a power cut: the node is gone, its disk is kept.
+//! Killing a node's init ends all its processes. Its disk is kept, including unsynced writes.
 
 mod control;
 mod keys;
