@@ -9,6 +9,7 @@
     reason = "they panic if the output is closed"
 )]
 
+mod campaign;
 mod cause;
 pub mod cli;
 pub mod doctor;

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use super::summary::RunSummary;
+use crate::campaign::{CampaignRun, without_repeats};
 use crate::record::Mark;
 use crate::verdict::Results;
 
@@ -30,10 +31,14 @@ struct Row<'a> {
 }
 
 impl<'a> Campaign<'a> {
+    /// `runs` must have the newest run first.
     pub(super) fn new(runs: &[&'a RunSummary]) -> Self {
         let mut groups = BTreeMap::new();
+        let counted = counted(runs);
         for &run in runs {
-            if let Some(mark) = &run.mark {
+            if let Some(mark) = &run.mark
+                && counted.contains(&run.run)
+            {
                 groups
                     .entry(&mark.labels)
                     .or_insert((mark, Vec::new()))
@@ -55,6 +60,24 @@ impl<'a> Campaign<'a> {
             rows: rows.collect(),
         }
     }
+}
+
+/// The names of the runs that count: one for each combination and seed, chosen as by `ordeal runs
+/// --campaign`. If none has results, the newest one is shown.
+fn counted(runs: &[&RunSummary]) -> BTreeSet<String> {
+    let (mut names, mut finished) = (BTreeMap::new(), Vec::new());
+    for run in runs.iter().rev() {
+        if let Some(mark) = &run.mark {
+            names.insert((mark.labels.clone(), run.seed), run.run.clone());
+        }
+        if let Ok(record) = run.folder.read_json("run.json") {
+            finished.extend(CampaignRun::read(&run.folder, record));
+        }
+    }
+    for run in without_repeats(finished) {
+        names.insert((run.labels, run.seed), run.run);
+    }
+    names.into_values().collect()
 }
 
 fn row<'a>(mark: &'a Mark, runs: Vec<&'a RunSummary>) -> Row<'a> {

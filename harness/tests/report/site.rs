@@ -46,6 +46,16 @@ impl Server {
         folder
     }
 
+    /// Adds a run of the campaign `bugs` that is expected to find a bug.
+    fn add_to_campaign(&self, plan: &Plan, bug: &str) {
+        let file = self.add(plan).join("run.json");
+        let mut run: Value =
+            serde_json::from_slice(&fs::read(&file).expect("a run")).expect("JSON");
+        run["mark"] = json!({"campaign": "bugs", "number": 1, "of": 2, "labels": {"bug": bug},
+            "expected": "invalid"});
+        fs::write(file, run.to_string()).expect("the folder is ours");
+    }
+
     fn url(&self, path: &str) -> String {
         format!("http://{}/{path}", self.address)
     }
@@ -76,12 +86,7 @@ fn runs_are_compared_scored_and_exported() {
         Plan::new("escaped"),
         Plan::broken("caught", Broken::LostItem),
     ] {
-        let file = server.add(&plan).join("run.json");
-        let mut run: Value =
-            serde_json::from_slice(&fs::read(&file).expect("a run")).expect("JSON");
-        run["mark"] = json!({"campaign": "bugs", "number": 1, "of": 2,
-                             "labels": {"bug": plan.name}, "expected": "invalid"});
-        fs::write(file, run.to_string()).expect("the folder is ours");
+        server.add_to_campaign(&plan, plan.name);
     }
     browser.open(&server.url("?verdict=invalid"));
     browser.expect_text("main", "1 of 2 runs");
@@ -106,6 +111,16 @@ fn runs_are_compared_scored_and_exported() {
         browser.click("a.invalid");
         browser.expect_text(".call", "enqueue 7");
     }
+}
+
+#[test]
+fn repeating_a_shard_does_not_improve_the_score() {
+    let server = Server::start();
+    server.add_to_campaign(&Plan::new("attempt-1"), "same");
+    server.add_to_campaign(&Plan::broken("attempt-2", Broken::LostItem), "same");
+    let page = server.get("/campaign-bugs.html", "localhost");
+    assert!(page.contains("0 of 1"), "{page}");
+    assert!(page.contains("attempt-1") && !page.contains("attempt-2"));
 }
 
 #[test]

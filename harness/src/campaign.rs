@@ -1,0 +1,153 @@
+//! The stored runs of a campaign, and which one counts if a run was repeated.
+
+use std::collections::BTreeMap;
+
+use ordeal_checker::Verdict;
+use serde::Serialize;
+
+use crate::record::RunRecord;
+use crate::store::RunFolder;
+use crate::verdict::Results;
+
+/// The results of one run.
+#[derive(Debug, Clone, Serialize)]
+pub(crate) struct CampaignRun {
+    pub(crate) number: usize,
+    pub(crate) labels: BTreeMap<String, String>,
+    pub(crate) seed: u64,
+    pub(crate) run: String,
+    pub(crate) verdict: Verdict,
+    /// The verdict that the campaign expects.
+    pub(crate) expected: Verdict,
+    pub(crate) exit_code: u8,
+    /// False if the run has to be repeated: it was interrupted, or the harness failed.
+    pub(crate) is_complete: bool,
+    #[serde(skip)]
+    pub(crate) plan: String,
+    /// Digests of the uploaded programs.
+    #[serde(skip)]
+    pub(crate) build: BTreeMap<String, String>,
+    pub(crate) ops: u64,
+    /// Operations per second.
+    pub(crate) rate: f64,
+    /// The longest time without a successful operation, in seconds.
+    pub(crate) outage: f64,
+    /// Median and 99th percentile in milliseconds, by function.
+    pub(crate) latency: BTreeMap<String, (f64, f64)>,
+    /// Seconds from the start of the clients until a violation was proven.
+    pub(crate) caught_after: Option<f64>,
+    /// The violation that was found.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) found: Option<String>,
+    /// Versions of the system's packages.
+    pub(crate) versions: BTreeMap<String, String>,
+}
+
+impl CampaignRun {
+    /// Reads a finished run of a campaign. Returns `None` for any other run.
+    pub(crate) fn read(folder: &RunFolder, mut record: RunRecord) -> Option<CampaignRun> {
+        let mark = record.mark?;
+        let results: Results = folder.read_json("results.json").ok()?;
+        let figures = &results.figures;
+        let latencies = figures.latency.iter();
+        for own in ["ordeal", "kernel"] {
+            record.versions.remove(own);
+        }
+        Some(CampaignRun {
+            number: mark.number,
+            labels: mark.labels,
+            seed: record.seed,
+            run: folder.name(),
+            verdict: results.verdict,
+            expected: mark.expected,
+            exit_code: results.exit_code,
+            is_complete: results.verdict == Verdict::Invalid
+                || results.harness.ok && results.interrupted.is_none(),
+            plan: mark.plan,
+            build: record.digests,
+            ops: figures.ops,
+            rate: figures.rate,
+            outage: figures.longest_outage_ms / 1e3,
+            latency: latencies
+                .map(|(f, it)| (f.clone(), (it.p50_ms, it.p99_ms)))
+                .collect(),
+            caught_after: results.first_proof_seconds(),
+            found: results.finding(),
+            versions: record.versions,
+        })
+    }
+}
+
+/// Keeps one run for each combination and seed. `runs` must be in the order of their start.
+pub(crate) fn without_repeats(runs: Vec<CampaignRun>) -> Vec<CampaignRun> {
+    let mut kept: Vec<CampaignRun> = Vec::new();
+    let mut positions = BTreeMap::new();
+    for run in runs {
+        let at = *positions
+            .entry((run.labels.clone(), run.seed))
+            .or_insert(kept.len());
+        match kept.get_mut(at) {
+            None => kept.push(run),
+            Some(earlier) if replaces(&run, earlier) => *earlier = run,
+            Some(_) => {}
+        }
+    }
+    kept
+}
+
+/// The first complete run counts until the test or the system changes, so that repeating a shard
+/// cannot improve its results. An unexpected violation always counts.
+fn replaces(later: &CampaignRun, earlier: &CampaignRun) -> bool {
+    let has_changed = (&later.plan, &later.build, &later.versions)
+        != (&earlier.plan, &earlier.build, &earlier.versions);
+    let is_alarm = later.verdict == Verdict::Invalid && later.expected != Verdict::Invalid;
+    !earlier.is_complete || later.is_complete && (has_changed || is_alarm)
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+
+    pub(crate) fn finished(exit_code: u8, expected: Verdict) -> CampaignRun {
+        CampaignRun {
+            number: 1,
+            labels: BTreeMap::new(),
+            seed: 1,
+            run: String::new(),
+            verdict: match exit_code {
+                0 => Verdict::Valid,
+                1 => Verdict::Invalid,
+                _ => Verdict::Unknown,
+            },
+            expected,
+            exit_code,
+            is_complete: exit_code != 3,
+            plan: String::new(),
+            build: BTreeMap::new(),
+            ops: 0,
+            rate: 0.0,
+            outage: 0.0,
+            latency: BTreeMap::new(),
+            caught_after: None,
+            found: None,
+            versions: BTreeMap::new(),
+        }
+    }
+
+    #[test]
+    fn a_repeated_run_counts_once_and_hides_no_violation() {
+        for (codes, counted) in [
+            ([0, 0], 0),
+            ([3, 0], 0),
+            ([0, 3], 0),
+            ([1, 0], 1),
+            ([0, 1], 1),
+        ] {
+            let kept = without_repeats(codes.map(|code| finished(code, Verdict::Valid)).into());
+            assert_eq!((kept.len(), kept[0].exit_code), (1, counted), "{codes:?}");
+        }
+        let mut fixed = finished(0, Verdict::Valid);
+        fixed.build.insert("server".into(), "new".into());
+        assert!(replaces(&fixed, &finished(1, Verdict::Valid)));
+    }
+}
