@@ -44,6 +44,8 @@ impl Expect {
         Expect {
             available: self.available.clone(),
             crashes: self.crashes.clone(),
+            // The default may be stricter.
+            clock_uncertainty: self.clock_uncertainty,
             ..Expect::default()
         }
     }

@@ -30,7 +30,7 @@ use serde::{Deserialize, Deserializer, Serialize, de};
 
 use super::faults::Faults;
 use super::named::find;
-use super::{Expect, Loaded, Playbook, Scalar, SystemRef, Time, load};
+use super::{Crashes, Expect, Loaded, Playbook, Scalar, SystemRef, Time, load};
 
 /// Limit for the combinations of a matrix, not counting seeds.
 const COMBINATIONS_MAX: usize = 2_000;
@@ -445,6 +445,10 @@ impl Variant {
         expect.outage = own.outage.or(expect.outage);
         expect.available = own.available.or(expect.available.take());
         expect.errors.extend(own.errors);
+        expect.clock_uncertainty = own.clock_uncertainty.or(expect.clock_uncertainty);
+        if own.crashes == Crashes::Allowed {
+            expect.crashes = Crashes::Allowed;
+        }
     }
 }
 
@@ -452,5 +456,21 @@ impl Cell {
     /// The planned duration, without setup and checking.
     pub fn planned(&self) -> Span {
         self.loaded.playbook.time.total()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_variant_can_allow_crashes_and_uncertain_clocks() {
+        let text = "expect: {crashes: allowed, clock_uncertainty: 1s}";
+        let variant: Variant = serde_yaml::from_str(text).unwrap();
+        let mut loaded = load(Path::new("quickstart"), &BTreeMap::new()).unwrap();
+        variant.change(&mut loaded.playbook);
+        let expect = loaded.playbook.expect.without_coverage();
+        assert_eq!(expect.crashes, Crashes::Allowed);
+        assert!(expect.clock_uncertainty.is_some());
     }
 }
