@@ -176,6 +176,9 @@ impl<'de> Deserialize<'de> for Seeds {
                 while let Some(seed) = seq.next_element()? {
                     seeds.push(seed);
                 }
+                if seeds.is_empty() {
+                    return Err(de::Error::custom("expected at least one seed"));
+                }
                 Ok(Seeds::These(seeds))
             }
         }
@@ -462,6 +465,12 @@ impl Cell {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_empty_list_of_seeds_is_an_error() {
+        assert!(serde_yaml::from_str::<Seeds>("[7]").is_ok());
+        assert!(serde_yaml::from_str::<Seeds>("[]").is_err());
+    }
 
     #[test]
     fn a_variant_can_allow_crashes_and_uncertain_clocks() {
