@@ -80,12 +80,11 @@ impl Campaign {
         }
         progress.finish();
         context.print(&Summary::of(&finished), table(&finished))?;
-        ran?;
         let skipped = planned - finished.len();
         if skipped > 0 {
             note(format_args!("skipped {skipped} of {planned} runs"));
         }
-        let exit = exit(&finished, skipped);
+        let exit = context.conclude(exit(&finished, skipped), ran)?;
         Ok((finished, exit))
     }
 

@@ -149,6 +149,18 @@ impl Context {
         }
     }
 
+    /// Combines a verdict with the result of another step, such as stopping the lab. A violation
+    /// takes precedence: the error is then only printed.
+    pub(super) fn conclude(&self, exit: Exit, step: anyhow::Result<()>) -> anyhow::Result<Exit> {
+        match step {
+            Err(error) if exit == Exit::Invalid => {
+                self.print_error(&error);
+                Ok(exit)
+            }
+            step => step.map(|()| exit),
+        }
+    }
+
     /// Prints an error to stderr, or as JSON to stdout with `--json`. Returns its exit code.
     pub(super) fn print_error(&self, error: &anyhow::Error) -> Exit {
         let exit = Exit::of_error(error);
@@ -182,4 +194,22 @@ pub(super) fn runtime() -> anyhow::Result<Runtime> {
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     let runtime = builder.enable_all().build();
     runtime.context("cannot start the asynchronous runtime")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_violation_takes_precedence_over_an_error() {
+        let context = Context {
+            store: PathBuf::new(),
+            json: false,
+            color: false,
+            on: None,
+        };
+        let after_error = |exit| context.conclude(exit, Err(anyhow::anyhow!("expected by a test")));
+        assert_eq!(after_error(Exit::Invalid).ok(), Some(Exit::Invalid));
+        assert!(after_error(Exit::Valid).is_err());
+    }
 }

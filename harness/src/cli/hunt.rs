@@ -116,13 +116,7 @@ impl Hunt {
         hunter.progress.finish();
         let summary = &hunter.summary;
         context.print(summary, summary)?;
-        match result {
-            Err(error) if summary.findings.is_empty() => return Err(error),
-            // A violation is more important.
-            Err(error) => _ = context.print_error(&error),
-            Ok(()) => {}
-        }
-        Ok(summary.exit())
+        context.conclude(summary.exit(), result)
     }
 }
 

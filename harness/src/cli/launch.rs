@@ -243,15 +243,8 @@ async fn listen(interrupt: watch::Sender<Option<&'static str>>) {
 /// Prints the results of a run.
 pub(super) fn show(context: &Context, report: &Report) -> anyhow::Result<Exit> {
     let results = report.results();
-    let exit = exit(results);
-    match context.print(results, report.terminal(context.color)) {
-        // A violation is more important than a problem with the output.
-        Err(error) if exit == Exit::Invalid => {
-            context.print_error(&error);
-            Ok(exit)
-        }
-        printed => printed.map(|()| exit),
-    }
+    let printed = context.print(results, report.terminal(context.color));
+    context.conclude(exit(results), printed)
 }
 
 /// The exit code for the results of a run.

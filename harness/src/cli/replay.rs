@@ -26,8 +26,8 @@ impl Replay {
         let plan = Plan::replay(&recorded)?;
         let cluster = launch::RunCluster::prepare(context, [&plan], false, &progress)?;
         let replayed = self.replay(context, &recorded, &cluster, &progress);
-        cluster.release(&progress)?;
-        replayed
+        let released = cluster.release(&progress);
+        context.conclude(replayed?, released)
     }
 
     fn replay(

@@ -150,11 +150,9 @@ impl Run {
         let progress = Progress::new(context.json);
         let cluster = launch::RunCluster::prepare(context, [&plan], self.keep, &progress)?;
         let ran = launch::run(context, plan, &cluster, &progress);
-        let left = cluster.release(&progress);
-        let ran = ran?;
-        let exit = launch::show(context, &ran.report)?;
-        left?;
-        Ok(exit)
+        let released = cluster.release(&progress);
+        let exit = launch::show(context, &ran?.report)?;
+        context.conclude(exit, released)
     }
 
     /// The campaign, reduced to the selected shard.
