@@ -386,3 +386,11 @@ fn status_and_members_work_on_etcd() {
     let kv = unsupported(&["kv", "get", "a"]);
     assert!(kv.contains("only works with `raft-node`"), "{kv}");
 }
+
+#[test]
+fn a_node_that_leaves_only_one_group_is_not_wiped() {
+    let line = "members remove n1 --retire --group 1 --on lab:never";
+    let output = lab::ordeal(&line.split(' ').collect::<Vec<_>>());
+    assert_eq!(output.status.code(), Some(64));
+    assert!(lab::text_of(&output).contains("the data of all groups"));
+}

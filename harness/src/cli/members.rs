@@ -116,6 +116,14 @@ enum Action {
 
 impl Members {
     pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
+        let retires = matches!(
+            self.action,
+            Action::Remove { retire: true, .. } | Action::Replace { retire: true, .. }
+        );
+        if retires && self.group.is_some() {
+            let why = "--retire cannot be used with --group: it deletes the data of all groups";
+            return Err(UsageError(why.into()).into());
+        }
         let target = self.system.open(context)?;
         context.block_on(async {
             let work = Box::pin(self.act(context, &target));
