@@ -200,3 +200,17 @@ fn a_manual_fault_ends_by_itself_and_leaves_nothing() {
         assert_eq!(output.status.code(), Some(64), "{kind} {what}");
     }
 }
+
+#[test]
+fn heal_continues_after_an_unreadable_journal() {
+    let store = tempfile::tempdir().expect("a folder");
+    for run in ["first", "second"] {
+        let folder = store.path().join(run);
+        std::fs::create_dir(&folder).expect("a folder");
+        std::fs::write(folder.join("journal.jsonl"), "").expect("written");
+    }
+    let output = ordeal(&["heal", "--store", store.path().to_str().expect("text")]);
+    let text = lab::text_of(&output);
+    assert_eq!(output.status.code(), Some(3), "{text}");
+    assert_eq!(text.matches("NOT HEALED").count(), 2, "{text}");
+}

@@ -58,17 +58,18 @@ impl Heal {
         let all = self.run == "all";
         let mut healed = Vec::new();
         for path in self.journals(&context.store)? {
-            match Journal::resume(&path) {
-                Ok((_, outstanding)) if outstanding.faults.is_empty() && !was_killed(&path) => {}
-                Ok((journal, outstanding)) => {
-                    cluster::acquire_privileges(&outstanding.cluster.selector)?;
-                    let done =
-                        on_new_thread(|| heal_journal(context, &path, journal, outstanding))?;
-                    healed.extend(Some(done).filter(Healed::has_news));
+            match heal_run(context, &path) {
+                Ok(done) => healed.extend(done),
+                Err(error) if !all => return Err(error),
+                Err(error) if matches!(error.downcast_ref(), Some(JournalError::Busy(_))) => {
+                    note(error);
                 }
-                // With `all`, runs in progress are skipped.
-                Err(error @ JournalError::Busy(_)) if all => note(error),
-                Err(error) => return Err(error.into()),
+                // The faults of the other runs must still be healed.
+                Err(error) => healed.push(Healed {
+                    what: path.display().to_string(),
+                    errors: vec![format!("{error:#}")],
+                    ..Healed::default()
+                }),
             }
         }
         if let (true, Some(selector)) = (all, context.named_selector()) {
@@ -138,6 +139,17 @@ impl Heal {
         journals.sort();
         Ok(journals)
     }
+}
+
+/// Heals the run whose journal is at `path`. Returns `None` if there is nothing to report.
+fn heal_run(context: &Context, path: &Path) -> anyhow::Result<Option<Healed>> {
+    let (journal, outstanding) = Journal::resume(path)?;
+    if outstanding.faults.is_empty() && !was_killed(path) {
+        return Ok(None);
+    }
+    cluster::acquire_privileges(&outstanding.cluster.selector)?;
+    let done = on_new_thread(|| heal_journal(context, path, journal, outstanding))?;
+    Ok(Some(done).filter(Healed::has_news))
 }
 
 fn heal_journal(
