@@ -115,6 +115,9 @@ impl RunFolder {
                 store.display()
             );
         };
+        if is_running(&run.path) {
+            bail!("cannot delete {name}: it is still running; stop it with Ctrl-C first");
+        }
         fs::remove_dir_all(&run.path)
             .with_context(|| format!("cannot delete {}", run.path.display()))?;
         Ok(name)
@@ -342,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn only_runs_of_the_store_can_be_deleted() {
+    fn only_finished_runs_of_the_store_can_be_deleted() {
         let top = tempfile::tempdir().unwrap();
         let (store, other) = (top.path().join("store"), top.path().join("other"));
         let [run, outside] = [&store, &other].map(|store| {
@@ -359,6 +362,11 @@ mod tests {
         }
         assert!(RunFolder::open(&store, "").is_err());
         assert!(run.path().exists() && outside.path().exists());
+        assert!(
+            RunFolder::delete(&store, "latest").is_err(),
+            "still running"
+        );
+        run.write_json("results.json", &1).unwrap();
         assert_eq!(RunFolder::delete(&store, "latest").unwrap(), run.name());
         assert!(!run.path().exists() && outside.path().exists());
     }
