@@ -152,6 +152,10 @@ impl RunFolder {
     /// Copies a file into the folder. Runs of one store share the disk space of equal files.
     pub fn keep(&self, name: &Path, original: &Path) -> Result<()> {
         let file = self.path.join(name);
+        // It may be a hard link to the original, and copying a file onto itself empties it.
+        if file.exists() {
+            return Ok(());
+        }
         let what = || format!("cannot copy {} into the run's folder", original.display());
         let digest = sha256(&fs::read(original).with_context(what)?);
         let shared = self.path.with_file_name(SHARED);
@@ -405,6 +409,7 @@ mod tests {
         let name = Path::new("systems/server");
         for run in &runs {
             run.keep(name, &original).unwrap();
+            run.keep(name, &runs[0].path().join(name)).unwrap();
             assert_eq!(fs::read_to_string(run.path().join(name)).unwrap(), "binary");
         }
         let links = |run: &RunFolder| fs::metadata(run.path().join(name)).unwrap().nlink();
