@@ -12,8 +12,8 @@ use std::time::SystemTime;
 use anyhow::{Context, Result, bail};
 use ordeal_checker::history::segments;
 use ordeal_control::digest::sha256;
-use ordeal_control::secrets;
 pub(crate) use ordeal_control::secrets::MASK;
+use ordeal_control::{journal, secrets};
 use rustix::fs::Mode;
 use serde::Serialize;
 
@@ -289,6 +289,10 @@ fn copy(
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
+        // `ordeal heal` runs the commands in a journal, and the other store may be untrusted.
+        if entry.file_name() == journal::FILE {
+            continue;
+        }
         let target = to.join(entry.file_name());
         let metadata = entry.metadata()?;
         let kind = metadata.file_type();
@@ -339,12 +343,14 @@ mod tests {
             let here = store.path().join("20261122T000000-same");
             fs::rename(run.path(), &here).unwrap();
             fs::write(here.join("run.json"), number.to_string()).unwrap();
+            fs::write(here.join(journal::FILE), "").unwrap();
         }
         let all = stores[0].path();
         let merged = |from: usize| merge(all, stores[from].path()).unwrap();
         assert_eq!((merged(1), merged(2)), (1, 1));
         assert_eq!((merged(1), merged(2)), (0, 0), "they are here already");
         assert_eq!(list(all).unwrap().len(), 2);
+        assert!(!list(all).unwrap()[0].file(journal::FILE).exists());
         assert!(merge(all, Path::new("/nowhere")).is_err());
     }
 
