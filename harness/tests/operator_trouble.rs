@@ -431,6 +431,8 @@ fn scripts_get_json_and_an_exit_code_that_tells_no_from_failure() {
     assert_eq!(answer(&["cluster", "stop", "n9"]).0, Some(64));
     assert_eq!(answer(&["cluster", "stop", "n1", "n2"]).0, Some(1));
     assert_eq!(answer(&["cluster", "halt"]).0, Some(64));
+    done(&lab, &["cluster", "pause", "n3"]);
+    assert_eq!(answer(&["kv", "put", "a", "2", "--node", "n3"]).0, Some(2));
 
     let node = Command::new(env!("CARGO_BIN_EXE_ordeal"))
         .args(["lab", "exec", "n2", "--", "hostname"])

@@ -123,7 +123,13 @@ impl Kv {
         let target = self.system.open(context)?;
         let (status, answer) = context.block_on(async {
             let node = self.node(&target).await?;
-            node.send(method.clone(), &path, body.as_ref()).await
+            match node.send(method.clone(), &path, body.as_ref()).await {
+                Err(error) if method != Method::GET => {
+                    let text = format!("the write may have happened: {error:#}");
+                    Err(anyhow::Error::from(Unfinished(text)))
+                }
+                response => response,
+            }
         })?;
         if !(200..300).contains(&status) {
             return Err(failure(&method, status, &answer));
