@@ -152,7 +152,7 @@ fn packets_are_delayed_if_the_kernel_supports_it() {
                 assert!(!sh(&n1, "tc qdisc show").await.contains("netem"));
             }
             Err(NemesisError::Unsupported { said, .. }) => {
-                eprintln!("SKIPPED delay, reorder, duplicate, rate: {said}");
+                lab::skip("delay, reorder, duplicate, rate", &said);
                 assert!(
                     said.contains("netem") && said.contains("modprobe"),
                     "{said}"
@@ -192,7 +192,7 @@ fn disk_faults_fill_the_disk_and_discard_unsynced_writes() {
                 assert!(matches!(scene.state("n1").await, State::Running(_)));
             }
             Err(NemesisError::Unsupported { said, .. }) => {
-                eprintln!("SKIPPED power-cut: {said}");
+                lab::skip("power-cut", &said);
                 assert!(said.contains("xfs_io"), "{said}");
             }
             Err(error) => panic!("{error}"),

@@ -4,7 +4,6 @@
 mod lab;
 
 use std::collections::BTreeMap;
-use std::io::Write;
 use std::sync::Arc;
 
 use lab::Lab;
@@ -70,7 +69,7 @@ fn setup_runs_once_or_on_each_node_and_is_synced() {
         match nemesis.install(&cut, &mut rng).await {
             Ok(_) => {}
             Err(NemesisError::Unsupported { said, .. }) => {
-                let _ = writeln!(std::io::stdout(), "SKIPPED power cut: {said}");
+                lab::skip("power cut", &said);
             }
             Err(error) => panic!("{error}"),
         }

@@ -10,7 +10,6 @@
 mod lab;
 
 use std::fs;
-use std::io::Write;
 use std::path::Path;
 use std::process::Command;
 
@@ -76,7 +75,7 @@ fn follow(page: &str, lab: &Lab) -> Result<(), String> {
         if let Some(name) = block.note.strip_prefix("file: ") {
             fs::write(folder.path().join(name), &block.text).expect("the folder is ours");
         } else if let Some(why) = block.note.strip_prefix("not run: ") {
-            let _ = writeln!(std::io::stdout(), "SKIPPED a block of {page}: {why}");
+            lab::skip(&format!("a block of {page}"), why);
         } else {
             for line in block.commands() {
                 run(line, folder.path(), lab).map_err(|why| format!("{page}: {line}\n{why}"))?;

@@ -2,7 +2,7 @@
 
 mod lab;
 
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -325,10 +325,7 @@ fn status_and_members_work_on_etcd() {
         .iter()
         .any(|file| Path::new(file).is_file())
     {
-        let _ = writeln!(
-            std::io::stdout(),
-            "SKIPPED etcd: install the package etcd-server"
-        );
+        lab::skip("etcd", "install the package etcd-server");
         return;
     }
     let Some(lab) = Lab::up("etcd", 4) else {

@@ -40,7 +40,10 @@ fn a_new_system_works_at_once_in_every_language() {
     for (language, tool) in languages {
         let name = language.unwrap_or("http");
         if Command::new(tool).arg("--help").output().is_err() {
-            println!("SKIPPED client in {name}: {tool} is not installed");
+            lab::skip(
+                &format!("client in {name}"),
+                &format!("{tool} is not installed"),
+            );
             continue;
         }
         let folder = top.path().join(name);

@@ -14,7 +14,7 @@ fn run(playbook: &str, expected: i32) {
         return;
     };
     if !Path::new("/dev/fuse").exists() {
-        println!("SKIPPED {playbook}: there is no /dev/fuse");
+        lab::skip(playbook, "there is no /dev/fuse");
         return;
     }
     let folder = tempfile::tempdir().expect("a folder");

@@ -4,7 +4,6 @@
 
 mod lab;
 
-use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Output};
 
@@ -35,7 +34,7 @@ fn is_installed() -> bool {
     let installed = server && library.is_ok_and(|output| output.status.success());
     if !installed {
         let why = "install postgresql-15 and python3-psycopg2";
-        let _ = writeln!(std::io::stdout(), "SKIPPED postgresql: {why}");
+        lab::skip("postgresql", why);
     }
     installed
 }

@@ -44,12 +44,17 @@ pub(crate) fn text_of(output: &Output) -> String {
     String::from_utf8_lossy(&[&output.stdout[..], &output.stderr].concat()).into_owned()
 }
 
+/// Prints that a test is skipped. `cargo verify` lists these lines.
+pub(crate) fn skip(test: &str, why: &str) {
+    // The test runner would hide the output of `println!`.
+    let _ = writeln!(std::io::stdout(), "SKIPPED {test}: {why}");
+}
+
 /// True for root. Otherwise, prints that the test is skipped.
 pub(crate) fn has_root(test: &str) -> bool {
     let is_root = nix::unistd::geteuid().is_root();
     if !is_root {
-        // The test runner would hide the output of `println!`. `cargo verify` lists these lines.
-        let _ = writeln!(std::io::stdout(), "SKIPPED {test}: this test requires root");
+        skip(test, "this test requires root");
     }
     is_root
 }

@@ -11,10 +11,7 @@ use super::{Lab, stdout_of};
 pub(crate) fn three(test: &str, nodes: u16) -> Option<Lab> {
     let node = Path::new(env!("CARGO_BIN_EXE_ordeal")).with_file_name("ordeal-node");
     if !node.is_file() {
-        eprintln!(
-            "SKIPPED {test}: there is no {}; type: cargo build",
-            node.display()
-        );
+        super::skip(test, "ordeal-node is not built; run `cargo build`");
         return None;
     }
     let lab = Lab::up(test, nodes)?;

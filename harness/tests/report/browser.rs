@@ -44,10 +44,7 @@ impl Browser {
         let Some(chromium) = &*CHROMIUM else {
             let thread = std::thread::current();
             let test = thread.name().unwrap_or("browser");
-            let _ = writeln!(
-                std::io::stdout(),
-                "SKIPPED {test}: installing Chromium requires root"
-            );
+            crate::lab::skip(test, "installing Chromium requires root");
             return None;
         };
         let profile = tempfile::tempdir().expect("a folder");

@@ -21,7 +21,7 @@ fn a_hunt_finds_a_broken_invariant_and_resumes() {
         .with_file_name("ordeal-node-bugs")
         .is_file()
     {
-        return eprintln!("SKIPPED hunt: ordeal-node-bugs is not built");
+        return crate::lab::skip("hunt", "ordeal-node-bugs is not built");
     }
     let Some(scene) = Scene::new("hunt", 2) else {
         return;
