@@ -436,13 +436,7 @@ mod tests {
     use super::*;
 
     fn property(verdict: Verdict) -> Property {
-        let report = Report::new("register", verdict);
-        Property {
-            name: "register".into(),
-            verdict,
-            reason: String::new(),
-            report,
-        }
+        Property::new("register", verdict, None)
     }
 
     #[test]

@@ -226,7 +226,6 @@ fn changes_that_the_system_does_not_support_are_refused() {
     std::fs::write(&playbook, GROWS.replace("raft-node", "s.yaml")).expect("written");
     let output = ordeal(&["playbook", "lint", playbook.to_str().expect("text")]);
     assert_eq!(output.status.code(), Some(64));
-    let said = String::from_utf8_lossy(&output.stderr).into_owned()
-        + &String::from_utf8_lossy(&output.stdout);
+    let said = lab::text_of(&output);
     assert!(said.contains("does not define how a node joins"), "{said}");
 }

@@ -5,7 +5,7 @@ mod lab;
 use std::path::Path;
 use std::process::{Command, Output};
 
-use lab::Lab;
+use lab::{Lab, text_of};
 use serde_json::Value;
 
 /// Runs `ordeal` in a folder.
@@ -16,11 +16,6 @@ fn ordeal(folder: &Path, arguments: &[&str]) -> Output {
         .current_dir(folder)
         .output()
         .expect("ordeal runs")
-}
-
-fn said(output: &Output) -> String {
-    let all = [&output.stdout[..], &output.stderr].concat();
-    String::from_utf8_lossy(&all).into_owned()
 }
 
 #[test]
@@ -50,17 +45,17 @@ fn a_new_system_works_at_once_in_every_language() {
         std::fs::create_dir(&folder).expect("the folder is ours");
         let exec = language.map_or(vec![], |language| vec!["--exec", language]);
         let new = ordeal(&folder, &[&["new", "system", "my-db"][..], &exec].concat());
-        assert!(new.status.success(), "{name}: {}", said(&new));
+        assert!(new.status.success(), "{name}: {}", text_of(&new));
         let lint = ordeal(
             &folder,
             &["playbook", "lint", "my-db-test.yaml", "my-db.yaml"],
         );
-        assert!(lint.status.success(), "{name}: {}", said(&lint));
+        assert!(lint.status.success(), "{name}: {}", text_of(&lint));
         let tried = ordeal(
             &folder,
             &["try", "my-db.yaml", "--json", "--on", &lab.selector()],
         );
-        assert_eq!(tried.status.code(), Some(0), "{name}: {}", said(&tried));
+        assert_eq!(tried.status.code(), Some(0), "{name}: {}", text_of(&tried));
         let tried: Vec<Value> = serde_json::from_slice(&tried.stdout).expect("JSON");
         let read = tried
             .iter()
@@ -83,7 +78,7 @@ fn an_answer_in_the_wrong_format_is_named_before_any_run() {
     };
     let top = tempfile::tempdir().expect("a folder");
     let new = ordeal(top.path(), &["new", "system", "my-db"]);
-    assert!(new.status.success(), "{}", said(&new));
+    assert!(new.status.success(), "{}", text_of(&new));
     let file = top.path().join("my-db.yaml");
     let text = std::fs::read_to_string(&file).expect("it was written");
     std::fs::write(
@@ -92,10 +87,10 @@ fn an_answer_in_the_wrong_format_is_named_before_any_run() {
     )
     .expect("ours");
     let tried = ordeal(top.path(), &["try", "my-db.yaml", "--on", &lab.selector()]);
-    assert_eq!(tried.status.code(), Some(3), "{}", said(&tried));
+    assert_eq!(tried.status.code(), Some(3), "{}", text_of(&tried));
     assert!(
-        said(&tried).contains("expected a number or null"),
+        text_of(&tried).contains("expected a number or null"),
         "{}",
-        said(&tried)
+        text_of(&tried)
     );
 }

@@ -110,11 +110,5 @@ fn the_system_and_the_playbook_of_the_readme_go_through_an_ordeal() {
         .current_dir(folder.path())
         .output()
         .expect("ordeal runs");
-    let said = [run.stdout, run.stderr].concat();
-    assert_eq!(
-        run.status.code(),
-        Some(0),
-        "{}",
-        String::from_utf8_lossy(&said)
-    );
+    assert_eq!(run.status.code(), Some(0), "{}", lab::text_of(&run));
 }

@@ -24,8 +24,7 @@ fn run(playbook: &str, expected: i32) {
         .current_dir(folder.path())
         .output()
         .expect("ordeal runs");
-    let said = [output.stdout, output.stderr].concat();
-    let said = String::from_utf8_lossy(&said);
+    let said = lab::text_of(&output);
     assert_eq!(output.status.code(), Some(expected), "{playbook}: {said}");
 }
 

@@ -256,29 +256,6 @@ fn a_full_store_ends_the_run_but_not_the_verdict() {
 }
 
 #[test]
-fn heal_removes_the_faults_of_a_killed_run() {
-    let Some(scene) = Scene::new("killed", 3) else {
-        return;
-    };
-    let mut run = scene.partitioned();
-    run.kill().expect("it runs");
-    run.wait().expect("it ends");
-    let healed = scene
-        .command(&["heal", "all"])
-        .output()
-        .expect("ordeal runs");
-    assert!(
-        healed.status.success(),
-        "{}",
-        String::from_utf8_lossy(&healed.stderr)
-    );
-    assert!(!scene.is_cut());
-    let history = scene.store.path().join("latest/history.jsonl");
-    let history = std::fs::read_to_string(history).expect("it was begun");
-    assert!(history.contains("\"type\":\"invoke\""));
-}
-
-#[test]
 fn only_operators_may_use_the_cluster_of_a_run() {
     let Some(scene) = Scene::new("lock", 3) else {
         return;
@@ -314,6 +291,8 @@ fn only_operators_may_use_the_cluster_of_a_run() {
     let healed = scene.command(&["heal"]).output().expect("ordeal runs");
     assert!(healed.status.success(), "{healed:?}");
     assert!(!scene.is_cut());
+    let history = std::fs::read_to_string(scene.store.path().join("latest/history.jsonl"));
+    assert!(history.expect("a history").contains("\"type\":\"invoke\""));
 }
 
 #[test]

@@ -5,7 +5,7 @@
 mod lab;
 
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Command;
 
 use lab::Lab;
 
@@ -17,13 +17,8 @@ fn ordeal(store: &Path, arguments: &[&str]) -> (Option<i32>, String) {
         // Shipped playbooks need no files of the repository.
         .current_dir(store)
         .output();
-    let Output {
-        status,
-        stdout,
-        stderr,
-    } = output.expect("ordeal runs");
-    let said = [stdout, stderr].concat();
-    (status.code(), String::from_utf8_lossy(&said).into_owned())
+    let output = output.expect("ordeal runs");
+    (output.status.code(), lab::text_of(&output))
 }
 
 /// True if `PostgreSQL` and its client library are installed. Prints what is missing otherwise.

@@ -16,8 +16,7 @@ fn ordeal(lab: &Lab, folder: &Path, line: &str, code: i32) -> String {
         .current_dir(folder)
         .output()
         .expect("ordeal runs");
-    let text = [output.stdout, output.stderr].concat();
-    let text = String::from_utf8_lossy(&text).into_owned();
+    let text = lab::text_of(&output);
     assert_eq!(output.status.code(), Some(code), "{line}: {text}");
     text
 }

@@ -121,9 +121,7 @@ struct Search<'a> {
 
 impl Bisect {
     pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
-        let commits = self
-            .commits()
-            .map_err(|error| UsageError(format!("{error:#}")))?;
+        let commits = self.commits().map_err(UsageError::wrap)?;
         // Read once: old commits need not have the playbook.
         let plan =
             Plan::read(&self.playbook, &self.set.values(), None).map_err(UsageError::wrap)?;

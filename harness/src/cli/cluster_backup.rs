@@ -337,13 +337,12 @@ impl Backup {
     /// Reads a backup and its manifest.
     pub(super) fn read(file: &Path) -> anyhow::Result<Self> {
         let beside = manifest_of(file);
-        let wrong = |what: String| UsageError(what);
         let read = |file: &Path| {
             fs::read(file)
-                .map_err(|error| wrong(format!("cannot read {}: {error}", file.display())))
+                .map_err(|error| UsageError(format!("cannot read {}: {error}", file.display())))
         };
         let manifest: Manifest = serde_json::from_slice(&read(&beside)?).map_err(|error| {
-            wrong(format!(
+            UsageError(format!(
                 "{} does not describe a backup: {error}",
                 beside.display()
             ))

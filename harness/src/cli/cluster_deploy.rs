@@ -20,7 +20,7 @@ use crate::operator::{Operator, daemons};
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl<'a> Command<'a> {
-    fn hosts_or_all(&self, nodes: &[String]) -> anyhow::Result<Vec<&'a Host>> {
+    pub(super) fn hosts_or_all(&self, nodes: &[String]) -> anyhow::Result<Vec<&'a Host>> {
         if nodes.is_empty() {
             Ok(self.operator.cluster.hosts.iter().collect())
         } else {

@@ -101,14 +101,9 @@ impl<'a> Command<'a> {
         let mut done = Vec::new();
         for (host, daemon) in &daemons {
             if let Err(why) = replace_program(self.operator, host, daemon, program).await {
-                let left = hosts[done.len() + 1..]
-                    .iter()
-                    .map(|host| host.name.as_str());
-                let left: Vec<&str> = left.collect();
-                let left = if left.is_empty() {
-                    String::new()
-                } else {
-                    format!("; not upgraded: {}", left.join(", "))
+                let left = match &hosts[done.len() + 1..] {
+                    [] => String::new(),
+                    left => format!("; not upgraded: {}", names(left)),
                 };
                 bail!("{why:#}{left}");
             }
@@ -147,11 +142,7 @@ impl<'a> Command<'a> {
 
     /// Prints the last lines of the nodes' logs. Without names, hosts without a log are left out.
     pub(super) async fn logs(&self, nodes: &[String], lines: u32) -> anyhow::Result<Exit> {
-        let chosen = if nodes.is_empty() {
-            self.operator.cluster.hosts.iter().collect()
-        } else {
-            hosts(self.operator.cluster, nodes)?
-        };
+        let chosen = self.hosts_or_all(nodes)?;
         let log = async |host: &Host| -> anyhow::Result<String> {
             let log = self.operator.daemon(host).await?.log;
             let call = Call::new(["tail", "-n", &lines.to_string(), "--", &log]);

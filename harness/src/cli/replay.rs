@@ -65,9 +65,5 @@ fn worse(one: Exit, other: Exit) -> Exit {
         Exit::Harness | Exit::Usage => 2,
         Exit::Invalid => 3,
     };
-    if severity(other) > severity(one) {
-        other
-    } else {
-        one
-    }
+    std::cmp::max_by_key(other, one, |exit| severity(*exit))
 }

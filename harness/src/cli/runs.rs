@@ -71,8 +71,8 @@ impl Runs {
             },
             Some(Action::Delete { runs }) => {
                 for name in runs {
-                    let deleted = RunFolder::delete(&context.store, name)
-                        .map_err(|error| UsageError(format!("{error:#}")))?;
+                    let deleted =
+                        RunFolder::delete(&context.store, name).map_err(UsageError::wrap)?;
                     context.print_text(format!("deleted {deleted}"))?;
                 }
             }

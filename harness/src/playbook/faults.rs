@@ -52,9 +52,7 @@ impl Faults {
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
-}
 
-impl Faults {
     /// Fits the faults of groups to a system, and leaves out those that it cannot have.
     pub(crate) fn fit(&mut self, system: &System) {
         let fit = |entry: FaultEntry| {
