@@ -2,14 +2,12 @@
 
 use std::process::ExitCode;
 
-/// Most of what is allocated lives for one operation.
+/// Most allocations last for only one operation.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Reads the command line, does what it says, and exits with its code.
-///
-/// There is no runtime yet when this starts, on purpose: the lab's namespaces are entered by the
-/// main thread, and only threads that start after that live inside them.
+/// Deliberately starts without an async runtime: the main thread enters the lab's namespaces first,
+/// because only threads that start later inherit them.
 fn main() -> ExitCode {
     ordeal::cli::main()
 }

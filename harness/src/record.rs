@@ -19,10 +19,10 @@ pub struct RunRecord {
     pub parameters: BTreeMap<String, String>,
     pub seed: u64,
     pub started: String,
-    /// When the history's clock stood at 0.
+    /// The wall-clock time that corresponds to time 0 of the history.
     #[serde(default)]
     pub history_began: Option<String>,
-    /// How long the clients are meant to work.
+    /// The planned duration of the workloads.
     #[serde(default)]
     pub planned_seconds: f64,
     /// Name, file and parameters of the system.
@@ -43,7 +43,7 @@ pub struct RunRecord {
     /// The violation that ended the run early.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ended_early: Option<String>,
-    /// The command that made the run for a purpose of its own, such as `explain RUN: none`.
+    /// Set if another command started the run, such as `explain RUN: none`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub purpose: Option<String>,
     /// Set if the run is part of a campaign.
@@ -73,7 +73,7 @@ pub struct Part {
 }
 
 impl Part {
-    /// A process belongs to the slot that is left when the retired generations are taken away.
+    /// True if a process belongs to this workload. Its slot is its number modulo `all`.
     pub(crate) fn has(&self, process: Process) -> bool {
         let Process::Client(number) = process else {
             return false;
@@ -104,7 +104,7 @@ fn valid() -> Verdict {
     Verdict::Valid
 }
 
-/// A line of `gauges.jsonl`: what a node said about itself and its leader.
+/// A line of `gauges.jsonl`: the gauges and the leader that a node reported.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct NodeStatus {
     /// Nanoseconds since the start of the run.

@@ -177,7 +177,7 @@ impl RunFolder {
         if let (Ok(user), Ok(group)) = (user, group) {
             let mut chown = Command::new("chown");
             chown.args(["-R", "--", &format!("{user}:{group}")]);
-            // Otherwise only root can read it, which `sudo` can.
+            // If this fails, the user can still read the run with `sudo`.
             let _ = chown.arg(&self.path).status();
         }
     }
@@ -406,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn runs_share_equal_files_and_the_last_one_takes_them_along() {
+    fn runs_share_equal_files_until_the_last_run_is_deleted() {
         let store = tempfile::tempdir().unwrap();
         let original = store.path().join("server");
         fs::write(&original, "binary").unwrap();

@@ -34,7 +34,7 @@ pub struct Results {
     pub harness: Harness,
     pub figures: Figures,
     pub faults: Vec<FaultRecord>,
-    /// What interrupted the run, and when.
+    /// The cause and time of an interruption.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub interrupted: Option<String>,
 }
@@ -112,7 +112,7 @@ pub fn proven_ns(anomaly: &Anomaly) -> Option<u64> {
     last_op.or_else(|| anomaly.details["time_ns"].as_u64())
 }
 
-/// A daemon that ended although nobody had ended it.
+/// A daemon that exited without being stopped by the harness.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct DaemonExit {
     pub node: String,
@@ -369,7 +369,7 @@ impl Results {
     /// The same run with a new check of its history.
     #[must_use]
     pub fn with_properties(self, mut properties: Vec<Property>) -> Results {
-        // They do not depend on the history.
+        // The properties that the harness observed itself do not depend on the history.
         let others = self.properties.into_iter();
         properties.extend(others.filter(|it| {
             [CRASHES, INVARIANTS, REPLICAS, AVAILABILITY].contains(&it.name.as_str())

@@ -144,18 +144,18 @@ fn errors_in_the_input_include_the_position() {
     let folder = folder_with("cut.gz", &[0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 3]);
     let (code, _, error) = ordeal(folder.path(), &["check", "cut.gz"], b"");
     assert_eq!(code, 64, "{error}");
-    assert!(error.contains("cut or damaged"), "{error}");
+    assert!(error.contains("truncated or damaged"), "{error}");
 }
 
 #[test]
 fn invalid_arguments_are_rejected() {
     let folder = folder_with("a.jsonl", b"");
     for (line, words) in [
-        ("check nowhere.jsonl", "is not there"),
+        ("check nowhere.jsonl", "does not exist"),
         ("check a.jsonl --model foo", "must be one of register"),
         ("check a.jsonl --budget soon", "60s"),
         ("history generate --unknown 3", "from 0 to 1"),
-        ("history generate --clients 0", "from 1"),
+        ("history generate --clients 0", "at least 1"),
         (
             "history generate --model queue --anomaly stale-read",
             "phantom",

@@ -77,7 +77,7 @@ fn results(store: &Path) -> Value {
     serde_json::from_slice(&std::fs::read(file).expect("results")).expect("JSON")
 }
 
-/// Runs a playbook on a lab: the exit code, what was said, and the results.
+/// Runs a playbook on a lab. Returns the exit code, stderr and the results.
 fn run(lab: &Lab, playbook: &str) -> (Option<i32>, String, Value) {
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("p.yaml");
@@ -120,7 +120,7 @@ fn a_fault_waits_for_its_condition_or_is_skipped() {
         return;
     };
     let (code, said, results) = run(&lab, WAITS);
-    // A fault that is planned and never comes is too little coverage.
+    // A planned fault that is never installed is a missed coverage goal.
     assert_eq!(code, Some(2), "{said}\n{results:#}");
     let start = |kind: &str| {
         let faults = results["faults"].as_array().expect("faults");

@@ -119,7 +119,7 @@ fn nothing_acknowledged_is_lost_while_an_operator_changes_every_node() {
 }
 
 #[test]
-fn a_restored_node_never_runs_beside_the_cluster_that_it_is_from() {
+fn a_restored_node_never_runs_beside_its_old_cluster() {
     let Some(lab) = three("split", 3) else {
         return;
     };
@@ -185,7 +185,7 @@ fn removed_members_are_left_out_by_every_command() {
         "{restarted}"
     );
 
-    // It has nothing to lose, so nobody is asked.
+    // Wiping a former member needs no confirmation.
     done(&lab, &["cluster", "wipe", "n1"]);
     done(&lab, &["members", "remove", "n2", "--retire"]);
     let status = json(&lab, &["cluster", "status"]);
@@ -307,7 +307,7 @@ fn a_deployment_over_running_nodes_asks_once() {
     };
     let why = refused(&lab, &["cluster", "deploy"], "");
     assert!(why.contains("a daemon is running on n1, n2, n3"), "{why}");
-    // There is only one answer.
+    // `forced` confirms only once.
     forced(&lab, &["cluster", "deploy"]);
 }
 
@@ -398,7 +398,7 @@ fn a_run_protects_its_lab_and_heal_names_what_a_killed_one_leaves() {
 }
 
 #[test]
-fn a_host_that_never_speaks_ssh_costs_seconds() {
+fn a_hanging_ssh_server_delays_the_status_only_by_seconds() {
     let Some(lab) = three("silent", 3) else {
         return;
     };
@@ -415,7 +415,7 @@ fn a_host_that_never_speaks_ssh_costs_seconds() {
 }
 
 #[test]
-fn scripts_get_json_and_an_exit_code_that_tells_no_from_failure() {
+fn scripts_get_json_and_distinct_exit_codes() {
     let Some(lab) = three("scripts", 3) else {
         return;
     };

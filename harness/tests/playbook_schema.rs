@@ -136,7 +136,7 @@ fn the_manual_explains_every_key() {
         (
             "manual/REFERENCE.md",
             &playbook,
-            &["", "SystemRef", "Time", "Load", "Expect", "Least"][..],
+            &["", "SystemRef", "Time", "Load", "Expect", "MinimumOk"][..],
         ),
         ("manual/FAULTS.md", &playbook, &["FaultEntry"]),
         (

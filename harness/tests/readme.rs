@@ -1,4 +1,4 @@
-//! The README's examples, tried: what a newcomer copies must be sound.
+//! The examples in the READMEs work as they are written.
 
 mod lab;
 
@@ -42,7 +42,7 @@ fn ordeal_new_writes_the_files_of_the_readme() {
 }
 
 #[test]
-fn the_system_of_sixty_lines_is_one() {
+fn the_example_system_compiles_and_has_at_most_sixty_lines() {
     let text = yaml_with("playbooks/README.md", "name: my-system");
     assert!(
         text.lines().count() <= 60,
@@ -64,23 +64,23 @@ fn the_system_of_sixty_lines_is_one() {
 }
 
 /// Reads a playbook with its system, as `ordeal run` does before it touches anything.
-fn sound(playbook: &Path) {
+fn assert_valid(playbook: &Path) {
     if let Err(mistake) = Plan::read(playbook, &BTreeMap::new(), Some(1)) {
         panic!("{}: {mistake}", playbook.display());
     }
 }
 
 #[test]
-fn the_playbook_of_the_readme_is_one() {
+fn the_example_playbook_is_valid() {
     let folder = tempfile::tempdir().expect("a folder");
     let playbook = folder.path().join("leader-cut-off.yaml");
     std::fs::write(&playbook, yaml_with("README.md", "name: leader-cut-off"))
         .expect("the folder is ours");
-    sound(&playbook);
+    assert_valid(&playbook);
 }
 
 #[test]
-fn the_system_and_the_playbook_of_the_readme_go_through_an_ordeal() {
+fn the_example_system_passes_its_playbook() {
     let Some(lab) = Lab::up("readme", 3) else {
         return;
     };

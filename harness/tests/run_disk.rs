@@ -1,5 +1,5 @@
-//! Faulty disks: a correct system survives those that it can notice, and the checker finds what a disk
-//! that lies has lost.
+//! Faulty disks: a correct system survives the faults that it can detect, and the checker finds
+//! the writes that are lost when a disk ignores fsync.
 
 mod lab;
 

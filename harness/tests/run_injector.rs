@@ -111,7 +111,7 @@ fn nothing_is_left_after_a_kill_at_a_random_moment() {
 }
 
 #[test]
-fn faults_come_with_their_events() {
+fn events_trigger_their_faults() {
     let Some(lab) = Lab::up("events", 1) else {
         return;
     };

@@ -87,7 +87,10 @@ impl Scene {
     fn wait_until_cut(&self, run: &mut Child) {
         let deadline = Instant::now() + Duration::from_secs(120);
         while !self.is_cut() {
-            assert!(Instant::now() < deadline, "no partition has come");
+            assert!(
+                Instant::now() < deadline,
+                "timed out waiting for a partition"
+            );
             assert_eq!(run.try_wait().expect("a child"), None);
             std::thread::sleep(Duration::from_millis(200));
         }
@@ -218,7 +221,7 @@ fn an_interrupted_run_is_healed_and_checked_but_not_valid() {
 }
 
 #[test]
-fn a_run_survives_the_end_of_its_pipe() {
+fn a_run_survives_a_closed_stderr() {
     let Some(scene) = Scene::new("pipe", 3) else {
         return;
     };
@@ -234,7 +237,7 @@ fn a_run_survives_the_end_of_its_pipe() {
 }
 
 #[test]
-fn a_full_store_ends_the_run_but_not_the_verdict() {
+fn a_full_store_fails_the_run_and_its_faults_are_healed() {
     let Some(scene) = Scene::new("full", 3) else {
         return;
     };

@@ -200,7 +200,7 @@ fn an_unknown_parameter_is_an_error() {
 #[test]
 fn a_coverage_goal_without_its_fault_is_an_error() {
     insta::assert_snapshot!(mistake(&format!("{HEAD}expect:\n  faults: {{kill: 1}}\n")), @r"
-    ./p.yaml:5:12: this playbook has no fault `kill`; those it has: none
+    ./p.yaml:5:12: this playbook has no fault `kill`; its faults: none
       |
     5 |   faults: {kill: 1}
       |            ^

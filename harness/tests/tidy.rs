@@ -363,8 +363,8 @@ fn first_names(path: &str) -> Vec<&str> {
     branches.map(identifier).collect()
 }
 
-/// The shortest way from a module back to itself, if there is one.
-fn circle(imports: &Imports, start: &str) -> Option<Vec<String>> {
+/// The shortest path from a module back to itself, if there is one.
+fn cycle(imports: &Imports, start: &str) -> Option<Vec<String>> {
     let mut ways = VecDeque::from([vec![start.to_owned()]]);
     let mut seen = BTreeSet::new();
     while let Some(way) = ways.pop_front() {
@@ -386,12 +386,12 @@ fn circle(imports: &Imports, start: &str) -> Option<Vec<String>> {
 }
 
 #[test]
-fn modules_do_not_import_each_other_in_circles() {
-    let mut circles = BTreeMap::new();
+fn modules_have_no_import_cycles() {
+    let mut cycles = BTreeMap::new();
     for folder in crates() {
         let imports = imports(&folder);
         for module in imports.keys() {
-            let Some(way) = circle(&imports, module) else {
+            let Some(way) = cycle(&imports, module) else {
                 continue;
             };
             let mut members = way.clone();
@@ -402,17 +402,17 @@ fn modules_do_not_import_each_other_in_circles() {
                 format!("{} imports {} in {file}", step[0], step[1])
             });
             let steps = steps.collect::<Vec<_>>().join(", ");
-            circles.insert((folder.clone(), members), format!("{folder}: {steps}"));
+            cycles.insert((folder.clone(), members), format!("{folder}: {steps}"));
         }
     }
     assert_none(
         "move what both sides need into a module below them",
-        circles.into_values(),
+        cycles.into_values(),
     );
 }
 
 /// Checks that a module imports none of the others.
-fn apart(imports: &Imports, module: &str, others: &[&str]) {
+fn assert_independent(imports: &Imports, module: &str, others: &[&str]) {
     let wrong = others
         .iter()
         .filter(|other| imports[module].contains_key(**other));
@@ -429,11 +429,11 @@ fn the_nodes_storage_transport_and_state_machine_are_independent() {
     for leaf in leaves {
         let others = leaves.iter().copied().filter(|other| *other != leaf);
         let above = ["server", "http", "router", "group"];
-        apart(&imports, leaf, &others.chain(above).collect::<Vec<_>>());
+        assert_independent(&imports, leaf, &others.chain(above).collect::<Vec<_>>());
     }
-    apart(&imports, "group", &["server", "http", "router"]);
-    apart(&imports, "router", &["server", "http"]);
-    apart(&imports, "http", &["server", "storage", "transport"]);
+    assert_independent(&imports, "group", &["server", "http", "router"]);
+    assert_independent(&imports, "router", &["server", "http"]);
+    assert_independent(&imports, "http", &["server", "storage", "transport"]);
 }
 
 #[test]

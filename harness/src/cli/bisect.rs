@@ -1,4 +1,4 @@
-//! `ordeal bisect`: finds the commit that introduced a failure, even one that comes only sometimes.
+//! `ordeal bisect`: finds the commit that introduced a failure, even an intermittent one.
 
 use std::path::PathBuf;
 use std::process::{Command, Output};
@@ -295,7 +295,7 @@ impl Search<'_> {
     }
 }
 
-/// The candidates for the first bad commit. The last commit is bad, the first is said to be good.
+/// The candidates for the first bad commit. The last commit is bad, the first is presumed good.
 fn first_bad(
     commits: &[String],
     mut judge: impl FnMut(&str) -> anyhow::Result<Judgement>,

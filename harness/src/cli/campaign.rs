@@ -25,7 +25,7 @@ pub(super) struct Campaign {
     pub(super) cells: Vec<Cell>,
     /// The number of runs in all shards.
     pub(super) of: usize,
-    /// Stop after the first run with another verdict than expected.
+    /// Stop after the first run with an unexpected verdict.
     pub(super) fail_fast: bool,
     pub(super) stop_on_violation: bool,
     /// Skip the runs whose results are in the store.
@@ -68,7 +68,7 @@ impl Campaign {
         if self.resume {
             finished = self.take_recorded(&context.store, &plans)?;
             progress.tell(&format!(
-                "{} of {planned} runs are done already",
+                "{} of {planned} runs are already done",
                 finished.len()
             ));
         }

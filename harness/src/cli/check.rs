@@ -226,7 +226,7 @@ fn models_help() -> String {
     lines.join("\n")
 }
 
-/// The workloads of the run that a history belongs to. None if it is not part of a run.
+/// The workloads of the run that a history belongs to. Empty if it is not part of a run.
 fn recorded_parts(history: &Path) -> Vec<Part> {
     let record = std::fs::read(folder(history).join("run.json")).ok();
     let record = record.and_then(|bytes| serde_json::from_slice::<RunRecord>(&bytes).ok());
@@ -270,7 +270,7 @@ pub(super) fn read<T>(
         }
         ReadError::Io(error) if error.kind() == std::io::ErrorKind::NotFound => {
             let expected = "expected a history, a run's folder, or the name of a run in the store";
-            UsageError(format!("{} is not there: {expected}", path.display())).into()
+            UsageError(format!("{} does not exist: {expected}", path.display())).into()
         }
         ReadError::Io(error)
             if matches!(
@@ -278,8 +278,7 @@ pub(super) fn read<T>(
                 std::io::ErrorKind::UnexpectedEof | std::io::ErrorKind::InvalidData
             ) || error.to_string().contains("incomplete") =>
         {
-            let expected =
-                "expected a whole file in gzip or zstd, found one that is cut or damaged";
+            let expected = "the compressed file is truncated or damaged";
             UsageError(format!("{}: {expected} ({error})", path.display())).into()
         }
         ReadError::Io(error) => {
@@ -317,7 +316,7 @@ fn folder(path: &Path) -> &Path {
         .unwrap_or(Path::new("."))
 }
 
-/// A spinner on stderr once it takes over two seconds; nothing when stderr is no terminal.
+/// A spinner on stderr once it takes over two seconds; hidden if stderr is not a terminal.
 fn progress(what: String) -> ProgressBar {
     let bar = ProgressBar::new_spinner().with_message(what);
     if let Ok(style) = ProgressStyle::with_template("{spinner} {msg}, {elapsed}") {
@@ -372,9 +371,9 @@ fn text(report: &Report, explain: bool) -> String {
                 .into(),
         );
     }
-    // It may be that of the worst anomaly.
-    let told = |anomaly: &Anomaly| anomaly.explanation == report.explanation;
-    if !report.anomalies.iter().any(told) {
+    // The report's explanation may repeat that of its worst anomaly.
+    let repeats = |anomaly: &Anomaly| anomaly.explanation == report.explanation;
+    if !report.anomalies.iter().any(repeats) {
         lines.extend(indented(report.explanation.clone(), explain));
     }
     for anomaly in &report.anomalies {
@@ -391,7 +390,7 @@ fn text(report: &Report, explain: bool) -> String {
     lines.join("\n")
 }
 
-/// Indents an explanation. Shortens it unless the whole was asked for.
+/// Indents an explanation. Shortens it unless `explain` is true.
 fn indented(mut lines: Vec<String>, explain: bool) -> Vec<String> {
     if !explain && lines.len() > SHORT {
         lines.truncate(SHORT);

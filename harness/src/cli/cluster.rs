@@ -17,7 +17,7 @@ use crate::operator::daemons::Verb;
 /// Show a cluster, and deploy, start, stop, upgrade and wipe its nodes
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  \
-    ordeal cluster deploy n1 n2 n3         found a cluster on three hosts\n  \
+    ordeal cluster deploy n1 n2 n3         create a cluster on three hosts\n  \
     ordeal cluster deploy n4 --join        start a node that waits to be added\n  \
     ordeal cluster deploy --system etcd\n  \
     ordeal cluster status\n  \
@@ -43,7 +43,7 @@ pub(super) struct ClusterVerb {
 enum Action {
     /// Show all nodes: role, log, replication lag, disk, clock
     Status,
-    /// Check the cluster. The exit code tells scripts how it is
+    /// Check the health of the cluster, and report it in the exit code
     #[command(after_help = "Examples:\n  ordeal cluster health || page-someone\n\n\
         Exit codes, as for Nagios: 0 healthy, 1 working with problems, 2 no quorum or no leader, \
         3 the check failed.")]
@@ -67,7 +67,7 @@ enum Action {
     Deploy {
         /// The nodes [default: all]
         nodes: Vec<String>,
-        /// Join the running cluster with `ordeal members add` instead of founding a new one
+        /// Join the running cluster with `ordeal members add` instead of creating a new one
         #[arg(long)]
         join: bool,
     },
@@ -110,7 +110,7 @@ enum Action {
         #[arg(long, conflicts_with = "node")]
         verify: bool,
     },
-    /// Found a cluster from a backup, with one node that others then join (raft-node only)
+    /// Create a cluster from a backup, with one node that others then join (raft-node only)
     Restore {
         /// The backup
         file: PathBuf,
@@ -132,7 +132,7 @@ struct Nodes {
 }
 
 impl Action {
-    /// What the action does with the cluster. None if it only reads.
+    /// The kind of lock that the action needs. None if it only reads.
     fn purpose(&self) -> Option<Use> {
         match self {
             Self::Status | Self::Health | Self::Watch { .. } | Self::Logs { .. } => None,

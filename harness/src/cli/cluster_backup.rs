@@ -202,7 +202,7 @@ impl Command<'_> {
     }
 }
 
-/// Another survivor that has entries which this one lacks.
+/// A warning if another survivor has more log entries than this one.
 async fn longer_log(operator: &Operator<'_>, host: &Host) -> Option<String> {
     let statuses = statuses(operator).await;
     let entries = |status: &Status| {

@@ -1,4 +1,4 @@
-//! `ordeal cluster deploy` and `restore`: found a cluster, or start a node that joins one.
+//! `ordeal cluster deploy` and `restore`: create a cluster, or start a node that joins one.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -106,7 +106,7 @@ impl<'a> Command<'a> {
         Ok(Exit::Valid)
     }
 
-    /// Founds a cluster with one node from a backup.
+    /// Creates a cluster with one node from a backup.
     pub(super) async fn restore(&self, file: &Path, nodes: &[String]) -> anyhow::Result<Exit> {
         let backup = Backup::read(file)?;
         let (cluster, operator) = (&self.target.cluster, self.operator);

@@ -10,7 +10,7 @@ use super::table::{fit, table};
 use super::{Context, Exit};
 use crate::operator::{Operator, daemons};
 
-/// Columns that a narrow terminal does without, starting with the least important one.
+/// Columns that are hidden on a narrow terminal, starting with the least important one.
 const OPTIONAL: [&str; 6] = ["clock", "address", "up", "disk", "applied", "term"];
 
 /// Queries every node and every host. Returns the result as JSON and as a table.
@@ -112,7 +112,7 @@ fn role(node: &str, seen: &Observation, is_up: bool) -> &'static str {
     }
 }
 
-/// What to do about members that do not work as they should.
+/// Advice for each unhealthy member.
 pub(super) fn advice(now: &Configuration) -> Vec<String> {
     let wiped = now.wiped.iter().map(|node| {
         format!(
@@ -134,7 +134,7 @@ pub(super) fn advice(now: &Configuration) -> Vec<String> {
     wiped.chain(strangers).chain(unready).collect()
 }
 
-/// Prints how the cluster is, for scripts. The exit code follows the convention of Nagios.
+/// Prints the health of the cluster, for scripts. The exit code follows the convention of Nagios.
 pub(super) async fn health(context: &Context, operator: &Operator<'_>) -> anyhow::Result<Exit> {
     let seen = operator.examine().await;
     let (state, exit, problems) = if operator.members().is_ok() {

@@ -15,8 +15,8 @@ use super::UsageError;
 #[derive(Debug, Args)]
 pub(super) struct Generate {
     /// Kind of object, or of transactions
-    #[arg(long, value_enum, default_value_t = Made::Register)]
-    model: Made,
+    #[arg(long, value_enum, default_value_t = ModelName::Register)]
+    model: ModelName,
     /// Number of operations or transactions
     #[arg(long, default_value_t = 1000)]
     ops: usize,
@@ -51,7 +51,7 @@ pub(super) struct Generate {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Made {
+enum ModelName {
     Register,
     Kv,
     Queue,
@@ -81,17 +81,19 @@ impl Generate {
     /// The history, one part after another.
     pub(super) fn parts(&self) -> Result<Box<dyn Iterator<Item = History>>, UsageError> {
         let object = match self.model {
-            Made::Register => Object::Register,
-            Made::Kv => Object::Kv,
-            Made::Queue => Object::Queue,
-            Made::Stack => Object::Stack,
-            Made::PriorityQueue => Object::PriorityQueue,
-            Made::Set => Object::Set,
-            Made::Counter => Object::Counter,
-            Made::AppendLog => Object::AppendLog,
-            Made::Mutex => Object::Mutex,
-            Made::ListAppend => return Ok(Box::new(once(self.transactions(Data::Lists)?))),
-            Made::RwRegister => return Ok(Box::new(once(self.transactions(Data::Registers)?))),
+            ModelName::Register => Object::Register,
+            ModelName::Kv => Object::Kv,
+            ModelName::Queue => Object::Queue,
+            ModelName::Stack => Object::Stack,
+            ModelName::PriorityQueue => Object::PriorityQueue,
+            ModelName::Set => Object::Set,
+            ModelName::Counter => Object::Counter,
+            ModelName::AppendLog => Object::AppendLog,
+            ModelName::Mutex => Object::Mutex,
+            ModelName::ListAppend => return Ok(Box::new(once(self.transactions(Data::Lists)?))),
+            ModelName::RwRegister => {
+                return Ok(Box::new(once(self.transactions(Data::Registers)?)));
+            }
         };
         Ok(Box::new(generate_parts(&self.recipe(object)?)))
     }
@@ -123,12 +125,12 @@ impl Generate {
     }
 
     fn transactions(&self, data: Data) -> Result<History, UsageError> {
-        let told = [
+        let unsupported = [
             ("--cas", self.cas.is_some()),
             ("--values", self.values.is_some()),
             ("--contention", self.contention.is_some()),
         ];
-        if let Some((option, _)) = told.iter().find(|(_, given)| *given) {
+        if let Some((option, _)) = unsupported.iter().find(|(_, given)| *given) {
             return Err(UsageError(format!(
                 "{option} is not supported for transactions"
             )));
@@ -178,5 +180,5 @@ fn share(text: &str) -> Result<f64, String> {
 
 fn at_least_one(text: &str) -> Result<usize, String> {
     let number = text.parse().ok().filter(|&it| it > 0);
-    number.ok_or_else(|| "expected a number from 1".to_owned())
+    number.ok_or_else(|| "expected a number of at least 1".to_owned())
 }

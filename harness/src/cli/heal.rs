@@ -149,7 +149,7 @@ fn heal_run(context: &Context, path: &Path) -> anyhow::Result<Option<Healed>> {
     }
     cluster::acquire_privileges(&outstanding.cluster.selector)?;
     let done = on_new_thread(|| heal_journal(context, path, journal, outstanding))?;
-    Ok(Some(done).filter(Healed::has_news))
+    Ok(Some(done).filter(Healed::is_worth_reporting))
 }
 
 fn heal_journal(
@@ -234,7 +234,7 @@ impl Healed {
         }
     }
 
-    fn has_news(&self) -> bool {
+    fn is_worth_reporting(&self) -> bool {
         let is_clean = self.faults.is_empty() && self.errors.is_empty();
         !is_clean || !self.daemons.is_empty() || self.lab.is_some()
     }

@@ -188,7 +188,7 @@ fn output_format(path: &Path) -> Result<Format, UsageError> {
         _ if path == Path::new("-") => Ok(Format::Jsonl),
         _ => {
             let expected =
-                "expected a name in .jsonl or .edn, optionally with .gz or .zst, or in .blocks";
+                "expected the extension .jsonl or .edn (optionally with .gz or .zst), or .blocks";
             Err(UsageError(format!("{}: {expected}", path.display())))
         }
     }
@@ -199,7 +199,7 @@ fn create(path: &Path) -> anyhow::Result<Writer> {
     writer.with_context(|| format!("cannot write {}", path.display()))
 }
 
-/// Explains an error of writing. A closed pipe is not an error.
+/// Adds the path to a write error. A closed pipe is not an error.
 fn written(result: io::Result<()>, path: &Path) -> anyhow::Result<()> {
     match result {
         Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => {

@@ -41,7 +41,7 @@ pub(super) struct Hunt {
     /// Playbook whose faults and load are varied
     playbook: PathBuf,
 
-    /// Time for searching and shrinking; repeating the findings comes on top
+    /// Time for searching and shrinking, not counting the runs of --confirm
     #[arg(long = "for", value_name = "TIME", default_value = "30m")]
     time: Span,
 
@@ -52,7 +52,7 @@ pub(super) struct Hunt {
     #[command(flatten)]
     set: Set,
 
-    /// Search other schedules than the other shards, such as 1/4
+    /// Run one shard of a hunt, such as 1/4; each shard tries different schedules
     #[arg(long, value_name = "I/N", default_value = "1/1")]
     shard: Shard,
 
@@ -157,7 +157,7 @@ impl Hunter<'_> {
         new
     }
 
-    /// Searches. The last third of the time goes to shrinking, as far as that needs it.
+    /// Searches for failures. Up to a third of the time is spent on shrinking them.
     fn hunt(&mut self, cluster: &RunCluster) -> anyhow::Result<()> {
         let (start, time) = (Instant::now(), self.options.time.0);
         let mut harness_failures = 0;

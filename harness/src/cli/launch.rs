@@ -1,4 +1,4 @@
-//! Executes a plan and writes its report, for `run`, `demo`, `replay` and `shrink`.
+//! Executes a plan and writes its report, for all commands that start runs.
 
 use std::convert::Infallible;
 use std::sync::Arc;

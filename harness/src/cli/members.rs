@@ -378,20 +378,22 @@ impl Command<'_> {
             _ => other,
         };
         if leaves.is_some() && seen.leader.as_deref() == leaves && can(Change::Transfer) {
-            let heirs = now.voters.intersection(&now.reachable);
-            let heirs =
-                heirs.filter(|heir| Some(heir.as_str()) != leaves && !now.wiped.contains(*heir));
-            let heirs = heirs.filter(|heir| !now.unready.contains(*heir));
-            let heir = heirs.min_by_key(|heir| seen.lags.get(*heir).copied().unwrap_or(0));
+            let successors = now.voters.intersection(&now.reachable);
+            let successors = successors.filter(|successor| {
+                Some(successor.as_str()) != leaves && !now.wiped.contains(*successor)
+            });
+            let successors = successors.filter(|successor| !now.unready.contains(*successor));
+            let successor =
+                successors.min_by_key(|successor| seen.lags.get(*successor).copied().unwrap_or(0));
             steps.splice(
                 0..0,
-                heir.map(|heir| ChangeStep::request(Change::Transfer, heir)),
+                successor.map(|successor| ChangeStep::request(Change::Transfer, successor)),
             );
         }
         Ok(steps)
     }
 
-    /// What remains of an addition that did not finish, and the commands that continue or undo it.
+    /// Describes an unfinished addition, with the commands that continue or undo it.
     async fn left_behind(&self, node: &str) -> Option<String> {
         let now = self.operator.configuration().await?;
         now.learners.contains(node).then(|| {
@@ -473,23 +475,29 @@ impl Command<'_> {
         }
         let mut moves = Vec::new();
         for (number, (group, now, leader)) in groups.iter().enumerate() {
-            let heirs = now.voters.intersection(&now.reachable);
-            let heir = heirs.min_by_key(|heir| led[*heir]);
-            let (Some(leader), Some(heir)) = (leader, heir) else {
+            let successors = now.voters.intersection(&now.reachable);
+            let successor = successors.min_by_key(|successor| led[*successor]);
+            let (Some(leader), Some(successor)) = (leader, successor) else {
                 continue;
             };
-            if led.get(leader).is_none_or(|count| led[heir] + 1 >= *count) {
+            if led
+                .get(leader)
+                .is_none_or(|count| led[successor] + 1 >= *count)
+            {
                 continue;
             }
-            self.say("leader", &format!("{leader} → {heir} in group {number}"));
+            self.say(
+                "leader",
+                &format!("{leader} → {successor} in group {number}"),
+            );
             if !self.options.dry_run {
-                let step = ChangeStep::request(Change::Transfer, heir);
+                let step = ChangeStep::request(Change::Transfer, successor);
                 let taken = group.members()?.take(&step, None, |_| ()).await;
                 taken.map_err(anyhow::Error::msg)?;
             }
-            moves.push(json!({"group": number, "from": leader, "to": heir}));
+            moves.push(json!({"group": number, "from": leader, "to": successor}));
             *led.entry(leader.clone()).or_default() -= 1;
-            *led.entry(heir.clone()).or_default() += 1;
+            *led.entry(successor.clone()).or_default() += 1;
         }
         let counts: Vec<String> = led
             .iter()

@@ -1,4 +1,4 @@
-//! `ordeal new`: writes the files for the test of one's own system.
+//! `ordeal new`: writes the files for testing the user's own system.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

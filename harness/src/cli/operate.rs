@@ -1,5 +1,5 @@
-//! What the operator's commands share: finding the cluster and its system, and asking before anything
-//! dangerous.
+//! Shared code of the operator commands: finds the cluster and its system, and asks for
+//! confirmation of dangerous actions.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -136,14 +136,14 @@ fn compile(
 
 /// The system on a cluster: the one that was named, or remembered, or our own node.
 pub(super) fn system_of(cluster: &Cluster, named: Option<&str>) -> String {
-    let remembered = || fs::read_to_string(memory(&cluster.selector)?).ok();
+    let remembered = || fs::read_to_string(system_state_file(&cluster.selector)?).ok();
     let system = named.map(str::to_owned).or_else(remembered);
     system.unwrap_or_else(|| "raft-node".into())
 }
 
 /// Remembers which system runs on a cluster, or forgets it.
 pub(super) fn remember_system(selector: &str, system: Option<&str>) -> anyhow::Result<()> {
-    let Some(file) = memory(selector) else {
+    let Some(file) = system_state_file(selector) else {
         return Ok(());
     };
     let done = match system {
@@ -165,7 +165,7 @@ pub(super) fn remember_system(selector: &str, system: Option<&str>) -> anyhow::R
 }
 
 /// The file that names the system of a cluster.
-fn memory(selector: &str) -> Option<PathBuf> {
+fn system_state_file(selector: &str) -> Option<PathBuf> {
     // An inventory is the same one from any folder.
     let file = fs::canonicalize(selector)
         .ok()
@@ -181,14 +181,14 @@ pub(super) async fn on_record<T>(
     work: impl Future<Output = anyhow::Result<T>>,
 ) -> anyhow::Result<T> {
     let typed: Vec<String> = std::env::args().skip(1).collect();
-    let noted = "cannot record the command in the current run";
-    let doing = OperatorAction::begin(cluster, &typed.join(" ")).context(noted)?;
+    let failed = "cannot record the command in the current run";
+    let action = OperatorAction::begin(cluster, &typed.join(" ")).context(failed)?;
     let done = work.await;
     let outcome = match &done {
         Ok(_) => Outcome::Done,
         Err(error) => Outcome::Failed(format!("{error:#}")),
     };
-    doing.end(outcome).context(noted)?;
+    action.end(outcome).context(failed)?;
     done
 }
 

@@ -66,7 +66,7 @@ pub(super) fn copy(name: &str, folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
     let file = named::find(Path::new(name)).map_err(UsageError::wrap)?;
     let top = shipped::folder().context("cannot write the playbooks to disk")?;
     if !file.starts_with(&top) {
-        let message = format!("{name} is a file of yours; copy it with `cp`");
+        let message = format!("{name} does not come with ordeal; copy it with `cp`");
         return Err(UsageError(message).into());
     }
     if Source::read(&file)?.kind()? == Document::Matrix {

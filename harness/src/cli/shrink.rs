@@ -210,7 +210,7 @@ impl Search<'_> {
         Ok(false)
     }
 
-    /// Removes faults: first half of them at once, then a quarter, and finally one by one.
+    /// Removes faults: first all at once, then half of them, and so on down to single ones.
     fn faults(&mut self, failing: &mut Failing) -> anyhow::Result<()> {
         let mut chunk = failing.plan.loaded.playbook.faults.len();
         while chunk > 0 {

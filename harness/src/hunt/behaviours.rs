@@ -1,4 +1,4 @@
-//! The behaviour of a run, without anything that differs between all runs.
+//! Fingerprints of a run's behaviour, without details such as times and addresses.
 //!
 //! Logs are the only trace that every system has. Their lines name roles, messages and code paths.
 

@@ -16,7 +16,7 @@ use crate::runner::Plan;
 const AT_ONCE: usize = 3;
 const FAULTS_MAX: usize = 64;
 
-/// What a hunt changes in a playbook.
+/// The parts of a playbook that a hunt varies.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Schedule {
     /// Each has one start time and a fixed duration.
@@ -26,7 +26,7 @@ pub(crate) struct Schedule {
 }
 
 impl Schedule {
-    /// The schedule that a plan has by its seed.
+    /// The schedule that results from a plan's seed.
     pub(crate) fn of(plan: &Plan) -> Schedule {
         let faults = plan.faults.iter().map(|planned| {
             let entry = &plan.loaded.playbook.faults[planned.entry];
@@ -42,7 +42,7 @@ impl Schedule {
         playbook.faults = Faults(self.faults.clone());
         playbook.faults_at_once = playbook.faults_at_once.max(AT_ONCE);
         if let Some(promise) = &mut playbook.expect.available {
-            // It was made for the playbook's faults, not for harsher ones.
+            // The promise covers the playbook's faults, not harsher ones.
             promise.despite.clear();
         }
         let factor = 2_f64.powi(self.load_doublings);

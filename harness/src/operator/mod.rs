@@ -39,7 +39,7 @@ pub struct Operator<'a> {
     pub probes: Arc<Probes>,
     /// None if the system file does not describe the members.
     members: Option<Members>,
-    /// In systems whose nodes start when they are added: what installs and starts them.
+    /// Installs and starts nodes, in systems whose nodes start when they are added.
     deployment: Option<Arc<Deployment>>,
 }
 
@@ -268,7 +268,7 @@ impl<'a> Operator<'a> {
         seen
     }
 
-    /// Those of these nodes that are not ready for clients.
+    /// The nodes among `names` that are not ready for clients.
     pub async fn unready(&self, names: &BTreeSet<String>) -> BTreeSet<String> {
         let nodes = self
             .system

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 pub enum Until {
     /// Any node reports a leader.
     Leader,
-    /// The leader is another node than when the fault was installed.
+    /// The leader has changed since the wait began.
     NewLeader,
     /// Every node reports that it is ready.
     Ready,

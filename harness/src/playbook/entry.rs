@@ -29,7 +29,7 @@ pub struct FaultEntry {
     #[serde(flatten)]
     pub when: When,
     /// True if the fault comes from a group such as `standard`. It is left out on systems that
-    /// cannot have it.
+    /// do not support it.
     #[serde(skip)]
     pub is_of_group: bool,
 }

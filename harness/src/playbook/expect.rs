@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 #[serde(deny_unknown_fields, default)]
 pub struct Expect {
     /// The minimum number of ok operations of each kind, for each part of the run.
-    #[serde(skip_serializing_if = "Least::is_empty")]
-    pub ok: Least,
+    #[serde(skip_serializing_if = "MinimumOk::is_empty")]
+    pub ok: MinimumOk,
     /// The minimum number of faults of each kind that were installed and verified.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub faults: BTreeMap<String, u64>,
@@ -81,7 +81,7 @@ impl Crashes {
 /// The minimum number of ok operations of each kind.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
-pub struct Least {
+pub struct MinimumOk {
     /// Before the first fault.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub before: BTreeMap<String, u64>,
@@ -93,7 +93,7 @@ pub struct Least {
     pub after: BTreeMap<String, u64>,
 }
 
-impl Least {
+impl MinimumOk {
     pub(super) fn is_empty(&self) -> bool {
         self.before.is_empty() && self.during.is_empty() && self.after.is_empty()
     }

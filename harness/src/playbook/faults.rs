@@ -53,7 +53,7 @@ impl Faults {
         self.0.is_empty()
     }
 
-    /// Fits the faults of groups to a system, and leaves out those that it cannot have.
+    /// Adapts the faults of groups to a system, and leaves out those that it does not support.
     pub(crate) fn fit(&mut self, system: &System) {
         let fit = |entry: FaultEntry| {
             if !entry.is_of_group {

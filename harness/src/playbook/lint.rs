@@ -1,4 +1,4 @@
-//! Checks that the types of a playbook cannot express.
+//! Validates the rules of a playbook that its types cannot express.
 
 use ordeal_checker::Model;
 use ordeal_checker::transactions::Level;
@@ -262,7 +262,7 @@ fn check_conditions(
     Ok(())
 }
 
-/// Checks that a system can have all faults of the playbook, and that these include the expected
+/// Checks that a system supports all faults of the playbook, and that these include the expected
 /// ones.
 pub(crate) fn check_faults(
     playbook: &Playbook,
@@ -285,7 +285,7 @@ pub(crate) fn check_faults(
         return Err(source.error(
             &["expect".into(), "faults".into(), kind.as_str().into()],
             format!(
-                "this playbook has no fault `{kind}`; those it has: {}",
+                "this playbook has no fault `{kind}`; its faults: {}",
                 list(&kinds)
             ),
         ));

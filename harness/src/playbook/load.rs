@@ -181,7 +181,7 @@ fn include(
     Ok(merged)
 }
 
-/// Replaces `include`, `parameters` and `secrets`, which have done their work, by empty lines.
+/// Replaces `include`, `parameters` and `secrets`, which are already resolved, with empty lines.
 fn without_head(text: &str) -> String {
     let mut rest = text.to_owned();
     for (key, block) in top_level(text) {

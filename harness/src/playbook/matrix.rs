@@ -200,12 +200,12 @@ pub struct Cell {
 
 /// A matrix and its source text.
 #[derive(Debug)]
-pub struct Sheet {
+pub struct LoadedMatrix {
     pub matrix: Matrix,
     source: Source,
 }
 
-pub fn read(file: &Path) -> Result<Sheet, YamlError> {
+pub fn read(file: &Path) -> Result<LoadedMatrix, YamlError> {
     let source = Source::read(&find(file)?)?;
     let matrix: Matrix = source.parse()?;
     if !super::lint::is_valid_name(&matrix.name) {
@@ -231,7 +231,7 @@ pub fn read(file: &Path) -> Result<Sheet, YamlError> {
             unknown(variant.verdict.unwrap_or(matrix.verdict), &path)?;
         }
     }
-    Ok(Sheet { matrix, source })
+    Ok(LoadedMatrix { matrix, source })
 }
 
 /// The runs of `ordeal run A B --repeat N`: every playbook with every seed.
@@ -277,7 +277,7 @@ struct Choice<'a> {
     variants: Vec<(Vec<Step>, &'a Variant)>,
 }
 
-impl Sheet {
+impl LoadedMatrix {
     /// True if the matrix lists its seeds.
     pub fn fixes_seeds(&self) -> bool {
         matches!(self.matrix.seeds, Seeds::These(_))

@@ -25,7 +25,7 @@ use serde::{Deserialize, Serialize};
 
 pub use condition::Until;
 pub use entry::{FaultEntry, When};
-pub use expect::{Availability, Crashes, Expect, Least};
+pub use expect::{Availability, Crashes, Expect, MinimumOk};
 pub use faults::Faults;
 pub use lint::FAULTS_MAX;
 pub(crate) use lint::check_faults;

@@ -112,7 +112,7 @@ fn replace(source: &Source, values: &BTreeMap<String, String>) -> Result<String,
                 let hint = nearest(name, values.keys().map(String::as_str))
                     .map(|near| format!("did you mean `{near}`?"))
                     .or_else(|| Some("declare it, with a default, under `parameters:`".into()));
-                return Err(source.at(place, format!("no parameter is called `{name}`"), hint));
+                return Err(source.at(place, format!("unknown parameter `{name}`"), hint));
             };
             text.push_str(&rest[..start]);
             text.push_str(value);
@@ -153,7 +153,7 @@ mod tests {
         let source = source("parameters: {rate: 5}\nx: ${rat}\n");
         let mistake = substitute(&source, &values("rate", "5"));
         insta::assert_snapshot!(mistake.unwrap_err(), @r"
-        p.yaml:2:4: no parameter is called `rat`
+        p.yaml:2:4: unknown parameter `rat`
           |
         2 | x: ${rat}
           |    ^

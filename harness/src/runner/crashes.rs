@@ -56,7 +56,7 @@ const ERROR_SIGNALS: [(u8, &str); 7] = [
     (31, "SIGSYS"),
 ];
 
-/// Texts in a log that blame the host, in lower case.
+/// Log messages that show a shortage on the host, in lower case.
 const SHORTAGES: [&str; 6] = [
     "out of memory",
     "outofmemory",
@@ -150,7 +150,7 @@ pub(super) fn judge(
                 let text = format!("{text}, which the fault `{}` explains", fault.kind);
                 (Verdict::Valid, text, &exit.log)
             }
-            None if is_error(exit.code) && !is_short(&exit.log) => {
+            None if is_error(exit.code) && !reports_shortage(&exit.log) => {
                 (Verdict::Invalid, text, &exit.log)
             }
             None => (Verdict::Unknown, text, &exit.log),
@@ -174,7 +174,7 @@ pub(super) fn judge(
     for (node, lines) in &errors {
         let verdict = match explained(node, u64::MAX) {
             Some(_) => Verdict::Valid,
-            None if is_short(lines) => Verdict::Unknown,
+            None if reports_shortage(lines) => Verdict::Unknown,
             None => Verdict::Invalid,
         };
         let text = format!("{node} reported an error in the program");
@@ -228,7 +228,7 @@ fn is_error(code: u8) -> bool {
     ERROR_SIGNALS.iter().any(|(signal, _)| code == 128 + signal)
 }
 
-fn is_short(log: &str) -> bool {
+fn reports_shortage(log: &str) -> bool {
     let log = log.to_lowercase();
     SHORTAGES.iter().any(|text| log.contains(text))
 }

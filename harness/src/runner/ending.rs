@@ -1,10 +1,10 @@
-//! Ends a run before its time.
+//! Ends a run early.
 
 use std::time::Duration;
 
 use tokio::sync::watch;
 
-/// Why a run ends before its time.
+/// Why a run ends early.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Cause {
     /// The user interrupted the run with this signal.

@@ -64,7 +64,7 @@ struct ActiveFault {
     until: Option<Condition>,
 }
 
-/// The time of the schedule. It stands still while the run waits for an operator.
+/// The clock of the schedule. It is paused while the run waits for an operator.
 #[derive(Debug, Clone, Copy)]
 struct Clock {
     start: Instant,
@@ -219,7 +219,7 @@ impl FaultScheduler {
         }
         self.finish_triggered(recorder, clock, true).await;
         if !ending.has_come() {
-            // On slow hosts, time can be up before their turn. They must not be forgotten.
+            // On slow hosts, time can run out before some faults start. Record them as skipped.
             self.waiting.extend(planned.map(|fault| (fault, None)));
         }
         self.record_skipped(recorder, ending);
@@ -492,7 +492,7 @@ impl FaultScheduler {
                     };
                     record.description =
                         format!("{}; {unit} affected: {affected}", record.description);
-                    // A fault that met nothing has tested nothing.
+                    // A fault that affected nothing has tested nothing.
                     record.installed = affected > 0;
                 }
                 if let Some(settled) = &mut record.settled {

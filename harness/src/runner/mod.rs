@@ -66,7 +66,7 @@ use invariants::InvariantCheck;
 use live_check::LiveCheck;
 use operator_actions::OperatorActions;
 
-/// What a run needs besides its plan.
+/// The plan of a run, and the environment in which it executes.
 #[derive(Debug)]
 pub struct RunContext<'a> {
     pub plan: &'a Plan,
@@ -84,7 +84,7 @@ impl RunContext<'_> {
     }
 }
 
-/// What a run produces besides its history.
+/// Observations collected during a run, apart from its history.
 #[derive(Debug, Default)]
 struct RunOutcome {
     errors: Vec<String>,

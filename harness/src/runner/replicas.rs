@@ -1,4 +1,4 @@
-//! Compares the data of all nodes after a run. Those at the same position of the log must have the same.
+//! Checks after a run that nodes at the same log position have the same data.
 //!
 //! This finds replicas that differ although no client has read the difference.
 
@@ -18,7 +18,7 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 const INTERVAL: Duration = Duration::from_millis(100);
 
 /// Asks the members until all of them are at the same position. Returns `None` if the system does not
-/// say how to ask, or if that does not happen in time: a slow node is not a wrong one.
+/// say how to ask, or if that does not happen in time: lagging is not a violation.
 pub(super) async fn compare(probes: &Probes, members: &[&Node]) -> Option<Property> {
     let start = Instant::now();
     while start.elapsed() < CATCH_UP_TIMEOUT {

@@ -1,4 +1,4 @@
-//! Faults that come with an event on a node. Each waits in a task of its own, so that nothing delays it.
+//! Faults triggered by an event on a node. Each waits in its own task, so that nothing delays it.
 
 use std::time::Instant;
 

@@ -80,7 +80,7 @@ pub(super) fn index(all: &[RunSummary], query: &Query, is_static: bool) -> Resul
     )
 }
 
-/// What runs can be selected by.
+/// The properties by which runs can be filtered.
 fn properties(run: &RunSummary) -> [(&'static str, &str); 3] {
     [
         ("playbook", &run.playbook),

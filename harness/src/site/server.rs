@@ -1,7 +1,7 @@
 //! The web server: reads the store, never changes it, and answers only requests that name it as their
 //! host.
 //!
-//! Checking the host protects from pages of other sites whose names were pointed at this machine.
+//! Checking the host protects against DNS rebinding.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -135,7 +135,7 @@ fn is_own(host: &str, address: SocketAddr) -> bool {
         .filter(|(_, port)| port.parse::<u16>().is_ok());
     let name = with_port.map_or(host, |(name, _)| name);
     let is_local = name == "localhost";
-    // A server for all addresses cannot know them. Only names can be pointed elsewhere.
+    // A server on a wildcard address accepts any IP address: DNS rebinding needs a name.
     let ip = name.trim_matches(['[', ']']).parse::<std::net::IpAddr>();
     is_local || ip.is_ok_and(|ip| ip == address.ip() || address.ip().is_unspecified())
 }
@@ -196,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_names_that_cannot_be_pointed_elsewhere_are_accepted() {
+    fn host_names_that_allow_dns_rebinding_are_rejected() {
         let local = "127.0.0.1:8080".parse().unwrap();
         for host in ["localhost:8080", "127.0.0.1:9000", "localhost"] {
             assert!(is_own(host, local), "{host}");

@@ -1,4 +1,4 @@
-//! What the list of runs shows about each run.
+//! The summary of each run in the list of runs.
 
 use std::path::Path;
 

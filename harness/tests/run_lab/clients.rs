@@ -127,7 +127,7 @@ fn an_answer_that_is_wrong_only_during_the_run_ends_it() {
         assert!(results["figures"]["ops"].as_u64() < Some(200));
         let error = results["harness"]["errors"][0].as_str().expect("an error");
         assert!(error.contains(expected), "{error}");
-        // The answers before it were stale reads, of which the system is innocent.
+        // The earlier answers look like stale reads, which must not be blamed on the system.
         let rechecked = scene.command(&["recheck"]).output().expect("it runs");
         assert_eq!(rechecked.status.code(), Some(3));
     }

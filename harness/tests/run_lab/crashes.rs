@@ -29,7 +29,7 @@ fn a_node_that_crashes_makes_the_run_invalid_unless_that_is_allowed() {
         ("sleep 2; kill -ABRT $$", "none", Some(1)),
         ("sleep 2; kill -ABRT $$", "allowed", Some(0)),
         (panic, "none", Some(1)),
-        // It may have had a reason.
+        // A deliberate exit does not prove a bug.
         ("sleep 2; echo giving up; exit 1", "none", Some(2)),
         ("exec sleep 1000", "none", Some(0)),
     ];

@@ -56,7 +56,7 @@ fn run(scene: &Scene, follow: bool) -> [f64; 2] {
 }
 
 #[test]
-fn clients_go_on_with_the_leader_unless_they_must_stay() {
+fn clients_follow_the_leader_unless_that_is_disabled() {
     let Some(scene) = Scene::new("leader", 3) else {
         return;
     };

@@ -4,8 +4,7 @@ use std::process::Command;
 
 use crate::step::{binaries, cargo, run};
 
-/// Builds in release, installs what the host lacks, runs the demonstration. Stops at the first
-/// failure.
+/// Makes a release build, installs missing packages and runs the demo. Stops at the first failure.
 pub(crate) fn demo() -> bool {
     let ordeal = || Command::new(binaries("release").join("ordeal"));
     let sound = "build --release --package ordeal --package ordeal-node --package ordeal-injector";

@@ -68,7 +68,7 @@ pub(crate) fn verify(is_root: bool) -> bool {
     for what in &skipped {
         println!("skipped            {what}");
     }
-    // The tests step counts by its tests; a step that fails before any test can fail counts once.
+    // The total shows failed tests or failed steps, whichever number is higher.
     let failed = outcomes.iter().filter(|outcome| !outcome.ok).count();
     println!(
         "{tests_passed} passed, {} failed, {} skipped",

@@ -431,7 +431,7 @@ fn plan_faults(loaded: &Loaded, seed: u64) -> Vec<PlannedFault> {
         .faults
         .iter()
         .map(|entry| match entry.fault {
-            // These take no time of the schedule.
+            // These have no duration in the schedule.
             Fault::Membership(_) | Fault::Upgrade(_) | Fault::Manual(_) => Schedule {
                 lasts: (Duration::ZERO, Duration::ZERO),
                 ..schedule(&entry.when)
@@ -439,7 +439,7 @@ fn plan_faults(loaded: &Loaded, seed: u64) -> Vec<PlannedFault> {
             _ => schedule(&entry.when),
         })
         .collect();
-    // Faults that wait for an event neither take a turn nor wait for one.
+    // Faults that wait for an event are planned without regard to `faults_at_once`.
     let plan = |with_event: bool, at_once| {
         let mut schedules = schedules.clone();
         for (schedule, entry) in schedules.iter_mut().zip(playbook.faults.iter()) {
