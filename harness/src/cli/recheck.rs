@@ -9,6 +9,7 @@ use super::{Context, Exit, launch};
 use crate::record::RunRecord;
 use crate::report::Report;
 use crate::runner::judge;
+use crate::stderr::note;
 use crate::store;
 use crate::verdict::Results;
 
@@ -34,7 +35,8 @@ pub(super) struct Recheck {
 impl Recheck {
     pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
         let folder = context.open_run(&self.run)?;
-        let mut parts = folder.read_json::<RunRecord>("run.json")?.parts;
+        let record: RunRecord = folder.read_json("run.json")?;
+        let mut parts = record.parts.clone();
         for part in &mut parts {
             if let Some(model) = self.model {
                 part.model = model.to_string();
@@ -54,9 +56,14 @@ impl Recheck {
         };
         let properties = judge::judge(folder.path(), &parts)?;
         let results = results.with_properties(properties);
-        folder.write_json("results.json", &results)?;
-        let report = Report::read(folder.path())?;
-        report.write()?;
+        let report = Report::new(folder.path(), record, results)?;
+        // The stored verdict is always about what the playbook demands.
+        if self.model.is_none() && self.level.is_none() {
+            folder.write_json("results.json", report.results())?;
+            report.write()?;
+        } else {
+            note("the run's stored verdict and report are left unchanged");
+        }
         launch::show(context, &report)
     }
 }
