@@ -2,6 +2,7 @@
 
 use ordeal_checker::Verdict;
 
+use super::operator_actions::BY_HAND;
 use crate::playbook::Availability;
 use crate::tally::Outcomes;
 use crate::verdict::{AVAILABILITY, FaultRecord, Property, Violation};
@@ -45,6 +46,20 @@ pub(super) fn judge(
                 failed[0], promise.within
             );
             let time_ns = (second + 1) * SECOND_NS;
+            // The effect of a command such as `cluster kill` outlasts the command.
+            let may_explain = |it: &&FaultRecord| {
+                it.kind == BY_HAND
+                    && it.installed
+                    && it.start_ns < time_ns
+                    && !promise.despite.contains(&it.kind)
+            };
+            if let Some(command) = faults.iter().find(may_explain) {
+                let reason = format!(
+                    "{description}; but `{}` may be the cause",
+                    command.description
+                );
+                return Property::new(AVAILABILITY, Verdict::Unknown, Some(reason));
+            }
             return Property::observed(
                 AVAILABILITY,
                 &[Violation {
@@ -96,6 +111,7 @@ mod tests {
         assert_eq!(verdict("+-------+", "kill"), Verdict::Valid);
         assert_eq!(verdict("+--------+", "kill"), Verdict::Invalid);
         assert_eq!(verdict("+-----", "kill"), Verdict::Unknown);
+        assert_eq!(verdict("+--------+", BY_HAND), Verdict::Unknown);
         assert_eq!(verdict("", "kill"), Verdict::Unknown);
     }
 }

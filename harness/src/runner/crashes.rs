@@ -134,11 +134,12 @@ pub(super) fn judge(
     memory_kills: &BTreeMap<String, Vec<String>>,
     faults: &[FaultRecord],
 ) -> Property {
-    // The fault that explains why a daemon ended.
+    // The fault that explains why a daemon ended. One that names the node is preferred.
     let explained = |node: &String, until_ns: u64| {
-        faults
+        let causes = faults
             .iter()
-            .find(|it| it.start_ns <= until_ns && may_end(it, node))
+            .filter(|it| it.start_ns <= until_ns && may_end(it, node));
+        causes.min_by_key(|it| it.targets.is_empty())
     };
     let mut found: Vec<(Verdict, String, &str)> = Vec::new();
     for exit in exits {
@@ -146,6 +147,12 @@ pub(super) fn judge(
         let how = describe(exit.code);
         let text = format!("{} ended by itself at {seconds:.1} s: {how}", exit.node);
         found.push(match explained(&exit.node, exit.time_ns) {
+            // An operator may have caused the crash, but nothing says so.
+            Some(fault) if fault.targets.is_empty() && is_error(exit.code) => (
+                Verdict::Unknown,
+                format!("{text}, after `{}`", fault.description),
+                &exit.log,
+            ),
             Some(fault) => {
                 let text = format!("{text}, which the fault `{}` explains", fault.kind);
                 (Verdict::Valid, text, &exit.log)
@@ -173,6 +180,7 @@ pub(super) fn judge(
     }
     for (node, lines) in &errors {
         let verdict = match explained(node, u64::MAX) {
+            Some(fault) if fault.targets.is_empty() => Verdict::Unknown,
             Some(_) => Verdict::Valid,
             None if reports_shortage(lines) => Verdict::Unknown,
             None => Verdict::Invalid,
@@ -305,6 +313,17 @@ mod tests {
         assert_eq!(verdict(&[exit(2, full)], &[full], &[]), Verdict::Unknown);
         let aborted = exit(134, "memory allocation of 64 bytes failed");
         assert_eq!(verdict(&[aborted], &[], &[]), Verdict::Unknown);
+    }
+
+    #[test]
+    fn a_manual_step_does_not_excuse_a_crash() {
+        let manual = [FaultRecord {
+            targets: Vec::new(),
+            ..fault("manual", "", 1)
+        }];
+        assert_eq!(verdict(&[exit(137, "")], &[], &manual), Verdict::Valid);
+        assert_eq!(verdict(&[exit(139, "")], &[], &manual), Verdict::Unknown);
+        assert_eq!(verdict(&[], &["panic: x"], &manual), Verdict::Unknown);
     }
 
     #[test]

@@ -13,6 +13,9 @@ use tokio::sync::watch;
 use crate::recorder::Recorder;
 use crate::verdict::FaultRecord;
 
+/// The kind of fault that an operator's command is recorded as.
+pub(super) const BY_HAND: &str = "by hand";
+
 /// How often the operator log is read.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -63,7 +66,7 @@ impl OperatorActions {
             let record = FaultRecord {
                 id: event.id,
                 entry: None,
-                kind: "by hand".into(),
+                kind: BY_HAND.into(),
                 targets: Vec::new(),
                 start_ns: at_ns,
                 end_ns: None,
@@ -81,7 +84,9 @@ impl OperatorActions {
             record.end_ns = Some(at_ns);
             if let Outcome::Failed(error) = outcome {
                 // A refused command has changed nothing.
-                record.installed = !error.starts_with("refused");
+                if error.starts_with("refused") {
+                    (record.installed, record.end_ns) = (false, Some(record.start_ns));
+                }
                 record.description = format!("{}: {error}", record.description);
             }
             self.finished.push(record);

@@ -54,6 +54,14 @@ fn only_a_restart_may_lose_state_in_memory() {
 }
 
 #[test]
+fn a_node_that_shuts_down_may_report_an_empty_state() {
+    assert_eq!(
+        broken(&["term: 0, leader: null, vote: null, commit: 0"]),
+        ""
+    );
+}
+
+#[test]
 fn only_a_new_disk_may_lose_synced_state() {
     for (change, rule) in [
         ("synced-term: 1", "term-lost"),
