@@ -159,6 +159,7 @@ fn include(
     parameters: &BTreeMap<String, String>,
     depth: usize,
 ) -> Result<Source, YamlError> {
+    const NOT_INHERITED: [&str; 4] = ["name", "include", "parameters", "secrets"];
     let head: Head = source.parse()?;
     let mut merged = source.clone();
     for (at, name) in head.include.iter().enumerate() {
@@ -167,14 +168,22 @@ fn include(
         let other = include(&other, parameters, depth + 1)?;
         let have: BTreeMap<String, serde_yaml::Value> = merged.parse()?;
         for (key, text) in top_level(&other.text) {
-            if !have.contains_key(key)
-                && !["name", "include", "parameters", "secrets"].contains(&key)
-            {
+            if !have.contains_key(key) && !NOT_INHERITED.contains(&key) {
                 if !merged.text.ends_with('\n') {
                     merged.text.push('\n');
                 }
                 merged.text.push_str(text);
             }
+        }
+        let wanted: BTreeMap<String, serde_yaml::Value> = other.parse()?;
+        let have: BTreeMap<String, serde_yaml::Value> = merged.parse()?;
+        let is_lost =
+            |key: &&String| !have.contains_key(*key) && !NOT_INHERITED.contains(&key.as_str());
+        if let Some(key) = wanted.keys().find(is_lost) {
+            let message = format!(
+                "cannot include `{key}`; write it at the start of a line in {name}, without quotes"
+            );
+            return Err(source.error(&["include".into(), at.into()], message));
         }
     }
     merged.text = without_head(&merged.text);
@@ -215,4 +224,23 @@ fn top_level(text: &str) -> Vec<(&str, &str)> {
         .zip(ends)
         .map(|((start, key), end)| (*key, &text[*start..end]))
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_that_cannot_be_included_are_an_error() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("test.yaml");
+        std::fs::write(&file, "name: test\ninclude: [faults.json]\n").unwrap();
+        std::fs::write(
+            folder.path().join("faults.json"),
+            r#"{"faults": "standard"}"#,
+        )
+        .unwrap();
+        let error = load(&file, &BTreeMap::new()).unwrap_err().to_string();
+        assert!(error.contains("cannot include `faults`"), "{error}");
+    }
 }

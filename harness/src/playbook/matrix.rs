@@ -252,11 +252,20 @@ pub fn repeated(loaded: Vec<Loaded>, first_seed: u64, times: u64) -> Vec<Cell> {
 type Combination = (BTreeMap<String, String>, Loaded, Verdict);
 
 fn numbered(combinations: &[Combination], seeds: &[u64]) -> Vec<Cell> {
+    // Runs with the same labels and seed count as one, but different playbooks can have the same name.
+    let (mut combinations, mut seen) = (combinations.to_vec(), BTreeMap::new());
+    for (labels, ..) in &mut combinations {
+        let count = seen.entry(labels.clone()).or_insert(0);
+        *count += 1;
+        if *count > 1 {
+            labels.insert("namesake".into(), count.to_string());
+        }
+    }
     let mut cells = Vec::with_capacity(combinations.len() * seeds.len());
     // The outer loop is over seeds, so that an interrupted campaign has covered all combinations
     // about equally.
     for seed in seeds {
-        for (labels, loaded, expected) in combinations {
+        for (labels, loaded, expected) in &combinations {
             cells.push(Cell {
                 number: cells.len() + 1,
                 labels: labels.clone(),
