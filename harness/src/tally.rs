@@ -5,7 +5,7 @@ use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
-use ordeal_system::Outcome;
+use ordeal_system::{Outcome, UNREADABLE_VALUE};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
@@ -82,6 +82,10 @@ pub struct Counts {
     pub errors: BTreeMap<String, u64>,
     /// Outcomes of all operations but reads, by second of the run.
     pub writes: Vec<Outcomes>,
+    /// The same, by index of the workload.
+    pub workload_writes: BTreeMap<usize, Outcomes>,
+    /// The number of successful responses without a readable value.
+    pub unreadable: u64,
     /// Latencies of `ok` operations by function.
     pub latencies_us: BTreeMap<String, Histogram<u64>>,
 }
@@ -108,6 +112,14 @@ pub struct Outcomes {
 impl Outcomes {
     pub fn total(self) -> u64 {
         self.ok + self.fail + self.info
+    }
+
+    fn count(&mut self, outcome: Outcome) {
+        match outcome {
+            Outcome::Ok => self.ok += 1,
+            Outcome::Fail => self.fail += 1,
+            Outcome::Info => self.info += 1,
+        }
     }
 
     pub fn add(&mut self, other: Outcomes) {
@@ -209,13 +221,9 @@ impl Counts {
         let outcomes = self
             .outcomes
             .entry((self.period, completion.workload, f.to_owned()));
-        let outcomes = outcomes.or_default();
-        match completion.outcome {
-            Outcome::Ok => outcomes.ok += 1,
-            Outcome::Fail => outcomes.fail += 1,
-            Outcome::Info => outcomes.info += 1,
-        }
+        outcomes.or_default().count(completion.outcome);
         if let Some(error) = error {
+            self.unreadable += u64::from(error.starts_with(UNREADABLE_VALUE));
             let known = self.errors.contains_key(error) || self.errors.len() < ERRORS_MAX;
             let word = if known { error } else { "other errors" };
             *self.errors.entry(word.to_owned()).or_default() += 1;
@@ -233,7 +241,10 @@ impl Counts {
         if !is_ok {
             return;
         }
-        self.note_gap(time_ns);
+        // Waiting for the final reads is not an outage.
+        if self.period != Period::Final {
+            self.note_gap(time_ns);
+        }
         self.last_ok_ns = self.last_ok_ns.max(time_ns);
         if !self.latencies_us.contains_key(f) {
             let histogram = Histogram::new_with_bounds(1, LATENCY_US_MAX, 3);
@@ -252,12 +263,14 @@ impl Counts {
         if self.writes.len() <= second {
             self.writes.resize(second + 1, Outcomes::default());
         }
-        match completion.outcome {
-            Outcome::Ok => self.writes[second].ok += 1,
-            Outcome::Info => self.writes[second].info += 1,
-            // An available system refuses these, too, if their condition does not hold.
-            Outcome::Fail if matches!(completion.f, "cas" | "acquire" | "dequeue") => {}
-            Outcome::Fail => self.writes[second].fail += 1,
+        // An available system refuses these, too, if their condition does not hold.
+        let is_conditional = matches!(completion.f, "cas" | "acquire" | "dequeue");
+        if !is_conditional || completion.outcome != Outcome::Fail {
+            self.writes[second].count(completion.outcome);
+            self.workload_writes
+                .entry(completion.workload)
+                .or_default()
+                .count(completion.outcome);
         }
     }
 

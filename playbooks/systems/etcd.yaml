@@ -53,7 +53,7 @@ leader:
 # All keys, from the member's own data. The gateway's hash also covers data that may differ.
 state:
   http: {method: POST, path: /v3/kv/range, body: '{"key":"AA==","range_end":"AA==","serializable":true}'}
-  answer: "[json.header.revision, json.kvs]"
+  answer: "[json.header.revision, json.kvs or []]"
 
 # Not /v3/maintenance/status, which reads the term and the leader at different moments.
 raft:

@@ -59,6 +59,16 @@ pub(super) fn measure(loaded: &Loaded, tally: &Tally, faults: &[FaultRecord]) ->
     if total.ok > 0 {
         all.extend(never_succeeded(loaded, &counts));
     }
+    // Such a response may hide corrupted data.
+    if counts.unreadable > 0 {
+        all.push(Coverage {
+            name: "successful responses with an unreadable value".into(),
+            wanted: json!("none"),
+            got: json!(counts.unreadable),
+            met: false,
+            line: None,
+        });
+    }
     all.extend(never_installed(loaded, faults));
     if let Some(wanted) = expect.recovery {
         let line = line(&["recovery".into()]);
@@ -121,11 +131,10 @@ fn never_succeeded(loaded: &Loaded, counts: &Counts) -> Vec<Coverage> {
             );
         }
         if matches!(load.kind, Kind::Append | Kind::RwTransactions) {
-            let mut writes = Outcomes::default();
-            for second in &counts.writes {
-                writes.add(*second);
-            }
-            require("writes", writes);
+            require(
+                "writes",
+                counts.workload_writes.get(&at).copied().unwrap_or_default(),
+            );
         }
         // A `dequeue` may fail because the queue is empty. The model notices a queue that was not drained.
         let (tried, read) = counts.keys_read(at);

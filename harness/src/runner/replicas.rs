@@ -21,6 +21,7 @@ const INTERVAL: Duration = Duration::from_millis(100);
 /// say how to ask, or if that does not happen in time: lagging is not a violation.
 pub(super) async fn compare(probes: &Probes, members: &[&Node]) -> Option<Property> {
     let start = Instant::now();
+    let (mut has_answer, mut error) = (false, None);
     while start.elapsed() < CATCH_UP_TIMEOUT {
         let states = join_all(members.iter().map(|node| probes.state(node))).await;
         let states = states.into_iter().collect::<Option<Vec<_>>>()?;
@@ -30,6 +31,8 @@ pub(super) async fn compare(probes: &Probes, members: &[&Node]) -> Option<Proper
             Some((node.name.as_str(), position.as_str(), hash.as_str()))
         });
         let known: Vec<_> = known.collect();
+        has_answer |= !known.is_empty();
+        error = states.iter().find_map(|state| state.clone().err());
         if let Some(difference) = difference(&known) {
             return Some(Property::new(REPLICAS, Verdict::Invalid, Some(difference)));
         }
@@ -39,7 +42,10 @@ pub(super) async fn compare(probes: &Probes, members: &[&Node]) -> Option<Proper
         }
         sleep(INTERVAL).await;
     }
-    None
+    let why = error.filter(|_| !has_answer)?;
+    let reason =
+        format!("cannot read the state of any node: {why}; check `state:` in the system file");
+    Some(Property::new(REPLICAS, Verdict::Unknown, Some(reason)))
 }
 
 /// Describes two nodes that have different data at the same position. `states` has the name, the

@@ -44,7 +44,10 @@ pub struct Answer {
 /// The error of a refused operation, unless the system file names another.
 pub(super) const NOT_LEADER: &str = "not-leader";
 
-/// What a node that is not the leader says about it.
+/// The start of the error of a response from which the rules cannot extract a value.
+pub const UNREADABLE_VALUE: &str = "unreadable value";
+
+/// The answer of a node that is not the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Refusal {
     /// Index of the leader, if the node knows it.

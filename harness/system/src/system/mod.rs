@@ -37,7 +37,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::http::Address;
 
-pub use client::{Answer, Client, ClientFailure, Connection, Exchange, Outcome, Refusal};
+pub use client::{
+    Answer, Client, ClientFailure, Connection, Exchange, Outcome, Refusal, UNREADABLE_VALUE,
+};
 pub use configuration::{Change, ChangeStep, Configuration, Join, quorum};
 pub use definition::Definition;
 use definition::Starts;

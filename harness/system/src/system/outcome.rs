@@ -4,7 +4,7 @@ use minijinja::value::Value;
 use serde_json::Value as Json;
 
 use super::System;
-use super::client::{Answer, NOT_LEADER, Outcome};
+use super::client::{Answer, NOT_LEADER, Outcome, UNREADABLE_VALUE};
 use super::definition::Rule;
 use super::template::{Engine, Expr, Text, to_json};
 
@@ -62,13 +62,18 @@ impl Rules {
             let eval = |it: &Option<Expr>| it.as_ref().map(|it| it.eval(context)).transpose();
             let error = eval(&rule.error)?.filter(|error| !error.is_undefined());
             let refusal = eval(&rule.leader)?.map(|leader| system.refusal(&leader));
+            let value = match rule
+                .value
+                .as_ref()
+                .map(|it| it.extract(context))
+                .transpose()
+            {
+                Ok(value) => value,
+                Err(why) => return Ok(Some(Answer::info(format!("{UNREADABLE_VALUE}: {why}")))),
+            };
             return Ok(Some(Answer {
                 outcome: rule.outcome,
-                value: rule
-                    .value
-                    .as_ref()
-                    .map(|value| value.extract(context))
-                    .transpose()?,
+                value,
                 error: match (error, &refusal) {
                     (None, Some(_)) => Some(NOT_LEADER.to_owned()),
                     (error, _) => error.map(|error| error.to_string()),

@@ -192,7 +192,7 @@ impl Probes {
                 .try_iter()
                 .map_or_else(|_| Vec::new(), Iterator::collect);
             match &parts[..] {
-                [position, hash] if !position.is_undefined() => {
+                [position, hash] if !position.is_undefined() && !hash.is_undefined() => {
                     Ok((position.to_string(), hash.to_string()))
                 }
                 _ => Err(format!(
