@@ -102,6 +102,10 @@ impl Poller {
                 file.write_all(&line)?;
                 last = Some(status);
             }
+            // A node that is slow to answer is asked less often.
+            let took_ns = self.recorder.now_ns() - time;
+            let pause_ns = (10 * took_ns).min(RECORD_INTERVAL_NS.saturating_sub(took_ns));
+            tokio::time::sleep(Duration::from_nanos(pause_ns)).await;
         }
     }
 

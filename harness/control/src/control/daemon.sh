@@ -11,7 +11,7 @@ shift 2
 
 # Prints /proc/PID/stat from the third field on. The second, the name, may contain spaces.
 fields() {
-    stat=$(cat "/proc/$1/stat" 2>/dev/null) || return 1
+    read -r stat 2>/dev/null <"/proc/$1/stat" || return 1
     echo "${stat##*) }"
 }
 

@@ -20,6 +20,7 @@ const TIMEOUTS: Timeouts = Timeouts {
 
 /// The interval between probes of a node that is not ready.
 const PROBE_INTERVAL: Duration = Duration::from_millis(50);
+const PROBE_INTERVAL_MAX: Duration = Duration::from_secs(2);
 
 /// Sends probes to the nodes of a system.
 #[derive(Debug)]
@@ -63,7 +64,7 @@ impl Probes {
     /// Waits until a node is ready. On a timeout, the error includes the last result.
     pub async fn wait_ready(&self, node: &Node) -> Result<(), String> {
         let within = self.ready.within;
-        let deadline = Instant::now() + within;
+        let start = Instant::now();
         loop {
             let last = match self.ask_in_full(&self.ready, node).await {
                 Ok((answer, _)) if answer.is_true() => return Ok(()),
@@ -75,14 +76,16 @@ impl Probes {
                 }
                 Err(why) => why,
             };
-            if Instant::now() >= deadline {
+            if start.elapsed() >= within {
                 let within = within.as_secs_f64();
                 return Err(format!(
                     "{} timed out after {within} s waiting to become ready: {last}",
                     node.name
                 ));
             }
-            tokio::time::sleep(PROBE_INTERVAL).await;
+            // Frequent probes would slow a slow start down even more.
+            let pause = (start.elapsed() / 8).clamp(PROBE_INTERVAL, PROBE_INTERVAL_MAX);
+            tokio::time::sleep(pause).await;
         }
     }
 
