@@ -171,6 +171,11 @@ unmount() { # PLACE
     done
 }
 
+# Prints a folder, or its nearest ancestor that exists.
+existing() { # FOLDER
+    if [ -d "$1" ]; then echo "$1"; else existing "$(dirname -- "$1")"; fi
+}
+
 is_shaped() { # DEVICE
     case $(tc qdisc show dev "$1" 2>/dev/null) in *" d1: "*) ;; *) return 1 ;; esac
 }
@@ -394,6 +399,8 @@ shift_virtual_clock() { # RULE [MILLISECONDS]; a jump is verified with a process
 
 fill() { # FOLDER MB_MAX
     ! has_disk_layer || { locked inject '{"disk": {"full": true}}'; return; }
+    # Not in the data folder, where the system might stumble over the file.
+    set -- "$(findmnt -no TARGET -T "$(existing "$1")" | tail -n 1)" "$2"
     free=$(df -Pm -- "$1" | awk 'NR == 2 {print $4}')
     [ "$free" ] && [ "$free" -le "$2" ] ||
         fail "unsupported: ${free:-?} MB are free in $1, more than the limit of $2 MB; put the data on a small disk of its own (ordeal lab up --disk 256)"
@@ -424,7 +431,7 @@ cut_power() { # PIDFILE FOLDER UNSYNCED SEED [posix]
     [ $# = 4 ] || fail "unsupported: strict only works in a run whose playbook has it"
     [ "$3" = lost ] || fail "unsupported: $3 writes only work in a run whose playbook has them"
     can cut-power
-    set -- "$1" $(df --output=source,target,fstype -- "$2" | tail -n 1)
+    set -- "$1" $(df --output=source,target,fstype -- "$(existing "$2")" | tail -n 1)
     is_own_disk "${3:-/}" ||
         fail "unsupported: the data shares its file system with the host; put it on a disk of its own (ordeal lab up --disk 256)"
     note "mount $4 $2 $3" "start $1"

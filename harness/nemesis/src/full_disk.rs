@@ -19,16 +19,12 @@ pub struct FullDisk {
     /// The nodes whose disk is filled.
     #[serde(default = "Target::one")]
     on: Target,
-    /// Any folder on the disk.
-    #[serde(default = "var_lib")]
-    folder: String,
+    /// Any folder on the disk. Defaults to the system's first data folder.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    folder: Option<String>,
     /// The maximum amount of free space to fill, in megabytes.
     #[serde(default = "two_gigabytes")]
     size_mb_max: u32,
-}
-
-pub(super) fn var_lib() -> String {
-    "/var/lib".into()
 }
 
 fn two_gigabytes() -> u32 {
@@ -46,9 +42,10 @@ impl FaultKind for FullDisk {
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
         let targets = self.on.settle(view, rng)?;
-        let done = format!("without free space in {}", self.folder);
+        let folder = view.folder_or_data(self.folder.as_ref());
+        let done = format!("without free space in {folder}");
         Plan::on_each(targets, &done, |_| {
-            let arguments = vec![self.folder.clone(), self.size_mb_max.to_string()];
+            let arguments = vec![folder.to_owned(), self.size_mb_max.to_string()];
             Ok(Action::Agent("fill", arguments))
         })
     }

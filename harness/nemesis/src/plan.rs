@@ -98,6 +98,13 @@ impl View {
         })
     }
 
+    /// The folder that a fault names, or else the system's first data folder.
+    pub(crate) fn folder_or_data<'a>(&'a self, folder: Option<&'a String>) -> &'a str {
+        folder
+            .or(self.data.first())
+            .map_or("/var/lib", String::as_str)
+    }
+
     /// The address of the control host, whose packets a partition lets through. An error if it
     /// belongs to a node: that node could not be isolated.
     pub(crate) fn control_of(&self, name: &str) -> Result<IpAddr, NemesisError> {

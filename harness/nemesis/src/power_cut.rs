@@ -12,7 +12,6 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::full_disk::var_lib;
 use super::{Action, FaultKind, NemesisError, Plan, Target, View};
 
 /// The agent's command, which fails on a host with neither engine.
@@ -25,9 +24,9 @@ pub struct PowerCut {
     /// The nodes that lose power.
     #[serde(default = "Target::one")]
     on: Target,
-    /// Any folder on the disk that contains the data.
-    #[serde(default = "var_lib")]
-    folder: String,
+    /// Any folder on the disk. Defaults to the system's first data folder.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    folder: Option<String>,
     /// The effect on unsynced writes.
     #[serde(default)]
     unsynced: Unsynced,
@@ -64,10 +63,11 @@ impl FaultKind for PowerCut {
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
         let targets = self.on.settle(view, rng)?;
+        let folder = view.folder_or_data(self.folder.as_ref());
         Plan::on_each(targets, "without power", |name| {
             let mut arguments = vec![
                 view.pidfile(name)?.to_owned(),
-                self.folder.clone(),
+                folder.to_owned(),
                 format!("{:?}", self.unsynced).to_lowercase(),
                 rng.next_u64().to_string(),
             ];

@@ -167,7 +167,14 @@ status)
     fi
     ;;
 kill)
-    find_daemon || { echo stopped; exit 0; }
+    if ! find_daemon; then
+        # A daemon that has crashed may have left children.
+        pid=none
+        freeze
+        kill -s KILL $all 2>/dev/null
+        echo stopped
+        exit 0
+    fi
     echo "$pid $born" >"$pidfile.told"
     freeze
     kill -s KILL $all 2>/dev/null

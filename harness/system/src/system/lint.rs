@@ -121,8 +121,15 @@ pub fn compile(
 
 /// Protects folders such as `/var`, because data folders are emptied before a run.
 fn is_safe_to_empty(folder: &str) -> bool {
-    let names = folder.split('/').filter(|name| !matches!(*name, "" | "."));
-    folder.starts_with('/') && !folder.contains("..") && names.count() >= 2
+    let names: Vec<&str> = folder
+        .split('/')
+        .filter(|name| !matches!(*name, "" | "."))
+        .collect();
+    let is_shared = matches!(
+        names[..],
+        [] | [_] | ["home" | "usr", _] | ["var", "lib" | "log" | "cache" | "tmp" | "run"]
+    );
+    folder.starts_with('/') && !folder.contains("..") && !is_shared
 }
 
 struct Check<'a> {
