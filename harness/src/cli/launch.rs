@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use ordeal_control::cluster::{self, Cluster, Kind, lab};
-use ordeal_control::lock::{ClusterLock, Use};
+use ordeal_control::lock::{ClusterLock, LockError, Use};
 use ordeal_control::{Control, packages, programs};
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
@@ -21,6 +21,11 @@ use crate::verdict::Results;
 
 /// The size of the separate disk of each node, for faults that need one.
 const DISK_MB: u32 = 512;
+
+/// The cluster is in use. Unlike the lock's own error, this does not get the exit code of an invalid run.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct NotLocked(String);
 
 /// The cluster for one run or several, locked until the last one has ended.
 #[derive(Debug)]
@@ -80,7 +85,8 @@ impl RunCluster {
                 ..cluster
             }),
             Err(error) => {
-                if let Some(name) = started_lab {
+                // Two commands can start the same lab at once. It belongs to the one that has the lock.
+                if let Some(name) = started_lab.filter(|_| !error.is::<NotLocked>()) {
                     lab::down(&name)?;
                 }
                 Err(error)
@@ -99,8 +105,10 @@ impl RunCluster {
         let lock = runtime.block_on(async {
             let control = Arc::new(Control::connect(&used).await?);
             let lock = ClusterLock::acquire(&control, Use::Run).await;
-            // Not the error itself: its exit code would mean that the run was invalid.
-            lock.map_err(anyhow::Error::msg)
+            lock.map_err(|error| match error {
+                LockError::InUse { .. } => NotLocked(error.to_string()).into(),
+                _ => anyhow::Error::msg(error),
+            })
         })?;
         let (interrupt, interrupted) = watch::channel(None);
         runtime.spawn(listen(interrupt));
