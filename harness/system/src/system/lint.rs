@@ -238,7 +238,7 @@ impl Check<'_> {
                 let path = ["data".into(), at.into()];
                 let message = format!(
                     "invalid data folder `{folder}`; it is emptied before a run, so the path must be absolute \
-                     and at least two levels deep"
+                     and at least two levels deep, and not a shared folder such as /var/lib"
                 );
                 return Err(self.source.error(&path, message));
             }
@@ -515,7 +515,7 @@ mod tests {
     #[test]
     fn a_top_level_folder_is_never_a_data_folder() {
         assert!(is_safe_to_empty("/srv/db/"));
-        for folder in ["/var", "/var/", "//", "/./var", "/var/x/..", "var/lib/x"] {
+        for folder in ["/var/lib/", "/home/me", "/var", "/var/", "//", "/./var", "/var/x/..", "var/lib/x"] {
             assert!(!is_safe_to_empty(folder), "{folder}");
         }
     }
