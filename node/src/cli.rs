@@ -108,8 +108,8 @@ fn serve(config: &Config) -> anyhow::Result<ExitCode> {
         runtime.worker_threads(config.limits.threads);
         runtime
     };
-    // All log messages of the process carry the node's ID. Each thread enters the span once and for
-    // all, so that switching between tasks costs nothing.
+    // All log messages of the process carry the node's ID. Each thread enters the span permanently,
+    // so that switching between tasks costs nothing.
     let span = tracing::info_span!("node", id = config.id, process = std::process::id());
     let _span = span.clone().entered();
     runtime.on_thread_start(move || std::mem::forget(span.clone().entered()));

@@ -131,9 +131,9 @@ pub(crate) struct Limits {
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Security")]
 pub(crate) struct Security {
-    /// File with the secret that all nodes of the cluster share; readable by its owner only. One secret
-    /// per line: the first is used, all are accepted. Changes take
-    /// effect for new connections
+    /// File with the secret that all nodes of the cluster share; readable by its owner only. One
+    /// secret per line: the first is used, all are accepted. Changes take effect for new
+    /// connections
     #[arg(long, value_name = "FILE")]
     pub(crate) secret_file: Option<PathBuf>,
     /// Accept every peer that can reach --peer, although it is not a loopback address and there is
@@ -208,11 +208,11 @@ pub(crate) enum ReadMode {
 /// How long to wait for other nodes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Timeouts {
-    /// For the outcome of an operation.
+    /// Timeout of an operation.
     pub(crate) operation: Duration,
-    /// For a new leader, after the known one became unreachable.
+    /// Time to wait for a new leader after the known one became unreachable.
     pub(crate) election: Duration,
-    /// For answers of a former leader once it was replaced: it can still complete what it had
+    /// Time to wait for responses from a replaced leader, which can still answer requests that it
     /// committed before it handed leadership over.
     pub(crate) former_leader_grace: Duration,
 }
@@ -325,7 +325,7 @@ impl Config {
         Ok(())
     }
 
-    /// True if the node founds a cluster when its data directory is new.
+    /// True if the node bootstraps a cluster when its data directory is new.
     pub(crate) fn is_founder(&self) -> bool {
         !self.join && !self.members.is_empty()
     }

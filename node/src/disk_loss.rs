@@ -5,8 +5,8 @@
 //! random *incarnation*, which the node registers in the replicated state of each group. A node
 //! with a new data directory first asks its peers whether they know it by another incarnation. It
 //! needs answers from enough of them to form a majority with itself, without which it could not win
-//! an election anyway. For a node that was started with `--join`, one answer is enough: the peers in
-//! its flags may have been removed since.
+//! an election anyway. For a node that was started with `--join`, one answer is enough: the peers
+//! in its flags may have been removed since.
 //!
 //! Limitation: a peer that answers may not have received the registration yet. This can only happen
 //! if other nodes lost their disks or lag behind at the same time.
@@ -75,8 +75,8 @@ pub(crate) async fn is_wiped(
     false
 }
 
-/// Keeps this node's incarnation registered in every group for as long as the node runs.
-/// With `readmit`, also if another one is registered.
+/// Keeps this node's incarnation registered in every group for as long as the node runs. With
+/// `readmit`, replaces any other registered incarnation.
 pub(crate) async fn register(router: Arc<Router>, readmit: bool) {
     let (id, incarnation) = (router.id, router.incarnation);
     let command = registration(id, incarnation, readmit);

@@ -1,5 +1,5 @@
-//! Named points at which `ordeal-node-bugs` waits, so that a fault can hit a window that is normally
-//! microseconds wide. A correct node stays correct with any delay.
+//! Named points at which `ordeal-node-bugs` waits, so that a fault can hit a window that is
+//! normally microseconds wide. A correct node stays correct with any delay.
 //!
 //! Without the feature `bugs`, the compiler removes them.
 

@@ -2,8 +2,8 @@
 //!
 //! Restoring a backup, or recovering from a lost majority, starts another history of the same
 //! cluster: from there on, the same log index can contain another entry. So it gets a new, random
-//! lineage. Nodes of different lineages refuse each other, because a member of the old cluster would
-//! otherwise elect leaders and acknowledge writes together with the new one.
+//! lineage. Nodes of different lineages refuse each other, because a member of the old cluster
+//! would otherwise elect leaders and acknowledge writes together with the new one.
 //!
 //! A node without data has no lineage. It adopts that of the first leader that it follows.
 

@@ -1,8 +1,8 @@
 //! `ordeal-node rebuild`: sets damaged data aside, so that the node gets it again from the others.
 //!
-//! The node starts without data and without a vote. It registers itself anew, and votes again once it
-//! has applied that: by then it has every entry that was committed before. A node whose disk was lost
-//! has to wait for an operator instead, because the old disk could return.
+//! The node starts without data and without a vote. It registers its new incarnation, and votes
+//! again once it has applied that entry: by then it has every entry that was committed before. A
+//! node whose disk was lost has to wait for an operator instead, because the old disk could return.
 
 use std::path::Path;
 use std::process::ExitCode;

@@ -1,11 +1,10 @@
 //! `ordeal-node recover`: makes a surviving node usable after a majority was lost for good.
 //!
-//! The command gives the node's data a new lineage, so that the old nodes cannot join it, and appends
-//! one more entry to the node's log, in a new term: a configuration in which
-//! the node is the only voter. When the node starts, it elects itself and commits the entries in
-//! its log. Entries that the lost majority acknowledged but this node never received are gone, and
-//! nobody can tell which they were. So the command explains this, and changes nothing without
-//! `--yes`.
+//! The command gives the node's data a new lineage, so that the old nodes cannot join it, and
+//! appends one more entry to the node's log, in a new term: a configuration in which the node is
+//! the only voter. When the node starts, it elects itself and commits the entries in its log.
+//! Entries that the lost majority acknowledged but this node never received are gone, and nobody
+//! can tell which they were. So the command explains this, and changes nothing without `--yes`.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -154,7 +154,7 @@ impl Server {
         }
     }
 
-    /// Hands leadership over, completes the requests in progress, and closes the log.
+    /// Hands leadership over, stops accepting clients, and closes the log.
     pub(crate) async fn stop(self) -> anyhow::Result<()> {
         tracing::info!("stopping");
         self.stop_engine.send_replace(true);
@@ -194,7 +194,7 @@ async fn bind(address: SocketAddr, flag: &str) -> anyhow::Result<TcpListener> {
         .with_context(|| format!("cannot listen on {flag} {address}"))
 }
 
-/// What the data directory contained when the node started.
+/// The state of the data directory at startup.
 struct Start {
     restored: Vec<RestoredGroup>,
     is_new: bool,

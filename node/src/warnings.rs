@@ -1,5 +1,5 @@
-//! Limits how often similar warnings are logged, so that a misbehaving peer or client cannot fill the
-//! disk with them.
+//! Limits how often similar warnings are logged, so that a misbehaving peer or client cannot fill
+//! the disk with them.
 
 use parking_lot::Mutex;
 use std::collections::HashMap;

@@ -1,8 +1,8 @@
 //! Checks what the clients of simulated clusters observe with `ordeal-checker`.
 //!
 //! The simulation is that of the `raft` crate, which judges its clients by their log indexes. The
-//! checker sees the history only. `ORDEAL_SEED=N` repeats one seed; `ORDEAL_SEEDS=COUNT` runs another
-//! number of seeds.
+//! checker sees the history only. `ORDEAL_SEED=N` repeats one seed; `ORDEAL_SEEDS=COUNT` runs
+//! another number of seeds.
 
 #[allow(dead_code, reason = "the tests of `raft` use the rest")]
 #[path = "../raft/tests/simulation/simulator/mod.rs"]

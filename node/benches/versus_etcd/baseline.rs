@@ -3,7 +3,7 @@
 //! The leader appends the clients' puts to its log and forwards them to two followers. It answers a
 //! put with one byte once two of the three logs have synced it. Nothing is parsed, elected, stored
 //! or applied. Puts that wait for a disk share one sync. A log is a preallocated file that is
-//! overwritten in a circle, like recycled segments.
+//! reused as a ring buffer, like recycled segments.
 
 use crate::load::{Client, Outcome};
 use anyhow::{Context, Result, bail};

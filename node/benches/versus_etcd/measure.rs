@@ -111,7 +111,7 @@ async fn figure_over(
             for number in 0..shared {
                 connections.push(Http2::connect(address(number), read).await?);
             }
-            load::run(dealt(&connections, clients), plan).await?
+            load::run(share_connections(&connections, clients), plan).await?
         }
         Wire::Baseline => {
             let mut connections = Vec::new();
@@ -125,7 +125,7 @@ async fn figure_over(
             for number in 0..shared {
                 connections.push(Grpc::connect(address(number), read == "stale").await?);
             }
-            load::run(dealt(&connections, clients), plan).await?
+            load::run(share_connections(&connections, clients), plan).await?
         }
     };
     // Exclude the warm-up, whose requests cost as much as the measured ones.
@@ -141,11 +141,11 @@ async fn figure_over(
 }
 
 /// Distributes the clients over the connections.
-fn dealt<C: Clone>(connections: &[C], clients: usize) -> Vec<C> {
+fn share_connections<C: Clone>(connections: &[C], clients: usize) -> Vec<C> {
     connections.iter().cycle().take(clients).cloned().collect()
 }
 
-/// Writes to all keys.
+/// Writes to random keys for one second.
 pub(crate) async fn fill(
     cluster: &Cluster,
     system: System,

@@ -120,7 +120,7 @@ pub(crate) async fn failover(common: &Common) -> Result<()> {
     Ok(())
 }
 
-/// Writes much data, kills a node, and measures the time until it is ready again.
+/// Writes a large state, kills a node, and measures the time until it is ready again.
 pub(crate) async fn restart(common: &Common, bytes: u64) -> Result<()> {
     let value_len = 16 << 10;
     let keys = bytes / value_len as u64;

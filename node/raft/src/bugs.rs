@@ -22,7 +22,7 @@ pub enum Bug {
     LeaseForever,
     /// A node forgets its vote when it becomes a follower again in the same term.
     VoteErased,
-    /// A follower takes over the leader's commit index without checking that its log matches.
+    /// A follower adopts the leader's commit index without checking that its log matches.
     CommitUnverified,
     /// A vote is granted without comparing the logs.
     VoteAnyLog,
@@ -54,7 +54,7 @@ pub enum Bug {
     WipedVotes,
     /// Neither the term nor the vote is written to disk.
     TermNotPersisted,
-    /// A follower takes over a commit index lower than its own.
+    /// A follower adopts a commit index lower than its own.
     CommitGoesBack,
     /// Entries are applied once they are on disk, committed or not.
     ApplyUncommitted,

@@ -64,8 +64,8 @@ impl Candidate {
         self.count_votes(core)
     }
 
-    /// Counts the votes. The candidate's own vote counts once it is on disk; a pre-vote binds
-    /// nobody and counts at once.
+    /// Counts the votes. The candidate's own vote counts once it is on disk; a pre-vote is not
+    /// binding and counts at once.
     pub(crate) fn count_votes(&mut self, core: &Core) -> Next {
         if self.stage == ElectionStage::PreVote || core.term_is_durable() {
             self.votes.insert(core.id(), true);

@@ -4,7 +4,7 @@ use thiserror::Error;
 
 use crate::entry::{Configuration, Index, NodeId, Term};
 
-/// How readily a node campaigns for leadership. Ordered from most to least ready.
+/// A node's election priority. Ordered from highest to lowest.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Priority {
     /// Campaigns as soon as its election timeout expires.
@@ -55,7 +55,7 @@ pub struct Config {
     /// A leader that hears from no quorum steps down, and a follower that hears from a leader votes
     /// for nobody else.
     pub check_quorum: bool,
-    /// How readily this node campaigns.
+    /// This node's election priority.
     pub priority: Priority,
     /// Enables lease reads. The value is the greatest difference in speed between the clocks of any
     /// two nodes, in percent. Requires `check_quorum`.

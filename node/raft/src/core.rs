@@ -511,7 +511,7 @@ impl Core {
     }
 }
 
-/// What a node that lost its disk sends instead of `body`: it must not count towards a quorum.
+/// Rewrites a reply of a node that lost its disk so that it does not count towards a quorum.
 fn uncounted(body: Body) -> Body {
     match body {
         Body::Accepted { matched } => Body::AcceptedUncounted { matched },

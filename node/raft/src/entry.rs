@@ -13,8 +13,8 @@ pub type Term = u64;
 /// The index of a log entry. The first entry has index 1; 0 means "none".
 pub type Index = u64;
 
-/// The highest valid term and index. A cluster never gets there by itself, and numbers up to here can
-/// be added without an overflow.
+/// The highest valid term and index. A healthy cluster never reaches it, and two valid numbers can
+/// be added without overflow.
 pub(crate) const NUMBER_MAX: u64 = 1 << 62;
 
 /// Size of an entry apart from its payload, in all limits that count bytes.

@@ -136,7 +136,7 @@ impl FollowerReads {
         core.send(leader, Body::ReadRequest { request_id });
     }
 
-    /// Takes the leader's reply.
+    /// Handles the leader's reply.
     pub(crate) fn confirm(&mut self, core: &mut Core, request_id: u64, index: Index) {
         if request_id == core.read_request_id {
             for id in self.requested.drain(..) {

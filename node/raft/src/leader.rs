@@ -86,7 +86,7 @@ impl Leader {
         if core.now < self.heartbeat_at + u64::from(core.config.heartbeat_ticks) {
             return Next::Stay;
         }
-        // With a stalled disk the leader can commit nothing, but its heartbeats would keep the
+        // With a stalled disk the leader can apply nothing, but its heartbeats would keep the
         // others from electing a new one.
         let check_quorum = core.config.check_quorum && !core.bug(Bug::StaleReads);
         if core.disk_is_stalled() || check_quorum && !self.quorum_is_active(core) {

@@ -160,8 +160,7 @@
 //! - Leases are unsafe if a node's clock can stop without notice. [`ReadMode::Index`] needs no
 //!   clock.
 //! - The node cannot detect that its disk was lost; the caller has to set [`Restored::wiped`]. The
-//!   node then does not vote until it was removed from the cluster, added again, and told so by
-//!   [`Raft::readmit`].
+//!   node then does not vote until [`Raft::readmit`] is called.
 //! - There is no protection against malicious nodes.
 //!
 //! # References

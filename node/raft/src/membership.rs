@@ -236,7 +236,7 @@ impl Membership {
         std::iter::once(self.at(index)).chain(later.map(|(_, configuration)| configuration))
     }
 
-    /// Takes note of an entry that was appended to the log.
+    /// Records an appended entry if it is a configuration.
     pub(crate) fn append(&mut self, entry: &Entry) {
         if let Payload::Configuration(configuration) = &entry.payload {
             self.changes

@@ -29,7 +29,7 @@ pub struct Message {
 /// The two votes of an election (section 9.6 of the thesis).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ElectionStage {
-    /// Asks whether the node could win. Binds no voter and raises no term.
+    /// Asks whether the node could win. It is not binding and raises no term.
     PreVote,
     /// The actual vote.
     Vote,
@@ -100,7 +100,7 @@ pub enum Body {
     /// A snapshot was received completely. Not sent over the network: the receiver's own runtime
     /// passes it to [`Raft::step`](crate::Raft::step), with the leader as the sender.
     Snapshot {
-        /// What the snapshot covers.
+        /// The snapshot's metadata.
         meta: Box<SnapshotMeta>,
     },
     /// The leader asks the receiver to start an election at once (section 3.10 of the thesis).

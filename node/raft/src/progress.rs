@@ -1,4 +1,4 @@
-//! What a leader knows about each peer's log, and how much it may send.
+//! The leader's view of each peer's log, and flow control.
 //!
 //! ```text
 //!            accepted                        rejected, unreachable
@@ -83,9 +83,9 @@ pub(crate) struct Progress {
     pub(crate) state: ReplicationState,
     /// In `Probe`: a probe is unanswered. In `Snapshot`: always true.
     waiting: bool,
-    /// In `Probe`: the last index of the probe. An acknowledgement of less answers an older
-    /// message, and does not end the probe: if each of them did, a network that reorders messages
-    /// would multiply the messages in flight.
+    /// In `Probe`: the last index of the probe. An acknowledgement of a lower index answers an
+    /// older message, and does not end the probe: if each of them did, a network that reorders
+    /// messages would multiply the messages in flight.
     probe_end: Index,
     window: Window,
     /// The tick at which the last message from the peer arrived.

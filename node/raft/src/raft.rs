@@ -257,8 +257,8 @@ impl Raft {
     ///
     /// # Errors
     ///
-    /// Returns an error if this node does not lead, another change is in progress, or the change
-    /// makes no sense. [`Refused`] lists all reasons.
+    /// Returns an error if this node does not lead, another change is in progress, or the change is
+    /// invalid. [`Refused`] lists all reasons.
     pub fn change_membership(
         &mut self,
         change: &MembershipChange,
@@ -353,8 +353,8 @@ impl Raft {
         }
     }
 
-    /// Lets a node vote again that lost its disk. Call this after the cluster has removed the node
-    /// and added it again.
+    /// Lets a node that lost its disk vote again. Call this once it has applied an entry that was
+    /// proposed after the loss, such as the one that adds it to the cluster again.
     pub fn readmit(&mut self) {
         self.core.wiped = false;
     }

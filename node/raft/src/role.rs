@@ -1,6 +1,6 @@
-//! What a role decides after an event.
+//! Role transitions, as returned by the event handlers of each role.
 
-/// What a node does after an event.
+/// The role transition that follows an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Next {
     /// Stays in its role.

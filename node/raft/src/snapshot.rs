@@ -5,7 +5,7 @@
 
 use crate::entry::{Configuration, Index, NodeId, Position, Term};
 
-/// What a snapshot covers.
+/// The last entry that a snapshot covers, and the configuration at that entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SnapshotMeta {
     /// Index of the last entry that the snapshot includes.

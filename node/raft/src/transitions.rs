@@ -1,7 +1,7 @@
 //! The transitions between the roles of a node.
 //!
 //! Each event is passed to the current role ([`crate::follower`], [`crate::candidate`] or
-//! [`crate::leader`]), which returns what the node does [`Next`].
+//! [`crate::leader`]), which returns a transition ([`Next`]).
 
 use crate::bugs::Bug;
 use crate::candidate::Candidate;
@@ -12,13 +12,12 @@ use crate::message::ElectionStage;
 use crate::raft::{Raft, Role};
 use crate::role::{Campaign, Next};
 
-/// How far one message can raise the term. A node that was away for longer needs several messages. So
-/// a single wrong one, with the highest possible term, cannot use up all terms and with them all
-/// elections.
+/// Maximum increase of the term per message, so that one bad message cannot exhaust the terms and
+/// prevent all further elections. A node that is further behind needs several messages.
 const TERM_STEP_MAX: Term = 1 << 20;
 
 impl Raft {
-    /// Does what a role has decided.
+    /// Performs a role transition.
     pub(crate) fn change_role(&mut self, next: Next) {
         match next {
             Next::Stay => {}
@@ -36,8 +35,8 @@ impl Raft {
         }
     }
 
-    /// Becomes a follower in the higher term of a message. Returns false if that term is too far away
-    /// to be reached with one message.
+    /// Becomes a follower in the higher term of a message. Returns false if that term is too far
+    /// away to be reached with one message.
     pub(crate) fn follow_to(&mut self, term: Term) -> bool {
         let nearest = term.min(self.core.term() + TERM_STEP_MAX);
         self.follow(nearest, None);

@@ -1,7 +1,7 @@
-//! Checks of messages before they have any effect.
+//! Validation of incoming messages.
 //!
-//! The peers of a node are trusted, but a bug, a wrong build or a damaged memory can still produce
-//! nonsense. It must not reach the log, where every other node would copy it.
+//! The peers of a node are trusted, but a bug, a wrong build or memory corruption can still produce
+//! invalid messages. They must not reach the log, from where they would be replicated.
 
 use crate::entry::{Configuration, Entry, NUMBER_MAX, Payload, Position};
 use crate::error::InvalidMessage;
@@ -52,7 +52,8 @@ fn highest(position: Position) -> u64 {
     position.index.max(position.term)
 }
 
-/// Checks that entries follow each other and the previous one, and are not newer than their leader.
+/// Checks that the entries follow `previous` without gaps, and that their terms neither decrease
+/// nor exceed the leader's.
 fn check_entries(
     previous: Position,
     entries: &[Entry],
@@ -122,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_refused_and_changes_nothing() {
+    fn invalid_messages_are_refused_and_change_nothing() {
         let heartbeat = |commit| Body::Heartbeat {
             commit,
             round: 1,

@@ -53,7 +53,7 @@ impl Raft {
 
 impl Core {
     /// Grants the vote if the node may vote and the candidate's log is at least as up-to-date as
-    /// its own. Returns whether it did.
+    /// its own. Returns true if the vote was granted.
     fn answer_vote(
         &mut self,
         from: NodeId,

@@ -1,5 +1,5 @@
-//! Runs the scripts in `tests/scripts`. Each shows one behaviour of the protocol: commands, followed
-//! by everything that happens as a result. `script/command.rs` lists the commands.
+//! Runs the scripts in `tests/scripts`. Each shows one behaviour of the protocol: commands,
+//! followed by everything that happens as a result. `script/command.rs` lists the commands.
 //!
 //! Nothing happens by itself. Time passes when a script says so, and messages wait on the network
 //! until a script delivers, drops or holds them. Disks and state machines finish their work at once

@@ -1,4 +1,4 @@
-//! Applies committed entries to the state machines, in a task beside the engine.
+//! Applies committed entries to the state machines, in a task separate from the engine.
 //!
 //! One task serves all groups, in the order in which their entries were committed. It is the only
 //! writer of the states, and answers the clients whose proposals it applied.
@@ -26,7 +26,7 @@ pub(super) enum Work {
     Install { group: GroupId, state: Box<State> },
 }
 
-/// Works until the engine is gone.
+/// Runs until the engine stops.
 pub(super) async fn run(
     mut work: mpsc::UnboundedReceiver<Work>,
     groups: Groups,
@@ -86,7 +86,8 @@ fn apply(state: &mut State, entry: &Entry, group: GroupId) -> Result<Answer, Fai
             state
                 .apply(entry.index, entry.term, command)
                 .map_err(|error| {
-                    // Every replica fails alike. Only a peer that forwards garbage can cause this.
+                    // Every replica fails in the same way. Only a peer that forwards garbage can
+                    // cause this.
                     tracing::error!(group, index = entry.index, %error, "cannot decode a command");
                     Failure::Refused("the command cannot be decoded".into())
                 })

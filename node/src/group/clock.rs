@@ -26,7 +26,7 @@ impl Clock {
         self.base_ms + self.since.elapsed().as_millis() as u64
     }
 
-    /// Continues from the latest time in the log, on becoming leader.
+    /// Continues from the time of the last applied entry, on becoming leader.
     pub(super) fn restart(&mut self, applied_ms: u64) {
         *self = Clock::new(applied_ms);
     }

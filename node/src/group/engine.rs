@@ -30,7 +30,7 @@ use crate::warnings::Warnings;
 
 /// Maximum number of items taken from one queue per iteration.
 const BATCH_LEN_MAX: usize = 4_096;
-/// Under load, the loop yields this often before each iteration so that more input can arrive.
+/// Under load, the loop yields this many times before each iteration so that more input can arrive.
 /// Fewer, larger iterations cost less processor time and make fewer, larger writes.
 const YIELDS_UNDER_LOAD: usize = 2;
 const MAINTENANCE_TICKS: u64 = 100;
@@ -74,7 +74,7 @@ pub(crate) struct Engine {
     work: mpsc::UnboundedSender<Work>,
     snapshots: Snapshotter,
     addresses: Arc<AddressBook>,
-    /// Known nodes that are members of no group, with the number of checks that found them so.
+    /// Known nodes that are members of no group, and for how many consecutive checks.
     non_members: BTreeMap<NodeId, u32>,
     /// Measured round trips and the timeouts derived from them, with `--timeouts auto`.
     round_trips: Option<(RoundTrips, Ticks)>,
@@ -303,7 +303,7 @@ impl Engine {
             return;
         }
         for (group, message) in messages {
-            // Also true for messages that arrived before this node adopted a lineage.
+            // The transport cannot filter messages queued before this node adopted a lineage.
             if !Lineage::are_compatible(self.identity.lineage, lineage) {
                 return;
             }
@@ -325,7 +325,7 @@ impl Engine {
         }
     }
 
-    /// Joins the history of the first leader, before anything that it sent is written.
+    /// Adopts the lineage of the first leader, before anything that it sent is written.
     fn adopt(&mut self, lineage: Lineage) {
         tracing::info!(%lineage, "this node now belongs to the cluster's history");
         self.identity.lineage = Some(lineage);

@@ -8,7 +8,7 @@ use super::{GroupId, Groups};
 use crate::lineage::Lineage;
 use crate::transport::{Receiver, Reply, Request, Response};
 
-/// Capacity of the queue. What does not fit is dropped, which Raft tolerates.
+/// Capacity of the queue. Further messages are dropped, which Raft tolerates.
 const QUEUE_LEN_MAX: usize = 1_024;
 
 #[derive(Debug)]

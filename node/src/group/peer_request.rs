@@ -66,7 +66,7 @@ impl<T: Serialize> Waiter<T> {
         }
     }
 
-    /// True if a local client has given up. Remote ones cannot tell.
+    /// True if a local client has given up. Always false for remote clients.
     pub(super) fn is_closed(&self) -> bool {
         matches!(self, Waiter::Local(reply) if reply.is_closed())
     }

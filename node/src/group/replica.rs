@@ -25,7 +25,8 @@ struct Proposal {
 pub(super) struct Replica {
     pub(super) id: GroupId,
     pub(super) raft: Raft,
-    /// The last entry that the log's thread has synced. It acknowledges entries before `raft` knows.
+    /// The last entry that the log's thread has synced. It acknowledges entries before `raft`
+    /// knows.
     pub(super) synced_index: Arc<AtomicU64>,
     clock: Clock,
     /// Replicated time of the last entry applied.

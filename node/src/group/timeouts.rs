@@ -16,7 +16,7 @@ const MEASURE_INTERVAL: Duration = Duration::from_secs(1);
 /// A peer that takes longer to respond counts as unreachable, not as slow.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 const HEARTBEATS_PER_ELECTION_TIMEOUT: u32 = 10;
-/// Each measurement contributes one part in so many to the moving average.
+/// Each measurement has a weight of `1 / SMOOTHING` in the moving average.
 const SMOOTHING: u32 = 8;
 
 /// Heartbeat interval and range of election timeouts, in ticks.

@@ -1,10 +1,10 @@
-//! The clients' connections: whose turn it is on each of them, and which are closed to make room.
+//! Client connections: timeouts, memory limits and eviction.
 //!
 //! A node accepts a limited number of connections. Clients that open many and never complete a
 //! request must not keep the others out, although all clients may share one address. So whenever
 //! all slots are taken, a connection that waits for its client is closed: first those that never
-//! sent a complete request, of the address that has the most of them, and then the one that has
-//! been idle for the longest time. Connections with a request in progress are never closed.
+//! sent a complete request, starting with the address that has the most, and then the one that has
+//! been idle the longest. Connections with a request in progress are never closed.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -19,10 +19,10 @@ use tokio::task::AbortHandle;
 
 /// A connection without a request for this long is closed.
 pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
-/// A connection is closed if its client has not taken any counted answer for this long.
+/// A connection is closed if its client has not read any counted answer for this long.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
-/// The same, while little memory is left for answers.
-const ANSWER_TIMEOUT_IF_SHORT: Duration = Duration::from_secs(2);
+/// Replaces [`ANSWER_TIMEOUT`] while little memory is left for answers.
+const ANSWER_TIMEOUT_LOW_MEMORY: Duration = Duration::from_secs(2);
 /// Memory for the counted answers of all connections together, in KiB.
 const ANSWERS_KIB_MAX: u32 = 256 << 10;
 /// Shorter answers are not counted. A connection can have 200 of them at a time.
@@ -41,11 +41,11 @@ pub(super) struct Connections {
     open: Mutex<Vec<Arc<Connection>>>,
     answers: Arc<Semaphore>,
     bodies: Arc<Semaphore>,
-    /// For a request to arrive completely, from its first byte on.
+    /// Maximum time from the first byte of a request to its last.
     request_timeout: Duration,
 }
 
-/// The place of a connection among the limited number of them.
+/// A permit for one open connection.
 pub(super) type Slot = OwnedSemaphorePermit;
 
 #[derive(Debug)]
@@ -60,10 +60,11 @@ pub(crate) struct Connection {
     is_receiving: AtomicBool,
     /// When the node began to wait for the client, in milliseconds since `opened`.
     waiting_since_ms: AtomicU64,
-    /// Number of counted answers that the client has not taken yet.
-    untaken: AtomicU32,
-    /// When the client took the last of them, or was offered the first, in milliseconds since `opened`.
-    taken_at_ms: AtomicU64,
+    /// Number of counted answers that the client has not read yet.
+    unread: AtomicU32,
+    /// When the client last finished reading one, or the first was queued, in milliseconds since
+    /// `opened`.
+    read_at_ms: AtomicU64,
     answers: Arc<Semaphore>,
     bodies: Arc<Semaphore>,
 }
@@ -104,8 +105,8 @@ impl Connections {
             has_sent_request: AtomicBool::new(false),
             is_receiving: AtomicBool::new(false),
             waiting_since_ms: AtomicU64::new(0),
-            untaken: AtomicU32::new(0),
-            taken_at_ms: AtomicU64::new(0),
+            unread: AtomicU32::new(0),
+            read_at_ms: AtomicU64::new(0),
             answers: Arc::clone(&self.answers),
             bodies: Arc::clone(&self.bodies),
         });
@@ -116,18 +117,18 @@ impl Connections {
     /// Closes the connections whose clients have exceeded a time limit.
     pub(super) fn close_overdue(&self) {
         let now = Instant::now();
-        let is_short = self.answers.available_permits() < ANSWERS_KIB_MAX as usize / 4;
-        let answer_timeout = if is_short {
-            ANSWER_TIMEOUT_IF_SHORT
+        let is_memory_low = self.answers.available_permits() < ANSWERS_KIB_MAX as usize / 4;
+        let answer_timeout = if is_memory_low {
+            ANSWER_TIMEOUT_LOW_MEMORY
         } else {
             ANSWER_TIMEOUT
         };
         let mut open = self.open.lock();
         open.retain(|connection| !connection.is_closed());
         for connection in &*open {
-            let (waiting, limit) = if connection.untaken.load(Relaxed) > 0 {
+            let (waiting, limit) = if connection.unread.load(Relaxed) > 0 {
                 (
-                    Some(connection.since(now, &connection.taken_at_ms)),
+                    Some(connection.since(now, &connection.read_at_ms)),
                     answer_timeout,
                 )
             } else if connection.is_receiving.load(Relaxed) {
@@ -195,7 +196,7 @@ impl Connection {
         is_waiting.then(|| self.since(now, &self.waiting_since_ms))
     }
 
-    /// The time since a moment in milliseconds since `opened`.
+    /// Time elapsed since `moment_ms`, which is relative to `opened`.
     fn since(&self, now: Instant, moment_ms: &AtomicU64) -> Duration {
         let moment = self.opened + Duration::from_millis(moment_ms.load(Relaxed));
         now.saturating_duration_since(moment)
@@ -251,8 +252,8 @@ impl Connection {
             let permit = tokio::time::timeout(timeout, permit).await.ok()?;
             permit.expect("never closed")
         };
-        if self.untaken.fetch_add(1, Relaxed) == 0 {
-            self.note_time(&self.taken_at_ms);
+        if self.unread.fetch_add(1, Relaxed) == 0 {
+            self.note_time(&self.read_at_ms);
         }
         Some(AnswerMemory(Some(Reserved {
             connection: Arc::clone(self),
@@ -314,8 +315,8 @@ struct Reserved {
 impl Drop for Reserved {
     fn drop(&mut self) {
         self.connection.wait_from_now();
-        self.connection.note_time(&self.connection.taken_at_ms);
-        self.connection.untaken.fetch_sub(1, Relaxed);
+        self.connection.note_time(&self.connection.read_at_ms);
+        self.connection.unread.fetch_sub(1, Relaxed);
     }
 }
 

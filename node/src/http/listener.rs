@@ -32,7 +32,7 @@ enum Protocol {
     Http2,
 }
 
-/// Serves connections until `stop` turns true, then lets the requests in progress complete.
+/// Accepts connections until `stop` turns true. Does not wait for open connections to close.
 pub(crate) async fn serve(
     listener: TcpListener,
     tls: Option<TlsAcceptor>,

@@ -53,7 +53,7 @@ pub(crate) struct Limits {
     pub(crate) body_bytes: usize,
     /// Concurrent connections.
     pub(crate) connections: usize,
-    /// For the head of a request to arrive, and for its body.
+    /// Timeout for receiving the head of a request, and again for its body.
     pub(crate) timeout: Duration,
     /// Default for requests without `read`.
     pub(crate) reads: ReadMode,
@@ -100,7 +100,7 @@ impl Api {
     /// Waits until there is memory for an answer of about this length.
     async fn reserve(&self, request: &Request, len: usize) -> Result<AnswerMemory, Error> {
         let memory = request.connection.reserve(len, self.limits.timeout).await;
-        memory.ok_or_else(answers_untaken)
+        memory.ok_or_else(answer_memory_exhausted)
     }
 
     async fn dispatch(&self, request: Request) -> Result<Response, Error> {
@@ -167,8 +167,8 @@ impl Api {
     }
 }
 
-fn answers_untaken() -> Error {
-    Error::overloaded("other clients have not taken their large answers yet")
+fn answer_memory_exhausted() -> Error {
+    Error::overloaded("other clients have not read their large answers yet")
 }
 
 fn method_not_allowed() -> Error {

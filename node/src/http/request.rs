@@ -29,7 +29,7 @@ pub(super) struct Request {
     /// Boxed because a request is moved several times.
     parts: Box<Parts>,
     body: Bytes,
-    /// For requests without `read`.
+    /// Read mode of requests without `read`.
     default_reads: ReadMode,
     pub(super) connection: Arc<Connection>,
 }

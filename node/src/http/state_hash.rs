@@ -8,7 +8,7 @@ use super::error::Error;
 use super::{Api, Response, json_response};
 use crate::state_machine::State;
 
-/// Hashing reads the whole state, so one request at a time is enough.
+/// Hashing reads the whole state, so only one request may do it at a time.
 static HASHING: Semaphore = Semaphore::const_new(1);
 
 #[derive(Serialize)]

@@ -10,7 +10,7 @@ use serde_json::Value as Json;
 
 use super::error::Error;
 use super::request::{Request, check_key};
-use super::{Api, Response, answers_untaken, json, json_response};
+use super::{Api, Response, answer_memory_exhausted, json, json_response};
 use crate::state_machine::{Action, MicroOp, Operation, Outcome, Value};
 
 const OPS_MAX: usize = 1_000;
@@ -99,7 +99,9 @@ impl Api {
             .connection
             .reserve(results_len + echoes_len, Duration::ZERO);
         // The transaction has taken effect, so a missing answer is not a definite failure.
-        let memory = memory.await.ok_or_else(|| answers_untaken().indefinite())?;
+        let memory = memory
+            .await
+            .ok_or_else(|| answer_memory_exhausted().indefinite())?;
         let mut text = String::from("{\"results\":[");
         for (at, ((f, key, given), result)) in echoes.into_iter().zip(&results).enumerate() {
             let value = match (f, result) {

@@ -54,7 +54,7 @@ pub(super) fn open(
     Ok(storage)
 }
 
-/// What a group's Raft state machine is created from.
+/// The configuration and restored state of a group's Raft state machine.
 pub(super) struct RestoredGroup {
     config: raft::Config,
     restored: Restored,
@@ -63,7 +63,7 @@ pub(super) struct RestoredGroup {
 }
 
 impl RestoredGroup {
-    /// Founds no cluster, although the node was started as an initial member.
+    /// Skips the bootstrap, although the node was started as an initial member.
     pub(super) fn wait_to_be_added(&mut self) {
         self.config.configuration = Configuration::default();
     }

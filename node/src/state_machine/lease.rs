@@ -56,7 +56,7 @@ impl State {
     pub(super) fn renew(&mut self, name: &Bytes, owner: &str, token: u64) -> Outcome {
         let now_ms = self.clock_ms;
         match self.leases.get_mut(name) {
-            Some(held) if held.is_of(owner, token, now_ms) => {
+            Some(held) if held.is_held_by(owner, token, now_ms) => {
                 held.deadline_ms = now_ms.saturating_add(held.ttl_ms);
                 Outcome::Held {
                     token,
@@ -69,7 +69,7 @@ impl State {
 
     pub(super) fn release(&mut self, name: &Bytes, owner: &str, token: u64) -> Outcome {
         match self.leases.get(name) {
-            Some(held) if held.is_of(owner, token, self.clock_ms) => {
+            Some(held) if held.is_held_by(owner, token, self.clock_ms) => {
                 self.leases.remove(name);
                 Outcome::Released
             }
@@ -79,7 +79,7 @@ impl State {
 }
 
 impl Lease {
-    fn is_of(&self, owner: &str, token: u64, now_ms: u64) -> bool {
+    fn is_held_by(&self, owner: &str, token: u64, now_ms: u64) -> bool {
         self.owner == owner && self.token == token && self.deadline_ms > now_ms
     }
 }

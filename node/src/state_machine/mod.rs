@@ -1,7 +1,7 @@
 //! The replicated state of one group: keys, leases and sessions.
 //!
 //! Everything here is a pure function of the log: no clock, no randomness, no floating point, no
-//! iteration over hash tables. Replicas that applied the same entries have equal states, also if
+//! iteration over hash tables. Replicas that applied the same entries have equal states, even if
 //! one of them was restored from a snapshot.
 //!
 //! The maps are persistent data structures, so [`State::clone`] is O(1): a snapshot is written from
@@ -109,7 +109,7 @@ impl State {
         self.incarnations.get(&node).copied()
     }
 
-    /// Applies a command. Fails if it cannot be decoded, on every replica alike.
+    /// Applies a command. Fails, on every replica, if it cannot be decoded.
     pub(crate) fn apply(
         &mut self,
         index: Index,

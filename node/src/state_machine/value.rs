@@ -29,7 +29,8 @@ impl Value {
         }
     }
 
-    /// Length of the value in a JSON response, where raw bytes are text with escapes, or hexadecimal.
+    /// Length of the value in a JSON response, where raw bytes are text with escapes, or
+    /// hexadecimal.
     pub(crate) fn json_len(&self) -> usize {
         match self {
             Value::Json(text) => text.len(),

@@ -6,7 +6,7 @@ use super::segment::sync_dir;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
-/// An empty file in the directory of a node that is being rebuilt.
+/// An empty file that marks a directory whose data was set aside. It is never removed.
 const MARK: &str = "rebuilding";
 
 /// True if the data was set aside.

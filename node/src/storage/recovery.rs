@@ -47,7 +47,7 @@ pub(crate) struct LogEnd {
     pub(crate) batch: u64,
     /// Intact records of the torn batch follow the end. The rest of the segment must be cleared, so
     /// that they are never read as part of a later batch.
-    pub(crate) has_remains: bool,
+    pub(crate) has_torn_records: bool,
     /// Later segments, prepared but unused.
     pub(crate) prepared: Vec<u64>,
 }
@@ -89,7 +89,7 @@ pub(crate) fn recover(
             active: first,
             offset: segment::HEADER_LEN,
             batch: 1,
-            has_remains: false,
+            has_torn_records: false,
             prepared: Vec::new(),
         },
         report: RecoveryReport::default(),
@@ -224,7 +224,7 @@ fn find_end(
     }
     match record::find_latest(bytes, sequence, scan.end, torn_batch.max(1)) {
         Some(batch) if batch > torn_batch => return damaged(),
-        Some(_) => recovered.end.has_remains = true,
+        Some(_) => recovered.end.has_torn_records = true,
         None => {}
     }
     for &sequence in later {
@@ -236,7 +236,7 @@ fn find_end(
         recovered.end.prepared.push(sequence);
     }
     let offset = scan.end as u64;
-    if stopped != scan.end || recovered.end.has_remains || what != UNUSED {
+    if stopped != scan.end || recovered.end.has_torn_records || what != UNUSED {
         recovered.report.torn = Some(TornBatch { path, offset });
     }
     recovered.end.active = sequence;

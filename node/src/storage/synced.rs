@@ -2,7 +2,7 @@
 //!
 //! After each sync of the log, and before any write in it is acknowledged, the number of the synced
 //! batch is written to a file of its own. So after a crash of the process, damage in the last batch
-//! cannot be taken for a write that was never completed.
+//! cannot be mistaken for a write that was never completed.
 //!
 //! The file itself is synced only once the log has been idle for a while, since a second sync for
 //! each batch would double the cost of a write. After a power failure it can therefore be out of

@@ -52,7 +52,7 @@ impl From<StorageError> for WriteError {
 pub(crate) trait Observer {
     /// A batch of `len` bytes was synced.
     fn synced(&self, took: Duration, len: usize);
-    /// Whether there is space for another segment has changed.
+    /// Reports whether the disk is too full for another segment.
     fn full(&self, full: bool);
     /// Returns true if the log is closing.
     fn stopping(&self) -> bool;
@@ -114,7 +114,7 @@ impl Writer {
             .metadata()
             .map_err(|e| StorageError::io("read the length of", &path, e))?
             .len();
-        if end.has_remains {
+        if end.has_torn_records {
             clear(&*disk, &file, end.offset, len)
                 .map_err(|e| StorageError::io("clear the end of", &path, e))?;
         }

@@ -10,7 +10,7 @@ use raft::Priority;
 use std::net::SocketAddr;
 use tokio::sync::watch;
 
-/// What a peer says about itself when it connects.
+/// The address and priority that a peer advertises when it connects.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Advertised {
     pub(super) address: SocketAddr,

@@ -21,7 +21,7 @@ mod kind {
     pub(super) const TIMEOUT_NOW: u8 = 10;
     pub(super) const READ_REQUEST: u8 = 11;
     pub(super) const READ_REPLY: u8 = 12;
-    pub(super) const HELD: u8 = 13;
+    pub(super) const ACCEPTED_UNCOUNTED: u8 = 13;
 }
 
 fn kind_of(body: &Body) -> u8 {
@@ -30,7 +30,7 @@ fn kind_of(body: &Body) -> u8 {
         Body::VoteReply { .. } => kind::VOTE_REPLY,
         Body::Append { .. } => kind::APPEND,
         Body::Accepted { .. } => kind::ACCEPTED,
-        Body::AcceptedUncounted { .. } => kind::HELD,
+        Body::AcceptedUncounted { .. } => kind::ACCEPTED_UNCOUNTED,
         Body::Rejected { .. } => kind::REJECTED,
         Body::Heartbeat { sleep: false, .. } => kind::HEARTBEAT,
         Body::Heartbeat { sleep: true, .. } => kind::HEARTBEAT_SLEEP,
@@ -124,7 +124,7 @@ pub(crate) fn message(reader: &mut Reader) -> Result<(GroupId, Message), Malform
         kind::ACCEPTED => Body::Accepted {
             matched: reader.varint()?,
         },
-        kind::HELD => Body::AcceptedUncounted {
+        kind::ACCEPTED_UNCOUNTED => Body::AcceptedUncounted {
             matched: reader.varint()?,
         },
         kind::REJECTED => Body::Rejected {

@@ -22,7 +22,8 @@ pub(super) enum ConnectionError {
 }
 
 impl ConnectionError {
-    /// The reason to count in the metrics; `None` for what also happens to well-behaved peers.
+    /// The reason to count in the metrics; `None` for errors that also happen to well-behaved
+    /// peers.
     pub(super) fn reason(&self) -> Option<&'static str> {
         match self {
             ConnectionError::Malformed(Malformed(what)) | ConnectionError::Rejected(what) => {

@@ -65,7 +65,7 @@ pub(crate) struct Hello {
     pub(crate) nonce: [u8; NONCE_LEN],
 }
 
-/// What a node says about itself when it accepts a connection.
+/// The accepting node's process and lineage, sent at the end of the handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Welcome {
     pub(crate) process: u64,

@@ -10,8 +10,8 @@
 //! ```
 //!
 //! A proof is an HMAC of everything exchanged so far, so it is worthless on another connection, for
-//! another node, or in the other direction. Another HMAC of it is the key of all later frames, so that
-//! someone who passes on the handshake cannot take part in what follows.
+//! another node, or in the other direction. Another HMAC of it is the key of all later frames, so
+//! that an attacker who relays the handshake can neither read nor forge them.
 
 use super::error::ConnectionError;
 use super::frame::{self, Frame, HELLO_LEN_MAX, Hello, NONCE_LEN, Welcome};
@@ -22,12 +22,12 @@ use bytes::BytesMut;
 use ring::hmac;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-/// What the HMACs begin with, so that none can serve as another.
+/// Domain separation prefixes of the HMACs.
 const CONNECTING: &[u8] = b"ordeal connecting node";
 const ACCEPTING: &[u8] = b"ordeal accepting node";
 const FRAMES: &[u8] = b"ordeal frames";
 
-/// What an HMAC covers.
+/// The input of an HMAC.
 fn transcript(role: &[u8], hello: &Hello, challenge: &[u8], welcome: Option<&Welcome>) -> Vec<u8> {
     let mut bytes = role.to_vec();
     frame::put_hello(&mut bytes, hello);
@@ -87,7 +87,7 @@ pub(super) async fn connect(
         _ => return Err(ConnectionError::Rejected("no welcome")),
     };
     let expected = transcript(ACCEPTING, hello, &challenge, Some(&welcome));
-    // The other node uses the same of its secrets.
+    // The other node signs with the secret that this node used.
     match hmac::verify(secret, &expected, &proof) {
         Ok(()) => Ok((welcome, seal(secret, hello, &challenge, &welcome))),
         Err(_) => Err(ConnectionError::Rejected("wrong secret")),

@@ -27,7 +27,7 @@ use tokio::time::{sleep, timeout};
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
-/// After the peer has refused the connection, which it will probably do again.
+/// Backoff after the peer has refused the connection, which it will probably do again.
 pub(super) const BACKOFF_REFUSED: Duration = Duration::from_secs(5);
 /// A ping is sent after this time without other data.
 pub(super) const PING_INTERVAL: Duration = Duration::from_secs(1);
@@ -90,7 +90,7 @@ pub(super) async fn run(
     }
 }
 
-/// Connects to a peer. Also returns the peer's process, and what encrypts the frames.
+/// Connects to a peer. Also returns the peer's process, and the cipher for the frames.
 async fn connect(
     inner: &Inner,
     peer: NodeId,

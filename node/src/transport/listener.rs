@@ -73,7 +73,7 @@ fn handshake_to_abandon<T>(handshakes: &[(IpAddr, T)]) -> Option<usize> {
     (0..handshakes.len()).min_by_key(|at| Reverse(counts[&handshakes[*at].0]))
 }
 
-/// Shakes hands with a peer, and then serves the connection in a task of its own.
+/// Performs the handshake with a peer, and then serves the connection in a task of its own.
 async fn greet(inner: Arc<Inner>, tcp: TcpStream, address: SocketAddr) {
     let lineage = inner.lineage.subscribe();
     let greeted = timeout(HANDSHAKE_TIMEOUT, authenticate(&inner, tcp, address)).await;
@@ -139,7 +139,7 @@ async fn authenticate(
     let secrets = &options.secrets;
     let accepted = handshake::accept(&mut stream, &mut received, secrets, &welcome, check);
     let (hello, seal) = accepted.await?;
-    // The peer draws the same conclusion from the welcome.
+    // No refusal is sent: the peer makes the same check on the welcome.
     if !inner.shares_history(hello.from, welcome.lineage, hello.lineage) {
         return Err(ConnectionError::Rejected(ANOTHER_HISTORY));
     }
@@ -186,7 +186,7 @@ async fn serve(
     }
 }
 
-/// The part of a connection in the size of all incomplete frames.
+/// One connection's share of the memory for incomplete frames.
 struct Incomplete<'a> {
     total: &'a AtomicUsize,
     len: usize,

@@ -43,7 +43,7 @@ use tokio::task::{AbortHandle, JoinHandle};
 
 /// Why nodes of different lineages refuse each other.
 const ANOTHER_HISTORY: &str = "data of another history";
-/// A refused peer that has not tried again for this time was stopped.
+/// A refused peer that has not retried for this long is assumed to have stopped.
 const REFUSED_FOR: Duration = link::BACKOFF_REFUSED.saturating_mul(6);
 /// Maximum number of peers whose lineage is remembered.
 const LINEAGES_MAX: usize = 1_024;
@@ -127,12 +127,12 @@ struct Inner {
     accepted: Mutex<Vec<AbortHandle>>,
     /// The latest known process of each peer.
     processes: Mutex<BTreeMap<NodeId, u64>>,
-    /// This node's lineage. Connections are opened anew when a change is announced.
+    /// This node's lineage. Connections are reopened when a change is announced.
     lineage: watch::Sender<Option<Lineage>>,
-    /// The lineage of each peer, also of those that were refused, and the time of its last handshake.
+    /// The lineage of each peer, including refused ones, and the time of its last handshake.
     lineages: Mutex<BTreeMap<NodeId, (Lineage, Instant)>>,
     next_incoming: AtomicU64,
-    /// Size of all frames that have arrived in part.
+    /// Total size of all partially received frames.
     incomplete_len: AtomicUsize,
     warnings: Warnings,
 }
@@ -172,7 +172,7 @@ impl Inner {
         current
     }
 
-    /// Takes note of a peer's lineage. Returns false, with a warning, if it contradicts this node's.
+    /// Records a peer's lineage. Returns false, with a warning, if it differs from this node's.
     fn shares_history(&self, peer: NodeId, own: Option<Lineage>, theirs: Option<Lineage>) -> bool {
         let mut lineages = self.lineages.lock();
         match theirs {
@@ -265,7 +265,7 @@ impl Transport {
             receiver,
             peers: RwLock::default(),
             waiting: Mutex::default(),
-            // Random, so that responses to an earlier process's requests are not mistaken.
+            // Random, so that responses to an earlier process's requests match no new request.
             next_request: AtomicU64::new(rand::random()),
             runtime: tokio::runtime::Handle::current(),
             accepted: Mutex::default(),
@@ -288,7 +288,7 @@ impl Transport {
     /// Sets the lineage of this node's data, once it has any. Peers of other lineages are refused.
     pub(crate) fn set_lineage(&self, lineage: Lineage) {
         let lineages = self.inner.lineages.lock();
-        // When a cluster is founded, the connections between its first nodes remain open.
+        // When a cluster is bootstrapped, the connections between its first nodes remain open.
         let reconnects =
             lineage != Lineage::FIRST || lineages.values().any(|(theirs, _)| *theirs != lineage);
         drop(lineages);

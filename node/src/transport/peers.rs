@@ -16,8 +16,8 @@ use tokio::task::AbortHandle;
 /// connected first is disconnected: a real node connects again, and is soon configured.
 pub(super) const UNCONFIGURED_MAX: usize = 64;
 
-/// Maximum number of connections from one peer. It needs two, and may open new ones before this node
-/// notices that the old ones are broken.
+/// Maximum number of connections from one peer. It needs two, and may open new ones before this
+/// node notices that the old ones are broken.
 const CONNECTIONS_MAX: usize = 4;
 
 pub(super) struct Peer {
@@ -104,7 +104,7 @@ impl Inner {
             address,
             priority: hello.priority,
         };
-        // Also if nothing changed: the peer can be reached, so this node tries again at once.
+        // Sent even if nothing changed: the peer is up, so this node reconnects at once.
         peer.advertised.send_replace(Some(new));
         drop(peers);
         if let Some(id) = forgotten {
@@ -153,7 +153,7 @@ impl Inner {
         self.report_unreachable(disconnected);
     }
 
-    /// Everything that was being sent to a peer is lost.
+    /// Fails the pending requests to a peer and reports it as unreachable.
     pub(super) fn disconnected(&self, peer: NodeId) {
         self.fail_requests(peer);
         self.receiver.unreachable(peer);

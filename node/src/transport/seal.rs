@@ -2,7 +2,7 @@
 //!
 //! The handshake gives both nodes a key that nobody else knows and that no other connection has.
 //! The payload of each later frame is encrypted with it, together with the frame's number on the
-//! connection. So someone between the nodes can neither read frames nor add, change, omit or reorder
+//! connection. So a man in the middle can neither read frames nor add, change, omit or reorder
 //! them.
 //!
 //! Someone who records a connection and later learns the cluster's secret can decrypt it. TLS

@@ -1,4 +1,4 @@
-//! The secret that the nodes of a cluster share, and proofs that a node knows it.
+//! The secret that the nodes of a cluster share.
 
 use crate::warnings::Warnings;
 use parking_lot::RwLock;
@@ -24,8 +24,8 @@ pub(crate) enum SecretError {
     Empty,
 }
 
-/// The secrets in a file, one per line. The first is used and all are accepted, so that a secret can
-/// be replaced while the cluster runs. The file is read again for each connection.
+/// The secrets in a file, one per line. The first is used and all are accepted, so that a secret
+/// can be replaced while the cluster runs. The file is read again for each connection.
 #[derive(Debug)]
 pub(crate) struct Secrets {
     file: Option<PathBuf>,
@@ -34,7 +34,7 @@ pub(crate) struct Secrets {
 }
 
 impl Secrets {
-    /// Without a file, every node that has none either is accepted.
+    /// Without a file the secret is empty, so any node without a secret is accepted.
     pub(crate) fn open(file: Option<&Path>) -> Result<Secrets, SecretError> {
         let keys = match file {
             Some(file) => read(file)?,

@@ -62,7 +62,7 @@ async fn large_values_are_listed_in_several_pages() {
 }
 
 #[tokio::test]
-async fn a_page_is_as_short_when_its_values_need_escapes() {
+async fn escapes_count_towards_the_size_limit_of_a_page() {
     let cluster = Cluster::start(1, &[]).await;
     for at in 0..3 {
         let url = format!("http://{}/kv/escaped%2F{at}", cluster.node(1).http);
@@ -107,7 +107,7 @@ async fn errors_do_not_quote_large_values() {
 }
 
 #[tokio::test]
-async fn clients_that_do_not_take_their_answers_cannot_fill_the_memory() {
+async fn clients_that_do_not_read_their_answers_cannot_exhaust_memory() {
     const CONNECTIONS: usize = 40;
     const REQUESTS: usize = 150;
     let cluster = Cluster::start(1, &[]).await;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 
 use crate::cluster::Cluster;
-use crate::stranger::{MESSAGES, Stranger, frame, varint};
+use crate::fake_peer::{FakePeer, MESSAGES, frame, varint};
 
 /// A message to group 0.
 fn message(kind: u8, term: u64, fields: &[u64]) -> Vec<u8> {
@@ -19,12 +19,13 @@ fn message(kind: u8, term: u64, fields: &[u64]) -> Vec<u8> {
     payload
 }
 
-/// A vote request that no promise to a leader delays: for a vote, last index, last term, forced.
+/// A forced vote request, which a live leader does not block. Fields: stage, last index, last term,
+/// forced.
 fn forced_vote(term: u64) -> Vec<u8> {
     message(1, term, &[1, u64::MAX >> 2, u64::MAX >> 2, 1])
 }
 
-/// An append of one entry after nothing: previous index and term, commit, first index, count.
+/// An append of the log's first entry. Fields: previous index and term, commit, first index, count.
 fn append(term: u64, entry: &[u8]) -> Vec<u8> {
     let mut payload = vec![0, 3];
     varint(&mut payload, term);
@@ -40,7 +41,7 @@ async fn works(cluster: &Cluster, value: u64) {
 }
 
 #[tokio::test]
-async fn a_stranger_without_the_secret_is_not_heard() {
+async fn a_peer_without_the_secret_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("secret");
     let secret = "known to the nodes of this test";
@@ -53,17 +54,17 @@ async fn a_stranger_without_the_secret_is_not_heard() {
     for id in 1..=3 {
         let address = &cluster.node(id).peer;
         for wrong in ["", "guessed by somebody else"] {
-            assert!(Stranger::join(address, 9, id, wrong).await.is_none());
+            assert!(FakePeer::join(address, 9, id, wrong).await.is_none());
         }
-        // Messages instead of a greeting.
-        let mut stranger = Stranger::connect(address).await;
-        stranger.send(&frame(MESSAGES, &forced_vote(1_000))).await;
-        while stranger.receive().await.is_some() {}
+        // Messages instead of a handshake.
+        let mut fake_peer = FakePeer::connect(address).await;
+        fake_peer.send(&frame(MESSAGES, &forced_vote(1_000))).await;
+        while fake_peer.receive().await.is_some() {}
     }
     works(&cluster, 2).await;
     assert_eq!(term().await, before);
     assert!(
-        Stranger::join(&cluster.node(1).peer, 9, 1, secret)
+        FakePeer::join(&cluster.node(1).peer, 9, 1, secret)
             .await
             .is_some()
     );
@@ -75,11 +76,11 @@ async fn the_highest_term_does_not_stop_elections() {
     works(&cluster, 1).await;
     for term in [u64::MAX, u64::MAX - 1, 1 << 62] {
         for id in 1..=3 {
-            let stranger = Stranger::join(&cluster.node(id).peer, 9, id, "").await;
-            let mut stranger = stranger.expect("there is no secret");
-            stranger.send_frame(MESSAGES, &forced_vote(term)).await;
+            let fake_peer = FakePeer::join(&cluster.node(id).peer, 9, id, "").await;
+            let mut fake_peer = fake_peer.expect("there is no secret");
+            fake_peer.send_frame(MESSAGES, &forced_vote(term)).await;
             // A heartbeat.
-            stranger
+            fake_peer
                 .send_frame(MESSAGES, &message(6, term, &[0, 0]))
                 .await;
         }
@@ -94,12 +95,14 @@ async fn the_highest_term_does_not_stop_elections() {
 async fn forged_entries_are_not_written() {
     let cluster = Cluster::start(3, &[]).await;
     works(&cluster, 1).await;
-    // A configuration without voters; an entry of a later term than its leader's.
+    // A configuration without voters.
     let nobody = [2, 0, 0, 0, 0, 0, 0, 0];
     for id in 1..=3 {
-        let stranger = Stranger::join(&cluster.node(id).peer, 9, id, "").await;
-        let mut stranger = stranger.expect("there is no secret");
-        stranger.send_frame(MESSAGES, &append(1_000, &nobody)).await;
+        let fake_peer = FakePeer::join(&cluster.node(id).peer, 9, id, "").await;
+        let mut fake_peer = fake_peer.expect("there is no secret");
+        fake_peer
+            .send_frame(MESSAGES, &append(1_000, &nobody))
+            .await;
     }
     works(&cluster, 2).await;
     let status = cluster.send(1, "GET", "/status", None).await.1;
@@ -111,17 +114,17 @@ async fn forged_entries_are_not_written() {
 async fn unfinished_frames_take_little_memory() {
     let cluster = Cluster::start(1, &[]).await;
     let peer = &cluster.node(1).peer;
-    let mut strangers = Vec::new();
+    let mut fake_peers = Vec::new();
     let most_of_a_frame = {
         let mut bytes = (20_u32 << 20).to_le_bytes().to_vec();
         bytes.resize(19 << 20, 0);
         bytes
     };
     for from in 10..50 {
-        let stranger = Stranger::join(peer, from, 1, "").await;
-        let mut stranger = stranger.expect("there is no secret");
-        stranger.send(&most_of_a_frame).await;
-        strangers.push(stranger);
+        let fake_peer = FakePeer::join(peer, from, 1, "").await;
+        let mut fake_peer = fake_peer.expect("there is no secret");
+        fake_peer.send(&most_of_a_frame).await;
+        fake_peers.push(fake_peer);
     }
     let megabytes = cluster.peak_memory(1) >> 20;
     assert!(megabytes < 250, "{megabytes} MB");
@@ -129,15 +132,15 @@ async fn unfinished_frames_take_little_memory() {
 }
 
 #[tokio::test]
-async fn silent_connections_do_not_delay_a_greeting() {
+async fn silent_connections_do_not_delay_a_handshake() {
     let cluster = Cluster::start(1, &[]).await;
     let peer = &cluster.node(1).peer;
     let mut silent = Vec::new();
     for _ in 0..400 {
-        silent.push(Stranger::connect(peer).await);
+        silent.push(FakePeer::connect(peer).await);
     }
     let started = Instant::now();
-    assert!(Stranger::join(peer, 9, 1, "").await.is_some());
+    assert!(FakePeer::join(peer, 9, 1, "").await.is_some());
     assert!(started.elapsed() < Duration::from_secs(2));
 }
 
@@ -146,9 +149,9 @@ async fn garbage_does_not_fill_the_log_file() {
     let cluster = Cluster::start(1, &[]).await;
     let before = cluster.log(1).len();
     for _ in 0..1_000 {
-        let mut stranger = Stranger::connect(&cluster.node(1).peer).await;
-        stranger.send(b"GET / HTTP/1.1\r\n\r\n").await;
-        while stranger.receive().await.is_some() {}
+        let mut fake_peer = FakePeer::connect(&cluster.node(1).peer).await;
+        fake_peer.send(b"GET / HTTP/1.1\r\n\r\n").await;
+        while fake_peer.receive().await.is_some() {}
     }
     let written = cluster.log(1).len() - before;
     assert!(written < 5_000, "{written} bytes");

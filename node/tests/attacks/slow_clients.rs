@@ -69,7 +69,7 @@ async fn requests_in_progress_are_not_closed_to_make_room() {
 #[tokio::test]
 async fn clients_cannot_use_up_the_file_descriptors() {
     let mut cluster = Cluster::new(1, &["--timeout-ms", "25000"]);
-    cluster.has_few_files = true;
+    cluster.limit_open_files = true;
     cluster.start_node(1);
     cluster.put(1, "k", json!(1)).await;
     let _attackers = open_unfinished(&cluster, 1, 300).await;

@@ -24,7 +24,8 @@ async fn a_foreign_page_cannot_change_the_cluster() {
     let foreign = ("origin", "https://example.com");
     let json_type = ("content-type", "application/json");
     for path in ["/members", "/transfer", "/campaign", "/snapshot"] {
-        // What a browser sends without asking the node first, with and without the page's origin.
+        // Requests that a browser sends without a CORS preflight, with and without the page's
+        // origin.
         let text = ("content-type", "text/plain");
         let answer = post(&cluster, path, &[text]).await;
         assert_eq!(answer, (415, json!("unsupported_media_type")), "{path}");

@@ -27,7 +27,7 @@ pub(crate) struct Node {
 /// Nodes on the loopback interface. They are killed when the cluster is dropped.
 pub(crate) struct Cluster {
     /// Start nodes with a limit of 256 open files.
-    pub(crate) has_few_files: bool,
+    pub(crate) limit_open_files: bool,
     pub(crate) nodes: Vec<Node>,
     /// Flags of all nodes.
     flags: Vec<String>,
@@ -107,7 +107,7 @@ impl Cluster {
             nodes: Vec::new(),
             flags: Vec::new(),
             disk: None,
-            has_few_files: false,
+            limit_open_files: false,
             client: reqwest::Client::builder().timeout(TIMEOUT).build().unwrap(),
             dir: TempDir::new().unwrap(),
         };
@@ -227,7 +227,7 @@ impl Cluster {
         let node = self.node(id);
         let program = env!("CARGO_BIN_EXE_ordeal-node");
         let mut command = match &self.disk {
-            None if self.has_few_files => {
+            None if self.limit_open_files => {
                 let mut command = Command::new("prlimit");
                 command.args(["--nofile=256", program]);
                 command

@@ -63,8 +63,8 @@ async fn a_node_with_a_failing_disk_stops_and_the_others_continue() {
     assert_eq!(cluster.get(other, "k").await, Some(json!("after")));
 }
 
-/// Reports a skipped test. Written directly to stdout, because the test runner would hide the output
-/// of `println!`, and `cargo verify` lists these lines.
+/// Reports a skipped test. Written directly to stdout, because the test runner would hide the
+/// output of `println!`, and `cargo verify` lists these lines.
 fn skip(reason: &str) {
     let _ = writeln!(std::io::stdout(), "SKIPPED {reason}");
 }

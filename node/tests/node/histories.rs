@@ -64,7 +64,7 @@ async fn a_recovered_node_and_the_others_form_two_clusters_until_the_others_join
 }
 
 #[tokio::test]
-async fn a_node_without_data_does_not_found_another_cluster_beside_a_recovered_one() {
+async fn empty_nodes_do_not_bootstrap_a_second_cluster_after_a_recovery() {
     let mut cluster = Cluster::start(3, &[]).await;
     cluster.put(1, "k", json!(1)).await;
     assert_eq!(cluster.get(1, "k").await, Some(json!(1)));
@@ -116,7 +116,7 @@ async fn a_leader_is_elected_after_a_power_failure_that_tore_the_last_write_of_e
 }
 
 #[tokio::test]
-async fn a_follower_gets_the_entries_again_that_it_lost_in_a_power_failure() {
+async fn entries_that_a_follower_lost_in_a_power_failure_are_sent_again() {
     let mut cluster = Cluster::start(3, &[]).await;
     for value in 1..=20 {
         cluster.put(1, "k", json!(value)).await;

@@ -74,8 +74,8 @@ pub(crate) enum Command {
     LeaseRead { node: NodeId, id: ReadId },
     /// Changes the membership: `change 1 add=4 remove=2 transition=manual`.
     ///
-    /// The changes are `add`, `learner`, `join`, `promote`, `demote` and `remove`; the transition is
-    /// `joint` or `manual`.
+    /// The changes are `add`, `learner`, `join`, `promote`, `demote` and `remove`; the transition
+    /// is `joint` or `manual`.
     Change {
         node: NodeId,
         #[arg(key)]

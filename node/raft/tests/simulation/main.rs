@@ -1,5 +1,5 @@
-//! Simulates whole clusters with crashes, lost disks, partitions, pauses and membership changes, and
-//! checks the invariants of the protocol after every event.
+//! Simulates whole clusters with crashes, lost disks, partitions, pauses and membership changes,
+//! and checks the invariants of the protocol after every event.
 //!
 //! `ORDEAL_SEED=N` repeats one seed exactly. `ORDEAL_SEEDS=COUNT` runs another number of seeds, and
 //! `ORDEAL_FROM=N` starts at another one.

@@ -67,7 +67,8 @@ impl Engine {
     }
 
     /// Moves leadership of some groups to the connected voter with the highest priority and, among
-    /// those, the fewest groups. A node with priority `never` leads only on request and keeps that.
+    /// those, the fewest groups. A node with priority `never` leads only on request, so it keeps
+    /// its groups.
     pub(super) fn rebalance(&mut self) {
         let (own, own_priority) = (self.config.id, self.config.priority);
         if own_priority == Priority::Never {

@@ -133,7 +133,7 @@ impl Engine {
         }
     }
 
-    /// A new member that this node refuses to talk to.
+    /// A member that the change would add although its lineage differs from this node's.
     fn refused_member(&self, change: &MembershipChange) -> Option<NodeId> {
         let MembershipChange::Apply { changes, .. } = change else {
             return None;

@@ -92,7 +92,7 @@ impl Disk for CrashDisk {
         spare: Option<&Path>,
     ) -> Result<File, StorageError> {
         let file = RealDisk.prepare(dir, sequence, len, spare)?;
-        // Preparing a segment syncs it, also when a spare is recycled.
+        // Preparing a segment syncs it, even when a spare is recycled.
         let inode = file.metadata().expect("just made").ino();
         self.state.lock().synced.remove(&inode);
         Ok(file)

@@ -1,4 +1,4 @@
-//! Recycling of segments, also if some groups rarely write. Without crashes, so without syncs.
+//! Recycling of segments, even if some groups rarely write. Nothing crashes, so syncs are skipped.
 
 use super::*;
 use raft::Restored;

@@ -309,7 +309,7 @@ async fn read_until_closed(mut stream: TcpStream) -> Vec<u8> {
     received
 }
 
-/// Shakes hands with a node as a peer without a secret.
+/// Performs the handshake with a node as a peer without a secret.
 async fn greet(address: &str, hello: &Hello) -> Result<(TcpStream, Welcome), ConnectionError> {
     let mut stream = Stream::Plain(connect(address).await);
     let secrets = Secrets::open(None).expect("no file");

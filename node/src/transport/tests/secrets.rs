@@ -127,7 +127,7 @@ async fn nodes_with_data_of_different_histories_refuse_each_other() {
 }
 
 #[tokio::test]
-async fn someone_who_passes_on_the_handshake_cannot_send_frames() {
+async fn an_attacker_who_relays_the_handshake_cannot_send_frames() {
     let mut one = node(1, None).await;
     let greeted = greet(&one.address, &valid_hello()).await;
     let (mut stream, _) = greeted.expect("accepted");
@@ -158,7 +158,7 @@ fn frames_are_accepted_only_in_the_order_in_which_they_were_sent() {
     for frame in [&mut first, &mut second] {
         assert_eq!(receiver.take(frame, FRAME_LEN_MAX), Ok(Some(Frame::Ping)));
     }
-    // One was omitted, and one is of another connection.
+    // A frame that follows a dropped one, and a frame from another connection.
     for (key, at) in [(1, 1), (2, 0)] {
         let frames: [BytesMut; 2] = frames();
         let refused = Seal::new(&[key; 32]).take(&mut frames[at].clone(), FRAME_LEN_MAX);

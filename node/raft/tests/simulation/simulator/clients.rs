@@ -12,7 +12,7 @@ use super::network::pick;
 use super::state_machine::{Action, Command, Request, Response};
 
 const TIMEOUT_US: u64 = 800_000;
-/// How often a request with a session is sent at most.
+/// Maximum number of attempts of a request in a session.
 const ATTEMPTS_MAX: u32 = 4;
 const KEYS: u8 = 3;
 

@@ -1,5 +1,5 @@
-//! A cluster simulated in a single thread. Everything that happens is an event in one queue, and all
-//! random decisions come from one seed.
+//! A cluster simulated in a single thread. Everything that happens is an event in one queue, and
+//! all random decisions come from one seed.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -279,7 +279,8 @@ impl Cluster {
         ids.filter(|id| *id != node).collect()
     }
 
-    /// Lets two groups of nodes notice, after a while, that the connections between them are broken.
+    /// Lets two groups of nodes notice, after a while, that the connections between them are
+    /// broken.
     pub(crate) fn break_connections(&mut self, some: &[NodeId], others: &[NodeId]) {
         for &a in some {
             for &b in others {

@@ -8,7 +8,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::state_machine::StateMachine;
 
-/// A Raft log as a sequence of writes leaves it.
+/// The Raft log that results from a sequence of writes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Log {
     /// The last index that a snapshot replaced.

@@ -82,7 +82,7 @@ impl Event {
         }
     }
 
-    /// The epoch of the process that scheduled the event, if it is for no other.
+    /// The epoch of the process that scheduled the event, if only that process may handle it.
     pub(crate) fn epoch(&self) -> Option<u64> {
         match *self {
             Event::Tick { epoch, .. }

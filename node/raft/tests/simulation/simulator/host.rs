@@ -45,8 +45,8 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    /// Receives a message. Reports a peer's lost disk before its first message from the new one, and
-    /// drops later messages from the old one, as the caller of `raft` must.
+    /// Receives a message. Reports a peer's lost disk before its first message from the new one,
+    /// and drops later messages from the old one, as the caller of `raft` must.
     pub(crate) fn receive(&mut self, from: NodeId, generation: u8, message: Message) {
         let known = self.peer_disks.entry(from).or_insert(generation);
         if generation < *known {

@@ -1,5 +1,5 @@
-//! The invariants of the protocol, checked after every event. A violation panics with the name of the
-//! invariant in brackets.
+//! The invariants of the protocol, checked after every event. A violation panics with the name of
+//! the invariant in brackets.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt::Debug;
@@ -147,9 +147,9 @@ impl Invariants {
         self.promised_terms.remove(&id);
     }
 
-    /// A wiped node may vote again, even in a term in which it voted before it lost its disk. Its old
-    /// votes can no longer elect anyone: a majority of the others has the entry that removed it, and
-    /// the candidates it voted for lack that entry.
+    /// A wiped node may vote again, even in a term in which it voted before it lost its disk. Its
+    /// old votes can no longer elect anyone: a majority of the others has the entry that removed
+    /// it, and the candidates it voted for lack that entry.
     pub(crate) fn readmitted(&mut self, id: NodeId) {
         self.votes.retain(|(voter, _), _| *voter != id);
     }

@@ -25,8 +25,8 @@ use state_machine::{Action, Command};
 const FAULTS_US: u64 = 10_000_000;
 /// How long the cluster may take to recover.
 const RECOVERY_US: u64 = 10_000_000;
-/// Without pre-votes, recovery depends on luck: nodes that cannot win keep raising the term, and the
-/// one that can only learns of it when it is refused.
+/// Without pre-votes, recovery depends on luck: nodes that cannot win keep raising the term, and
+/// the one that can only learns of it when it is refused.
 const RECOVERY_WITHOUT_PRE_VOTE_US: u64 = 40_000_000;
 
 /// Simulates a cluster that `adjust` may configure: first with faults, then without. Panics if an
@@ -48,8 +48,8 @@ pub(crate) fn try_run(seed: u64, adjust: &dyn Fn(&mut Setup)) -> Result<Cluster,
     })
 }
 
-/// Ends all faults and waits until the cluster has recovered: one leader, no joint configuration, all
-/// wiped nodes replaced, and a new entry applied by all members.
+/// Ends all faults and waits until the cluster has recovered: one leader, no joint configuration,
+/// all wiped nodes replaced, and a new entry applied by all members.
 fn recover(cluster: &mut Cluster) {
     cluster.active = false;
     cluster.network = Network::default();

@@ -1,5 +1,5 @@
-//! A network that loses, delays, duplicates and reorders messages, and whose links can be cut in one
-//! direction or both.
+//! A network that loses, delays, duplicates and reorders messages, and whose links can be cut in
+//! one direction or both.
 
 use std::collections::BTreeSet;
 

@@ -17,7 +17,7 @@ const PROOF: u8 = 9;
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A connection to the peer port of a node.
-pub(crate) struct Stranger {
+pub(crate) struct FakePeer {
     stream: TcpStream,
     /// The key of the frames after the handshake, and their number.
     seal: Option<(LessSafeKey, u64)>,
@@ -45,7 +45,7 @@ fn hello(from: u64, to: u64) -> Vec<u8> {
     payload.extend_from_slice(b"ordeal");
     varint(&mut payload, from);
     varint(&mut payload, to);
-    // Incarnation, no lineage, urgent lane, address, normal priority, nonce.
+    // Process, no lineage, urgent lane, address, normal priority, nonce.
     payload.extend_from_slice(&[1, 0, 0, 11]);
     payload.extend_from_slice(b"127.0.0.1:1");
     payload.push(0);
@@ -53,36 +53,36 @@ fn hello(from: u64, to: u64) -> Vec<u8> {
     frame(HELLO, &payload)
 }
 
-impl Stranger {
-    pub(crate) async fn connect(address: &str) -> Stranger {
+impl FakePeer {
+    pub(crate) async fn connect(address: &str) -> FakePeer {
         let stream = TcpStream::connect(address).await.expect("the node listens");
-        Stranger { stream, seal: None }
+        FakePeer { stream, seal: None }
     }
 
     /// Connects as a node of the cluster with this secret. Returns `None` if it is refused.
-    pub(crate) async fn join(address: &str, from: u64, to: u64, secret: &str) -> Option<Stranger> {
-        let mut stranger = Stranger::connect(address).await;
+    pub(crate) async fn join(address: &str, from: u64, to: u64, secret: &str) -> Option<FakePeer> {
+        let mut fake_peer = FakePeer::connect(address).await;
         let hello = hello(from, to);
-        stranger.send(&hello).await;
-        let (CHALLENGE, challenge) = stranger.receive().await? else {
+        fake_peer.send(&hello).await;
+        let (CHALLENGE, challenge) = fake_peer.receive().await? else {
             return None;
         };
         let key = hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
         let transcript = [&b"ordeal connecting node"[..], &hello, &challenge].concat();
         let proof = hmac::sign(&key, &transcript);
-        stranger.send(&frame(PROOF, proof.as_ref())).await;
-        let (WELCOME, welcome) = stranger.receive().await? else {
+        fake_peer.send(&frame(PROOF, proof.as_ref())).await;
+        let (WELCOME, welcome) = fake_peer.receive().await? else {
             return None;
         };
         // The proof at its end is not part of the transcript.
         let welcome = frame(WELCOME, &welcome[..welcome.len() - 32]);
         let transcript = [&b"ordeal frames"[..], &hello, &challenge, &welcome].concat();
         let seal = UnboundKey::new(&AES_256_GCM, hmac::sign(&key, &transcript).as_ref());
-        stranger.seal = Some((LessSafeKey::new(seal.expect("32 bytes")), 0));
-        Some(stranger)
+        fake_peer.seal = Some((LessSafeKey::new(seal.expect("32 bytes")), 0));
+        Some(fake_peer)
     }
 
-    /// Sends a frame as a node would that has joined.
+    /// Sends an encrypted frame. Requires a completed handshake.
     pub(crate) async fn send_frame(&mut self, kind: u8, payload: &[u8]) {
         let (key, number) = self.seal.as_mut().expect("it has joined");
         let mut nonce = [0; 12];
