@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::process::ExitCode;
 
-use raft::{Configuration, Index, Payload, Restored};
+use raft::{Configuration, Restored};
 
 use crate::encoding::GroupId;
 use crate::storage;
@@ -100,25 +100,13 @@ fn print_group(group: GroupId, restored: &Restored) {
             ""
         },
     );
-    match latest_configuration(restored) {
+    match restored.configuration() {
         Some((index, configuration)) => println!(
             "group {group} configuration at {index}: {}",
             describe(configuration)
         ),
         None => println!("group {group} has no configuration"),
     }
-}
-
-/// The latest configuration in the log or the snapshot, with its index.
-pub(crate) fn latest_configuration(restored: &Restored) -> Option<(Index, &Configuration)> {
-    let snapshot = restored.snapshot.as_ref();
-    let mut entries = restored.entries.iter().rev();
-    entries
-        .find_map(|entry| match &entry.payload {
-            Payload::Configuration(configuration) => Some((entry.index, configuration.as_ref())),
-            _ => None,
-        })
-        .or(snapshot.map(|meta| (meta.index, &meta.configuration)))
 }
 
 fn describe(configuration: &Configuration) -> String {

@@ -16,7 +16,6 @@ use raft::{NodeId, Payload, Restored};
 
 use crate::config::Member;
 use crate::encoding::GroupId;
-use crate::inspect::latest_configuration;
 use crate::lineage::Lineage;
 use crate::storage::{self, Append, Identity, Storage, WalOptions};
 
@@ -89,7 +88,9 @@ fn explain(node: NodeId, groups: &BTreeMap<GroupId, Restored>) {
     for (group, restored) in groups {
         let (entry, snapshot) = (restored.entries.last(), restored.snapshot.as_ref());
         let last = entry.map_or(snapshot.map_or(0, |meta| meta.index), |entry| entry.index);
-        let voters = latest_configuration(restored).map(|(_, configuration)| &configuration.voters);
+        let voters = restored
+            .configuration()
+            .map(|(_, configuration)| &configuration.voters);
         println!(
             "group {group}: the log of this node ends at index {last}; voters: {:?}",
             voters.cloned().unwrap_or_default(),

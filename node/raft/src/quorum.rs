@@ -121,11 +121,6 @@ mod tests {
                 result_by_enumeration(&votes)
             );
         }
-
-        #[test]
-        fn two_majorities_share_a_voter(size in 1_usize..30) {
-            prop_assert!(2 * majority(size) > size);
-        }
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The state that a node restores from its disk, and its recovery after the permanent loss of a
 //! majority: one surviving node becomes the only voter.
 
-use crate::entry::{Configuration, Entry, HardState, NUMBER_MAX, NodeId, Payload, Term};
+use crate::entry::{Configuration, Entry, HardState, Index, NUMBER_MAX, NodeId, Payload, Term};
 use crate::snapshot::SnapshotMeta;
 
 /// The state that a node reads from its disk when it starts. Empty for a new node.
@@ -27,6 +27,20 @@ impl Restored {
             && self.entries.is_empty()
             && !self.wiped
     }
+
+    /// The latest configuration in the log or the snapshot, with its index.
+    pub fn configuration(&self) -> Option<(Index, &Configuration)> {
+        let snapshot = self.snapshot.as_ref();
+        let mut entries = self.entries.iter().rev();
+        entries
+            .find_map(|entry| match &entry.payload {
+                Payload::Configuration(configuration) => {
+                    Some((entry.index, configuration.as_ref()))
+                }
+                _ => None,
+            })
+            .or(snapshot.map(|meta| (meta.index, &meta.configuration)))
+    }
 }
 
 /// Makes `id` the only voter of its cluster, after a majority of the voters was lost for good.
@@ -50,17 +64,9 @@ pub fn sole_voter(id: NodeId, restored: &Restored) -> (HardState, Entry) {
     let possible = |term: &Term| *term < NUMBER_MAX;
     let term = Some(restored.hard_state.term).filter(possible);
     let term = term.unwrap_or(last.term) + 1;
-    let current = restored
-        .entries
-        .iter()
-        .rev()
-        .find_map(|entry| match &entry.payload {
-            Payload::Configuration(configuration) => Some(&**configuration),
-            _ => None,
-        })
-        .or(snapshot.map(|snapshot| &snapshot.configuration));
+    let current = restored.configuration();
     let mut configuration = Configuration::of_voters([id]);
-    if let Some(context) = current.and_then(|current| current.context.get(&id)) {
+    if let Some(context) = current.and_then(|(_, current)| current.context.get(&id)) {
         configuration.context.insert(id, context.clone());
     }
     let hard_state = HardState {

@@ -249,7 +249,7 @@ impl Writer {
         self.sealed.push_back(self.active.sequence);
         self.recycle()?;
         let file = loop {
-            if let Some(file) = self.preparer.take() {
+            if let Some(file) = self.preparer.ready.take() {
                 break file;
             }
             if observer.stopping() {
@@ -454,11 +454,6 @@ impl Preparer {
             Err(_) if self.full_since.is_some() => Next::Full,
             Err(_) => Next::Pending,
         }
-    }
-
-    /// Takes the next segment if it is prepared.
-    fn take(&mut self) -> Option<File> {
-        self.ready.take()
     }
 
     fn retry_due(&self) -> bool {

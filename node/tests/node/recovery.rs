@@ -145,13 +145,8 @@ async fn inspect_prints_the_contents_of_a_data_directory() {
     let (status, _) = cluster.send(1, "POST", "/snapshot", Some(json!({}))).await;
     assert_eq!(status, 200);
     assert!(cluster.stop(1).await.success());
-    let output = std::process::Command::new(env!("CARGO_BIN_EXE_ordeal-node"))
-        .arg("inspect")
-        .arg(&cluster.node(1).data)
-        .output()
-        .unwrap();
-    let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(output.status.success(), "{text}");
+    let (success, text) = cluster.maintain("inspect", 1, &[]);
+    assert!(success, "{text}");
     for part in [
         "node 1 of cluster",
         "checksums valid",
