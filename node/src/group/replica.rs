@@ -159,7 +159,14 @@ impl Replica {
 
     /// Removes the proposals up to `index`, which a snapshot replaces: their results are unknown.
     pub(super) fn take_proposals_up_to(&mut self, index: Index) -> Vec<Waiter<Answer>> {
-        std::iter::from_fn(|| self.pop_if(|front| front.index <= index))
+        // The queue is not sorted by index if this node has led several terms.
+        let (covered, later): (VecDeque<_>, _) = self
+            .proposals
+            .drain(..)
+            .partition(|proposal| proposal.index <= index);
+        self.proposals = later;
+        covered
+            .into_iter()
             .map(|proposal| proposal.waiter)
             .collect()
     }
@@ -221,5 +228,33 @@ fn fail_reads(replies: Vec<Reply<()>>, refused: Refused) {
     };
     for reply in replies {
         let _ = reply.send(Err(failure.clone()));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use raft::{Config, Configuration, Restored};
+    use tokio::sync::oneshot;
+
+    use super::*;
+
+    fn replica() -> Replica {
+        let config = Config::new(1, Configuration::default());
+        Replica::new(0, Raft::new(config, Restored::default()).unwrap(), 0)
+    }
+
+    #[test]
+    fn a_snapshot_covers_proposals_queued_behind_those_of_an_older_term() {
+        let mut replica = replica();
+        for (index, term) in [(20, 2), (12, 4)] {
+            let waiter = Waiter::Local(oneshot::channel().0);
+            replica.proposals.push_back(Proposal {
+                index,
+                term,
+                waiter,
+            });
+        }
+        assert_eq!(replica.take_proposals_up_to(15).len(), 1);
+        assert_eq!(replica.proposals[0].index, 20);
     }
 }
