@@ -417,6 +417,7 @@ impl Engine {
             for waiter in self.replicas[at].take_proposals_up_to(meta.index) {
                 waiter.answer(Err(Failure::Lost));
             }
+            self.replicas[at].answer_changes_up_to(meta.index, &Err(Failure::Lost));
             self.snapshots.install(group, meta, &self.wal);
         }
         self.transport.queue(group, &ready.messages);
@@ -471,14 +472,7 @@ impl Engine {
         let replica = &mut self.replicas[group as usize];
         let (waiters, superseded) = replica.match_waiters(&entries);
         for entry in &entries {
-            if let Payload::Configuration(configuration) = &entry.payload
-                && !configuration.is_joint()
-            {
-                let index = entry.index;
-                for (_, waiter) in replica.changes.extract_if(.., |(from, _)| *from <= index) {
-                    waiter.answer(Ok(index));
-                }
-            }
+            replica.answer_changes(entry);
         }
         for waiter in superseded {
             waiter.answer(Err(Failure::Superseded));

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use bytes::BytesMut;
-use raft::{Entry, Index, NodeId, Raft, ReadId, Refused, RoleChange, RoleName, Term};
+use raft::{
+    Entry, Index, NodeId, Payload, Position, Raft, ReadId, Refused, RoleChange, RoleName, Term,
+};
 use tracing::Span;
 
 use super::clock::Clock;
@@ -38,8 +40,8 @@ pub(super) struct Replica {
     queued_reads: [Vec<Reply<()>>; 2],
     started_reads: HashMap<ReadId, Vec<Reply<()>>>,
     last_read: ReadId,
-    /// Membership changes by the index of their first entry.
-    pub(super) changes: Vec<(Index, Waiter<u64>)>,
+    /// Membership changes by the position of their first entry.
+    pub(super) changes: Vec<(Position, Waiter<u64>)>,
     pub(super) transfer: Option<(NodeId, Waiter<u64>)>,
     /// The node lost its disk and must not vote in this group.
     pub(super) wiped: bool,
@@ -171,6 +173,29 @@ impl Replica {
             .collect()
     }
 
+    /// Answers the membership changes that a committed entry replaces or completes.
+    pub(super) fn answer_changes(&mut self, entry: &Entry) {
+        let replaced = self.changes.extract_if(.., |(first, _)| {
+            first.index == entry.index && first.term != entry.term
+        });
+        for (_, waiter) in replaced {
+            waiter.answer(Err(Failure::Superseded));
+        }
+        if let Payload::Configuration(configuration) = &entry.payload
+            && !configuration.is_joint()
+        {
+            self.answer_changes_up_to(entry.index, &Ok(entry.index));
+        }
+    }
+
+    /// Answers the membership changes whose first entry is at or before `index`.
+    pub(super) fn answer_changes_up_to(&mut self, index: Index, result: &Result<u64, Failure>) {
+        let changes = &mut self.changes;
+        for (_, waiter) in changes.extract_if(.., |(first, _)| first.index <= index) {
+            waiter.answer(result.clone());
+        }
+    }
+
     fn pop_if(&mut self, condition: impl FnOnce(&Proposal) -> bool) -> Option<Proposal> {
         if condition(self.proposals.front()?) {
             self.proposals.pop_front()
@@ -241,6 +266,22 @@ mod tests {
     fn replica() -> Replica {
         let config = Config::new(1, Configuration::default());
         Replica::new(0, Raft::new(config, Restored::default()).unwrap(), 0)
+    }
+
+    #[test]
+    fn a_membership_change_succeeds_only_if_its_own_entry_is_committed() {
+        for (term, expected) in [(2, Ok(5)), (3, Err(Failure::Superseded))] {
+            let mut replica = replica();
+            let (reply, mut answer) = oneshot::channel();
+            let first = Position { index: 5, term: 2 };
+            replica.changes.push((first, Waiter::Local(reply)));
+            replica.answer_changes(&Entry {
+                index: 5,
+                term,
+                payload: Payload::Configuration(Box::new(Configuration::of_voters([1]))),
+            });
+            assert_eq!(answer.try_recv().unwrap(), expected);
+        }
     }
 
     #[test]

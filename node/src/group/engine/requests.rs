@@ -1,7 +1,7 @@
 //! Requests of clients and peers to a group: passed on to its Raft state machine, or rejected.
 
 use bytes::BytesMut;
-use raft::{Change, MembershipChange, NodeId};
+use raft::{Change, MembershipChange, NodeId, Position};
 
 use super::Engine;
 use crate::config::ReadMode;
@@ -113,10 +113,10 @@ impl Engine {
         };
         match command {
             AdminCommand::Change(change) => match replica.raft.change_membership(&change) {
-                Ok((_, index)) => {
+                Ok((term, index)) => {
                     let span = replica.span();
                     tracing::info!(parent: &span, index, ?change, "membership change proposed");
-                    replica.changes.push((index, waiter));
+                    replica.changes.push((Position { index, term }, waiter));
                 }
                 Err(refused) => waiter.answer(Err(refused.into())),
             },
