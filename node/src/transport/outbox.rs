@@ -154,7 +154,7 @@ impl Outbox {
     /// Writes the queued data to the socket, or leaves it to the connection's task.
     pub(crate) fn flush(&self) {
         let mut state = self.state.lock();
-        if state.open.is_some() {
+        if state.sent < state.bytes.len() {
             state.close();
             self.write(&mut state);
         }
@@ -237,5 +237,31 @@ impl State {
             }
         }
         Ok(true)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures::FutureExt;
+    use raft::{Body, Entry, Payload, Position};
+
+    #[test]
+    fn a_message_that_fills_its_frame_is_flushed() {
+        let outbox = Outbox::new(usize::MAX);
+        outbox.connected(None, Seal::new(&[1; 32]));
+        let entry = Entry {
+            index: 1,
+            term: 1,
+            payload: Payload::Command(vec![0; MESSAGES_LEN].into()),
+        };
+        let body = Body::Append {
+            previous: Position::default(),
+            entries: vec![entry],
+            commit: 0,
+        };
+        outbox.message(0, &Message { term: 1, body }).unwrap();
+        outbox.flush();
+        assert!(outbox.backlog.notified().now_or_never().is_some());
     }
 }
