@@ -13,6 +13,7 @@
 
 use std::collections::BTreeSet;
 use std::ops::Range;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -23,6 +24,7 @@ use crate::config::Config;
 use crate::group::{Failure, Forward, GroupId, PeerRequest, decode_response};
 use crate::router::Router;
 use crate::state_machine::{Command, Operation, Outcome, Refusal};
+use crate::storage::finish_rebuilding;
 use crate::transport::Transport;
 
 /// How long to wait for the answers of all peers rather than of a majority.
@@ -77,9 +79,8 @@ pub(crate) async fn is_wiped(
 
 /// Keeps this node's incarnation registered in every group for as long as the node runs. With
 /// `readmit`, replaces any other registered incarnation.
-pub(crate) async fn register(router: Arc<Router>, readmit: bool) {
+pub(crate) async fn register(router: Arc<Router>, mut rebuilding: Option<PathBuf>) {
     let (id, incarnation) = (router.id, router.incarnation);
-    let command = registration(id, incarnation, readmit);
     let (mut warned, mut registered) = (false, false);
     loop {
         let states = router.groups().zip(router.states());
@@ -87,6 +88,7 @@ pub(crate) async fn register(router: Arc<Router>, readmit: bool) {
             .filter(|(_, state)| state.read().incarnation(id) != Some(incarnation))
             .map(|(group, _)| group)
             .collect();
+        let command = registration(id, incarnation, rebuilding.is_some());
         for group in &missing {
             let answer = router.write(*group, &command, Forward::ToLeader).await;
             let wiped =
@@ -98,6 +100,9 @@ pub(crate) async fn register(router: Arc<Router>, readmit: bool) {
             }
         }
         if missing.is_empty() && !std::mem::replace(&mut registered, true) {
+            if let Some(Err(error)) = rebuilding.take().map(|dir| finish_rebuilding(&dir)) {
+                tracing::warn!("{error}");
+            }
             tracing::info!("data directory registered with the cluster");
         }
         let is_done = missing.is_empty() || warned;

@@ -64,7 +64,11 @@ impl Server {
         let (inbox, inbox_receiver) = Inbox::new(groups.clone(), incarnation);
         let options = TransportOptions {
             id: config.id,
-            cluster: config.cluster.clone(),
+            // Nodes with different numbers of groups would look for a key in different ones.
+            cluster: match config.groups {
+                1 => config.cluster.clone(),
+                groups => format!("{} with {groups} groups", config.cluster),
+            },
             process: rand::random(),
             lineage: identity.lineage,
             secrets,
@@ -111,7 +115,8 @@ impl Server {
             is_rebuilding,
         };
         let engine = tokio::spawn(run_engine(parts, start, engine_stopped));
-        let registration = disk_loss::register(Arc::clone(&router), is_rebuilding);
+        let rebuilding = is_rebuilding.then(|| config.data.clone());
+        let registration = disk_loss::register(Arc::clone(&router), rebuilding);
         let registration = tokio::spawn(registration);
 
         let api = Arc::new(Api {

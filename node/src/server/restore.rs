@@ -14,6 +14,7 @@ use crate::group::{GroupId, Groups, SharedGroup, load_snapshot};
 use crate::state_machine::{Command, State};
 use crate::storage::{
     Append, Disk, IgnoreSyncErrors, RealDisk, SkipSync, Snapshots, Storage, Wal, WalOptions,
+    claim_groups,
 };
 
 pub(super) fn open(
@@ -76,8 +77,10 @@ pub(super) fn restore(
     snapshots: &Snapshots,
     mut restored: BTreeMap<GroupId, Restored>,
 ) -> anyhow::Result<(Vec<RestoredGroup>, Groups)> {
-    let existing = restored.keys().next_back().map_or(0, |last| last + 1);
-    if existing > config.groups {
+    let in_log = restored.keys().next_back().map_or(0, |last| last + 1);
+    let is_new = restored.values().all(Restored::is_fresh);
+    let existing = claim_groups(&config.data, config.groups.max(in_log), is_new)?;
+    if existing != config.groups {
         bail!(
             "the data directory has {existing} groups; start the node with --groups {existing}, \
              not {}",

@@ -120,6 +120,17 @@ impl Identity {
     }
 }
 
+/// Returns the number of groups that a directory's keys are spread over. Records `groups` if the
+/// directory is new, or has no such record.
+pub(crate) fn claim_groups(dir: &Path, groups: u32, is_new: bool) -> Result<u32, StorageError> {
+    let path = dir.join("groups");
+    let recorded = fs::read_to_string(&path).ok().filter(|_| !is_new);
+    match recorded.and_then(|text| text.parse().ok()) {
+        Some(recorded) => Ok(recorded),
+        None => replace(&path, groups.to_string().as_bytes()).map(|()| groups),
+    }
+}
+
 /// Replaces a file atomically: after a crash, either the old or the new contents are there.
 fn replace(path: &Path, bytes: &[u8]) -> Result<(), StorageError> {
     let temporary = path.with_extension("new");

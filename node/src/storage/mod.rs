@@ -30,9 +30,10 @@ mod writer;
 mod tests;
 
 pub(crate) use disk::{Disk, IgnoreSyncErrors, RealDisk, SkipSync};
+pub(crate) use identity::claim_groups;
 pub(crate) use identity::{DirectoryLock, Identity};
 pub(crate) use inspect::inspect;
-pub(crate) use rebuilding::set_aside;
+pub(crate) use rebuilding::{finish_rebuilding, set_aside};
 pub(crate) use snapshot::{IncomingSnapshot, Snapshots};
 pub(crate) use wal::{Append, Wal, WalOptions};
 
@@ -86,7 +87,12 @@ impl Storage {
         let log_dir = log_dir(dir);
         fs::create_dir_all(&log_dir).map_err(|e| StorageError::io("create", &log_dir, e))?;
         let lock = DirectoryLock::acquire(dir)?;
-        let identity = Identity::claim(dir, cluster, node)?;
+        let mut identity = Identity::claim(dir, cluster, node)?;
+        if identity.lineage.is_some() && segment::list(&log_dir)?.0.is_empty() {
+            // The votes were lost with the log, so the peers must treat this as a new disk.
+            identity.incarnation = rand::random();
+            identity.write(dir)?;
+        }
         let snapshots = Snapshots::open(&snapshots_dir(dir))?;
         segment::sync_dir(dir)?;
         let recovered = recovery::recover(&log_dir, |_, _, _| {})?;

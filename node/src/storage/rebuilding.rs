@@ -6,12 +6,19 @@ use super::segment::sync_dir;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
-/// An empty file that marks a directory whose data was set aside. It is never removed.
+/// An empty file that marks a directory whose data was set aside, until the node is readmitted.
 const MARK: &str = "rebuilding";
 
 /// True if the data was set aside.
 pub(super) fn is_marked(dir: &Path) -> bool {
     dir.join(MARK).exists()
+}
+
+/// Removes the mark. Otherwise this directory could readmit itself after another one has replaced it.
+pub(crate) fn finish_rebuilding(dir: &Path) -> Result<(), StorageError> {
+    let mark = dir.join(MARK);
+    fs::remove_file(&mark).map_err(|e| StorageError::io("remove", &mark, e))?;
+    sync_dir(dir)
 }
 
 /// Moves everything into a subfolder, and returns its path. Can be repeated if it was interrupted.

@@ -176,3 +176,33 @@ async fn recover_makes_a_survivor_the_only_voter_after_confirmation() {
     cluster.put(1, "new", json!(1)).await;
     assert_eq!(cluster.get(1, "k11").await, Some(json!(11)));
 }
+
+#[tokio::test]
+async fn the_number_of_groups_cannot_grow() {
+    let mut cluster = Cluster::start(1, &[]).await;
+    cluster.put(1, "a", json!(1)).await;
+    cluster.kill(1);
+    cluster.start_node_with(1, &["--groups", "2"]);
+    assert!(!cluster.wait_for_exit(1).await.success());
+    assert!(cluster.log(1).contains("start the node with --groups 1"));
+}
+
+#[tokio::test]
+async fn a_node_that_lost_only_its_log_counts_as_wiped() {
+    let mut cluster = Cluster::start(3, &[]).await;
+    let is_registered = async || {
+        cluster
+            .log(1)
+            .contains("data directory registered")
+            .then_some(())
+    };
+    crate::cluster::eventually("its data directory is registered", is_registered).await;
+    cluster.kill(1);
+    std::fs::remove_dir_all(cluster.node(1).data.join("log")).unwrap();
+    cluster.start_node(1);
+    cluster
+        .wait_for_status(1, "it is wiped", |status| {
+            status["groups"][0]["wiped"] == true
+        })
+        .await;
+}
