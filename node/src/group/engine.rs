@@ -365,6 +365,7 @@ impl Engine {
                     replica.raft.snapshot_installed();
                     replica.applied(index, clock_ms);
                 }
+                self.restore_vote(group);
                 self.update_addresses(group as usize);
             }
             Event::Snapshot(event) => {

@@ -42,6 +42,8 @@ struct GroupSnapshots {
     writing: bool,
     /// Clients that requested the snapshot being written.
     waiters: Vec<Waiter<u64>>,
+    /// After a failure, no snapshot is due until this index is applied.
+    retry_index: Index,
     /// Followers that need the snapshot being written.
     requests: Vec<SnapshotRequest>,
 }
@@ -95,7 +97,7 @@ impl Snapshotter {
     /// Writes a snapshot if one is due now that the group has applied `index`.
     pub(super) fn applied(&mut self, replica: &Replica, index: Index, shared: &SharedGroup) {
         let group = &self.groups[replica.id as usize];
-        if group.writing || index <= group.index {
+        if group.writing || index <= group.index.max(group.retry_index) {
             return;
         }
         if index >= group.index.saturating_add(self.interval)
@@ -173,7 +175,7 @@ impl Snapshotter {
         }
         let Some(meta) = meta else {
             // Do not retry at once: the disk may be full.
-            group.index += self.interval / 4;
+            group.retry_index = replica.raft.status().applied + self.interval / 4;
             for request in requests {
                 replica.raft.snapshot_sent(request.to, None);
             }
@@ -283,8 +285,11 @@ impl Snapshotter {
         self.record(group, meta.index, Append::installed(meta.clone()), wal);
         let (files, events) = (self.files.clone(), self.events.clone());
         spawn_blocking(move || {
-            // If a snapshot that was just verified cannot be read, the disk is unreliable.
-            let state = load(&files, group, &meta).expect("the snapshot was verified");
+            // The snapshot was just verified, so the disk is unreliable. The group cannot go on.
+            let state = load(&files, group, &meta).unwrap_or_else(|error| {
+                tracing::error!("stopping: cannot load a snapshot: {error:#}");
+                std::process::exit(1)
+            });
             let state = Box::new(state);
             let _ = events.send(Event::Snapshot(SnapshotEvent::Loaded { group, state }));
         });

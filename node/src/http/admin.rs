@@ -255,7 +255,7 @@ impl Api {
             return Err(Error::bad_request(format!("there is no group {group}")));
         }
         let groups = group.map_or(self.router.groups(), |group| group..group + 1);
-        let several = groups.len() > 1;
+        let (first, several) = (groups.start, groups.len() > 1);
         let mut index = 0;
         for group in groups {
             index = self
@@ -264,7 +264,10 @@ impl Api {
                 .await
                 .map_err(|failure| {
                     let error = self.error(&failure);
-                    if several {
+                    if group > first {
+                        // The earlier groups have executed the command.
+                        error.indefinite().with("group", group)
+                    } else if several {
                         error.with("group", group)
                     } else {
                         error

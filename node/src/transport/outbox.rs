@@ -218,6 +218,12 @@ impl State {
     fn write_to_socket(&mut self, stream: &TcpStream) -> io::Result<bool> {
         /// Larger buffers are freed after use.
         const KEEP_LEN_MAX: usize = 4 << 20;
+        // On a link that never catches up, the sent bytes would pile up.
+        if self.sent > KEEP_LEN_MAX.max(self.bytes.len() / 2) {
+            self.bytes.drain(..self.sent);
+            self.open = self.open.map(|start| start - self.sent);
+            self.sent = 0;
+        }
         let end = self.open.unwrap_or(self.bytes.len());
         while self.sent < end {
             match stream.try_write(&self.bytes[self.sent..end]) {
