@@ -77,8 +77,8 @@ pub(crate) async fn is_wiped(
     false
 }
 
-/// Keeps this node's incarnation registered in every group for as long as the node runs. With
-/// `readmit`, replaces any other registered incarnation.
+/// Keeps this node's incarnation registered in every group for as long as the node runs. If
+/// the data directory is `rebuilding`, replaces any other registered incarnation once.
 pub(crate) async fn register(router: Arc<Router>, mut rebuilding: Option<PathBuf>) {
     let (id, incarnation) = (router.id, router.incarnation);
     let (mut warned, mut registered) = (false, false);

@@ -33,6 +33,7 @@ impl System {
 #[derive(Clone, Debug)]
 pub(crate) struct Recipe {
     pub(crate) system: System,
+    pub(crate) nodes: usize,
     pub(crate) program: PathBuf,
     /// Additional arguments for every node.
     pub(crate) arguments: Vec<String>,
@@ -46,7 +47,7 @@ pub(crate) struct Node {
     arguments: Vec<String>,
 }
 
-/// Three running nodes. Dropping it kills them and deletes their directories.
+/// Running nodes. Dropping it kills them and deletes their directories.
 pub(crate) struct Cluster {
     recipe: Recipe,
     pub(crate) nodes: Vec<Node>,
@@ -54,16 +55,17 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Starts three nodes with empty data directories, after the disk has written earlier data.
+    /// Starts the nodes with empty data directories, after the disk has written earlier data.
     pub(crate) fn start(recipe: &Recipe) -> Result<Cluster> {
         Command::new("sync").status().context("cannot run sync")?;
         let dir = tempfile::Builder::new()
             .prefix("versus-")
             .tempdir_in(&recipe.scratch)?;
-        let ports = free_ports(6)?;
-        let addresses: Vec<(SocketAddr, SocketAddr)> =
-            (0..3).map(|i| (ports[2 * i], ports[2 * i + 1])).collect();
-        let nodes = (1..=3)
+        let ports = free_ports(2 * recipe.nodes)?;
+        let addresses: Vec<(SocketAddr, SocketAddr)> = (0..recipe.nodes)
+            .map(|i| (ports[2 * i], ports[2 * i + 1]))
+            .collect();
+        let nodes = (1..=recipe.nodes)
             .map(|id| Node {
                 child: None,
                 client: addresses[id - 1].0,
@@ -75,7 +77,7 @@ impl Cluster {
             nodes,
             dir,
         };
-        for id in 1..=3 {
+        for id in 1..=recipe.nodes {
             cluster.start_node(id)?;
         }
         Ok(cluster)
@@ -126,7 +128,7 @@ impl Cluster {
     pub(crate) async fn leader(&self) -> Result<usize> {
         let deadline = Instant::now() + Duration::from_secs(30);
         loop {
-            for id in (1..=3).filter(|id| self.nodes[id - 1].child.is_some()) {
+            for id in (1..=self.nodes.len()).filter(|id| self.nodes[id - 1].child.is_some()) {
                 if let Ok(Some(leader)) = self.leader_as_seen_by(id).await
                     && self.nodes[leader - 1].child.is_some()
                 {
@@ -155,7 +157,7 @@ impl Cluster {
             // The leader listens once it is connected to the followers.
             System::Baseline => Ok(TcpStream::connect(self.address(1)).await.ok().map(|_| 1)),
             System::Etcd => {
-                let endpoints: Vec<String> = (1..=3)
+                let endpoints: Vec<String> = (1..=self.nodes.len())
                     .map(|id| format!("http://{}", self.address(id)))
                     .collect();
                 let output = Command::new("etcdctl")
@@ -204,7 +206,7 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        for id in 1..=3 {
+        for id in 1..=self.nodes.len() {
             let _ = self.kill(id);
         }
     }

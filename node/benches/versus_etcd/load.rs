@@ -135,6 +135,10 @@ async fn one<C: Client>(
             let mut measured = shared.measured.take().expect("put back by every client");
             match &outcome {
                 Outcome::Done => {
+                    if plan.rate.is_some() {
+                        // A system that falls behind takes longer than planned.
+                        measured.elapsed = measured.elapsed.max(now - begin);
+                    }
                     let latency = now.duration_since(due).as_micros() as u64;
                     measured.latency_us.saturating_record(latency.max(1));
                 }

@@ -111,6 +111,9 @@ enum Verb {
         /// Total length of the values in bytes
         #[arg(long, default_value_t = 1 << 30)]
         bytes: u64,
+        /// Number of nodes; each keeps all values in memory
+        #[arg(long, default_value_t = 3)]
+        nodes: usize,
     },
     /// Measure memory and disk usage during a long load at a fixed rate
     Soak {
@@ -139,6 +142,7 @@ impl Common {
         };
         Recipe {
             system,
+            nodes: 3,
             program,
             arguments,
             scratch: self.scratch.clone(),
@@ -196,7 +200,7 @@ async fn measure(common: &Common, verb: Verb) -> Result<()> {
         Verb::Open { rate } => scenarios::open(common, rate).await,
         Verb::Groups { count } => scenarios::groups(common, count).await,
         Verb::Failover => scenarios::failover(common).await,
-        Verb::Restart { bytes } => scenarios::restart(common, bytes).await,
+        Verb::Restart { bytes, nodes } => scenarios::restart(common, bytes, nodes).await,
         Verb::Soak { rate } => scenarios::soak(common, rate).await,
         Verb::Baseline {
             listen,

@@ -121,10 +121,12 @@ pub(crate) async fn failover(common: &Common) -> Result<()> {
 }
 
 /// Writes a large state, kills a node, and measures the time until it is ready again.
-pub(crate) async fn restart(common: &Common, bytes: u64) -> Result<()> {
+pub(crate) async fn restart(common: &Common, bytes: u64, nodes: usize) -> Result<()> {
     let value_len = 16 << 10;
     let keys = bytes / value_len as u64;
-    let mut cluster = Cluster::start(&common.recipe(System::Ordeal))?;
+    let mut recipe = common.recipe(System::Ordeal);
+    recipe.nodes = nodes;
+    let mut cluster = Cluster::start(&recipe)?;
     let leader = cluster.leader().await?;
     let mut clients = Vec::new();
     for _ in 0..32 {
@@ -145,7 +147,7 @@ pub(crate) async fn restart(common: &Common, bytes: u64) -> Result<()> {
     for done in futures::future::join_all(tasks).await {
         done?;
     }
-    for id in [leader % 3 + 1, leader] {
+    for id in [leader % nodes + 1, leader] {
         cluster.kill(id)?;
         let started = Instant::now();
         cluster.start_node(id)?;

@@ -30,8 +30,7 @@ mod writer;
 mod tests;
 
 pub(crate) use disk::{Disk, IgnoreSyncErrors, RealDisk, SkipSync};
-pub(crate) use identity::claim_groups;
-pub(crate) use identity::{DirectoryLock, Identity};
+pub(crate) use identity::{DirectoryLock, Identity, claim_groups};
 pub(crate) use inspect::inspect;
 pub(crate) use rebuilding::{finish_rebuilding, set_aside};
 pub(crate) use snapshot::{IncomingSnapshot, Snapshots};
