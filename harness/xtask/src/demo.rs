@@ -4,13 +4,14 @@ use std::process::Command;
 
 use crate::step::{binaries, cargo, run};
 
-/// Makes a release build, installs missing packages and runs the demo. Stops at the first failure.
+/// Builds the programs, installs missing packages and runs the demo. Stops at the first failure.
 pub(crate) fn demo() -> bool {
-    let ordeal = || Command::new(binaries("release").join("ordeal"));
-    let sound = "build --release --package ordeal --package ordeal-node --package ordeal-injector";
+    let ordeal = || Command::new(binaries("demo").join("ordeal"));
+    let sound =
+        "build --profile demo --package ordeal --package ordeal-node --package ordeal-injector";
     // Built on its own, so that its features never reach the sound node, and after the first
     // verdict, so that nobody waits for it.
-    let broken = "build --release --bin ordeal-node-bugs --features ordeal-node/bugs";
+    let broken = "build --profile demo --bin ordeal-node-bugs --features ordeal-node/bugs";
     run("build", &mut cargo(sound)).ok
         && run("doctor", ordeal().args(["doctor", "--fix"])).ok
         && run("a sound cluster", ordeal().args(["demo", "sound"])).ok

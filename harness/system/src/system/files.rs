@@ -172,7 +172,10 @@ pub fn find_program(name: &str, folder: &Path, kind: Kind) -> Result<PathBuf> {
         .find(|file| file.is_file())
         .with_context(|| {
             let package = match name {
-                "ordeal-node-bugs" => "; it is in the package ordeal-canaries",
+                "ordeal-node-bugs" => {
+                    "; it is in the package ordeal-canaries; from source, build it with \
+                     `cargo build --release --bin ordeal-node-bugs --features ordeal-node/bugs`"
+                }
                 _ => "; build or install it first",
             };
             let here = here.display();
