@@ -152,7 +152,10 @@ fn check_exclusion(tally: &mut Tally, holds: &[Hold]) {
         let began = hold.acquire.ended;
         let began_ns = tally.time_ns(began);
         holding.retain(|other| other.released > began && other.until_ns > began_ns);
-        if let Some(other) = holding.first() {
+        // A response may arrive after its lease has expired. Then only an earlier holder conflicts.
+        let is_expired = hold.until_ns <= began_ns;
+        let conflicts = |other: &&Hold| !is_expired || other.acquire.ended < hold.acquire.invoked;
+        if let Some(other) = holding.iter().find(conflicts) {
             let details = || json!({"first": other.token, "second": hold.token, "at_ns": began_ns});
             tally.found("held-twice", &[other.acquire, hold.acquire], details);
         }
