@@ -100,7 +100,7 @@ fn check_holders(tally: &mut Tally, entries: &[Entry]) {
                     let calls = [holds[earlier].acquire, *entry];
                     tally.found("token-twice", &calls, || json!({"token": token}));
                 }
-                let until_ns = lease_end(tally, entry);
+                let until_ns = lease_end(tally, entry, entry);
                 holds.push(Hold {
                     token,
                     acquire: *entry,
@@ -111,7 +111,8 @@ fn check_holders(tally: &mut Tally, entries: &[Entry]) {
             "renew" if entry.is_ok() => {
                 let hold = token(tally, entry.argument).and_then(|token| by_token.get(&token));
                 if let Some(&hold) = hold {
-                    holds[hold].until_ns = holds[hold].until_ns.max(lease_end(tally, entry));
+                    let hold = &mut holds[hold];
+                    hold.until_ns = hold.until_ns.max(lease_end(tally, entry, &hold.acquire));
                 }
             }
             "release" => {
@@ -133,9 +134,11 @@ fn token(tally: &Tally, id: ValueId) -> Option<i64> {
     id.small_integer().or_else(|| token_of(&tally.value(id)))
 }
 
-/// The time at which the lease that an operation asked for ends at the earliest.
-fn lease_end(tally: &Tally, entry: &Entry) -> u64 {
-    let ttl_ms = tally.value(entry.argument)["ttl_ms"].as_u64();
+/// The earliest expiry of the lease that an operation requested. The time to live defaults to that
+/// of the `acquire`.
+fn lease_end(tally: &Tally, entry: &Entry, acquire: &Entry) -> u64 {
+    let ttl_of = |it: &Entry| tally.value(it.argument)["ttl_ms"].as_u64();
+    let ttl_ms = ttl_of(entry).or_else(|| ttl_of(acquire));
     ttl_ms.map_or(u64::MAX, |ttl| {
         tally
             .time_ns(entry.invoked)
