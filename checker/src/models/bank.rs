@@ -83,6 +83,8 @@ fn check_balances(tally: &mut Tally, entries: &[Entry]) {
         accounts.order_by(Clone::clone);
     }
     let is_read = |entry: &&Entry| entry.f == "read" && entry.is_ok();
+    // The read that sets the expected total, unless that is given.
+    let baseline = entries.iter().find(is_read).filter(|_| total.is_none());
     for read in entries.iter().filter(is_read) {
         tally.count("reads", 1);
         let Some(mut balances) = balances(&tally.value(read.answer)) else {
@@ -94,7 +96,7 @@ fn check_balances(tally: &mut Tally, entries: &[Entry]) {
         if sum != expected {
             let [total, expected] = [sum, expected].map(integer::to_json);
             let details = || json!({"total": total, "expected": expected});
-            tally.found("wrong-total", &[*read], details);
+            tally.found("wrong-total", &[*baseline.unwrap_or(read), *read], details);
         }
         if !rules.negative_balances {
             for (account, balance) in balances.iter().filter(|(_, balance)| *balance < 0) {

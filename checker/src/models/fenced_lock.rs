@@ -77,10 +77,12 @@ fn token_of(value: &Value) -> Option<i64> {
 }
 
 /// A span in which a client holds the lock for certain.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 struct Hold<'a> {
     token: i64,
     acquire: Entry<'a>,
+    /// The acknowledged renewals, each with the expiry before it.
+    renewals: Vec<(u64, Entry<'a>)>,
     /// The row at which its `release` began.
     released: u32,
     /// The time at which the lease may have ended.
@@ -104,6 +106,7 @@ fn check_holders(tally: &mut Tally, entries: &[Entry]) {
                 holds.push(Hold {
                     token,
                     acquire: *entry,
+                    renewals: Vec::new(),
                     released: Call::OPEN,
                     until_ns,
                 });
@@ -112,6 +115,7 @@ fn check_holders(tally: &mut Tally, entries: &[Entry]) {
                 let hold = token(tally, entry.argument).and_then(|token| by_token.get(&token));
                 if let Some(&hold) = hold {
                     let hold = &mut holds[hold];
+                    hold.renewals.push((hold.until_ns, *entry));
                     hold.until_ns = hold.until_ns.max(lease_end(tally, entry, &hold.acquire));
                 }
             }
@@ -160,7 +164,15 @@ fn check_exclusion(tally: &mut Tally, holds: &[Hold]) {
         let conflicts = |other: &&Hold| !is_expired || other.acquire.ended < hold.acquire.invoked;
         if let Some(other) = holding.iter().find(conflicts) {
             let details = || json!({"first": other.token, "second": hold.token, "at_ns": began_ns});
-            tally.found("held-twice", &[other.acquire, hold.acquire], details);
+            let mut proof = vec![other.acquire, hold.acquire];
+            for holder in [other, &hold] {
+                let renewal = holder
+                    .renewals
+                    .iter()
+                    .rfind(|(expiry, _)| *expiry <= began_ns);
+                proof.extend(renewal.map(|(_, renewal)| *renewal));
+            }
+            tally.found("held-twice", &proof, details);
         }
         holding.push(hold);
         holding.truncate(HOLDING_MAX);

@@ -229,10 +229,11 @@ impl<'a> Client<'a> {
                     .history
                     .has_ignored_field("seek-to-beginning?", self.assigned)
         };
+        let skipped = log.record_between(before, after);
         let name = match (access.is_send, after <= before) {
             (true, true) => "nonmonotonic-send",
             (false, true) if !was_rebalanced() && !has_sought() => "nonmonotonic-poll",
-            (false, false) if log.has_between(before, after) && !was_rebalanced() => "poll-skip",
+            (false, false) if skipped.is_some() && !was_rebalanced() => "poll-skip",
             _ => return,
         };
         let scope = if earlier.invoked == entry.invoked {
@@ -241,6 +242,8 @@ impl<'a> Client<'a> {
             ""
         };
         let details = || json!({"process": entry.process, "before": before, "after": after});
-        tally.found(&format!("{scope}{name}"), &[earlier, entry], details);
+        let mut proof = vec![earlier, entry];
+        proof.extend(skipped);
+        tally.found(&format!("{scope}{name}"), &proof, details);
     }
 }

@@ -207,9 +207,10 @@ impl<'a> Log<'a> {
             .is_some_and(|send| send.invoked == entry.invoked)
     }
 
-    /// True if there is a record between two offsets, of which the first is lower.
-    pub(super) fn has_between(&self, low: i64, high: i64) -> bool {
-        self.at.range(low + 1..high).next().is_some()
+    /// An operation that shows a record above `low` and below `high`.
+    pub(super) fn record_between(&self, low: i64, high: i64) -> Option<Entry<'a>> {
+        let (offset, (_, entry)) = self.at.range(low.checked_add(1)?..).next()?;
+        (*offset < high).then_some(*entry)
     }
 
     /// Reports records that were never polled, although a later one was.

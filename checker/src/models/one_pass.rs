@@ -43,11 +43,10 @@ impl Entry<'_> {
         self.outcome != Outcome::Fail
     }
 
-    /// The rows to show: the invocation, and the completion if there is one.
+    /// The rows to show: the invocation, and the completion if the outcome is known.
     fn rows(&self) -> impl Iterator<Item = u32> + use<> {
-        [self.invoked, self.ended]
-            .into_iter()
-            .filter(|&row| row != Call::OPEN)
+        let completed = self.completed.filter(|_| self.outcome != Outcome::Info);
+        std::iter::once(self.invoked).chain(completed.map(|row| row as u32))
     }
 }
 

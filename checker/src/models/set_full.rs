@@ -61,7 +61,7 @@ struct Element<'a> {
     value: ValueId,
     /// The row at which the first `add` of it began.
     began: u32,
-    /// An `add` of it: an acknowledged one, if there is one.
+    /// The `add` that was acknowledged first, or any if none was.
     add: Entry<'a>,
     /// The row from which on it was in the set for certain; [`Call::OPEN`] when it may never have
     /// been.
@@ -88,7 +88,7 @@ impl<'a> Elements<'a> {
             match all.elements.get_mut(place) {
                 Some(element) => {
                     element.known = element.known.min(entry.ended);
-                    if entry.is_ok() && !element.add.is_ok() {
+                    if entry.ended < element.add.ended {
                         element.add = *entry;
                     }
                 }
@@ -176,7 +176,13 @@ impl<'a> Elements<'a> {
         let known_ns = tally.time_ns(element.known);
         let missed_ns = tally.time_ns(self.reads[miss].invoked);
         let value = tally.value(element.value);
-        tally.found(name, &[element.add, self.reads[miss]], || {
+        let mut proof = vec![element.add, self.reads[miss]];
+        if element.add.ended > self.reads[miss].invoked {
+            // Only an earlier read shows that the element was present.
+            let mut readers = element.seen.iter().map(|&read| self.reads[read as usize]);
+            proof.extend(readers.find(|read| read.ended == element.known));
+        }
+        tally.found(name, &proof, || {
             json!({
                 "element": value,
                 "known_ns": known_ns,

@@ -1,5 +1,6 @@
 //! From a history to a report.
 
+use hashbrown::HashMap;
 use serde_json::{Value, json};
 
 use super::analysis::{Analysis, Goal, analyze};
@@ -156,11 +157,49 @@ impl Reporter<'_> {
                 // One cycle is searched for in each group of transactions that depend on each other.
                 is_minimum: matches!(kind, AnomalyKind::Cycle(..)),
                 explanation,
-                ops: self.ops(&smallest.evidence.transactions()),
+                ops: self.ops(&self.with_witnesses(&smallest.evidence)),
                 details: self.anomaly(smallest),
             });
         }
         anomalies
+    }
+
+    /// The transactions of an anomaly, and readers that show the order of appends it relies on.
+    fn with_witnesses(&self, evidence: &Evidence) -> Vec<u32> {
+        let (table, mut txns) = (self.table, evidence.transactions());
+        let overwritten = |step: &Step| match step.dependency {
+            Dependency::Ww { before, .. } => Some(before),
+            _ => None,
+        };
+        let versions: Vec<u32> = match evidence {
+            Evidence::Cycle(steps) => steps.iter().filter_map(overwritten).collect(),
+            Evidence::DirtyUpdate { committed, .. } => vec![*committed],
+            Evidence::InterveningWrite { between, .. } => vec![*between],
+            _ => Vec::new(),
+        };
+        // By key: the last position in its list that a read must include.
+        let mut needed: HashMap<u32, u32> = HashMap::new();
+        for version in versions {
+            if table.lists().contains(version) {
+                let last = needed.entry(table.key_of(version)).or_default();
+                *last = table.lists().position(version).max(*last);
+            }
+        }
+        for txn in evidence.transactions().into_iter().chain(table.txns()) {
+            if needed.is_empty() {
+                break;
+            }
+            for op in table.reads(txn) {
+                let last = needed.get(&op.key).copied();
+                if last.is_some() && op.prefix_length() > last {
+                    needed.remove(&op.key);
+                    txns.push(txn);
+                }
+            }
+        }
+        txns.sort_unstable();
+        txns.dedup();
+        txns
     }
 
     /// If acknowledged appends are missing, that explains the violation best.
