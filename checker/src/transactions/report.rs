@@ -17,6 +17,7 @@ use crate::budget::BudgetTracker;
 use crate::history::{Call, History, Op};
 use crate::options::{Expect, Options};
 use crate::report::{self, Report, Verdict};
+use crate::sort::Sort;
 
 /// Checks a history of transactions. Operations whose function is not `txn` are ignored.
 pub(crate) fn check(history: &History, options: &Options, data: Data) -> Report {
@@ -47,6 +48,7 @@ fn check_in_pool(history: &History, options: &Options, data: Data) -> Report {
     report.figures.keys = table.key_count() as u64;
     report.figures.memory_bytes = budget.peak_bytes() as u64;
     report.anomalies = reporter.anomalies(&analysis, options.explain);
+    report.anomalies.order_by(|it| !violates(it, level));
     if let Some(worst) = report.anomalies.first() {
         report.counterexample = worst.ops.clone();
         report.explanation = worst.explanation.clone();
@@ -70,6 +72,14 @@ fn check_in_pool(history: &History, options: &Options, data: Data) -> Report {
         report.details["certificate"] = reporter.certificate(*level, events);
     }
     report
+}
+
+/// True if a level forbids a reported anomaly.
+pub(crate) fn violates(anomaly: &report::Anomaly, level: Level) -> bool {
+    let weakest = anomaly.details["violates"].as_array().into_iter().flatten();
+    weakest
+        .filter_map(|name| name.as_str()?.parse::<Level>().ok())
+        .any(|other| level.implies(other))
 }
 
 fn verdict(name: &str, analysis: &Analysis, level: Level) -> Report {
@@ -231,12 +241,14 @@ impl Reporter<'_> {
         report: &mut Report,
     ) {
         const OPS_MAX: usize = 16;
-        if report.anomalies.iter().any(|it| it.ops.len() <= OPS_MAX) {
+        let mut anomalies = report.anomalies.iter();
+        if anomalies.any(|it| violates(it, goal.level) && it.ops.len() <= OPS_MAX) {
             return;
         }
         // The last level refuted by search is the weakest.
+        let refuted = analysis.refuted.iter().rfind(|it| goal.level.implies(**it));
         let goal = Goal {
-            level: analysis.refuted.last().copied().unwrap_or(goal.level),
+            level: refuted.copied().unwrap_or(goal.level),
             ..*goal
         };
         let core = budget.hold(self.table.memory()).map_err(String::from);
