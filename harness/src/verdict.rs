@@ -336,8 +336,7 @@ impl Results {
         let ends = proofs.flat_map(|report| {
             let counterexample = report.counterexample.iter().map(|op| op.time).max();
             report
-                .anomalies
-                .iter()
+                .violations()
                 .filter_map(proven_ns)
                 .chain(counterexample)
         });

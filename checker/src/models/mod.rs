@@ -49,7 +49,8 @@ use serde_json::Value;
 use crate::history::{Extent, History};
 use crate::options::Options;
 pub use crate::options::{Finding, Format, Model, Operation, Setting, Weight};
-use crate::report::{Report, Verdict};
+use crate::report::{Anomaly, Report, Verdict};
+use crate::transactions::{self, Level};
 use not_understood::Survey;
 
 /// All models, in the order in which they are listed to users.
@@ -204,6 +205,20 @@ impl Model {
             ));
         }
         Ok(report)
+    }
+}
+
+impl Report {
+    /// The anomalies, except for remarks and those that the expected isolation level allows.
+    pub fn violations(&self) -> impl Iterator<Item = &Anomaly> {
+        let model = self.model.parse::<Model>().unwrap_or(Model::DEFAULT);
+        let expected = self.details["expected"].as_str();
+        let level = expected.and_then(|name| name.parse::<Level>().ok());
+        self.anomalies.iter().filter(move |anomaly| {
+            let is_remark = |it: &Finding| it.name == anomaly.name && it.weight == Weight::Remark;
+            !model.findings.iter().any(is_remark)
+                && level.is_none_or(|level| transactions::violates(anomaly, level))
+        })
     }
 }
 

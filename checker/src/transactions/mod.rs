@@ -53,6 +53,6 @@ mod writers;
 pub use crate::options::{Assume, Expect, Level};
 pub(crate) use analysis::{Goal, analyze};
 pub(crate) use level_status::LevelStatus;
-pub(crate) use report::check;
+pub(crate) use report::{check, violates};
 pub use table::Data;
 pub(crate) use table::{Header, OpKind, ParsedOp, Status, Table, Token};

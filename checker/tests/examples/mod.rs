@@ -110,12 +110,13 @@ fn run(examples: &str) {
         let (calls, claims) = line.split_once(" => ").expect(line);
         let report = check(&history(calls), &current);
         let is_justified = match report.verdict {
-            Verdict::Valid => true,
+            Verdict::Valid => report.violations().next().is_none(),
             Verdict::Unknown => report.reason.is_some() && report.counterexample.is_empty(),
             Verdict::Invalid => {
                 let confirmed = report.details.get("confirmed_by_second_engine");
                 report.explanation.is_empty() != current.explain
                     && confirmed.is_none_or(|it| it == true)
+                    && report.violations().next() == report.anomalies.first()
             }
         };
         let mut claims = claims.split("; ");
