@@ -94,6 +94,12 @@ impl Weaker {
     fn sentence(&self) -> String {
         let order = match (self.sequential, self.causal) {
             (LevelStatus::Holds, _) => "sequential consistency holds",
+            (LevelStatus::Violated, LevelStatus::Holds) => {
+                "causal consistency holds, sequential consistency does not"
+            }
+            (LevelStatus::Violated, LevelStatus::Undecided) => {
+                "sequential consistency is violated, causal consistency was not decided"
+            }
             (_, LevelStatus::Holds) => {
                 "causal consistency holds, sequential consistency was not decided"
             }
