@@ -148,15 +148,10 @@ impl Weaker {
     }
 
     fn details(&self) -> Value {
-        let word = |status| match status {
-            LevelStatus::Holds => "holds",
-            LevelStatus::Violated => "violated",
-            LevelStatus::Undecided => "open",
-        };
         let staleness = &self.staleness;
         json!({
-            "sequential": word(self.sequential),
-            "causal": word(self.causal),
+            "sequential": self.sequential.name(),
+            "causal": self.causal.name(),
             "regular_reads": staleness.stale == 0 && staleness.unwritten == 0,
             "stale_reads": staleness.stale,
             "stale_max_ms": staleness.longest_ns / 1_000_000,

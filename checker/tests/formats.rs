@@ -1,12 +1,12 @@
 //! Every format that histories are recorded in: a valid sample and an invalid one, and special cases.
 
-use ordeal_checker::history::{Format, History, Op, ReadOptions, read, write};
+use ordeal_checker::history::{Format, History, ReadOptions, read, write};
 use ordeal_checker::models::{register, rw_register};
 use ordeal_checker::transactions::Level;
 use ordeal_checker::{Options, Report, Verdict, check};
 use serde_json::{Value, json};
 
-use crate::read_text;
+use crate::{ops, read_text};
 
 const NULL: Value = Value::Null;
 
@@ -210,10 +210,6 @@ fn ops_with_shuffled_indexes_are_put_in_their_order() {
     assert!(history.notes()[0].contains("order of their indexes"));
 }
 
-fn ops(history: &History) -> Vec<Op> {
-    history.ops().collect()
-}
-
 #[test]
 fn an_incomplete_last_line_is_skipped_with_a_note() {
     let whole = r#"{"ordeal":"history","version":1}
@@ -231,9 +227,7 @@ fn an_incomplete_last_line_is_skipped_with_a_note() {
 #[test]
 fn errors_give_the_line_the_column_and_what_was_expected() {
     let bad = "{\"process\":0,\"type\":\"invoke\",\"f\":\"read\"}\n{\"process\":0,\"type\":\"begin\",\"f\":\"read\"}\n";
-    let error = read(bad.as_bytes(), ReadOptions::default())
-        .unwrap_err()
-        .to_string();
+    let error = error(bad);
     assert!(error.starts_with("line 2, column "), "{error}");
     assert!(
         error.contains("`invoke`") && error.contains("begin"),

@@ -15,7 +15,11 @@ mod recorded;
 mod references;
 mod verdicts;
 
-use ordeal_checker::history::{Format, History, ReadError, ReadOptions, read};
+use ordeal_checker::history::{Format, History, Op, ReadError, ReadOptions, read};
+
+fn ops(history: &History) -> Vec<Op> {
+    history.ops().collect()
+}
 
 fn read_text(text: &str) -> History {
     read(text.as_bytes(), ReadOptions::default()).expect(text)

@@ -14,7 +14,7 @@ use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 
-use crate::read_as;
+use crate::{ops, read_as};
 
 /// Strings that are hard to parse.
 const ODD: [&str; 18] = [
@@ -210,10 +210,6 @@ fn pack(rng: &mut StdRng, bytes: &[u8]) -> Vec<u8> {
     let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
     gzip.write_all(bytes).unwrap();
     gzip.finish().unwrap()
-}
-
-fn ops(history: &History) -> Vec<Op> {
-    history.ops().collect()
 }
 
 /// What was read is written and read again, and is the same.

@@ -283,13 +283,7 @@ fn revisions_help_if_they_are_right_and_do_no_harm_if_they_are_wrong() {
         );
         push(Op::new(100 + client, Type::Ok, "read", sum), revision);
     }
-    let report = |ops: &[Op]| {
-        let options = Options {
-            certify: true,
-            ..Options::new(counter::MODEL)
-        };
-        check(&ops.iter().cloned().collect(), &options)
-    };
+    let report = |ops: &[Op]| certified(&ops.iter().cloned().collect(), counter::MODEL);
     let with_revisions = report(&ops);
     assert_eq!(with_revisions.verdict, Verdict::Valid);
     let order = &with_revisions.details["certificate"][0]["linearization"];

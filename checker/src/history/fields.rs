@@ -100,8 +100,7 @@ fn op(
     };
     let error = match take("error") {
         Value::Null => None,
-        Value::String(error) => Some(error),
-        other => Some(other.to_string()),
+        error => Some(super::values::name(error)),
     };
     Ok(Op {
         index: take("index").as_u64().unwrap_or(row),

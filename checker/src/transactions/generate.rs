@@ -14,7 +14,7 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
 use super::table::Data;
-use crate::history::{Op, Process, Type};
+use crate::history::{Op, Type};
 
 /// The isolation level of the simulated database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -223,7 +223,6 @@ impl<E: FnMut(Op)> Simulation<'_, E> {
         (self.emit)(Op {
             index,
             time: index * 1_000,
-            process: Process::Client(process),
             ..Op::new(process, type_, "txn", value)
         });
     }

@@ -17,7 +17,18 @@ pub(crate) enum LevelStatus {
     Undecided,
 }
 
-/// What an analysis established besides anomalies.
+impl LevelStatus {
+    /// The name in reports.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Holds => "holds",
+            Self::Violated => "violated",
+            Self::Undecided => "open",
+        }
+    }
+}
+
+/// The results of an analysis other than anomalies.
 // Each is a fact of its own.
 #[allow(clippy::struct_excessive_bools)]
 #[derive(Debug, Default)]

@@ -120,14 +120,10 @@ fn names(levels: &[Level]) -> Vec<&'static str> {
 }
 
 fn details(analysis: &Analysis, level: Level) -> Value {
-    let levels = analysis.statuses.iter().map(|(level, status)| {
-        let word = match status {
-            LevelStatus::Holds => "holds",
-            LevelStatus::Violated => "violated",
-            LevelStatus::Undecided => "open",
-        };
-        (level.name().to_owned(), Value::from(word))
-    });
+    let levels = analysis
+        .statuses
+        .iter()
+        .map(|(level, status)| (level.name().to_owned(), Value::from(status.name())));
     json!({
         "expected": level.name(),
         "levels": levels.collect::<serde_json::Map<_, _>>(),
