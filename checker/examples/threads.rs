@@ -1,5 +1,5 @@
-//! Records what four threads do with an atomic integer, and checks that it is linearizable. Replace the
-//! integer with a data structure or a client of your own.
+//! Records what four threads do with an atomic integer, and checks that it is linearizable. Replace
+//! the integer with a data structure or a client of your own.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicI32, Ordering};

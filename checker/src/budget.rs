@@ -15,7 +15,7 @@ use process_memory::GrowthLimit;
 
 /// Time and memory that a check may use. If they do not suffice, the verdict is unknown.
 ///
-/// The memory limit applies to what the engines allocate, as counted by themselves. On Linux the
+/// The memory limit applies to the allocations that the engines track. On Linux the
 /// check also stops when the resident memory of the whole process has grown by 95% of the limit
 /// since the check began (and by at least 16 MiB), because allocators keep freed memory. Memory
 /// that other threads of the process allocate meanwhile counts as well.
@@ -138,7 +138,7 @@ impl BudgetTracker {
         }
     }
 
-    /// Reads the memory of the process anew, which takes some 10 µs.
+    /// Reads the current memory of the process, which takes about 10 µs.
     fn check_growth_now(&self) -> Result<(), Exhausted> {
         match self.growth_limit.and_then(GrowthLimit::exceeded_now) {
             Some(_) => Err(Exhausted::Memory),
@@ -172,7 +172,7 @@ impl BudgetTracker {
         Ok(())
     }
 
-    /// Uncounts memory that was freed.
+    /// Returns freed memory to the budget.
     pub(crate) fn release(&self, bytes: usize) {
         self.memory.held.fetch_sub(bytes, Ordering::Relaxed);
     }
@@ -227,7 +227,7 @@ pub(crate) struct Meter<'a> {
     checked_at: usize,
 }
 
-/// Steps between two looks at the clock: about 0.1 ms.
+/// Steps between two checks of the deadline: about 0.1 ms.
 const CHECK_EVERY_STEPS: u32 = 1024;
 
 /// Growth of an engine between two checks of the process's memory. Filling this much takes longer

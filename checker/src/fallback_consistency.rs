@@ -6,13 +6,13 @@
 //! - **Regular reads** (Lamport, *On Interprocess Communication*, 1986; with several writers the
 //!   weak form of Shao et al.): each read returned a write that overlaps it, or one that was not
 //!   surely replaced when the read began. Reads need not agree with each other.
-//! - **Staleness**: a write is surely replaced once a later write, one that began after its end, has
-//!   ended too. The staleness of a read is the time since then, or the number of later writes that
-//!   had ended when the read began.
+//! - **Staleness**: a write is surely replaced once a later write, one that began after its end,
+//!   has ended too. The staleness of a read is the time since then, or the number of later writes
+//!   that had ended when the read began.
 //!
 //! A failed `cas` is ignored, so all this is about reads and writes.
 //!
-//! This is a courtesy to the reader of a report, and gets a small budget of its own. Staleness takes
+//! This does not affect the verdict, so it gets a small budget. Staleness takes
 //! O(n log n). The levels may need a search: if it does not end in time, the sentence says so.
 
 use std::collections::BTreeMap;
@@ -30,7 +30,7 @@ use crate::transactions::{
     Data, Goal, Header, Level, LevelStatus, OpKind, ParsedOp, Status, Table, Token, analyze,
 };
 
-/// The limits of everything here, beside those of the check.
+/// The budget of this analysis. The check's deadline also applies.
 const BUDGET: Budget = Budget {
     time: Duration::from_millis(250),
     memory_bytes: 64 << 20,
@@ -234,8 +234,8 @@ fn in_sessions(
     (sequential, analysis.status(Level::Causal))
 }
 
-/// The operations as transactions. None if the budget does not suffice, or if one writes the initial
-/// value: a read of it does not tell which of the two it returned.
+/// The operations as transactions. None if the budget does not suffice, or if one writes the
+/// initial value: a read of it does not tell which of the two it returned.
 fn table(steps: &[Step], initial: u32, tracker: &BudgetTracker) -> Option<Table> {
     const CHECK_EVERY: usize = 1 << 12;
     if steps.iter().any(|step| step.written() == Some(initial)) {
@@ -280,8 +280,8 @@ fn table(steps: &[Step], initial: u32, tracker: &BudgetTracker) -> Option<Table>
     Some(table)
 }
 
-/// For each operation, true if it certainly happened: it was acknowledged, or another one that certainly
-/// happened read its value.
+/// For each operation, true if it certainly happened: it was acknowledged, or another one that
+/// certainly happened read its value.
 fn happened(steps: &[Step]) -> Vec<bool> {
     let is_unknown = |step: &Step| step.operation.ret == NEVER;
     let mut writers: HashMap<(ValueId, u32), Vec<usize>> = HashMap::new();

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-/// The integer that a JSON number stands for; none for fractions and for all that is no number.
+/// The value of a JSON integer. None for any other value.
 pub(crate) fn from_json(number: &Value) -> Option<i128> {
     let signed = number.as_i64().map(i128::from);
     signed.or_else(|| number.as_u64().map(i128::from))

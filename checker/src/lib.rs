@@ -23,7 +23,7 @@
 #[doc = include_str!("../README.md")]
 struct Readme;
 
-/// Those of the page about transactions do too.
+/// The examples of `TRANSACTIONS.md` compile.
 #[cfg(doctest)]
 #[doc = include_str!("../TRANSACTIONS.md")]
 struct Transactions;
@@ -79,7 +79,7 @@ pub fn check_with<M: Specification>(model: &M, history: &History, options: &Opti
     })
 }
 
-/// Runs a check in the right number of threads. Adds its duration and the history's notes.
+/// Runs a check on the requested number of threads. Adds its duration and the history's notes.
 fn timed(
     history: &History,
     threads: Option<usize>,
@@ -92,7 +92,7 @@ fn timed(
         Some(threads) if threads == rayon::current_num_threads() => check(),
         Some(threads) => match rayon::ThreadPoolBuilder::new().num_threads(threads).build() {
             Ok(pool) => pool.install(check),
-            Err(error) => Report::unknown("any", format!("no threads to check with: {error}")),
+            Err(error) => Report::unknown("any", format!("cannot start threads: {error}")),
         },
     };
     report.notes.extend(history.notes().iter().cloned());

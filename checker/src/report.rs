@@ -111,11 +111,11 @@ pub struct Anomaly {
 pub struct NotUnderstood {
     /// The name of the operations.
     pub f: String,
-    /// The number of them.
+    /// The number of such operations.
     pub count: u64,
     /// The index of the first one's invocation.
     pub first: u64,
-    /// What was found in the first one, and what the model expects.
+    /// How the first one differs from the expected format.
     pub reason: String,
 }
 
@@ -157,7 +157,7 @@ impl Report {
         }
     }
 
-    /// Replaces the verdict by unknown, and removes what seemed to prove it.
+    /// Replaces the verdict by unknown, and removes the evidence.
     pub(crate) fn without_verdict(mut self, reason: String) -> Self {
         self.verdict = Verdict::Unknown;
         self.reason = Some(reason);

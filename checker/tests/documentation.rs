@@ -28,10 +28,10 @@ fn table() -> String {
     for model in ALL {
         let mut start = format!("| `{}` | {} |", model.name, model.summary);
         if model.operations.is_empty() {
-            writeln!(table, "{start} any | | |").expect("a string takes all");
+            writeln!(table, "{start} any | | |").expect("writing to a string");
         }
         for operation in model.operations {
-            writeln!(table, "{start} {}", row(operation)).expect("a string takes all");
+            writeln!(table, "{start} {}", row(operation)).expect("writing to a string");
             "| | |".clone_into(&mut start);
         }
     }

@@ -1,4 +1,5 @@
-//! Every format that histories are recorded in: a valid sample and an invalid one, and special cases.
+//! Every format that histories are recorded in: a valid sample and an invalid one, and special
+//! cases.
 
 use ordeal_checker::history::{Format, History, ReadOptions, read, write};
 use ordeal_checker::models::{register, rw_register};
@@ -20,7 +21,7 @@ fn values(history: &History) -> Vec<Value> {
 }
 
 #[test]
-fn json_ops_may_stand_in_an_array_or_on_many_lines() {
+fn json_ops_may_be_in_an_array_or_span_lines() {
     let invoke = r#"{"process": 0, "type": "invoke", "f": "read"}"#;
     let ok = r#"{"process": 0, "type": "ok", "f": "read", "value": 3}"#;
     let indented = |op: &str| op.replace(", ", ",\n  ").replace('{', "{\n  ");
@@ -38,7 +39,7 @@ fn json_ops_may_stand_in_an_array_or_on_many_lines() {
 }
 
 #[test]
-fn mistakes_are_named_in_the_words_of_the_format() {
+fn errors_use_the_notation_of_the_format() {
     let found = error("[{\"process\": -1, \"type\": \"invoke\", \"f\": \"read\"}]");
     assert!(
         found.contains(r#"expected "process" with a number"#),
@@ -51,7 +52,7 @@ fn mistakes_are_named_in_the_words_of_the_format() {
 }
 
 #[test]
-fn edn_has_numbers_and_objects_that_json_has_not() {
+fn edn_has_numbers_and_objects_that_json_lacks() {
     let read = |value: &str| {
         let text = format!("{{:process 0 :type :invoke :f :write :value {value}}}");
         values(&read_text(&text)).remove(0)
@@ -87,7 +88,7 @@ fn completions_alone_are_operations_without_times() {
 
 /// A sample of each format that is valid, and a part of it to replace so that it is invalid.
 #[test]
-fn every_format_has_a_valid_sample_and_an_invalid_twin() {
+fn every_format_has_a_valid_sample_and_an_invalid_one() {
     let session = |event: Value| json!([{"events": [event], "committed": true}]);
     let dbcop = json!({"params": {}, "data": [
         session(json!({"Write": {"variable": 0, "version": 1}})),
@@ -148,11 +149,14 @@ fn every_format_has_a_valid_sample_and_an_invalid_twin() {
         let verdict = |text: &str| check(&read_text(text), &options).verdict;
         assert_eq!(verdict(&sample), Verdict::Valid, "{sample}");
         assert!(sample.contains(part), "{sample}");
-        let twin = sample.replace(part, replacement);
-        assert_eq!(verdict(&twin), Verdict::Invalid, "{twin}");
-        let utf16: Vec<u8> = twin.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let corrupted = sample.replace(part, replacement);
+        assert_eq!(verdict(&corrupted), Verdict::Invalid, "{corrupted}");
+        let utf16: Vec<u8> = corrupted
+            .encode_utf16()
+            .flat_map(u16::to_le_bytes)
+            .collect();
         let decoded = read(utf16.as_slice(), ReadOptions::default()).expect("UTF-16");
-        assert_eq!(values(&decoded), values(&read_text(&twin)));
+        assert_eq!(values(&decoded), values(&read_text(&corrupted)));
     }
 }
 
@@ -313,7 +317,7 @@ fn assert_misread(report: &Report, words: &[&str]) {
 }
 
 #[test]
-fn values_in_a_field_that_nobody_knows() {
+fn values_in_an_unknown_field_give_no_verdict() {
     let line = |type_, f, field: &str| {
         format!(r#"{{"process":0,"type":"{type_}","f":"{f}",{field}}}"#) + "\n"
     };
@@ -460,7 +464,7 @@ fn jepsen(ops: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn binary_formats_have_invalid_twins_and_detect_damage() {
+fn binary_formats_give_both_verdicts_and_detect_damage() {
     let parse = |bytes: &[u8]| read(bytes, ReadOptions::default());
     for (answer, verdict) in [(0x2c, Verdict::Valid), (0x2d, Verdict::Invalid)] {
         let old = [&b"\xc0\xe6\xca\xf7\xe1history"[..], &fressian(answer)].concat();

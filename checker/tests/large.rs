@@ -71,7 +71,7 @@ fn generated_histories_get_the_same_verdicts() {
 }
 
 #[test]
-fn what_spans_buckets_is_noticed() {
+fn problems_across_buckets_are_detected() {
     let filler: Vec<String> = (0..200)
         .map(|key| format!("read [{key} nil] → [{key} []]"))
         .collect();

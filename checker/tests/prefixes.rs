@@ -1,4 +1,5 @@
-//! If the first part of a history is invalid, so is the whole. So a run can stop at the first violation.
+//! If the first part of a history is invalid, so is the whole. So a run can stop at the first
+//! violation.
 
 use ordeal_checker::history::generate::{Recipe, generate};
 use ordeal_checker::history::{History, Op, Type};
@@ -12,8 +13,8 @@ use serde_json::json;
 use crate::objects::OBJECTS;
 use crate::random::{rounds, seed};
 
-/// Checks the history up to each of these ops, and asserts that it stays invalid once it was. Returns
-/// whether it was invalid.
+/// Checks the history up to each of these ops, and asserts that it stays invalid once it was.
+/// Returns whether it was invalid.
 fn stays_invalid(ops: &[Op], model: Model, ends: impl Iterator<Item = usize>) -> bool {
     let mut options = Options::new(model);
     options.explain = false;

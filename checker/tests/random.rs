@@ -7,7 +7,7 @@ pub(crate) fn seed() -> u64 {
     seed
 }
 
-/// The number of histories to draw: `ORDEAL_ROUNDS`, or what an ordinary run has time for.
+/// The number of histories to draw: `ORDEAL_ROUNDS`, or the given default.
 pub(crate) fn rounds(ordinary: u64) -> u64 {
     variable("ORDEAL_ROUNDS").unwrap_or(ordinary)
 }

@@ -1,8 +1,8 @@
 //! The readers, fuzzed: recordings in every format, damaged in every way, packed and not.
 //!
-//! Whatever the bytes, nothing panics, no line is skipped silently, the fast reader of JSONL reads what
-//! `serde_json` reads, and what was read is read again when it is written, in either format.
-//! `ORDEAL_ROUNDS` draws more, `ORDEAL_SEED` others.
+//! Whatever the bytes, nothing panics, no line is skipped silently, the fast reader of JSONL reads
+//! what `serde_json` reads, and what was read is read again when it is written, in either format.
+//! `ORDEAL_ROUNDS` sets the number of recordings, `ORDEAL_SEED` repeats a run.
 
 use std::io::Write;
 
@@ -185,7 +185,7 @@ fn damage(rng: &mut StdRng, bytes: &mut Vec<u8>) {
     }
 }
 
-/// Takes a line out, doubles it, or has it change places with another.
+/// Removes a line, duplicates it, or swaps it with another.
 fn damage_lines(rng: &mut StdRng, bytes: &mut Vec<u8>) {
     let mut lines: Vec<Vec<u8>> = bytes
         .split_inclusive(|&it| it == b'\n')
@@ -212,7 +212,7 @@ fn pack(rng: &mut StdRng, bytes: &[u8]) -> Vec<u8> {
     gzip.finish().unwrap()
 }
 
-/// What was read is written and read again, and is the same.
+/// Asserts that writing a history and reading it back preserves it.
 fn assert_round_trip(history: &History) {
     let mut bytes = Vec::new();
     write(history, &mut bytes, Format::Jsonl).unwrap();
@@ -277,7 +277,7 @@ fn lines_are_read_as_serde_reads_them(bytes: &[u8]) {
     }
 }
 
-/// One damaged recording; how many ops were read of it.
+/// Tests one damaged recording. Returns the number of ops read.
 fn fuzz(rng: &mut StdRng) -> usize {
     let mut bytes = if rng.random_bool(0.05) {
         (0..rng.random_range(0..200))
@@ -432,7 +432,7 @@ fn unusual_values_are_preserved() {
 
 #[test]
 fn index_and_time_default_to_the_row() {
-    // By the fast reader, and by the one that takes all there is.
+    // Covers both the fast reader and the fallback.
     for value in ["1", "1.5", r#"{"time":3,"index":7}"#] {
         let line = format!(r#"{{"process":0,"type":"info","f":"x","value":{value}}}"#);
         let all = format!("{line}\n{line}\n{line}\n");
@@ -443,7 +443,7 @@ fn index_and_time_default_to_the_row() {
 }
 
 #[test]
-fn keys_in_tuples_are_taken_out_in_every_format() {
+fn keys_in_tuples_are_extracted_in_every_format() {
     let keys = |bytes: &str, independent| {
         let options = ReadOptions {
             independent,
@@ -460,7 +460,7 @@ fn keys_in_tuples_are_taken_out_in_every_format() {
     let apart = [(json!(3), Value::Null), (json!(3), json!(4))];
     assert_eq!(keys(&lines, Some(true)), apart);
     assert_eq!(keys(&lines, None), apart);
-    // An answer that is nil does not speak against it.
+    // A nil answer does not prevent the detection.
     let form = |type_, value| format!("{{:process 0 :type {type_} :f :read :value {value}}}\n");
     let forms = form(":invoke", "[3 nil]") + &form(":ok", "[3 4]");
     assert_eq!(keys(&forms, None), apart);

@@ -1,5 +1,5 @@
-//! Verdicts of all linearizable models: their proofs hold, and they do not depend on threads, the order of
-//! keys, or revisions.
+//! Verdicts of all linearizable models: their proofs hold, and they do not depend on threads, the
+//! order of keys, or revisions.
 
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
@@ -33,7 +33,8 @@ fn certified(history: &History, model: Model) -> Report {
     check(history, &options)
 }
 
-/// Applies an operation to the contents of an object. Returns whether the answer is right, if there is one.
+/// Applies an operation to the contents of an object. Returns whether the answer is right, if there
+/// is one.
 fn apply(object: Object, contents: &mut Vec<Value>, call: &Op, answer: Option<&Value>) -> bool {
     let is_right = |expected: &Value| answer.is_none_or(|answer| answer == expected);
     let argument = &call.value;
@@ -302,8 +303,8 @@ fn revisions_help_if_they_are_right_and_do_no_harm_if_they_are_wrong() {
 
 #[test]
 fn a_search_that_runs_out_of_budget_is_unknown() {
-    // Even amounts are added, but an odd sum is read, within all bounds. Only trying every order would show
-    // that it is impossible.
+    // Even amounts are added, but an odd sum is read, within all bounds. Only trying every order
+    // would show that it is impossible.
     let amount = |client| json!(2 << (client % 19));
     let adds = (0..40).map(|client| Op::new(client, Type::Invoke, "add", amount(client)));
     let mut ops: Vec<Op> = adds.collect();

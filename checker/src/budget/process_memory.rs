@@ -3,7 +3,7 @@
 //! The engines count what they allocate, but not the freed memory that the allocator keeps, and
 //! they only estimate the size of a model's states. So a check that looks at the clock also looks
 //! at the memory of the whole process. The figure is read every 2 ms at most and shared by all
-//! threads. It is available on Linux only; elsewhere the engines' own count must do.
+//! threads. It is available on Linux only; elsewhere only the engines' own count applies.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,7 +17,7 @@ pub(crate) struct GrowthLimit {
 }
 
 /// A lower limit would be exceeded by thread stacks and other parts of the process.
-const GROWTH_MAX_LEAST: u64 = 16 << 20;
+const LIMIT_MIN_BYTES: u64 = 16 << 20;
 
 impl GrowthLimit {
     /// Allows growth by 95% of `bytes` from now on. The rest is a reserve for what is allocated
@@ -25,7 +25,7 @@ impl GrowthLimit {
     pub(crate) fn new(bytes: u64) -> Option<Self> {
         Some(GrowthLimit {
             initial_bytes: recent_resident_bytes(Instant::now())?,
-            growth_max: (bytes - bytes / 20).max(GROWTH_MAX_LEAST),
+            growth_max: (bytes - bytes / 20).max(LIMIT_MIN_BYTES),
         })
     }
 

@@ -31,7 +31,7 @@ pub struct Call {
 }
 
 impl Call {
-    /// In place of a completion that never came.
+    /// Marks a missing completion.
     pub const OPEN: u32 = u32::MAX;
 
     /// The row of the completion, if there is one.
@@ -140,7 +140,7 @@ impl History {
     /// Names the first op that does not fit what its process did before.
     pub fn calls(&self) -> Result<Calls, HistoryError> {
         let calls = self.calls_while(&|| true)?;
-        Ok(calls.expect("it always goes on"))
+        Ok(calls.expect("it is never cancelled"))
     }
 
     /// Like [`History::calls`], but stops with None once `alive` returns false.

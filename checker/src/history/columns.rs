@@ -132,7 +132,7 @@ impl History {
         Some(())
     }
 
-    /// Appends an op. An error is what was expected and what was found.
+    /// Appends an op. An error is the pair (expected, found).
     pub(super) fn push_or_explain(&mut self, op: &Op) -> Result<(), (String, String)> {
         let explain = || (TOO_MANY_FUNCTIONS.to_owned(), format!("{:?}", op.f));
         self.try_push(op).ok_or_else(explain)

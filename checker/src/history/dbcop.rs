@@ -21,7 +21,7 @@ pub(super) fn is_sessions(value: &Value) -> bool {
     sessions.is_some_and(|all| !all.is_empty() && all.iter().all(Value::is_array))
 }
 
-/// An error is what was expected and what was found.
+/// An error is the pair (expected, found).
 pub(super) fn history(sessions: &Value) -> Result<History, (String, String)> {
     let mut transactions = Vec::new();
     for (session, recorded) in (0..).zip(sessions.as_array().into_iter().flatten()) {

@@ -89,7 +89,7 @@ impl<'a> Parser<'a> {
                 let rest = &self.text[self.at..];
                 self.at += memchr::memchr(b'\n', rest).unwrap_or(rest.len());
             } else if byte == b'#' && self.text.get(self.at + 1) == Some(&b'_') {
-                self.nests(depth)?;
+                self.check_depth(depth)?;
                 self.at += 2;
                 self.skip_blanks(depth + 1)?;
                 self.form(depth + 1)?;
@@ -102,7 +102,7 @@ impl<'a> Parser<'a> {
         Ok(false)
     }
 
-    fn nests(&self, depth: u32) -> Result<(), ReadError> {
+    fn check_depth(&self, depth: u32) -> Result<(), ReadError> {
         if depth > DEPTH_MAX {
             return Err(self.wrong_here("fewer nested forms"));
         }
@@ -138,7 +138,7 @@ impl<'a> Parser<'a> {
     /// A tagged form, such as `#inst "2026-01-01"`: returns the form without its tag. `#object[…]`,
     /// a description of a Java object, is kept as text.
     fn tagged(&mut self, depth: u32) -> Result<Value, ReadError> {
-        self.nests(depth)?;
+        self.check_depth(depth)?;
         let from = self.at;
         self.at += 1;
         let tag = self.token()?;
@@ -154,7 +154,7 @@ impl<'a> Parser<'a> {
     }
 
     fn items(&mut self, end: u8, depth: u32) -> Result<Vec<Value>, ReadError> {
-        self.nests(depth)?;
+        self.check_depth(depth)?;
         let from = self.at;
         self.at += 1;
         let mut items = Vec::new();

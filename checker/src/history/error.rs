@@ -87,7 +87,7 @@ impl Clock {
         }
     }
 
-    /// Checks the deadline once in some thousand calls.
+    /// Checks the limits once every few thousand calls.
     pub(super) fn tick(&mut self) -> Result<(), ReadError> {
         const LOOK_EVERY: u32 = 1 << 12;
         self.ticks += 1;

@@ -14,7 +14,7 @@ pub(super) fn is_operation(object: &Value) -> bool {
     fields.all(|field| object.get(field).is_some())
 }
 
-/// The invocation and the completion of a request. An error is what was expected and what was found.
+/// The invocation and the completion of a request. An error is the pair (expected, found).
 pub(super) fn ops(mut operation: Value) -> Result<[Op; 2], (String, String)> {
     let number = |field: &str, end: u64| {
         let value = &operation[field];

@@ -5,7 +5,7 @@ use serde_json::{Map, Value};
 use super::columns::History;
 use super::op::{Op, Process, Type};
 
-/// How a format writes the names of fields. Errors speak of the format that the file is in.
+/// How a format writes the names of fields. Errors use the file's notation.
 #[derive(Clone, Copy)]
 pub(super) enum Names {
     /// `:process`
@@ -23,7 +23,7 @@ impl Names {
     }
 }
 
-/// Adds the op of a map to a history. An error is what was expected and what was found.
+/// Adds the op of a map to a history. An error is the pair (expected, found).
 pub(super) fn push(
     history: &mut History,
     form: Value,
@@ -71,7 +71,7 @@ fn op(
     };
     let process = match take("process") {
         Value::String(process) if process == "nemesis" => Process::Nemesis,
-        // Other named processes that only report events are no clients either.
+        // Other named processes that only report events are not clients either.
         Value::String(_) if type_ == Type::Info => Process::Nemesis,
         Value::Null => match history.len().checked_sub(1).map(|last| history.row(last)) {
             Some(last) if last.type_ == Type::Invoke && type_ != Type::Invoke => last.process,
@@ -126,7 +126,7 @@ pub(crate) fn is_transaction(value: &Value) -> bool {
     steps.is_some_and(|steps| !steps.is_empty() && steps.iter().all(is_step))
 }
 
-/// The steps of a transaction as they were asked: without the answers of its reads.
+/// The steps of a transaction as invoked: without the answers of its reads.
 pub(super) fn asked(steps: &Value) -> Value {
     let mut steps = steps.clone();
     for step in steps.as_array_mut().into_iter().flatten() {

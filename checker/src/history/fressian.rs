@@ -211,7 +211,8 @@ fn big_integer(bytes: Value) -> Value {
     list.fold(sign, |sum, byte| sum << 8 | byte).into()
 }
 
-/// Java's surrogate pairs are not UTF-8. They are escaped, so that different strings stay different.
+/// Java's surrogate pairs are not UTF-8. They are escaped, so that different strings stay
+/// different.
 fn text(bytes: &[u8]) -> Value {
     str::from_utf8(bytes).map_or_else(|_| bytes.escape_ascii().to_string().into(), Value::from)
 }

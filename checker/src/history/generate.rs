@@ -31,7 +31,7 @@ pub enum Object {
     Counter,
     /// `append`, `read`.
     AppendLog,
-    /// `acquire`, `release`, whoever acquired.
+    /// `acquire`, and `release` by any client.
     Mutex,
 }
 
@@ -130,7 +130,7 @@ enum Outcome {
 struct Written {
     value: Value,
     invoked: usize,
-    /// The maximum until it has returned.
+    /// `usize::MAX` until it has returned.
     returned: usize,
 }
 
@@ -174,8 +174,8 @@ impl Cell {
         Some(gone.value.clone())
     }
 
-    /// True if what is there was written for good before a write began: if that is lost, nobody can
-    /// say that it was overwritten.
+    /// True if the current value was acknowledged before a write began, so that losing the write
+    /// cannot be mistaken for overwriting it.
     fn is_settled(&self, write_invoked: usize) -> bool {
         let mut before = self.writes.iter().filter(|it| it.returned < write_invoked);
         before.any(|it| it.value == self.value)
@@ -277,7 +277,7 @@ impl Generator {
         let cell_value = self.cells[key].value.clone();
         let (f, argument) = match self.recipe.object {
             Object::Register if cas > 0.0 && self.rng.random_bool(cas) => {
-                // Half of them guess well, or few would succeed.
+                // Half of them expect the current value, or few would succeed.
                 let old = match self.recipe.values {
                     Some(few) if self.rng.random_bool(0.5) => {
                         json!(self.rng.random_range(0..few.max(1)))
@@ -353,7 +353,7 @@ impl Generator {
                 });
                 Outcome::Ok(pending.argument.clone())
             }
-            // Nothing hides a lost write before it has shown.
+            // Writes fail until a read has revealed the lost one.
             "write" | "cas" if cell.lost.is_some() => Outcome::Mismatch,
             "write" | "put" => {
                 cell.value = pending.argument.clone();

@@ -1,9 +1,9 @@
 //! Puts ops in the order in which they happened, if a file has them in another one.
 //!
-//! Where each op has a number of its own as its index, the indexes tell the order, unless the times
+//! If the indexes are unique, they give the order, unless the times
 //! contradict them.
 //!
-//! Otherwise, usually the order of a file is the order in which the ops happened, whatever their times say: a
+//! Otherwise the order of the file usually counts, regardless of times: a
 //! clock may have been set back. Files of several clients, one appended to the other, look
 //! different: where time goes back, other processes take over and the earlier ones never come
 //! again. Then the times count.

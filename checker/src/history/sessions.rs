@@ -1,8 +1,8 @@
 //! Recordings of which only the sessions are known: transactions in the order of their clients,
 //! without times.
 //!
-//! Their tools say that every key holds 0 at first. A read of 0 that nobody wrote is read as null,
-//! the initial value of the transaction models.
+//! These formats assume that every key holds 0 at first. A read of 0 that nobody wrote is read as
+//! null, the initial value of the transaction models.
 
 use hashbrown::HashSet;
 use serde_json::{Value, json};

@@ -5,7 +5,8 @@ use serde_json::Value;
 use super::columns::History;
 use super::op::{Process, Type};
 
-/// Splits tuples into key and value. If it is not known yet whether values are tuples, decides that.
+/// Splits tuples into key and value. If it is not known yet whether values are tuples, decides
+/// that.
 pub(super) fn split(history: &mut History, independent: &mut Option<bool>) {
     if independent.is_none() && *independent.insert(look_independent(history)) {
         history.note(
@@ -49,7 +50,7 @@ fn look_independent(history: &History) -> bool {
             return false;
         }
         match row.f {
-            // A cas from one pair to another is no tuple.
+            // A cas from one pair to another is not a tuple.
             "cas" => is_shown |= is_cas && !key.is_array(),
             "read" => is_shown |= is_empty,
             _ => is_likely |= is_empty,

@@ -80,7 +80,7 @@ impl Values {
         match value {
             Value::Null => ValueId::NULL,
             Value::Number(number) if number.is_i64() => {
-                self.integer(number.as_i64().expect("it is one"))
+                self.integer(number.as_i64().expect("it fits an i64"))
             }
             _ => {
                 let mut text = Vec::with_capacity(32);

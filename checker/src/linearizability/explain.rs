@@ -1,5 +1,5 @@
-//! Explains an invalid verdict: the fewest operations that are invalid by themselves, how far each order
-//! of them gets, and which operation is to blame.
+//! Explains an invalid verdict: the fewest operations that are invalid by themselves, how far each
+//! order of them gets, and which operation is to blame.
 
 use hashbrown::HashMap;
 use serde_json::{Value, json};
@@ -305,8 +305,8 @@ fn shortened(value: &Value) -> String {
     }
 }
 
-/// A failed operation whose value this operation returned, if no other operation has that value. The
-/// elements are those of the answer that matter, as JSON; if there are none, all of them do.
+/// A failed operation whose value this operation returned, if no other operation has that value.
+/// The elements are those of the answer that matter, as JSON; if there are none, all of them do.
 fn failed_source(
     history: &History,
     calls: &Calls,
@@ -320,7 +320,7 @@ fn failed_source(
         [] => values_in(&answer),
         elements => elements.to_vec(),
     };
-    // Of each value, the failed operation that has it, and whether another one has it.
+    // By value: a failed operation that wrote it, and whether one that did not fail also wrote it.
     let mut sources: HashMap<String, (Option<Call>, bool)> = HashMap::new();
     sources.extend(observed.into_iter().map(|value| (value, (None, false))));
     for &call in calls.iter() {
@@ -375,8 +375,8 @@ fn explain_failed_source(history: &History, failed: Call) -> (String, String) {
     (cause, advice)
 }
 
-/// The values in an argument or an answer, as text: the elements of a list, or the keys and values of a
-/// transaction.
+/// The values in an argument or an answer, as text: the elements of a list, or the keys and values
+/// of a transaction.
 fn values_in(value: &Value) -> Vec<String> {
     let element = |item: &Value| match item.as_array().map(Vec::as_slice) {
         Some([Value::String(_), _, Value::Null]) => None,

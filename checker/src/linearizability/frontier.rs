@@ -1,9 +1,11 @@
-//! The second search: breadth-first, and kept simple so that it can confirm the results of the others.
+//! The second search: breadth-first, and kept simple so that it can confirm the results of the
+//! others.
 //!
-//! It walks through the history and keeps every configuration that the object could be in: its state,
-//! and the set of open operations that have taken effect. When an operation returns, configurations in
-//! which it has not taken effect are dropped. If none is left, the history is not linearizable. This
-//! rests on nothing but the definition of linearizability; duplicates are all that is pruned.
+//! It walks through the history and keeps every configuration that the object could be in: its
+//! state, and the set of open operations that have taken effect. When an operation returns,
+//! configurations in which it has not taken effect are dropped. If none is left, the history is not
+//! linearizable. This rests on nothing but the definition of linearizability; duplicates are all
+//! that is pruned.
 
 use foldhash::fast::FixedState;
 use hashbrown::{HashMap, HashSet};
@@ -16,11 +18,11 @@ use crate::sort::Sort;
 /// A state, and the open operations that have taken effect, sorted.
 type Configuration = (u32, SmallVec<[u32; 6]>);
 
-/// A step that led to a configuration: the number of the step before it, and the operation that took
-/// effect.
+/// A step that led to a configuration: the number of the step before it, and the operation that
+/// took effect.
 type Step = (u32, u32);
 
-/// In place of the step before the first.
+/// The predecessor of the first step.
 const START: u32 = u32::MAX;
 
 /// Decides whether the operations, which are sorted by invocation, are linearizable.

@@ -1,10 +1,11 @@
 //! Decides whether the objects of a history are linearizable.
 //!
 //! 1. [`partition`] splits the history by key, and [`decode`] decodes the operations.
-//! 2. Most objects are decided without a search, in near-linear time: registers by [`zones`], others by
-//!    a [`fast_path`], and any object by its [`revision_order`] if the system reported one.
-//! 3. Otherwise [`search`] looks for a linearization, depth-first. If it takes long, [`frontier`], a
-//!    breadth-first search, gets a share of the steps: it is better at short invalid histories.
+//! 2. Most objects are decided without a search, in near-linear time: registers by [`zones`],
+//!    others by a [`fast_path`], and any object by its [`revision_order`] if the system reported
+//!    one.
+//! 3. Otherwise [`search`] looks for a linearization, depth-first. If it takes long, [`frontier`],
+//!    a breadth-first search, gets a share of the steps: it is better at short invalid histories.
 //! 4. [`rounds`] divides the budget between the keys.
 //! 5. If an object is not linearizable, [`shrink`] reduces its history to a few operations, and
 //!    [`explain`] describes them. [`replay`] proves valid verdicts.

@@ -3,9 +3,10 @@
 //! Linearizability is local (Herlihy and Wing, 1990): a history is linearizable if and only if the
 //! operations on each object are.
 //!
-//! Chunks of the history are sorted by key in parallel, each small enough for the cache of a core. The
-//! operations on a key are then pieces of these chunks, which are put together when the key is decided.
-//! Keys are numbered in the order of their first operations, whatever the number of threads.
+//! Chunks of the history are sorted by key in parallel, each small enough for the cache of a core.
+//! The operations on a key are then pieces of these chunks, which are put together when the key is
+//! decided. Keys are numbered in the order of their first operations, whatever the number of
+//! threads.
 
 use std::borrow::Cow;
 
@@ -57,8 +58,8 @@ struct Chunk<T> {
 }
 
 impl<T: Copy + Send + Sync> Partition<T> {
-    /// Calls for which `decode` returns none are left out. If keys do not matter, all calls belong to
-    /// the key null.
+    /// Calls for which `decode` returns none are left out. If keys do not matter, all calls belong
+    /// to the key null.
     pub(crate) fn new(
         history: &History,
         calls: &Calls,

@@ -35,8 +35,8 @@ pub(crate) fn undecoded(options: &Options, error: DecodeError) -> Result<Report,
 /// The time limit of an explanation.
 const EXPLAIN_MAX: Duration = Duration::from_secs(1);
 
-/// An object and its operations, by the number of its key. The answers are reduced to some elements,
-/// given as JSON, if there are any.
+/// An object and its operations, by the number of its key. The answers are reduced to some
+/// elements, given as JSON, if there are any.
 type MakeObject<'a> = &'a dyn Fn(usize, &[String]) -> (Box<dyn StateSpace + 'a>, Vec<TimedOp>);
 
 pub(crate) struct Reporter<'a> {

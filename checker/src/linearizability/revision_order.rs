@@ -1,7 +1,7 @@
 //! The order that the system itself reported, by revisions or log indices.
 //!
-//! If this order is a linearization, no search is needed. Otherwise it says nothing: the revisions may
-//! be wrong and the answers right.
+//! If this order is a linearization, no search is needed. Otherwise it says nothing: the revisions
+//! may be wrong and the answers right.
 
 use super::replay::replay;
 use super::state_space::{StateSpace, TimedOp};

@@ -1,9 +1,9 @@
 //! Decides many objects within one budget, in rounds.
 //!
-//! Each round allows every undecided object ten times as many steps as the one before, so that an object
-//! that is easily found invalid is not starved by a valid one that is hard to decide. The result of a
-//! round depends on the steps only, not on the clock, the number of threads, or the order of the objects,
-//! unless time or memory run out.
+//! Each round allows every undecided object ten times as many steps as the one before, so that an
+//! object that is easily found invalid is not starved by a valid one that is hard to decide. The
+//! result of a round depends on the steps only, not on the clock, the number of threads, or the
+//! order of the objects, unless time or memory run out.
 
 use super::evidence::Evidence;
 use crate::budget::{BudgetTracker, Exhausted};
@@ -33,8 +33,8 @@ impl Decision {
 pub(crate) const FIRST_STEPS: u64 = 50_000;
 const GROWTH: u64 = 10;
 
-/// Decides the objects by number. `decide` takes the number of an object and of the steps it may take.
-/// Ends after the first round with an invalid object.
+/// Decides the objects by number. `decide` takes the number of an object and of the steps it may
+/// take. Ends after the first round with an invalid object.
 pub(crate) fn decide_all(
     count: usize,
     tracker: &BudgetTracker,

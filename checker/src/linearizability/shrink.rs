@@ -1,9 +1,10 @@
 //! Reduces an invalid history to the few operations that make it invalid.
 //!
-//! An operation cannot simply be removed: without a write, the reads of its value become invalid, and
-//! that would prove nothing. So an operation is *weakened* first: its outcome is taken as unknown. If the
-//! history is invalid even so, it is invalid whatever this operation did, and the operation is removed
-//! unless others need it. Reads can be removed at once, because a valid history stays valid without them.
+//! An operation cannot simply be removed: without a write, the reads of its value become invalid,
+//! and that would prove nothing. So an operation is *weakened* first: its outcome is taken as
+//! unknown. If the history is invalid even so, it is invalid whatever this operation did, and the
+//! operation is removed unless others need it. Reads can be removed at once, because a valid
+//! history stays valid without them.
 //!
 //! Removes halves, quarters and so on, as in delta debugging (Zeller and Hildebrandt, 2002).
 
@@ -19,7 +20,7 @@ const ATTEMPT_STEPS: u64 = 200_000;
 /// The operations that remain, each with its number. Those that were weakened have no return.
 pub(crate) type Core = Vec<(u32, TimedOp)>;
 
-/// Begins near these operations.
+/// Reduces a history, starting from the operations in `near`.
 pub(crate) fn shrink(
     space: &mut dyn StateSpace,
     operations: &[TimedOp],
@@ -111,7 +112,8 @@ fn is_linearizable(
     })
 }
 
-/// True if the second search agrees that the operations are not linearizable. None if it does not end.
+/// True if the second search agrees that the operations are not linearizable. None if it does not
+/// end.
 pub(crate) fn is_confirmed(
     space: &mut dyn StateSpace,
     core: &Core,

@@ -39,8 +39,8 @@ impl TimedOp {
 /// The answer of a search.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Answer {
-    /// The operations are linearizable in this order. It contains operations of unknown outcome only
-    /// if they are needed.
+    /// The operations are linearizable in this order. It contains operations of unknown outcome
+    /// only if they are needed.
     Linearizable(Vec<u32>),
     /// They are not: in no order can this operation take effect before it returns.
     Stuck(u32),
@@ -64,8 +64,8 @@ pub(crate) trait StateSpace {
     /// The state as it is shown in explanations.
     fn show(&self, history: &History, state: u32) -> Value;
 
-    /// A function that applies operations, by class, to a new object. It returns false if an operation
-    /// is impossible. Unlike [`StateSpace::step`], it keeps no states.
+    /// A function that applies operations, by class, to a new object. It returns false if an
+    /// operation is impossible. Unlike [`StateSpace::step`], it keeps no states.
     fn replayer(&self) -> Box<dyn FnMut(u32) -> bool + '_>;
 
     /// True if the operations are linearizable, if that can be decided without a search.
@@ -246,7 +246,7 @@ pub(crate) struct NumberedStates<'a, M: Specification> {
     decide: Option<Decide<'a, M::Op>>,
 }
 
-/// In place of a state.
+/// The result of an illegal step.
 const IMPOSSIBLE: u32 = u32::MAX;
 
 impl<'a, M: Specification> NumberedStates<'a, M> {

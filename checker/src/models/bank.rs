@@ -1,6 +1,6 @@
 //! Bank transfers: money moves between accounts, and the total stays the same.
 //!
-//! Transfers themselves are not looked at: whatever their outcome, they leave the total as it is.
+//! Transfers are ignored: whatever their outcome, they preserve the total.
 
 use serde_json::{Value, json};
 
@@ -58,7 +58,7 @@ const BALANCES: Format = Format::new(
     |value| balances(value).is_some(),
 );
 
-/// The accounts of a read with their balances. In a list an account is known by its place.
+/// The accounts of a read with their balances. In a list, the index identifies the account.
 fn balances(value: &Value) -> Option<Vec<(String, i128)>> {
     let accounts: Vec<(String, &Value)> = match value {
         Value::Object(accounts) => accounts

@@ -11,7 +11,7 @@ use crate::history::fields::is_transaction;
 use crate::history::{Call, Extent, History, Outcome, Process, Type};
 
 /// The history as the model expects it. Also returns the row of the first operation that may have
-/// written a value that only its missing completion would have told.
+/// written an unknown value, because it has neither an argument nor an answer.
 pub(super) fn apply<'a>(model: &Model, history: &'a History) -> (Cow<'a, History>, Option<u32>) {
     let mut history = Cow::Borrowed(history);
     if model.operation("txn").is_some() {
@@ -27,7 +27,7 @@ pub(super) fn apply<'a>(model: &Model, history: &'a History) -> (Cow<'a, History
     if !has_blanks(&history, &operations) {
         return (history, None);
     }
-    // The keys that are checked separately may have them.
+    // Keys in other parts of the history may have late arguments.
     let mut has_late_arguments = history.extent == Extent::SomeKeys;
     let mut unknown_argument = None;
     for &call in history.calls().unwrap_or_default().iter() {
@@ -101,7 +101,8 @@ fn has_blanks(history: &History, operations: &[Option<&Operation>]) -> bool {
     lacks_value || (has_key && lacks_key) || (has_cas && history.values().contain_null())
 }
 
-/// Completes one op of a successful operation from the other. Returns true if that was its argument.
+/// Completes one op of a successful operation from the other. Returns true if that was its
+/// argument.
 fn fill_in(history: &mut Cow<History>, operation: &Operation, call: Call) -> bool {
     let [invocation, completion] =
         [call.invoke, call.complete].map(|row| history.row(row as usize).value);

@@ -14,7 +14,7 @@ use crate::objects::counter::added;
 use crate::options::operation::{Format, INTEGER};
 use crate::sort::Sort;
 
-/// The operations of the model [`counter`]. What `add-and-get` answers is not looked at.
+/// The operations of the model [`counter`]. The answer of `add-and-get` is ignored.
 pub const MODEL: Model = Model {
     name: "counter-bounds",
     summary: "every read of a counter is within the bounds of what was added",
@@ -46,9 +46,9 @@ const SUM: Format = Format::new("an integer", "3", |value| {
 /// Sums of positive and of negative additions.
 #[derive(Clone, Copy, Default)]
 struct Sums {
-    /// Of those that have happened.
+    /// Acknowledged additions.
     certain: [i128; 2],
-    /// Of those that may have happened.
+    /// Additions that were invoked and did not fail.
     possible: [i128; 2],
 }
 

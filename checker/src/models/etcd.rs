@@ -1,10 +1,10 @@
 //! etcd's key-value store, as its robustness tests record it: ranges, puts, deletes and conditional
 //! transactions. The store is empty at revision 1, and each change makes the next revision.
 //!
-//! Every response has a revision, so the order of the requests is known. The history is linearizable
-//! if and only if that order respects real time, and replaying it gives the recorded responses.
-//! Requests of unknown outcome must fill the revisions that no acknowledged request made: a
-//! depth-first search tries them.
+//! Every response has a revision, so the order of the requests is known. The history is
+//! linearizable if and only if that order respects real time, and replaying it gives the recorded
+//! responses. Requests of unknown outcome must fill the revisions that no acknowledged request
+//! made: a depth-first search tries them.
 
 use std::collections::BTreeMap;
 
@@ -312,7 +312,7 @@ impl<'a> Store<'a> {
             && found.iter().all(|it| self.has(it))
     }
 
-    /// True if a key is as a response shows it. Older recordings have no versions.
+    /// True if the stored key matches a response. Older recordings have no versions.
     fn has(&self, found: &Value) -> bool {
         self.records.get(text(&found["Key"])).is_some_and(|record| {
             record.hash == hash(&found["Value"])

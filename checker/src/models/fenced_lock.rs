@@ -1,10 +1,10 @@
 //! Locks and leases with fencing tokens: one holder at a time, and tokens that grow.
 //!
 //! A client holds the lock *for certain* from the end of its `acquire` to the beginning of its
-//! `release`, whatever the outcome of that. It holds a lease no longer than its time to live after
+//! `release`, even if that fails. It holds a lease no longer than its time to live after
 //! the beginning of the `acquire`, or of the last acknowledged `renew`. Two clients that hold a
-//! lock for certain at the same time break mutual exclusion. An `acquire` of unknown outcome makes
-//! no holder: nobody knows the token.
+//! lock for certain at the same time break mutual exclusion. An `acquire` of unknown outcome is
+//! ignored, because its token is unknown.
 //!
 //! Tokens must grow from one holder to the next in real time, and no two holders may have the same.
 //! After the protected resource has accepted a token it must refuse older ones.
@@ -179,10 +179,10 @@ fn check_exclusion(tally: &mut Tally, holds: &[Hold]) {
     }
 }
 
-/// The number of simultaneous holders that are followed. The second one is a violation already.
+/// The maximum number of simultaneous holders to track. Two are already a violation.
 const HOLDING_MAX: usize = 16;
 
-/// Of two holders, one after the other in real time, the later one has the greater token.
+/// Tokens must increase in real-time order.
 fn check_order(tally: &mut Tally, holds: &[Hold]) {
     let tokens: Vec<(i64, Entry)> = holds
         .iter()

@@ -1,7 +1,7 @@
 //! Registers that had a value before the first write.
 //!
 //! Unless an initial value is given, a register is empty at first. If its first reads return a
-//! value that nobody wrote, the violation may only be a missing option.
+//! value that nobody wrote, the user may just have forgotten `--initial`.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use crate::history::{Call, History};
 use crate::options::Options;
 use crate::report::{Report, Verdict};
 
-/// Longer histories are examined only if their counterexample gives a reason to.
+/// Longer histories are examined only if their counterexample reads an unwritten value.
 const OPS_MAX: usize = 100_000;
 
 /// Suggests an initial value if the first reads return one that nobody wrote.
@@ -102,8 +102,8 @@ struct Key {
     read: Vec<([u32; 2], Value)>,
 }
 
-/// The value of each key before it was written, according to the first reads: null if it was empty, or
-/// if they disagree. Keys are JSON texts.
+/// The value of each key before it was written, according to the first reads: null if it was empty,
+/// or if they disagree. Keys are JSON texts.
 fn first_values(history: &History) -> BTreeMap<String, Value> {
     let value = |id| history.values().value(id);
     let mut keys: BTreeMap<String, Key> = BTreeMap::new();

@@ -1,9 +1,10 @@
 //! Jepsen's and Maelstrom's workload for Kafka: transactions of sends and polls on several logs.
 //!
 //! The contents of each log are checked as by the model [`log`](super::log). Each client must also
-//! send and poll in the order of the offsets, and poll without skipping a record. Offsets themselves
-//! may have gaps. Between transactions, a consumer may move if it subscribed, because its group can be
-//! rebalanced, and after a poll that did not succeed. Anomalies have Jepsen's names.
+//! send and poll in the order of the offsets, and poll without skipping a record. Offsets
+//! themselves may have gaps. Between transactions, a consumer may move if it subscribed, because
+//! its group can be rebalanced, and after a poll that did not succeed. Anomalies have Jepsen's
+//! names.
 //!
 //! Kafka does not isolate the writes of transactions, so dependency cycles are not checked.
 

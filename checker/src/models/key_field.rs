@@ -5,8 +5,8 @@ use crate::history::History;
 use crate::options::Options;
 use crate::report::{Report, Verdict};
 
-/// Checks a history without keys again, with the values of each unknown field as keys. The violation may
-/// only come from operations of different objects.
+/// Checks a history without keys again, with the values of each unknown field as keys. The
+/// violation may just be the result of mixing different objects.
 pub(super) fn check_again(
     model: &Model,
     history: &History,

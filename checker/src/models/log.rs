@@ -1,10 +1,10 @@
-//! Logs with offsets, as the partitions of Kafka: each key is a log of its own. Values are unique.
+//! Logs with offsets, like Kafka's partitions: each key is a separate log. Values are unique.
 //!
 //! - **inconsistent-offset**: two values at one offset;
 //! - **duplicate**: one value at two offsets;
 //! - **aborted-read**, **garbage-read**: a value whose `send` failed, or that nobody sent;
-//! - **lost**: a `send` was acknowledged, or its value polled, and later polls skipped its offset;
-//! - **order**: of two sends, one after the other, the later one has the lower offset;
+//! - **lost**: a `send` was acknowledged, and polls returned higher offsets but never this one;
+//! - **order**: a send got a lower offset than one that ended before it began;
 //! - **poll-order**: the offsets of one poll do not grow.
 //!
 //! A consumer that goes back or skips offsets between two polls may have been reassigned, so that
@@ -234,7 +234,7 @@ impl<'a> Log<'a> {
     }
 }
 
-/// Of two sends, one after the other, the later one must have the higher offset.
+/// Offsets must increase in real-time order.
 fn check_send_order(tally: &mut Tally, entries: &[Entry]) {
     let sends = entries
         .iter()

@@ -1,8 +1,8 @@
 //! Long forks: two readers that see two independent writes in opposite orders.
 //!
-//! Each key is written once, by a transaction of its own, and reads ask for groups of keys. Of any
-//! two keys a read tells which of their writes it saw. Under snapshot isolation and above no two
-//! reads may see one write each, and not the same one. Groups may overlap.
+//! Each key is written once, by a transaction of its own, and reads ask for groups of keys.
+//! Snapshot isolation forbids one read to see write A without B while another sees B without A.
+//! Groups may overlap.
 
 use hashbrown::HashMap;
 use serde_json::{Value, json};

@@ -1,7 +1,7 @@
 //! Signs that a whole recording was misread, although each of its operations looks right by itself.
 //!
-//! A client may have recorded its values in a field that nobody looks at, or a number that it wrote
-//! as a text when it read it back. Neither says anything about the system, so there is no verdict.
+//! A client may have recorded its values in an unknown field, or written numbers and read them back
+//! as strings. Neither says anything about the system, so there is no verdict.
 
 use serde_json::Value;
 
@@ -9,7 +9,7 @@ use super::Model;
 use crate::history::{History, Outcome, Process, Type, ValueId};
 use crate::options::operation::Operation;
 
-/// The reason for no verdict at all: nothing that was written is known.
+/// The reason for an unknown verdict if no write has a value.
 pub(super) fn nothing_written(model: &Model, history: &History) -> Option<String> {
     let writes = of_functions(model, history, |it| it.argument.has_data());
     if !writes.contains(&true) {
@@ -32,8 +32,8 @@ pub(super) fn nothing_written(model: &Model, history: &History) -> Option<String
 /// The reason why a violation may be a mistake of the recording.
 pub(super) fn false_alarm(model: &Model, history: &History, initial: &Value) -> Option<String> {
     changed_argument(model, history)
-        .or_else(|| specific_read(model, history))
-        .or_else(|| other_kind_of_data(model, history, initial))
+        .or_else(|| read_with_argument(model, history))
+        .or_else(|| type_mismatch(model, history, initial))
 }
 
 /// A remark if nothing could have been violated, because nothing was read.
@@ -50,8 +50,8 @@ pub(super) fn nothing_read(model: &Model, history: &History) -> Option<String> {
     is_empty.then(|| "no operation has read anything, so there could be no violation".into())
 }
 
-/// An operation that ended with another argument than it began with, or got one only then although the
-/// model does not expect that.
+/// Finds a completion that changes its argument, or supplies one that the invocation should have
+/// had.
 fn changed_argument(model: &Model, history: &History) -> Option<String> {
     let is_confirmed = of_functions(model, history, |it| it.is_confirmed);
     let writes = of_functions(model, history, |it| {
@@ -88,9 +88,9 @@ fn changed_argument(model: &Model, history: &History) -> Option<String> {
     })
 }
 
-/// A read that asked for something, perhaps for one of several objects. Some recordings have the answer
-/// in the invocation too.
-fn specific_read(model: &Model, history: &History) -> Option<String> {
+/// Finds a read with an argument, which may name one of several objects. Some recordings have the
+/// answer in the invocation too.
+fn read_with_argument(model: &Model, history: &History) -> Option<String> {
     let reads = of_functions(model, history, |it| it.names.contains(&"read"));
     let calls = history.calls().ok()?;
     let value = |row: u32| history.value_column()[row as usize];
@@ -135,8 +135,8 @@ pub(super) fn completes(argument: &Value, answer: &Value) -> bool {
     }
 }
 
-/// What was read is of another kind than all that was written.
-fn other_kind_of_data(model: &Model, history: &History, initial: &Value) -> Option<String> {
+/// Detects reads and writes that have no JSON type in common.
+fn type_mismatch(model: &Model, history: &History, initial: &Value) -> Option<String> {
     let operations = history.functions().iter().map(|f| model.operation(f));
     let operations: Vec<Option<&Operation>> = operations.collect();
     let mut written: Vec<(&str, Value)> = Vec::new();

@@ -1,7 +1,7 @@
 //! The models that a history can be checked against, one file each.
 //!
-//! A file declares all there is to know about its model in one constant, `MODEL`: its name, the
-//! operations that it understands, the options that it takes, what it may find, and the check
+//! A file declares its whole model in one constant, `MODEL`: its name, the
+//! operations that it understands, the options that it takes, its findings, and the check
 //! itself. To add a model, write such a file, and name it in the two lists below.
 
 mod conventions;
@@ -170,8 +170,8 @@ impl Model {
         }
     }
 
-    /// True if the history may have operations that the model does not understand, as far as can be
-    /// told without a look at each.
+    /// True if the history may have operations that the model does not understand, judging without
+    /// a scan of the ops.
     fn may_not_understand(&self, history: &History) -> bool {
         let no = Value::Bool(false);
         let has_no = history.values().find(&no).is_some();

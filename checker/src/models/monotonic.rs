@@ -6,7 +6,7 @@
 //! - **monotonic writes**: no increment makes a value that is not above what the process saw
 //!   before.
 //!
-//! A process ends with a write of unknown outcome, so such a write demands nothing.
+//! A process ends with a write of unknown outcome, so such a write is ignored.
 
 use hashbrown::HashMap;
 use serde_json::json;
@@ -38,7 +38,7 @@ pub const MODEL: Model = Model {
             "own-write-unread",
             "process {process} wrote {before}, and later read {after}, which is older",
         )
-        .counted("reads that missed an own write"),
+        .counted("reads that missed their process's write"),
         Finding::new(
             Weight::Final,
             "non-monotonic-write",

@@ -13,15 +13,15 @@ use crate::history::{Extent, History, Outcome, Type, ValueId};
 use crate::options::Options;
 use crate::report::{NotUnderstood, Report};
 
-/// How many operations of a history a model understands, and which it does not.
+/// Counts the operations that a model understands, and lists the others.
 pub(crate) struct Survey<'a> {
     history: &'a History,
     model: Model,
     understood: u64,
-    /// How many of the others have happened, or may have.
-    matter: u64,
+    /// The number of other operations that did not fail.
+    relevant: u64,
     others: Vec<(Part, NotUnderstood)>,
-    /// The answer false, if there is one.
+    /// The id of the value `false`, if it occurs.
     no: Option<ValueId>,
 }
 
@@ -53,7 +53,7 @@ impl<'a> Survey<'a> {
             history,
             model,
             understood: 0,
-            matter: 0,
+            relevant: 0,
             others: Vec::new(),
             no: history.values().find(&Value::Bool(false)),
         }
@@ -65,7 +65,7 @@ impl<'a> Survey<'a> {
             self.understood += 1;
             return true;
         };
-        self.matter += u64::from(entry.may_have_happened());
+        self.relevant += u64::from(entry.may_have_happened());
         let same = |(other, it): &&mut (Part, NotUnderstood)| *other == part && it.f == entry.f;
         match self.others.iter_mut().find(same) {
             Some((_, known)) => known.count += 1,
@@ -141,7 +141,7 @@ impl<'a> Survey<'a> {
     /// The report, without a verdict when operations that may matter were not understood.
     pub(crate) fn apply(self, report: Report) -> Report {
         let others: u64 = self.others.iter().map(|(_, it)| it.count).sum();
-        if others == 0 || (self.matter == 0 && self.understood > 0) {
+        if others == 0 || (self.relevant == 0 && self.understood > 0) {
             return report;
         }
         let all = others + self.understood;
@@ -220,8 +220,8 @@ impl Model {
     }
 }
 
-/// True if a transaction ended with other steps than it began with. Only the answers of reads may
-/// be new.
+/// True if the steps of a completion differ from those of its invocation. Only the answers of reads
+/// may be new.
 fn changes_steps(asked: &Value, answered: &Value) -> bool {
     let (Some(asked), Some(answered)) = (asked.as_array(), answered.as_array()) else {
         return false;

@@ -1,7 +1,7 @@
-//! Checks that go over a history once and count what is wrong.
+//! Checks that go over a history once and count anomalies.
 //!
 //! Unlike the engines of [`linearizability`](crate::linearizability) and
-//! [`transactions`](crate::transactions) they do not search. A check collects what it found in a
+//! [`transactions`](crate::transactions) they do not search. A check collects its findings in a
 //! [`Tally`], as data; the model declares a message for each kind of finding.
 
 use hashbrown::HashMap;
@@ -128,8 +128,8 @@ pub(super) fn check_keys(
     Ok(survey.apply(tally.report()))
 }
 
-/// Pairs each operation with the one that had the greatest number of those that ended before it began.
-/// The operations are in the order of their invocations.
+/// Pairs each operation with the one that had the greatest number of those that ended before it
+/// began. The operations are in the order of their invocations.
 pub(super) fn after_greatest<'a, N: Copy + Ord>(
     operations: &[(N, Entry<'a>)],
 ) -> impl Iterator<Item = [(N, Entry<'a>); 2]> {
@@ -184,7 +184,8 @@ impl<'a> Tally<'a> {
         }
     }
 
-    /// Adds a finding that the model declares. The details are made for the first of its kind only.
+    /// Adds a finding that the model declares. The details are computed for the first of its kind
+    /// only.
     pub(super) fn found(&mut self, name: &str, entries: &[Entry], details: impl Fn() -> Value) {
         self.add(name, entries, &details);
     }
@@ -221,7 +222,7 @@ impl<'a> Tally<'a> {
         self.undecided.get_or_insert(reason);
     }
 
-    /// States that clients did not do what the model requires of them, so that nothing found counts.
+    /// Records that the clients broke a precondition of the model. All findings are then discarded.
     pub(super) fn unusable(&mut self, reason: impl FnOnce() -> String) {
         self.unusable.get_or_insert_with(reason);
     }

@@ -20,7 +20,7 @@ const PUT: Operation = put(&["enqueue", "push", "insert", "add"]);
 
 const TAKE: Operation = take(&["dequeue", "pop", "extract", "remove", "poll"]);
 
-/// Queues of all kinds know the same operations, and the usual name of each depends on the kind.
+/// All kinds of queues have the same operations under different primary names.
 pub(super) const fn put(names: &'static [&'static str]) -> Operation {
     Operation::new(names).takes(ANY).late()
 }

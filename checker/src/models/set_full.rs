@@ -2,9 +2,9 @@
 //!
 //! An element is *known* once its `add` is acknowledged, or once a read that saw it has ended.
 //! Every read that begins after that must see it. If the reads that begin last do not, the element
-//! is **lost**. If some do not, but later ones do, those were **stale**: whether that breaks a
-//! promise depends on what was promised, so it is reported and does not fail the check. The model
-//! [`set`](super::set) asks for linearizability.
+//! is **lost**. If some do not, but later ones do, those were **stale**: some systems allow that,
+//! so it is reported and does not fail the check. The model [`set`](super::set) asks for
+//! linearizability.
 
 use hashbrown::HashMap;
 use serde_json::{Value, json};
@@ -63,8 +63,7 @@ struct Element<'a> {
     began: u32,
     /// The `add` that was acknowledged first, or any if none was.
     add: Entry<'a>,
-    /// The row from which on it was in the set for certain; [`Call::OPEN`] when it may never have
-    /// been.
+    /// The first row at which it was certainly in the set, or [`Call::OPEN`].
     known: u32,
     /// The numbers of the reads that saw it.
     seen: Vec<u32>,
@@ -161,7 +160,7 @@ impl<'a> Elements<'a> {
         }
     }
 
-    /// Reports an element that is missing from some read from the first on.
+    /// Reports an element that is missing from read number `first` or a later one.
     fn report_missing(&self, tally: &mut Tally, element: &Element, first: usize) {
         let mut seen = element.seen.iter().rev().copied().peekable();
         let mut reads = (0..self.reads.len() as u32).rev();

@@ -114,7 +114,7 @@ fn take<'a>(
     item.dequeue = Some(by);
 }
 
-/// Decides what became of the items that were acknowledged and never came out.
+/// Decides whether acknowledged items that were never dequeued are lost.
 fn check_missing(tally: &mut Tally, entries: &[Entry], items: &HashMap<ValueId, Item>) {
     let mut missing: Vec<(ValueId, Entry)> = Vec::new();
     for (id, item) in items {

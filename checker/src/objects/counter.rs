@@ -47,7 +47,7 @@ impl CounterOp {
         }
     }
 
-    /// The value that was answered: that after the operation.
+    /// The counter's value after the operation, if it was returned.
     pub(crate) fn answer(&self) -> Option<i128> {
         match *self {
             CounterOp::Add(_, answer) => answer.map(i128::from),

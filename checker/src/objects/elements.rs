@@ -1,7 +1,7 @@
 //! The elements of sets and logs as numbers.
 //!
-//! A history may contain thousands of reads with thousands of elements each. Every distinct element is
-//! kept once, so that a read takes four bytes for each of its elements.
+//! A history may contain thousands of reads with thousands of elements each. Every distinct element
+//! is kept once, so that a read takes four bytes for each of its elements.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -10,8 +10,8 @@ use hashbrown::HashMap;
 
 use serde_json::Value;
 
-/// Distinct elements, numbered. Threads share them, so the numbers depend on timing: reports must not
-/// depend on the order of the numbers.
+/// Distinct elements, numbered. Threads share them, so the numbers depend on timing: reports must
+/// not depend on the order of the numbers.
 #[derive(Debug, Default)]
 pub(crate) struct Elements(Mutex<Interned>);
 

@@ -109,11 +109,11 @@ pub trait Specification: Send + Sync {
     /// was a read without an answer.
     ///
     /// # Errors
-    /// Says what the call should have looked like.
+    /// If the call is not understood. The error describes the expected form.
     fn decode(&self, call: &Observed<'_>) -> Result<Option<Self::Op>, String>;
 
-    /// Applies an operation to a state. Returns false if the operation cannot have got its answer in
-    /// this state. What is left in `state` is then ignored.
+    /// Applies an operation to a state. Returns false if the operation cannot have got its answer
+    /// in this state. `state` is then discarded.
     fn apply(&self, state: &mut Self::State, op: &Self::Op) -> bool;
 
     /// How the operation treats the state.

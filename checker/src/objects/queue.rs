@@ -150,7 +150,7 @@ impl<V: Borrow<Value>> PartialEq for Priority<V> {
 
 impl<V: Borrow<Value>> Eq for Priority<V> {}
 
-/// Compares exactly, although some integers of 64 bits have no float of their own.
+/// Compares exactly, although some integers of 64 bits cannot be represented as floats.
 fn compare_numbers(left: &Value, right: &Value) -> Ordering {
     let float = |number: &Value| number.as_f64().unwrap_or_default();
     let compare_mixed = |integer: i128, float: f64| {

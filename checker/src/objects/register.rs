@@ -1,10 +1,10 @@
 //! A register: `read`, `write v`, `cas [old, new]`.
 //!
-//! Registers are checked most and have the longest histories, so their operations are decoded by the
-//! column, into ids of values, without a [`Specification`](super::Specification).
+//! Registers are checked most and have the longest histories, so their operations are decoded by
+//! the column, into ids of values, without a [`Specification`](super::Specification).
 //!
-//! A failed operation did not happen. But a `cas` that failed with the error `mismatch` observed that
-//! the register had another value, and that is checked too.
+//! A failed operation did not happen. But a `cas` that failed with the error `mismatch` observed
+//! that the register had another value, and that is checked too.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -13,10 +13,10 @@ use serde_json::Value;
 
 use crate::history::{Call, History, Outcome, ValueId};
 
-/// In place of the return of an operation whose outcome is unknown.
+/// The return position of an operation whose outcome is unknown.
 pub(crate) const NEVER: u32 = u32::MAX;
 
-/// What an operation does to a register. Values are raw ids.
+/// The effect of an operation on a register. Values are raw ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Action {
     Read(u32),
@@ -87,7 +87,7 @@ impl<'a> Decoder<'a> {
     /// Decodes a call. None if it says nothing about the register.
     ///
     /// # Errors
-    /// Says what the call should have looked like.
+    /// If the call is not understood. The error describes the expected form.
     pub(crate) fn decode(&self, call: Call) -> Result<Option<Operation>, String> {
         let (tags, values) = (self.history.tag_column(), self.history.value_column());
         let outcome = call.outcome(self.history);
@@ -161,8 +161,8 @@ impl<'a> Decoder<'a> {
         Some((self.id(&old), self.id(&new)))
     }
 
-    /// The raw id of a value, which need not occur in the history by itself. Equal values have equal
-    /// ids.
+    /// The raw id of a value, which need not occur in the history by itself. Equal values have
+    /// equal ids.
     pub(crate) fn id(&self, value: &Value) -> u32 {
         let values = self.history.values();
         if let Some(id) = values.find(value) {

@@ -23,7 +23,7 @@ pub struct Options {
     /// The initial value of each object. Null stands for an empty one. See
     /// [`Model::accepts_initial`].
     pub initial: Value,
-    /// True if every failed `cas` found another value. Otherwise only those did whose error is
+    /// True if every failed `cas` found another value. Otherwise this is assumed only for the error
     /// `mismatch`.
     pub failed_cas_differs: bool,
     /// The time and memory that the check may use.
@@ -41,12 +41,12 @@ pub struct Options {
     pub bank: Bank,
 }
 
-/// What transactions must satisfy.
+/// The requirements for transactions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Expect {
     /// The isolation level.
     pub level: Level,
-    /// What is known about each register.
+    /// Assumptions about each register.
     pub assume: Assume,
 }
 
@@ -59,7 +59,7 @@ impl Default for Expect {
     }
 }
 
-/// What is known about each register by itself, whatever happens to transactions.
+/// Guarantees that each register is assumed to give, regardless of isolation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Assume {
     /// Each process observes the versions of a key in their order.

@@ -28,7 +28,7 @@ use crate::report::{Report, Verdict};
 pub struct Model {
     /// The name, as it is used on the command line, in playbooks and in reports.
     pub name: &'static str,
-    /// One line about it.
+    /// A one-line description.
     pub summary: &'static str,
     /// The operations that it understands. None are listed when it understands every operation.
     pub operations: &'static [Operation],
@@ -90,7 +90,7 @@ pub enum Weight {
     /// A violation in a complete history. Before the end later operations may still explain it: an
     /// element that is missing from one read may be in the next.
     AtTheEnd,
-    /// Worth a remark, but no violation.
+    /// Reported, but not a violation.
     Remark,
 }
 

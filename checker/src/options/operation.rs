@@ -1,7 +1,7 @@
 //! The operations of a model: their names, and what their arguments and answers look like.
 //!
 //! This is data, so that one description serves the check itself, help texts, tables of
-//! documentation, and whoever wants to know whether a client's answer makes sense.
+//! documentation, and the validation of clients' answers.
 
 use serde_json::Value;
 
@@ -15,9 +15,9 @@ pub struct Operation {
     pub argument: Format,
     /// The value of its completion, when it is `ok`.
     pub answer: Format,
-    /// The meaning of the answer null, where that is a possible answer of its own.
+    /// The meaning of a null answer, if it has a special one.
     pub null_answer: Option<&'static str>,
-    /// Errors of a `fail` that say more than that the operation did not happen, with what they say.
+    /// Errors of a `fail` that reveal something about the state, each with its meaning.
     pub errors: &'static [(&'static str, &'static str)],
     /// True if the completion repeats the argument.
     pub is_confirmed: bool,
@@ -38,13 +38,13 @@ pub struct Format {
     content: Content,
 }
 
-/// What the values of a format consist of. *Data* is written by clients and read back, unlike
+/// The role of a format's values. *Data* is written by clients and read back, unlike
 /// tokens, offsets and sums.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Content {
-    /// Nothing that the model looks at.
+    /// The model ignores the value.
     Ignored,
-    /// Something else than data.
+    /// The value is not data.
     Other,
     /// The value itself is data.
     Data,
@@ -121,17 +121,17 @@ impl Format {
         Format { content, ..self }
     }
 
-    /// Makes the elements of a list data.
+    /// Marks the elements of a list as data.
     pub(crate) const fn of_elements(self) -> Self {
         self.with(Content::Elements)
     }
 
-    /// Makes the values of a transaction's steps data.
+    /// Marks the values of a transaction's steps as data.
     pub(crate) const fn of_steps(self) -> Self {
         self.with(Content::Steps)
     }
 
-    /// A format that every value has.
+    /// A format that accepts every value.
     pub(crate) const fn any(text: &'static str, example: &'static str) -> Self {
         Format {
             text,

@@ -17,7 +17,7 @@ use super::writers::Writers;
 use crate::budget::{BudgetTracker, Exhausted};
 use crate::options::Assume;
 
-/// What an analysis must decide.
+/// The target level of an analysis, and its limits.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Goal {
     /// Once this level is known to hold, stronger ones are not searched for.

@@ -63,8 +63,8 @@ pub(crate) enum AnomalyKind {
 }
 
 impl AnomalyKind {
-    /// The anomaly of a read that contradicts another micro-operation of its transaction, both by their
-    /// positions.
+    /// The anomaly of a read that contradicts another micro-operation of its transaction, both by
+    /// their positions.
     pub(crate) fn of_contradiction(read: usize, other: usize) -> Self {
         if other > read {
             Self::FutureRead
@@ -134,7 +134,7 @@ pub(crate) struct Step {
     pub(crate) dependency: Dependency,
 }
 
-/// What demonstrates an anomaly. Transactions and versions are numbers of the table; `op` is the
+/// The evidence for an anomaly. Transactions and versions are numbers of the table; `op` is the
 /// position of a micro-operation in its transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Evidence {

@@ -50,7 +50,7 @@ pub(crate) fn any_order_replays(
     Replay::new(table, writers, level).can_complete(&txns, &mut steps)
 }
 
-/// In place of its start: the transaction has committed.
+/// Marks a committed transaction in `started`.
 const COMMITTED: u32 = NEVER - 1;
 
 #[derive(Clone)]

@@ -1,4 +1,4 @@
-//! True if each isolation level holds, derived from anomalies, cycles and proofs.
+//! The status of each isolation level, derived from anomalies, cycles and proofs.
 
 use super::analysis::Analysis;
 use super::anomaly::{AnomalyKind, ExtraOrder, Shape};
@@ -8,7 +8,7 @@ use super::level::{Level, weakest_violated};
 use super::table::Data;
 use crate::budget::{BudgetTracker, Exhausted};
 
-/// True if a history satisfies a level.
+/// The verdict on one isolation level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LevelStatus {
     Holds,
@@ -29,7 +29,7 @@ impl LevelStatus {
 }
 
 /// The results of an analysis other than anomalies.
-// Each is a fact of its own.
+// The flags are independent.
 #[allow(clippy::struct_excessive_bools)]
 #[derive(Debug, Default)]
 pub(crate) struct Facts {

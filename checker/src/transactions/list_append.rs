@@ -175,7 +175,7 @@ impl ListChecker<'_> {
         }
     }
 
-    /// Checks a read that is no prefix of its key's longest read.
+    /// Checks a read that is not a prefix of its key's longest read.
     fn check_incompatible(&self, txn: u32, at: usize, findings: &mut Findings) {
         let op = self.table.ops(txn)[at];
         let list = self.table.list(op);

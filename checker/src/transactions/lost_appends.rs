@@ -1,7 +1,6 @@
 //! Lists: acknowledged appends that every later read misses.
 //!
-//! They are no anomaly of their own but the reason for others: for cycles with real time, and for lists
-//! that disagree.
+//! They are not reported as anomalies, but they cause real-time cycles and incompatible reads.
 
 use super::table::lists::NO_POSITION;
 use super::table::{Status, Table};

@@ -3,9 +3,9 @@
 //! A read of a register returns one version and nothing about earlier ones, so only a part of the
 //! version order is known: the initial version is the first; a transaction that reads a version and
 //! then writes the key wrote a later one; and a transaction's own writes are in order. [`Assume`]
-//! adds what the user takes for granted. Every order that explains the history respects the
+//! adds the user's assumptions. Every order that explains the history respects the
 //! inferred one, so each anomaly found is real. But if none is found, a level is undecided unless
-//! the versions of every key turned out to be in one line or a serial order was found.
+//! the versions of every key are totally ordered or a serial order was found.
 
 use hashbrown::{HashMap, HashSet};
 use rayon::slice::ParallelSliceMut;
@@ -58,7 +58,7 @@ pub(crate) fn infer_order(
     Ok(Rows::new(table.version_count(), &pairs).sorted())
 }
 
-/// True if the inferred order puts the versions of every key in one line.
+/// True if the inferred order of every key's versions is total.
 pub(crate) fn is_total(table: &Table, writers: &Writers, order: &Rows) -> bool {
     let mut versions = vec![0_u32; table.key_count()];
     for txn in writers.effective_txns() {
@@ -77,7 +77,7 @@ pub(crate) fn is_total(table: &Table, writers: &Writers, order: &Rows) -> bool {
     })
 }
 
-/// What a transaction writes is later than what it read or wrote of that key before.
+/// Orders each write after the version of its key that the transaction last read or wrote.
 fn order_by_txn(
     table: &Table,
     writers: &Writers,

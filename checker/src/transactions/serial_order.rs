@@ -11,7 +11,7 @@
 //! 1972), and the graph of dependencies is built of these alone.
 //!
 //! Helper nodes keep the search linear: a *time* node represents all transactions that ended by a
-//! row of the history, a *key* node for all that read or wrote the longest read of a key.
+//! row of the history, a *key* node all that read or wrote the longest read of a key.
 
 use std::ops::Range;
 
@@ -176,7 +176,7 @@ fn reads(table: &Table, txns: Range<u32>) -> Pairs {
     pairs
 }
 
-/// What must precede each transaction, as the edges of a graph. Nodes are numbered: transactions,
+/// The predecessors of each transaction, as the edges of a graph. Nodes are numbered: transactions,
 /// then time nodes by row, then key nodes.
 struct Predecessors<'a> {
     table: &'a Table,

@@ -16,7 +16,7 @@ use super::table::Status;
 use super::version_order::VersionedHistory;
 use crate::budget::{BudgetTracker, Exhausted};
 
-/// In place of a transaction, a chain or a slot.
+/// No transaction, chain or slot.
 const NONE: u32 = u32::MAX;
 
 /// A transaction's chain, and its position there.

@@ -3,7 +3,7 @@
 //! Each of these levels defines which transactions are *visible* to a read, and requires that no
 //! visible transaction wrote a later version than the one returned. With unique writes this can be
 //! decided without a search, as visibility does not depend on the version order (Biswas and Enea
-//! 2019; AWDIT, Møldrup and Pavlogiannis 2025). Visible are
+//! 2019; AWDIT, Møldrup and Pavlogiannis 2025). The visible transactions are:
 //!
 //! - for monotonic atomic view: the transactions that earlier reads of the same transaction
 //!   observed;

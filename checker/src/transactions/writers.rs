@@ -3,7 +3,7 @@
 use super::table::{Data, Status, Table};
 use crate::budget::{BudgetTracker, Exhausted};
 
-/// In place of a transaction: the version was not written.
+/// Marks a version that was never written.
 pub(crate) const NO_WRITER: u32 = u32::MAX;
 
 #[derive(Debug)]

@@ -1,14 +1,15 @@
 //! Small histories with their verdicts, one a line, in the text files of this folder.
 //!
-//! A line in brackets sets the model and its options. Other lines are `HISTORY => VERDICT; CLAIM; …`.
+//! A line in brackets sets the model and its options. Other lines are
+//! `HISTORY => VERDICT; CLAIM; …`.
 //!
 //! - Operations are separated by `, ` or, if they all overlap, by ` || `. Values are EDN.
 //! - `1 read → 5` is an operation of process 1 that succeeded. The process defaults to 0, the
 //!   argument to nil, and the answer to the argument.
 //! - `:fail write 1` and `:info write 1` end otherwise. `:invoke` and `:ok` are single ops.
 //! - Ops are a millisecond apart.
-//! - A claim is `only` and the names of all anomalies, a JSON pointer into the report and its value,
-//!   a text in the report, or `no` and a text that is not in it.
+//! - A claim is `only` and the names of all anomalies, a JSON pointer into the report and its
+//!   value, a text in the report, or `no` and a text that is not in it.
 
 use ordeal_checker::history::{History, Op};
 use ordeal_checker::{Options, Report, Verdict, check};

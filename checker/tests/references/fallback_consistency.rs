@@ -1,5 +1,5 @@
-//! Compares the weaker guarantees of registers with their definitions: tries every order for sequential
-//! consistency, and every write for staleness.
+//! Compares the weaker guarantees of registers with their definitions: tries every order for
+//! sequential consistency, and every write for staleness.
 
 use ordeal_checker::models::register;
 use ordeal_checker::{Options, Verdict, check};
@@ -19,8 +19,8 @@ fn after(call: &Call, value: &Value) -> Option<Value> {
     }
 }
 
-/// True if there is an order of the calls that gives all answers and keeps the order of each process. Calls of
-/// unknown outcome are optional.
+/// True if there is an order of the calls that gives all answers and keeps the order of each
+/// process. Calls of unknown outcome are optional.
 fn sequential(left: &[&Call], state: &[Value; 2]) -> bool {
     if left.iter().all(|call| !call.is_ok()) {
         return true;
@@ -40,8 +40,8 @@ fn sequential(left: &[&Call], state: &[Value; 2]) -> bool {
     })
 }
 
-/// The number of reads of surely replaced values, the largest staleness in milliseconds and in versions, and
-/// whether a value was read that nobody wrote.
+/// The number of reads of surely replaced values, the largest staleness in milliseconds and in
+/// versions, and whether a value was read that nobody wrote.
 fn staleness(calls: &[Call]) -> (u64, usize, usize, bool) {
     let (mut stale, mut longest_ms, mut behind, mut unwritten) = (0, 0, 0, false);
     for read in calls.iter().filter(|call| call.f == "read" && call.is_ok()) {

@@ -1,6 +1,6 @@
-//! Compares the one-pass checks with brute-force implementations of their definitions, on small random
-//! histories, correct and corrupted. `ORDEAL_SEED` repeats a run, `ORDEAL_ROUNDS` sets the number of
-//! histories.
+//! Compares the one-pass checks with brute-force implementations of their definitions, on small
+//! random histories, correct and corrupted. `ORDEAL_SEED` repeats a run, `ORDEAL_ROUNDS` sets the
+//! number of histories.
 
 mod definitions;
 mod fallback_consistency;

@@ -2,18 +2,19 @@
 //!
 //! # Method
 //!
-//! *Bounds.* Every `add` that returned before an answer was asked for counts, and only those count that
-//! were invoked before it was given. An answer outside of these bounds is impossible. If nothing is ever
-//! subtracted, a later answer cannot be less than an earlier one either, and two operations cannot both
-//! have moved the counter over the same values.
+//! *Bounds.* A read includes every `add` that returned before it began, and none that was invoked
+//! after it ended. An answer outside of these bounds is impossible. If nothing is ever subtracted,
+//! a later answer cannot be less than an earlier one either, and two operations cannot both have
+//! moved the counter over the same values.
 //!
-//! *Equal amounts.* If every `add` adds the same positive amount, the number of `add`s before each answer
-//! is known. Going through the answers in order, the `add`s with the earliest returns take effect first,
-//! then those of unknown outcome. This finds an order if there is one: if another `add` takes effect
-//! first, the two can be exchanged, because the one that returns first may not come later. O(n log n).
+//! *Equal amounts.* If every `add` adds the same positive amount, the number of `add`s before each
+//! answer is known. Going through the answers in order, the `add`s with the earliest returns take
+//! effect first, then those of unknown outcome. This finds an order if there is one: if another
+//! `add` takes effect first, the two can be exchanged, because the one that returns first may not
+//! come later. O(n log n).
 //!
-//! **Limits.** With different amounts, each answer is a subset sum, and the problem is NP-hard. Only the
-//! bounds apply; the rest is left to the search.
+//! **Limits.** With different amounts, each answer is a subset sum, and the problem is NP-hard.
+//! Only the bounds apply; the rest is left to the search.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -100,7 +101,8 @@ impl History<'_> {
         let returned_sums = sums(&returned);
         for (number, answer) in self.answered() {
             let operation = self.timed(number);
-            // The numbers of operations that may have happened before the answer, and that surely did.
+            // The numbers of operations that may have happened before the answer, and that surely
+            // did.
             let maybe = self
                 .operations
                 .partition_point(|it| it.invoke < operation.ret);
@@ -121,8 +123,8 @@ impl History<'_> {
             } else {
                 continue;
             };
-            // Shows all operations that may have moved the counter towards the answer, and as many of
-            // those that surely moved it away as it takes.
+            // Shows all operations that may have moved the counter towards the answer, and as many
+            // of those that surely moved it away as it takes.
             let mut involved: Vec<u32> = (0..maybe as u32).collect();
             involved.retain(|&it| self.amount(it) * sign > 0);
             let mut closest =
@@ -163,8 +165,8 @@ impl History<'_> {
         None
     }
 
-    /// Two operations that both moved the counter over the same values, or one that read a value that
-    /// another one skipped. Nothing was subtracted.
+    /// Two operations that both moved the counter over the same values, or one that read a value
+    /// that another one skipped. Nothing was subtracted.
     fn overlaps(&self) -> Option<Contradiction> {
         let mut moves: Vec<(i128, i128, u32)> = self
             .answered()
@@ -239,8 +241,8 @@ impl History<'_> {
         }
     }
 
-    /// The order of all operations, given the values that were observed, by the number of `add`s before
-    /// them. If there is none, returns the place of the first value that is impossible.
+    /// The order of all operations, given the values that were observed, by the number of `add`s
+    /// before them. If there is none, returns the place of the first value that is impossible.
     fn order(&self, gaps: &Gaps, values: &[(i128, Value)]) -> Result<Vec<u32>, usize> {
         // Each value is reached before its own observers return, and those of later values.
         let mut latest = vec![gaps.len; values.len() + 1];

@@ -2,18 +2,20 @@
 //!
 //! # Method
 //!
-//! A string that was read is parsed into the text of one `put`, or nothing, and the texts of `append`s. If
-//! there is only one way to parse it, and it is known which operation wrote each text, then each `append`
-//! observed the string before its own text. So it is a `cas` from one string to a longer one, and
-//! [`zones`] decide the register. An `append` that no read shows leaves a string that nobody observed, as
-//! such a `put` does: it can take effect right before the next `put`, or at the end.
+//! A string that was read is parsed into the text of one `put`, or nothing, and the texts of
+//! `append`s. If there is only one way to parse it, and it is known which operation wrote each
+//! text, then each `append` observed the string before its own text. So it is a `cas` from one
+//! string to a longer one, and [`zones`] decide the register. An `append` that no read shows leaves
+//! a string that nobody observed, as such a `put` does: it can take effect right before the next
+//! `put`, or at the end.
 //!
-//! If several operations wrote the same text, the writer may still be known: because the others returned
-//! too early or were invoked too late, or because they wrote another part of the strings. Reads whose
-//! writers are not known are left out. What contradicts itself without them does so with them, but the
-//! history is then not called valid.
+//! If several operations wrote the same text, the writer may still be known: because the others
+//! returned too early or were invoked too late, or because they wrote another part of the strings.
+//! Reads whose writers are not known are left out. A contradiction among the rest still holds, but
+//! validity is then left to the search.
 //!
-//! Parsing takes time linear in the length of the strings, times the number of different lengths of texts.
+//! Parsing takes time linear in the length of the strings, times the number of different lengths of
+//! texts.
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
@@ -61,7 +63,7 @@ impl FastPath<KvOp> for Kv {
 
 /// The empty string, as a value of the register.
 const EMPTY: u32 = 0;
-/// In place of an operation or a text.
+/// No operation, or no text.
 const NONE: u32 = u32::MAX;
 
 /// The budget is checked once in this many bytes, or strings.
@@ -330,8 +332,8 @@ impl<'a> Strings<'a> {
         Err(Contradiction::from(operations).into())
     }
 
-    /// Finds the writer of the last text if only one of several operations can have written it here. The
-    /// string before it must have been written only once.
+    /// Finds the writer of the last text if only one of several operations can have written it
+    /// here. The string before it must have been written only once.
     fn find_writer(&mut self, value: u32) -> Result<(), Outcome> {
         const WRITERS_MAX: usize = 16;
         let it = self.prefixes[value as usize];

@@ -2,14 +2,14 @@
 //!
 //! # Method
 //!
-//! Every read must be a prefix of the longest one. The longest read and the offsets that were answered
-//! tell which `append` stands at which offset. Offsets that are left get the remaining `append`s, first
-//! those that returned, then those of unknown outcome, each in order of invocation. Then the order of all
-//! operations is fixed. It is a linearization unless an operation returned before one that stands earlier
-//! was invoked, and those two contradict each other.
+//! Every read must be a prefix of the longest one. The longest read and the offsets that were
+//! answered tell which `append` is at which offset. Offsets that are left get the remaining
+//! `append`s, first those that returned, then those of unknown outcome, each in order of
+//! invocation. Then the order of all operations is fixed. It is a linearization unless an operation
+//! returned before one that comes earlier was invoked, and those two contradict each other.
 //!
-//! **Limits.** If several `append`s have the same value, it may not be known which of them stands where.
-//! Then a failure proves nothing.
+//! **Limits.** If several `append`s have the same value, it may not be known which of them is at
+//! which offset. Then a failure proves nothing.
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
@@ -64,7 +64,7 @@ impl FastPath<LogOp> for Log {
     }
 }
 
-/// Which `append` stands at which offset.
+/// The assignment of `append`s to offsets.
 struct Layout<'a> {
     log: &'a Log,
     operations: &'a [TimedOp],
@@ -257,7 +257,7 @@ impl<'a> Layout<'a> {
         Ok(order)
     }
 
-    /// `later` stands after `earlier`, but returned before it was invoked.
+    /// `later` is ordered after `earlier`, but returned before it was invoked.
     fn wrong_order(&self, earlier: u32, later: u32) -> Contradiction {
         let mut operations = vec![earlier, later];
         let mut elements = Vec::new();
@@ -272,7 +272,7 @@ impl<'a> Layout<'a> {
             }
         }
         if elements.is_empty() {
-            // Two reads, of which the later one has fewer values.
+            // Two reads: the one that began later returned fewer values.
             let at = self.read(earlier).len();
             elements.push(self.longest[at]);
             operations.extend(self.appends[at]);
@@ -311,7 +311,7 @@ impl<'a> Layout<'a> {
         }
     }
 
-    /// The number of later reads that lack an appended value.
+    /// Describes how many later reads lack an appended value.
     fn missing_from(&self, append: u32) -> String {
         let returned = self.operations[append as usize].ret;
         let at = self.appends.iter().position(|&it| it == Some(append));

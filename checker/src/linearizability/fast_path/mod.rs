@@ -1,12 +1,12 @@
 //! Decides objects without a search, in near-linear time, if their operations allow it.
 //!
 //! A fast path only makes claims that can be verified. *Valid* comes with a linearization, which is
-//! replayed. *Invalid* comes with a contradiction between a few operations, or with a proof that the
-//! search for one can start from. Everything else is left to the search.
+//! replayed. *Invalid* comes with a contradiction between a few operations, or with a proof that
+//! the search for one can start from. Everything else is left to the search.
 //!
-//! Time is divided into *gaps*, the intervals between neighbouring invocations and returns. Within a gap
-//! operations can take effect in any order. So an operation has a first and a last gap in which it can
-//! take effect, and the algorithms here work on these numbers.
+//! Time is divided into *gaps*, the intervals between neighbouring invocations and returns. Within
+//! a gap operations can take effect in any order. So an operation has a first and a last gap in
+//! which it can take effect, and the algorithms here work on these numbers.
 
 mod counter;
 mod kv;
@@ -27,12 +27,12 @@ type Replayer<'a, Op> = Box<dyn FnMut(&Op) -> bool + 'a>;
 pub(crate) trait FastPath<Op: Clone>: Sync {
     /// Decides an object, given the operations in order of invocation, and the `Op` of each class.
     ///
-    /// An operation of unknown outcome may have an answer here, when an explanation is being reduced.
-    /// If it took effect, it got this answer.
+    /// An operation of unknown outcome may have an answer here, when an explanation is being
+    /// reduced. If it took effect, it got this answer.
     fn decide(&self, operations: &[TimedOp], ops: &[Op], meter: &mut Meter<'_>) -> Outcome;
 
-    /// Decodes an answer from its JSON text, if that is faster than parsing it first. The buffer is used
-    /// for one answer after the other.
+    /// Decodes an answer from its JSON text, if that is faster than parsing it first. The buffer is
+    /// used for one answer after the other.
     fn decode_list(&self, _f: &str, _text: &[u8], _buffer: &mut Vec<u32>) -> Option<Op> {
         None
     }
@@ -90,7 +90,7 @@ pub(crate) fn decide<M: Specification>(
     }
 }
 
-/// In place of a gap: later than all others.
+/// No gap. Sorts after all gaps.
 const NO_GAP: u32 = u32::MAX;
 
 /// The first and the last gap in which each operation can take effect.
@@ -131,8 +131,8 @@ impl Gaps {
     }
 }
 
-/// Finds free gaps in almost constant time: a disjoint-set forest in which each occupied gap points to a
-/// later one.
+/// Finds free gaps in almost constant time: a disjoint-set forest in which each occupied gap points
+/// to a later one.
 struct FreeGaps {
     next: Vec<u32>,
 }
@@ -167,8 +167,8 @@ impl FreeGaps {
     }
 }
 
-/// Removes items for as long as the rest still fails: halves, quarters and so on. The cost of an attempt
-/// is the number of items left; stops when the sum exceeds the limit.
+/// Removes items for as long as the rest still fails: halves, quarters and so on. The cost of an
+/// attempt is the number of items left; stops when the sum exceeds the limit.
 fn minimize<T: Clone>(items: Vec<T>, fails: impl Fn(&[T]) -> bool) -> Vec<T> {
     const COST_MAX: usize = 2_000_000;
     let (mut left, mut cost) = (items, 0);

@@ -84,8 +84,8 @@ impl<const N: usize> Search<'_, N> {
         }
     }
 
-    /// True if the next operation that needs a certain state needs the one after this write, not the
-    /// current one.
+    /// True if the next operation that needs a certain state needs the one after this write, not
+    /// the current one.
     fn is_used_next(&mut self, write: u32) -> bool {
         const LOOK_AHEAD: usize = 256;
         let Some(after) = self.space.step(self.now.state, write) else {

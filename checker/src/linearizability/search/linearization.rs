@@ -4,8 +4,8 @@ use super::{Move, Search};
 use crate::objects::Effect;
 
 impl<const N: usize> Search<'_, N> {
-    /// Puts hidden writes before the write that hides them. Of the operations of unknown outcome in a
-    /// class, those that were invoked first are used first.
+    /// Puts hidden writes before the write that hides them. Of the operations of unknown outcome in
+    /// a class, those that were invoked first are used first.
     pub(super) fn linearization(&self) -> Vec<u32> {
         let mut unknown: Vec<Vec<u32>> = vec![Vec::new(); self.used.len()];
         for (number, operation) in self.operations.iter().enumerate().rev() {

@@ -1,31 +1,35 @@
-//! The main search: depth-first, with memory.
+//! The main search: depth-first, with memoization.
 //!
 //! # Method
 //!
-//! This is the search of Wing and Gong (*Testing and Verifying Concurrent Objects*, 1993) with Lowe's
-//! memory of failed configurations (*Testing for Linearizability*, 2017), in the just-in-time form of
-//! the latter: the search walks from event to event, and puts operations in order only when one is
-//! about to return without having taken effect. A configuration consists of the event, the state, and
-//! the set of open operations that have taken effect. One that failed is not tried again.
+//! This is the search of Wing and Gong (*Testing and Verifying Concurrent Objects*, 1993) with
+//! Lowe's cache of failed configurations (*Testing for Linearizability*, 2017), in the just-in-time
+//! form of the latter: the search walks from event to event, and puts operations in order only when
+//! one is about to return without having taken effect. A configuration consists of the event, the
+//! state, and the set of open operations that have taken effect. One that failed is not tried
+//! again.
 //!
-//! Four rules keep the number of configurations small. Each is justified by an exchange: an order that
-//! breaks the rule can be turned into one that keeps it.
+//! Four rules keep the number of configurations small. Each is justified by an exchange: an order
+//! that breaks the rule can be turned into one that keeps it.
 //!
-//! - *Observers take effect as soon as they can.* They do not change the state, so everything that was
-//!   possible before is possible after.
+//! - *Observers take effect as soon as they can.* They do not change the state, so everything that
+//!   was possible before is possible after.
 //! - *Of interchangeable open operations, the one that returns first takes effect first.*
-//! - *Operations of unknown outcome are counted per class.* They never return, so only the number of
-//!   each that was used matters. A configuration that used fewer can do everything that one which used
-//!   more can. They take effect only if the next operation needs the state that they leave.
-//! - *Writes that nobody needs are hidden.* A write can take effect right before any other write that
-//!   takes effect while it is open, because nobody observes it. So an open write is not ordered until
-//!   it is needed. If it returns after another write took effect, it is hidden behind that one.
+//! - *Operations of unknown outcome are counted per class.* They never return, so only the number
+//!   of each that was used matters. A configuration that used fewer can do everything that one
+//!   which used more can. They take effect only if the next operation needs the state that they
+//!   leave.
+//! - *Writes that nobody needs are hidden.* A write can take effect right before any other write
+//!   that takes effect while it is open, because nobody observes it. So an open write is not
+//!   ordered until it is needed. If it returns after another write took effect, it is hidden behind
+//!   that one.
 //!
-//! So a write, or an operation of unknown outcome, takes effect only when it returns or right before an
-//! operation that needs the state that it leaves.
+//! So a write, or an operation of unknown outcome, takes effect only when it returns or right
+//! before an operation that needs the state that it leaves.
 //!
-//! **Complexity.** The problem is NP-complete (Gibbons and Korach, 1997): the number of configurations
-//! can grow exponentially with the number of operations that overlap. The budget limits the search.
+//! **Complexity.** The problem is NP-complete (Gibbons and Korach, 1997): the number of
+//! configurations can grow exponentially with the number of operations that overlap. The budget
+//! limits the search.
 
 mod bit_set;
 mod candidates;
@@ -79,8 +83,8 @@ struct Configuration<const N: usize> {
     state: u32,
     /// The slots of open operations that have taken effect.
     taken: BitSet<N>,
-    /// The return at which the last write took effect, or 0. The later it is, the more writes can be
-    /// hidden behind that one.
+    /// The return at which the last write took effect, or 0. The later it is, the more writes can
+    /// be hidden behind that one.
     overwritten: u32,
     /// The last move was useless unless the next one needs the state that it left.
     must_use_state: bool,
@@ -107,7 +111,8 @@ struct Search<'a, const N: usize> {
     changers: BitSet<N>,
     /// The operation in each slot.
     slot_operation: Vec<u32>,
-    /// By class, the number of operations of unknown outcome that were invoked, and that took effect.
+    /// By class, the number of operations of unknown outcome that were invoked, and that took
+    /// effect.
     invoked: Vec<u32>,
     used: Vec<u32>,
     /// The classes of which any were invoked.
@@ -116,7 +121,7 @@ struct Search<'a, const N: usize> {
     choices: Vec<Choice<N>>,
     /// The untried candidates of all choices, each with its rank. The best is last.
     candidates: Vec<(u8, Move)>,
-    /// What is open at the current event.
+    /// The open operations at the current event.
     open: Open,
     visited: Vec<visited::Visited<N>>,
     /// The uses of unknown classes in visited configurations.
@@ -327,7 +332,8 @@ impl<'a, const N: usize> Search<'a, N> {
         any
     }
 
-    /// Returns to the last choice and makes the next move. Returns false if there is no choice left.
+    /// Returns to the last choice and makes the next move. Returns false if there is no choice
+    /// left.
     fn backtrack(&mut self) -> bool {
         let Some(choice) = self.choices.last() else {
             return false;

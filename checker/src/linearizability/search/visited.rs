@@ -7,8 +7,8 @@ use super::bit_set::BitSet;
 use crate::budget::{table_bytes, vec_bytes};
 
 pub(super) struct Visited<const N: usize> {
-    /// The event, the state, the open operations that had taken effect, and whether the next move had
-    /// to use the state.
+    /// The event, the state, the open operations that had taken effect, and whether the next move
+    /// had to use the state.
     key: (u32, u32, BitSet<N>, bool),
     /// See [`Open::hidden`](super::Open::hidden).
     hidden: u32,

@@ -77,7 +77,7 @@ impl Drop for OnPanic<'_> {
     }
 }
 
-/// True if each operation treats the state as it declares.
+/// Asserts that each operation has its declared effect.
 fn compare_effects<M: Specification>(model: &M, random: &Random<M>) {
     for op in &random.ops {
         let after = random.states.iter().map(|state| {

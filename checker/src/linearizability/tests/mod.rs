@@ -1,5 +1,5 @@
-//! Compares all engines with a reference that tries every order, on small random histories. Also decides
-//! some histories that are too long for it.
+//! Compares all engines with a reference that tries every order, on small random histories. Also
+//! decides some histories that are too long for it.
 
 mod fast_paths;
 mod long_histories;
@@ -43,8 +43,8 @@ fn is_linearizable(space: &mut dyn StateSpace, operations: &[TimedOp]) -> bool {
     search(space, operations, initial, 0)
 }
 
-/// True if the core proves that the operations are not linearizable: it must be invalid even if the other
-/// operations took effect at any time after their invocation, or never.
+/// True if the core proves that the operations are not linearizable: it must be invalid even if the
+/// other operations took effect at any time after their invocation, or never.
 fn is_proof(space: &mut dyn StateSpace, operations: &[TimedOp], core: &Core) -> bool {
     let mut weakened = Vec::new();
     for (number, operation) in (0..).zip(operations) {
@@ -60,8 +60,8 @@ fn is_proof(space: &mut dyn StateSpace, operations: &[TimedOp], core: &Core) -> 
     !is_linearizable(space, &weakened)
 }
 
-/// Compares both searches with the reference, and checks that an invalid history shrinks to a proof.
-/// Returns whether the operations are linearizable.
+/// Compares both searches with the reference, and checks that an invalid history shrinks to a
+/// proof. Returns whether the operations are linearizable.
 fn compare_searches(space: &mut dyn StateSpace, operations: &[TimedOp]) -> bool {
     let tracker = tracker();
     let expected = is_linearizable(space, operations);

@@ -36,8 +36,8 @@ pub(super) struct Random<M: Specification> {
     pub(super) states: Vec<M::State>,
 }
 
-/// Invents an operation with the right answer for this state. If the outcome is to be unknown, without an
-/// answer. None if there is no such operation.
+/// Invents an operation with the right answer for this state. If the outcome is to be unknown,
+/// without an answer. None if there is no such operation.
 pub(super) type Invent<M> = Box<
     dyn Fn(&mut StdRng, &<M as Specification>::State, bool) -> Option<<M as Specification>::Op>,
 >;
@@ -97,8 +97,8 @@ pub(super) fn correct<M: Specification>(
     Random { timed, ops, states }
 }
 
-/// A history that was corrupted in half of the cases: an answer belongs to another state, an operation is
-/// missing, or one returned earlier.
+/// A history that was corrupted in half of the cases: an answer belongs to another state, an
+/// operation is missing, or one returned earlier.
 pub(super) fn any<M: Specification>(
     model: &M,
     rng: &mut StdRng,

@@ -125,7 +125,7 @@ fn check_core(space: &mut RegisterStates, timed: &[TimedOp], near: &[u32]) {
 }
 
 #[test]
-fn the_outcome_of_a_call_decides_what_it_says() {
+fn decoding_depends_on_the_outcome() {
     // A read without an answer says nothing, and a failed write did not happen.
     use crate::history::{History, Op, Type};
     use crate::objects::register::Decoder;

@@ -2,34 +2,34 @@
 //!
 //! # Method
 //!
-//! A read identifies the write that it observed, so in every linearization a write, the reads of its
-//! value, and the `cas` that replaces it stand next to each other. A `cas` joins two such groups. So
-//! the operations fall into *blocks*, each a chain `write, reads, cas, reads, cas, …` that nothing else
+//! A read identifies the write that it observed, so in every linearization a write, the reads of
+//! its value, and the `cas` that replaces it are adjacent. A `cas` joins two such groups. So the
+//! operations fall into *blocks*, each a chain `write, reads, cas, reads, cas, …` that nothing else
 //! can interrupt. A write that nobody observed is a block of its own. The initial value counts as a
 //! write that returned before everything else.
 //!
 //! - *Within a block* the order of the chain is fixed. It is possible unless an operation returned
-//!   before one that stands earlier in the chain was invoked.
-//! - *Between blocks*: let f be the earliest return in a block, and s the latest invocation. Block B
-//!   must precede block C if and only if f(B) < s(C). The history is linearizable if and only if this
-//!   relation has no cycle.
+//!   before one that comes earlier in the chain was invoked.
+//! - *Between blocks*: let f be the earliest return in a block, and s the latest invocation. Block
+//!   B must precede block C if and only if f(B) < s(C). The history is linearizable if and only if
+//!   this relation has no cycle.
 //!
 //! Cycles of two blocks are the only ones to look for. In any cycle, let M be the block with the
-//! smallest f. For each block B of the cycle, with predecessor P, f(M) ≤ f(P) < s(B): so M must precede
-//! all others, including its own predecessor, which must precede M.
+//! smallest f. For each block B of the cycle, with predecessor P, f(M) ≤ f(P) < s(B): so M must
+//! precede all others, including its own predecessor, which must precede M.
 //!
-//! A block's *zone* is the interval between f and s. Two blocks must precede each other if two forward
-//! zones (f < s) overlap, or a backward zone lies within a forward one. Sorting the zones by their lower
-//! end shows both, and gives the order of the blocks. So the time is O(n log n).
+//! A block's *zone* is the interval between f and s. Two blocks must precede each other if two
+//! forward zones (f < s) overlap, or a backward zone lies within a forward one. Sorting the zones
+//! by their lower end shows both, and gives the order of the blocks. So the time is O(n log n).
 //!
 //! Operations of unknown outcome: a write happened if its value was observed, and never returned.
 //! Otherwise it can be left out.
 //!
-//! Zones are due to Gibbons and Korach (*Testing Shared Memories*, 1997), for reads and writes. Blocks
-//! extend them to `cas`.
+//! Zones are due to Gibbons and Korach (*Testing Shared Memories*, 1997), for reads and writes.
+//! Blocks extend them to `cas`.
 //!
-//! A failed `cas` that observed another value only reads, so it is left out: a history that is invalid
-//! without it is invalid.
+//! A failed `cas` that observed another value only reads, so it is left out: a history that is
+//! invalid without it is invalid.
 //!
 //! **Limits.** It takes a search if a value was observed and written twice, or if everything but a
 //! failed `cas` is linearizable.
@@ -51,7 +51,7 @@ pub(crate) enum Outcome {
     Exhausted(Exhausted),
 }
 
-/// In place of an operation.
+/// No operation.
 const NONE: u32 = u32::MAX;
 /// The writer of the initial value.
 const INITIAL: u32 = u32::MAX - 1;
@@ -327,7 +327,7 @@ impl<'a> Zones<'a> {
         }
     }
 
-    /// An operation returned before one was invoked that stands earlier in its block.
+    /// An operation returned before one was invoked that comes earlier in its block.
     fn wrong_order(&self, latest_invoke: u32, ret: u32) -> Outcome {
         Outcome::Invalid(vec![
             self.invoked_at(latest_invoke - 1),

@@ -225,9 +225,9 @@ impl Edges for GraphEdges<'_> {
     }
 }
 
-/// In place of a node's number: it was not visited yet.
+/// Marks a node that was not visited yet.
 const UNVISITED: u32 = 0;
-/// In place of a node's number: its component is known.
+/// Marks a node whose component is known.
 const DONE: u32 = u32::MAX;
 
 /// Tarjan's algorithm. It can be continued from further nodes, and with more edges out of nodes

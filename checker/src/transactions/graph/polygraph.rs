@@ -1,12 +1,13 @@
 //! Orders nodes under edges that must hold and choices between two alternatives.
 //!
-//! True if some combination of choices leaves no cycle is NP-complete (Papadimitriou 1979). Real
-//! histories are easier: nearly every choice follows from an order that respects the edges. So a
-//! topological order is maintained while edges are added and removed (Pearce and Kelly, *A Dynamic
-//! Topological Sort Algorithm for Directed Acyclic Graphs*, 2006). An edge that agrees with it
-//! costs nothing, and each choice is made as the order suggests. A conflict is a cycle, and the
-//! choices whose edges are on it caused it: the search jumps back to the latest of them (Prosser,
-//! *Hybrid Algorithms for the Constraint Satisfaction Problem*, 1993) instead of the previous one.
+//! Deciding whether some combination of choices leaves no cycle is NP-complete
+//! (Papadimitriou 1979). Real histories are easier: nearly every choice follows from an order that
+//! respects the edges. So a topological order is maintained while edges are added and removed
+//! (Pearce and Kelly, *A Dynamic Topological Sort Algorithm for Directed Acyclic Graphs*, 2006). An
+//! edge that agrees with it costs nothing, and each choice is made as the order suggests. A
+//! conflict is a cycle, and the choices whose edges are on it caused it: the search jumps back to
+//! the latest of them (Prosser, *Hybrid Algorithms for the Constraint Satisfaction Problem*, 1993)
+//! instead of the previous one.
 
 use super::components::Components;
 use super::rows::{Pairs, Rows};
@@ -153,7 +154,7 @@ fn merge(causes: &mut Causes, more: Causes) {
     causes.dedup();
 }
 
-/// In place of a node or an edge.
+/// No node, or no edge.
 const NONE: u32 = u32::MAX;
 
 /// A topological order of a graph whose latest edges can be removed.

@@ -253,7 +253,7 @@ impl Reference<'_> {
             reads[txn].iter().all(|&(at, key, writer)| {
                 let writes = |op: &Op| matches!(op, Op::Write(other, _) if *other == key);
                 let ops = &self.txns[txn].ops;
-                // A read after the transaction's own write is none of another's write.
+                // A read after the transaction's own write does not observe another transaction.
                 !ops[at..].iter().any(writes)
                     || order.iter().all(|&other| {
                         self.txns[other].writes(key).is_empty()

@@ -9,7 +9,7 @@ use super::json::{Cursor, Malformed};
 
 /// Marks a read that is stored whole.
 const INCOMPATIBLE: u32 = 1 << 31;
-/// In place of a position: the version is not in its key's longest read.
+/// The position of a version that is not in its key's longest read.
 pub(crate) const NO_POSITION: u32 = u32::MAX;
 
 /// The longest read of a key.
@@ -60,7 +60,7 @@ impl Longest {
     }
 }
 
-/// The longest read of each key, and all reads that are no prefix of it.
+/// The longest read of each key, and all reads that are not a prefix of it.
 #[derive(Debug, Default)]
 pub(crate) struct Lists {
     longest: Vec<Longest>,
@@ -145,7 +145,7 @@ impl Lists {
         }
     }
 
-    /// The reads that are no prefix of their key's longest read.
+    /// The reads that are not a prefix of their key's longest read.
     pub(crate) fn incompatible(&self) -> &[Box<[u32]>] {
         &self.incompatible
     }

@@ -137,7 +137,7 @@ impl<'a> Batch<'a> {
                 let asked = history.value_column()[call.invoke as usize];
                 let asked = history.values().json_bytes(asked).unwrap_or_default();
                 self.asked.clear();
-                // An invocation that is no transaction says nothing.
+                // An invocation that is not a transaction is ignored.
                 if asked.starts_with(b"[")
                     && micro_op::parse(data, status, asked, &mut self.asked).is_ok()
                     && !micro_op::answers(&self.asked, &self.ops[start..])
@@ -157,7 +157,7 @@ impl<'a> Batch<'a> {
     }
 }
 
-/// The reason for a history in which a transaction ended as another one than it began.
+/// The error for a completion that does not match its invocation.
 fn changed(history: &History, call: Call) -> String {
     let op = |row: u32| {
         let op = history.op(row as usize);

@@ -19,7 +19,7 @@ use lists::Lists;
 pub(crate) use intern::Token;
 pub(crate) use micro_op::ParsedOp;
 
-/// In place of the completion of a transaction whose outcome is unknown.
+/// The completion row of a transaction whose outcome is unknown.
 pub(crate) const NEVER: u32 = u32::MAX;
 /// The value of a register read that returned null.
 const NULL: u32 = u32::MAX;

@@ -82,8 +82,8 @@ pub(super) fn pair<'a>(
     Ok(elements)
 }
 
-/// For each operation that found the object empty, the first gap in which no element is surely present.
-/// If there is none, returns the operation and elements that cover its time.
+/// For each operation that found the object empty, the first gap in which no element is surely
+/// present. If there is none, returns the operation and elements that cover its time.
 pub(super) fn empty_gaps<'a>(
     gaps: &Gaps,
     elements: &[Element<'a>],
@@ -116,7 +116,8 @@ pub(super) fn empty_gaps<'a>(
     Ok(empty)
 }
 
-/// The contradiction of an operation that found the object empty with the elements that cover its time.
+/// The contradiction of an operation that found the object empty with the elements that cover its
+/// time.
 pub(super) fn never_empty(number: u32, cover: &[Element<'_>]) -> Contradiction {
     let operations = cover.iter().flat_map(Element::operations).chain([number]);
     let operations = operations.collect();

@@ -4,26 +4,26 @@
 //!
 //! *Order.* Element x must leave before y if x was put, or taken, entirely before y. An order that
 //! respects this is found by removing, again and again, an element that no remaining element must
-//! precede. If there is none, let a be the remaining element whose put returned first, and b the one
-//! whose take returned first. Then a was put entirely before b, and b was taken entirely before a,
-//! which is a contradiction, whatever else happened.
+//! precede. If there is none, let a be the remaining element whose put returned first, and b the
+//! one whose take returned first. Then a was put entirely before b, and b was taken entirely before
+//! a, which is a contradiction, whatever else happened.
 //!
-//! *Empty queue.* An operation that found the queue empty takes effect in a gap in which no element is
-//! surely present. Any such gap will do, and becomes a *cut*: elements whose put had returned by then
-//! leave before it, the others come after it. Neither must ever precede the other side: an element
-//! before the cut had been invoked to be put and to be taken by then, so everything that was put, or
-//! taken, entirely before it is before the cut, too. So the cuts divide the queue into independent
-//! queues.
+//! *Empty queue.* An operation that found the queue empty takes effect in a gap in which no element
+//! is surely present. Any such gap will do, and becomes a *cut*: elements whose put had returned by
+//! then leave before it, the others come after it. Neither must ever precede the other side: an
+//! element before the cut had been invoked to be put and to be taken by then, so everything that
+//! was put, or taken, entirely before it is before the cut, too. So the cuts divide the queue into
+//! independent queues.
 //!
-//! *Takes of unknown outcome* are assigned to elements that nobody is known to have taken: the element
-//! whose put returned first gets the take that was invoked first, and so on. No other assignment does
-//! better. If an element must have left before a certain moment, so must those whose puts returned
-//! earlier, and these takes are the earliest.
+//! *Takes of unknown outcome* are assigned to elements that nobody is known to have taken: the
+//! element whose put returned first gets the take that was invoked first, and so on. No other
+//! assignment does better. If an element must have left before a certain moment, so must those
+//! whose puts returned earlier, and these takes are the earliest.
 //!
-//! The order is due to Henzinger, Sezgin and Vafeiadis (*Aspect-Oriented Linearizability Proofs*, 2013),
-//! the cuts to Bouajjani, Emmi, Enea and Hamza (*On Reducing Linearizability to State Reachability*,
-//! 2015), and the removal to Lee and Mathur (*Efficient Decrease-and-Conquer Linearizability
-//! Monitoring*, 2025).
+//! The order is due to Henzinger, Sezgin and Vafeiadis (*Aspect-Oriented Linearizability
+//! Proofs*, 2013), the cuts to Bouajjani, Emmi, Enea and Hamza (*On Reducing Linearizability to
+//! State Reachability*, 2015), and the removal to Lee and Mathur (*Efficient Decrease-and-Conquer
+//! Linearizability Monitoring*, 2025).
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -33,8 +33,8 @@ use super::elements::{Element, empty_gaps, never_empty};
 use crate::linearizability::evidence::Contradiction;
 use crate::sort::Sort;
 
-/// Places the elements, in the order in which they leave. Each gap is divided into two, so that a cut
-/// fits between them. The gaps that are returned keep each operation on its side of the cuts.
+/// Places the elements, in the order in which they leave. Each gap is divided into two, so that a
+/// cut fits between them. The gaps that are returned keep each operation on its side of the cuts.
 pub(super) fn place<'a>(
     gaps: &Gaps,
     elements: &[Element<'a>],
@@ -181,8 +181,8 @@ fn place_in_order<'a>(gaps: &Gaps, mut elements: Vec<Element<'a>>) -> Vec<Elemen
     elements
 }
 
-/// Sorts the elements in an order in which they can leave. If there is none, returns a pair of which the
-/// first was put before the second, and the second taken before the first.
+/// Sorts the elements in an order in which they can leave. If there is none, returns a pair of
+/// which the first was put before the second, and the second taken before the first.
 fn sort<'a>(gaps: &Gaps, elements: &[Element<'a>]) -> Result<Vec<Element<'a>>, [Element<'a>; 2]> {
     // The first and last gaps of the puts, and of the takes.
     let spans = |it: &Element<'_>| {

@@ -1,14 +1,14 @@
 //! Queues, stacks and priority queues whose elements are unique, in O(n log n).
 //!
-//! An element is *present* from the moment when it is put until it is taken. It is put as late and taken
-//! as early as possible, so that it affects as few others as possible. Operations that found the object
-//! empty take effect when no element is present. The order in which elements must leave is the subject of
-//! [`fifo`], [`stack`] and [`priority`].
+//! An element is *present* from the moment when it is put until it is taken. It is put as late and
+//! taken as early as possible, so that it affects as few others as possible. Operations that found
+//! the object empty take effect when no element is present. The order in which elements must leave
+//! is the subject of [`fifo`], [`stack`] and [`priority`].
 //!
-//! A take of unknown outcome may have removed any element, or none. For queues there is a best assignment.
-//! For the others, these takes are assigned to the elements that must have left first; if that does not
-//! lead to an order, nothing is claimed. A valid history stays valid without any of its elements, so
-//! contradictions between elements that others have taken hold in any case.
+//! A take of unknown outcome may have removed any element, or none. For queues there is a best
+//! assignment. For the others, these takes are assigned to the elements that must have left first;
+//! if that does not lead to an order, nothing is claimed. A valid history stays valid without any
+//! of its elements, so contradictions between elements that others have taken hold in any case.
 
 mod elements;
 mod fifo;
@@ -112,9 +112,9 @@ fn has_equal_priorities(elements: &[Element<'_>]) -> bool {
     priorities.windows(2).any(|pair| pair[0] == pair[1])
 }
 
-/// Assigns takes of unknown outcome to the elements that must have left: because an element was taken
-/// that had to wait for them, or because nothing was left. The most urgent elements get the earliest
-/// takes. Returns the takes that are left.
+/// Assigns takes of unknown outcome to the elements that must have left: because an element was
+/// taken that had to wait for them, or because nothing was left. The most urgent elements get the
+/// earliest takes. Returns the takes that are left.
 fn assign_unknown_takes<'u>(
     discipline: Discipline,
     gaps: &Gaps,
@@ -161,8 +161,8 @@ fn assign_unknown_takes<'u>(
     &unknown_takes[assigned..]
 }
 
-/// The last gaps of operations, by their first gaps: a binary indexed tree (Fenwick, 1994) of minima,
-/// from the last gap to the first.
+/// The last gaps of operations, by their first gaps: a binary indexed tree (Fenwick, 1994) of
+/// minima, from the last gap to the first.
 struct Deadlines {
     tree: Vec<u32>,
 }
@@ -194,8 +194,9 @@ impl Deadlines {
     }
 }
 
-/// The order of all operations. Within a gap, elements that were present leave first. Then come those that
-/// are put and taken at once, then operations that found nothing, then elements that stay.
+/// The order of all operations. Within a gap, elements that were present leave first. Then come
+/// those that are put and taken at once, then operations that found nothing, then elements that
+/// stay.
 fn write_order(
     discipline: Discipline,
     gaps: &Gaps,

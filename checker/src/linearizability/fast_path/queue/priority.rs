@@ -2,18 +2,18 @@
 //!
 //! # Method
 //!
-//! The presence of an element matters only to elements of lower priority: they cannot be taken meanwhile.
-//! So the elements are placed by priority, the least first. Each is put as late as possible and taken in
-//! the first gap in which no lesser element is present, which makes its presence as short as possible.
-//! If there is no such gap, there is no order.
+//! The presence of an element matters only to elements of lower priority: they cannot be taken
+//! meanwhile. So the elements are placed by priority, the least first. Each is put as late as
+//! possible and taken in the first gap in which no lesser element is present, which makes its
+//! presence as short as possible. If there is no such gap, there is no order.
 
 use super::super::{FreeGaps, Gaps, minimize};
 use super::elements::Element;
 use crate::objects::queue::Priority;
 use crate::sort::Sort;
 
-/// Places the elements, the least first. If there is no order, returns elements that contradict each
-/// other.
+/// Places the elements, the least first. If there is no order, returns elements that contradict
+/// each other.
 pub(super) fn place<'a>(
     gaps: &Gaps,
     elements: &[Element<'a>],

@@ -5,17 +5,17 @@
 //! An element that was taken after its put had returned is surely present in between: this is its
 //! *core*. All others can be put and taken at one moment and do not affect anything.
 //!
-//! In a stack, the times in which elements are present are nested or disjoint. So among elements whose
-//! cores overlap, directly or through others, one lies below all others: it is put before the first core
-//! begins, and taken after the last has ended. Any element that can do so may be the bottom: an order
-//! with another bottom turns into one with this bottom if its presence is extended, and the others
-//! are cut down to the time of the cores. If no element can, these elements contradict each other.
-//! Without the bottom, the remaining cores may fall apart into groups, which are handled in the same way.
-//! So an order is found if and only if there is one.
+//! In a stack, the times in which elements are present are nested or disjoint. So among elements
+//! whose cores overlap, directly or through others, one lies below all others: it is put before the
+//! first core begins, and taken after the last has ended. Any element that can do so may be the
+//! bottom: an order with another bottom turns into one with this bottom if its presence is
+//! extended, and the others are cut down to the time of the cores. If no element can, these
+//! elements contradict each other. Without the bottom, the remaining cores may fall apart into
+//! groups, which are handled in the same way. So an order is found if and only if there is one.
 //!
 //! Takes of unknown outcome: if a group has no bottom, but an element that nobody is known to have
-//! taken, the first such element must have been taken. It gets the next take of unknown outcome. This
-//! choice may be wrong, so failure then proves nothing.
+//! taken, the first such element must have been taken. It gets the next take of unknown outcome.
+//! This choice may be wrong, so failure then proves nothing.
 //!
 //! Removing elements one by one is the approach of Lee and Mathur (*Efficient Decrease-and-Conquer
 //! Linearizability Monitoring*, 2025).
@@ -38,8 +38,8 @@ struct Core {
     take: Option<u32>,
 }
 
-/// Places the elements, lower ones first. If there is no order, returns elements that contradict each
-/// other. Spare takes are assigned to elements that need them.
+/// Places the elements, lower ones first. If there is no order, returns elements that contradict
+/// each other. Spare takes are assigned to elements that need them.
 pub(super) fn place<'a>(
     gaps: &Gaps,
     elements: &[Element<'a>],

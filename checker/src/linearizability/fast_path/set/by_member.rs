@@ -2,16 +2,16 @@
 //!
 //! # Method
 //!
-//! True if an element is present is an object of its own: `add` and `remove` write it, and `contains`
-//! reads it. So if nobody reads the whole set, locality applies (Herlihy and Wing, 1990): the set is
-//! linearizable if and only if each element is. A search decides an element quickly, because few
+//! The presence of each element is a separate object: `add` and `remove` write it, and `contains`
+//! reads it. So if nobody reads the whole set, locality applies (Herlihy and Wing, 1990): the set
+//! is linearizable if and only if each element is. A search decides an element quickly, because few
 //! operations on it overlap.
 //!
 //! A read of the whole set reads every element. If the history of one element is invalid with these
-//! reads, so is that of the set. If all are valid, the elements may still disagree on when a read took
-//! effect. So each read is pinned to one moment, the latest at which it takes effect for any element. If
-//! all elements are valid with these pins, the set is. If not, other pins may do, and it takes a search of
-//! the whole set.
+//! reads, so is that of the set. If all are valid, the elements may still disagree on when a read
+//! took effect. So each read is pinned to one moment, the latest at which it takes effect for any
+//! element. If all elements are valid with these pins, the set is. If not, other pins may do, and
+//! it takes a search of the whole set.
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
@@ -95,8 +95,8 @@ pub(super) fn decide(
 /// The positions of an invocation and a return.
 type Span = (u32, u32);
 
-/// The moment at which an operation takes effect, the number of its element, its place in the order of
-/// that element, and its number. Sorting these gives the order of all operations.
+/// The moment at which an operation takes effect, the number of its element, its place in the order
+/// of that element, and its number. Sorting these gives the order of all operations.
 type Placed = (u32, usize, usize, u32);
 
 struct ByElement<'a> {
@@ -108,8 +108,8 @@ struct ByElement<'a> {
 }
 
 impl ByElement<'_> {
-    /// Finds an order for each element by itself. Returns all operations except for reads of the whole
-    /// set, and the latest moment at which each operation takes effect for any element.
+    /// Finds an order for each element by itself. Returns all operations except for reads of the
+    /// whole set, and the latest moment at which each operation takes effect for any element.
     fn place(&self, spans: &[Span]) -> Result<(Vec<Placed>, Vec<u32>), Outcome> {
         let mut placed = Vec::with_capacity(spans.len());
         let mut moments = vec![0; spans.len()];
@@ -197,8 +197,8 @@ impl ByElement<'_> {
     }
 }
 
-/// The action of an operation that sets the presence of an element, and may have answered whether it
-/// changed.
+/// The action of an operation that sets the presence of an element, and may have answered whether
+/// it changed.
 fn change(before: u32, after: u32, changed: Option<bool>) -> Action {
     match changed {
         Some(true) => Action::Cas(before, after),

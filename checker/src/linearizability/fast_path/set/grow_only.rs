@@ -1,20 +1,21 @@
-//! Sets from which nothing is removed: always decided, in O(n log n) for n operations and elements of
-//! reads.
+//! Sets from which nothing is removed: always decided, in O(n log n) for n operations and elements
+//! of reads.
 //!
 //! # Method
 //!
-//! Each element *arrives* once: when its first `add` takes effect. The history is linearizable if and
-//! only if there are arrivals such that each operation that observed an element takes effect after its
-//! arrival, and each that missed it before.
+//! Each element *arrives* once: when its first `add` takes effect. The history is linearizable if
+//! and only if there are arrivals such that each operation that observed an element takes effect
+//! after its arrival, and each that missed it before.
 //!
-//! The reads of the whole set must be subsets of each other, so they form a chain of *levels*. An element
-//! arrives between the last level without it and the first level with it. So each arrival and each read
-//! has lower and upper bounds in time. Going up the levels, each arrival and each read is placed at its
-//! lower bound. If that exceeds its upper bound, the operations that the two bounds come from contradict
-//! each other. At most two elements and a read that contains only one of them are involved.
+//! The reads of the whole set must be subsets of each other, so they form a chain of *levels*. An
+//! element arrives between the last level without it and the first level with it. So each arrival
+//! and each read has lower and upper bounds in time. Going up the levels, each arrival and each
+//! read is placed at its lower bound. If that exceeds its upper bound, the operations that the two
+//! bounds come from contradict each other. At most two elements and a read that contains only one
+//! of them are involved.
 //!
-//! An `add` that answers whether it changed the set observes the element, or misses it. Of several that
-//! do not answer, the one that was invoked first may be the one that took effect first.
+//! An `add` that answers whether it changed the set observes the element, or misses it. Of several
+//! that do not answer, the one that was invoked first may be the one that took effect first.
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
@@ -27,7 +28,7 @@ use crate::linearizability::state_space::TimedOp;
 use crate::objects::set::{Set, SetOp};
 use crate::sort::Sort;
 
-/// In place of an operation or a level.
+/// No operation, or no level.
 const NONE: u32 = u32::MAX;
 
 pub(super) fn decide(
@@ -57,8 +58,8 @@ pub(super) fn decide(
 struct Bound {
     gap: u32,
     operation: u32,
-    /// For a lower bound that comes from another element: its number, and a read that contains it but
-    /// not the later ones.
+    /// For a lower bound that comes from another element: its number, and a read that contains it
+    /// but not the later ones.
     through: Option<(u32, u32)>,
 }
 
@@ -86,9 +87,9 @@ struct Element {
     value: u32,
     /// The `add` that takes effect first.
     adder: u32,
-    /// True if it said so.
+    /// True if that `add` reported a change.
     is_adder_certain: bool,
-    /// The arrival is not before and not after these.
+    /// The bounds of the arrival.
     lower: Bound,
     upper: Bound,
     /// True if it surely arrived.
@@ -242,8 +243,8 @@ impl<'a> Elements<'a> {
         Ok(())
     }
 
-    /// Finds the first level of each element, and checks that the levels contain each other. Returns
-    /// false if the budget ran out.
+    /// Finds the first level of each element, and checks that the levels contain each other.
+    /// Returns false if the budget ran out.
     fn find_levels(&mut self, meter: &Meter<'_>) -> Result<bool, Contradiction> {
         let mut size_before = 0;
         for level in 0..self.levels.len() {
@@ -383,7 +384,7 @@ impl<'a> Elements<'a> {
         Err(self.contradiction(operations, number, problem))
     }
 
-    /// The number of later reads that lack an element that was added.
+    /// Describes how many later reads lack an element that was added.
     fn missing_from(&self, element: u32, add: u32) -> String {
         let returned = self.operations[add as usize].ret;
         let is_later = |&&read: &&u32| self.operations[read as usize].invoke > returned;
@@ -402,8 +403,8 @@ impl<'a> Elements<'a> {
         }
     }
 
-    /// The order of all operations. Within a gap they are sorted by level, and operations that missed an
-    /// element come before its arrival.
+    /// The order of all operations. Within a gap they are sorted by level, and operations that
+    /// missed an element come before its arrival.
     fn write_order(&self) -> Vec<u32> {
         let mut level_of: HashMap<u32, u32, FixedState> = HashMap::default();
         // The gap in which the last element of each level has arrived.
