@@ -118,3 +118,24 @@ fn problems_across_buckets_are_detected() {
         "times",
     );
 }
+
+#[test]
+fn an_answer_in_an_unknown_field_is_not_a_violation() {
+    let lines = (0..200).flat_map(|key| {
+        let ops = [
+            ("invoke", "write", "value"),
+            ("ok", "write", "value"),
+            ("invoke", "read", "result"),
+            ("ok", "read", "result"),
+        ];
+        ops.map(|(type_, f, field)| {
+            serde_json::json!({"process": 0, "type": type_, "f": f, "key": key, field: 1})
+                .to_string()
+                + "\n"
+        })
+    });
+    let text: String = lines.collect();
+    let report = from_disk(&mut text.as_bytes(), Options::default(), 20_000);
+    assert_eq!(report.verdict, Verdict::Unknown);
+    assert!(report.reason.unwrap().contains("`result`"));
+}

@@ -415,3 +415,13 @@ fn a_budget_that_runs_out_while_decoding_is_reported() {
         assert_eq!(check(&history, &options).reason, Some(expected));
     }
 }
+
+#[test]
+fn leases_cannot_be_checked_without_times() {
+    let text = "0 :invoke :acquire {:ttl_ms 1}\n0 :ok :acquire 1\n1 :invoke :acquire nil\n1 :ok :acquire 2\n";
+    let report = check(
+        &crate::read_text(text),
+        &Options::new("fenced-lock".parse().unwrap()),
+    );
+    assert_eq!(report.verdict, Verdict::Unknown);
+}

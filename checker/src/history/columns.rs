@@ -422,7 +422,7 @@ impl History {
     }
 
     /// The names of fields of clients' ops that no reader knows.
-    pub(crate) fn ignored_fields(&self) -> impl Iterator<Item = &str> {
+    pub fn ignored_fields(&self) -> impl Iterator<Item = &str> {
         self.ignored_fields.iter().map(|(name, _)| name.as_str())
     }
 

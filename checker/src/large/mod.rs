@@ -91,6 +91,7 @@ pub fn check_source(source: Source<'_>, tasks: &[Task<'_>]) -> Result<Vec<Report
         .max()
         .unwrap_or(usize::MAX);
     let (mut all, mut notes) = (Vec::new(), Vec::new());
+    let mut dropped_field = None;
     let input = source.input;
     let whole = read_parts(input, source.options, bytes_max, &mut |mut part| {
         while all.len() < tasks.len() {
@@ -98,6 +99,9 @@ pub fn check_source(source: Source<'_>, tasks: &[Task<'_>]) -> Result<Vec<Report
         }
         part.rename_functions(source.renames);
         notes.extend_from_slice(part.notes());
+        if let Some(name) = part.ignored_fields().next() {
+            dropped_field = Some(name.to_owned());
+        }
         let mut all = all.iter_mut().zip(tasks);
         all.try_for_each(|(buckets, task)| buckets.add(&part, &|it| task.selects(it)))
     })?;
@@ -114,6 +118,16 @@ pub fn check_source(source: Source<'_>, tasks: &[Task<'_>]) -> Result<Vec<Report
     let mut reports = Vec::new();
     for (buckets, task) in all.into_iter().zip(tasks) {
         let mut report = check_buckets(buckets, task, deadline)?;
+        // The field may have the real key or answer, which a check in memory would notice.
+        if let Some(name) = dropped_field
+            .as_ref()
+            .filter(|_| report.verdict == Verdict::Invalid)
+        {
+            report = report.without_verdict(format!(
+                "the history is invalid if its field `{name}` does not matter, which a check from disk \
+                 cannot tell; remove the field, or raise the memory budget"
+            ));
+        }
         report.notes.extend_from_slice(&notes);
         report.figures.elapsed_ms = started.elapsed().as_secs_f64() * 1e3;
         reports.push(report);

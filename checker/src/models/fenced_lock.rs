@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::one_pass::{Entry, Tally, after_greatest, check_keys};
 use super::{Finding, Model, Operation, Weight};
-use crate::history::{Call, ValueId};
+use crate::history::{Call, History, Row, ValueId};
 use crate::options::operation::Format;
 use crate::sort::Sort;
 
@@ -55,7 +55,12 @@ pub const MODEL: Model = Model {
         )
         .counted("writes with an old token accepted"),
     ],
-    check: |history, options| check_keys(history, options, check_holders),
+    check: |history, options| {
+        if has_leases_without_times(history) {
+            return Err("leases with ttl_ms can only be checked if each op has a `time` in nanoseconds".into());
+        }
+        check_keys(history, options, check_holders)
+    },
     ..Model::DEFAULT
 };
 
@@ -70,6 +75,15 @@ const TOKEN: Format = Format::new(
     r#"{"token": 17}"#,
     |value| token_of(value).is_some(),
 );
+
+/// Readers give an op without a time its position instead. By that clock, no lease would ever expire.
+fn has_leases_without_times(history: &History) -> bool {
+    let has_ttl = |value| history.values().value(value)["ttl_ms"].is_u64();
+    let is_position = |(row, op): (usize, Row)| op.time <= history.index(row).max(row as u64);
+    history.len() > 1
+        && history.rows().enumerate().all(is_position)
+        && history.rows().any(|op| has_ttl(op.value))
+}
 
 /// The token of an argument or answer.
 fn token_of(value: &Value) -> Option<i64> {

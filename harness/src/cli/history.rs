@@ -13,6 +13,7 @@ use serde_json::Value;
 use super::check::{Reading, find, read};
 use super::generate::Generate;
 use super::{Context, Exit, UsageError};
+use crate::stderr::note;
 
 /// Generate, inspect, filter and convert histories
 #[derive(Debug, Args)]
@@ -141,6 +142,11 @@ impl Input {
         let format = output_format(to)?;
         let (mut writer, mut failure) = (None, None);
         let mut append = |part: History| -> io::Result<()> {
+            for field in part.ignored_fields().filter(|_| writer.is_none()) {
+                note(format_args!(
+                    "warning: the copy lacks the field `{field}`, which may change its verdict"
+                ));
+            }
             match &mut writer {
                 Some(writer) => writer,
                 None => writer.insert(Writer::create(to, format)?),

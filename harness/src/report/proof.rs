@@ -72,7 +72,9 @@ pub(super) fn proofs(report: &Report, nodes: &Nodes, faults: &[FaultView]) -> Ve
             orders: orders(report),
         }
     };
-    if report.anomalies.is_empty() {
+    if report.violations().next().is_none()
+        && (report.anomalies.is_empty() || !report.counterexample.is_empty())
+    {
         let ops = &report.counterexample;
         let title = if ops.is_empty() {
             "Details"

@@ -46,7 +46,7 @@ impl Timeline {
                 if !operations[invoked].is_open() {
                     slots[invoked] = free.pop().unwrap_or_else(|| {
                         width += 1;
-                        width as u16 - 1
+                        (width - 1) as u16
                     });
                 }
                 invoked += 1;
