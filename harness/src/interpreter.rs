@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use ordeal_checker::history::{Process, Type};
 use ordeal_system::generator::{Completion, Generator, Invocation, Pace, Slot};
+use ordeal_system::turns::next_turn;
 use ordeal_system::workload::Kind;
 use ordeal_system::{Answer, ClientFailure, Connection, Outcome};
 use serde::{Deserialize, Serialize};
@@ -68,8 +69,11 @@ const FAILURES_MAX: u32 = 5;
 
 /// Receives the operations of workers.
 pub trait Sink: Send + Sync {
-    /// Called before the request is sent.
-    fn invoke(&self, line: Line<'_>);
+    /// Called before the request is sent. Returns the time of the invocation.
+    fn invoke(&self, line: Line<'_>) -> u64;
+
+    /// Makes sure that the invocations up to a time are in the history even if this process is killed.
+    fn flush(&self, _time_ns: u64) {}
 
     /// Returns how long the process must wait before its next operation.
     fn complete(&self, line: Line<'_>, measurement: Measurement) -> Duration;
@@ -130,12 +134,16 @@ impl Recording {
 }
 
 impl Sink for Recording {
-    fn invoke(&self, line: Line<'_>) {
-        self.recorder.invoke(line);
+    fn invoke(&self, line: Line<'_>) -> u64 {
+        self.recorder.record(line)
+    }
+
+    fn flush(&self, time_ns: u64) {
+        self.recorder.flush(time_ns);
     }
 
     fn complete(&self, line: Line<'_>, measurement: Measurement) -> Duration {
-        self.count(self.recorder.complete(line), line, measurement);
+        self.count(self.recorder.record(line), line, measurement);
         Duration::ZERO
     }
 
@@ -265,7 +273,10 @@ impl Worker {
             ..Line::of(Process::Client(process as u32), kind, &invocation.f, value)
         };
         let start = due.unwrap_or_else(Instant::now);
-        sink.invoke(line(Type::Invoke, &invocation.value));
+        let time_ns = sink.invoke(line(Type::Invoke, &invocation.value));
+        // One write then serves the invocations of many workers.
+        next_turn().await;
+        sink.flush(time_ns);
         let answer = self.connection.call(process, invocation).await;
         let (outcome, value, error) = match self.result(invocation, &answer) {
             Ok(value) => (answer.outcome, value, answer.error.as_deref()),

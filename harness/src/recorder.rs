@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -23,7 +24,7 @@ use serde_json::Value;
 
 const SYNC_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Completions are buffered up to this size, or until the next invocation.
+/// Lines are buffered up to this size, or until they are flushed.
 const BUFFER_BYTES_MAX: usize = 64 << 10;
 
 /// A new segment begins at this size, after about 2.5 million operations.
@@ -33,6 +34,8 @@ const SEGMENT_BYTES: u64 = 512 << 20;
 pub struct Recorder {
     start: Instant,
     lines: Mutex<Lines>,
+    /// No line with an earlier time is left in the buffer.
+    written_ns: AtomicU64,
     /// Locked before `lines`.
     segments: Mutex<Segments>,
     /// The first error. Nothing is recorded after it, and the run must end.
@@ -136,6 +139,7 @@ impl Recorder {
                 current: None,
                 compressing: None,
             }),
+            written_ns: AtomicU64::new(0),
             error: OnceLock::new(),
         })
     }
@@ -160,28 +164,28 @@ impl Recorder {
         self.start.elapsed().as_nanos() as u64
     }
 
-    /// Records an invocation and passes it to the kernel.
-    pub fn invoke(&self, line: Line<'_>) {
-        self.append(line, true);
-    }
-
-    /// Records a completion. Returns its time.
-    pub fn complete(&self, line: Line<'_>) -> u64 {
-        self.append(line, false)
-    }
-
     /// Records an action of the nemesis. Returns its time.
     pub fn nemesis(&self, f: &str, value: &Value) -> u64 {
-        self.append(Line::of(Process::Nemesis, Type::Info, f, value), true)
+        let time_ns = self.record(Line::of(Process::Nemesis, Type::Info, f, value));
+        self.flush(time_ns);
+        time_ns
     }
 
-    fn append(&self, line: Line<'_>, flush: bool) -> u64 {
+    /// Passes all lines up to a time to the kernel, unless another caller has done so.
+    pub fn flush(&self, time_ns: u64) {
+        if time_ns >= self.written_ns.load(Ordering::Acquire) {
+            self.write(&mut self.lines());
+        }
+    }
+
+    /// Adds a line to the buffer. Returns its time.
+    pub fn record(&self, line: Line<'_>) -> u64 {
         let encoded = line.encode();
         let mut lines = self.lines();
         // Under the lock, so that times in the file never decrease.
         let time_ns = self.now_ns();
         lines.insert(time_ns, encoded);
-        if flush || lines.buffer.len() >= BUFFER_BYTES_MAX {
+        if lines.buffer.len() >= BUFFER_BYTES_MAX {
             self.write(&mut lines);
         }
         time_ns
@@ -212,6 +216,7 @@ impl Recorder {
             self.check(lines.file.write_all(&lines.buffer));
         }
         lines.buffer.clear();
+        self.written_ns.store(self.now_ns(), Ordering::Release);
     }
 
     fn check(&self, result: io::Result<()>) {
@@ -355,8 +360,8 @@ mod tests {
     #[test]
     fn an_invocation_is_written_before_its_request_is_sent() {
         let (recorder, written) = recorder();
-        recorder.complete(line(0));
-        recorder.invoke(line(1));
+        recorder.record(line(0));
+        recorder.flush(recorder.record(line(1)));
         assert_eq!(written(), ["0", "1"]);
     }
 
@@ -380,7 +385,7 @@ mod tests {
         recorder.segments().bytes_max = 200;
         let read = || read_file(folder.path(), ReadOptions::default());
         for process in 0..20 {
-            recorder.invoke(line(process));
+            recorder.record(line(process));
             recorder.sync();
             let history = read().unwrap();
             assert!(
@@ -403,7 +408,7 @@ mod tests {
     fn a_full_disk_is_reported() {
         let recorder = recorder().0;
         recorder.lines().file = Arc::new(File::options().write(true).open("/dev/full").unwrap());
-        recorder.invoke(line(0));
+        recorder.flush(recorder.record(line(0)));
         assert!(recorder.error().unwrap().contains("cannot write"));
     }
 }

@@ -4,11 +4,12 @@ pub mod generator;
 pub mod http;
 pub mod shipped;
 mod system;
+pub mod turns;
 pub mod workload;
 
 pub use system::{
     Answer, Change, ChangeStep, Client, ClientFailure, Configuration, Connection, Definition,
     Deployment, Engine, Exchange, Join, Members, Node, NodeUpload, Observation, Outcome, Probes,
-    RaftProbe, RaftState, Refusal, Session, StatusCondition, System, UNREADABLE_VALUE, check_parameters, compile,
-    find, find_program, injector, quorum,
+    RaftProbe, RaftState, Refusal, Session, StatusCondition, System, UNREADABLE_VALUE,
+    check_parameters, compile, find, find_program, injector, quorum,
 };

@@ -167,11 +167,12 @@ impl State {
 }
 
 impl Sink for Link {
-    fn invoke(&self, line: Line<'_>) {
+    fn invoke(&self, line: Line<'_>) -> u64 {
         let mut state = self.lock();
         let (clock, now) = state.read_clock();
         let time_ns = clock.earliest(now);
         state.send(&Event::Invoked(time_ns, line));
+        time_ns
     }
 
     fn complete(&self, line: Line<'_>, measurement: Measurement) -> Duration {

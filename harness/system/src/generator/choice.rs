@@ -38,7 +38,8 @@ impl Mix {
 /// A random choice among keys.
 #[derive(Debug, Clone)]
 pub struct Keys {
-    names: Arc<[Arc<str>]>,
+    prefix: String,
+    count: usize,
     /// Cumulative probabilities. Empty for a uniform distribution.
     shares: Arc<[f64]>,
 }
@@ -80,29 +81,28 @@ impl Keys {
             })
             .collect();
         Keys {
-            names: (0..count)
-                .map(|at| format!("{prefix}{at}").into())
-                .collect(),
+            prefix: prefix.to_owned(),
+            count,
             shares,
         }
     }
 
     pub fn count(&self) -> usize {
-        self.names.len()
+        self.count
     }
 
     pub fn name(&self, at: usize) -> Arc<str> {
-        Arc::clone(&self.names[at])
+        format!("{}{at}", self.prefix).into()
     }
 
     pub fn choose(&self, random: &mut ChaCha8Rng) -> usize {
         if self.shares.is_empty() {
-            return random.random_range(0..self.names.len());
+            return random.random_range(0..self.count);
         }
         let at: f64 = random.random();
         self.shares
             .partition_point(|share| *share <= at)
-            .min(self.names.len() - 1)
+            .min(self.count - 1)
     }
 }
 

@@ -21,6 +21,7 @@ use crate::generator::Invocation;
 use crate::http::{
     Address, Answer as HttpAnswer, Connection, Failure, Request as HttpRequest, ask,
 };
+use crate::turns::next_turn;
 
 /// The variables available in request templates.
 pub(super) const NAMES: [&str; 7] = [
@@ -194,9 +195,10 @@ impl HttpClient {
                 }
             }
         }
+        let scope = Arc::new(scope);
         let mut attempt = async || {
             let exchange = exchange.as_deref_mut();
-            self.attempt(operation, connection, address, scope.clone(), exchange)
+            self.attempt(operation, connection, address, &scope, exchange)
                 .await
         };
         let mut answer = attempt().await;
@@ -221,10 +223,10 @@ impl HttpClient {
         operation: &CompiledOperation,
         connection: &mut Connection,
         address: &Address,
-        scope: Scope,
+        scope: &Arc<Scope>,
         exchange: Option<&mut Exchange>,
     ) -> Answer {
-        let context = scope.clone().value();
+        let context = Value::from_dyn_object(Arc::clone(scope));
         let request = match operation.request.render(address, &context) {
             Ok(request) => request,
             Err(why) => {
@@ -236,7 +238,9 @@ impl HttpClient {
             }
         };
         let sent = exchange.is_some().then(|| request.clone());
+        next_turn().await;
         let response = connection.send(address, request, self.timeout).await;
+        next_turn().await;
         if let (Some(exchange), Some(request)) = (exchange, sent) {
             *exchange = describe(request, &response).await;
         }
@@ -248,7 +252,7 @@ impl HttpClient {
         let status = response.status;
         let mut answer = operation
             .rules
-            .apply(&self.system, &scope.with_response(response));
+            .apply(&self.system, &Arc::clone(scope).with_response(response));
         answer.unavailable = status >= 500 || answer.refusal.is_some();
         answer
     }

@@ -515,7 +515,16 @@ mod tests {
     #[test]
     fn a_top_level_folder_is_never_a_data_folder() {
         assert!(is_safe_to_empty("/srv/db/"));
-        for folder in ["/var/lib/", "/home/me", "/var", "/var/", "//", "/./var", "/var/x/..", "var/lib/x"] {
+        for folder in [
+            "/var/lib/",
+            "/home/me",
+            "/var",
+            "/var/",
+            "//",
+            "/./var",
+            "/var/x/..",
+            "var/lib/x",
+        ] {
             assert!(!is_safe_to_empty(folder), "{folder}");
         }
     }

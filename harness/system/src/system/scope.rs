@@ -5,7 +5,6 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
-use http::HeaderMap;
 use minijinja::value::{Object, Value};
 
 use crate::http::Answer;
@@ -15,8 +14,13 @@ pub(super) struct Scope {
     /// Parameters overridden by the workload.
     with: Arc<[(String, Value)]>,
     own: Vec<(&'static str, Value)>,
-    headers: HeaderMap,
-    body: Vec<u8>,
+}
+
+/// A scope with the variables of a response.
+#[derive(Debug)]
+struct ResponseScope {
+    request: Arc<Scope>,
+    response: Answer,
     json: OnceLock<Value>,
     text: OnceLock<Value>,
 }
@@ -25,7 +29,7 @@ impl Scope {
     pub(super) fn new(with: &Arc<[(String, Value)]>) -> Scope {
         Scope {
             with: Arc::clone(with),
-            ..Scope::default()
+            own: Vec::with_capacity(8),
         }
     }
 
@@ -35,13 +39,13 @@ impl Scope {
     }
 
     /// Adds the variables of a response: `status`, `headers`, `json` and `text`.
-    pub(super) fn with_response(mut self, response: Answer) -> Value {
-        self.set("status", response.status);
-        self.headers = response.headers;
-        self.body = response.body;
-        self.json = OnceLock::new();
-        self.text = OnceLock::new();
-        self.value()
+    pub(super) fn with_response(self: Arc<Self>, response: Answer) -> Value {
+        Value::from_object(ResponseScope {
+            request: self,
+            response,
+            json: OnceLock::new(),
+            text: OnceLock::new(),
+        })
     }
 
     pub(super) fn value(self) -> Value {
@@ -52,38 +56,47 @@ impl Scope {
 impl Object for Scope {
     fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
         let name = key.as_str()?;
-        if let Some((_, value)) = self.own.iter().rev().find(|(own, _)| *own == name) {
-            return Some(value.clone());
-        }
-        match name {
-            "json" if !self.body.is_empty() => {
-                let parse = || serde_json::from_slice(&self.body).unwrap_or(Value::UNDEFINED);
+        let with = self.with.iter().map(|(name, value)| (name.as_str(), value));
+        let own = self.own.iter().map(|(name, value)| (*name, value));
+        let (_, value) = with.chain(own).rfind(|(known, _)| *known == name)?;
+        Some(value.clone())
+    }
+}
+
+impl Object for ResponseScope {
+    fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
+        let Answer {
+            status,
+            headers,
+            body,
+            ..
+        } = &self.response;
+        match key.as_str()? {
+            "status" => Some((*status).into()),
+            "json" => {
+                let parse = || serde_json::from_slice(body).unwrap_or(Value::UNDEFINED);
                 Some(self.json.get_or_init(parse).clone())
             }
             "headers" => {
-                let headers = self.headers.iter().map(|(name, value)| {
+                let headers = headers.iter().map(|(name, value)| {
                     let value = String::from_utf8_lossy(value.as_bytes());
                     (name.as_str().to_owned(), Value::from(value))
                 });
                 Some(headers.collect::<BTreeMap<_, _>>().into())
             }
             "text" => {
-                let read = || Value::from(String::from_utf8_lossy(&self.body));
+                let read = || Value::from(String::from_utf8_lossy(body));
                 Some(self.text.get_or_init(read).clone())
             }
-            _ => {
-                let mut with = self.with.iter().rev();
-                let (_, value) = with.find(|(own, _)| own == name)?;
-                Some(value.clone())
-            }
+            _ => self.request.get_value(key),
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use http::HeaderValue;
     use http::header::LOCATION;
+    use http::{HeaderMap, HeaderValue};
 
     use super::*;
 
@@ -92,7 +105,7 @@ mod tests {
         let with: Arc<[_]> = Arc::new([("key".into(), 1.into()), ("reads".into(), 2.into())]);
         let mut scope = Scope::new(&with);
         scope.set("key", "k");
-        let value = scope.with_response(Answer {
+        let value = Arc::new(scope).with_response(Answer {
             status: 200,
             headers: HeaderMap::from_iter([(LOCATION, HeaderValue::from_static("http://n2/"))]),
             _memory: None,

@@ -107,7 +107,9 @@ impl Sessions {
         let response = connection.send(address, request, self.timeout).await;
         let response = response.map_err(|failure| failure.to_string())?;
         let status = response.status;
-        let id = self.id.eval(&Scope::default().with_response(response))?;
+        let id = self
+            .id
+            .eval(&Arc::new(Scope::default()).with_response(response))?;
         if id.is_undefined() || id.is_none() {
             return Err(format!(
                 "the response with status {status} has no session id"

@@ -14,7 +14,7 @@ pub(super) struct Registers {
     mix: Mix,
     keys: Keys,
     values: Unique,
-    /// The value that this process last saw, by key.
+    /// The value that this process last saw, by key. Empty if it never needs them for a `cas`.
     seen: Vec<Value>,
     /// The key of the last operation.
     at: usize,
@@ -23,11 +23,12 @@ pub(super) struct Registers {
 impl Registers {
     pub(super) fn new(context: GeneratorContext<'_>) -> Registers {
         let keys = context.keys();
+        let has_cas = context.load.kind.needs(context.load).any(|f| f == "cas");
         Registers {
             random: context.random(),
             mix: context.mix(),
             values: Unique::new(context.slot),
-            seen: vec![Value::Null; keys.count()],
+            seen: vec![Value::Null; if has_cas { keys.count() } else { 0 }],
             keys,
             at: 0,
         }
@@ -47,10 +48,10 @@ impl Generator for Registers {
     }
 
     fn completed(&mut self, invocation: &Invocation, completion: Completion<'_>) {
-        let Completion::Ok(value) = completion else {
+        let (Completion::Ok(value), Some(seen)) = (completion, self.seen.get_mut(self.at)) else {
             return;
         };
-        self.seen[self.at] = match invocation.f.as_ref() {
+        *seen = match invocation.f.as_ref() {
             "cas" => invocation.value[1].clone(),
             _ => value.clone(),
         };
