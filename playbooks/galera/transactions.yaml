@@ -22,9 +22,10 @@ time: {before: 3s, during: "${during}", after: 8s}
 workloads:
   - {kind: append, clients: 2n, level: "${level}"}
 faults:
-  - {kill: one, every: 10s ± 2s, for: 1s}
-  - {partition: minority, every: 10s ± 2s, for: 4s}
-  - {kill: all, at: 16s, for: 1s}
+  # Galera restarts by itself only if it was whole when all nodes ended, and is not disturbed meanwhile.
+  - {partition: minority, at: 1s, for: 4s}
+  - {kill: one, at: 8s, for: 1s, after: ready}
+  - {kill: all, at: 16s, for: 1s, after: ready}
 expect:
   ok: {during: {txn: 100}}
   faults: {kill: 1}

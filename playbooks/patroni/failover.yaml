@@ -15,12 +15,15 @@ faults:
   - partition: leader
     every: 20s
     for: 10s
+    after: leader
   - kill: leader
     every: 20s
     for: 10s
+    after: leader
   - pause: leader
     every: 20s
     for: 10s
+    after: leader
 expect:
   ok: {during: {txn: 100}}
   faults: {partition: 1, kill: 1}
