@@ -1,5 +1,6 @@
 //! Pairs each invocation with its completion.
 
+use std::hint::select_unpredictable;
 use std::ops::Range;
 
 use hashbrown::HashMap;
@@ -7,7 +8,6 @@ use hashbrown::HashMap;
 use super::columns::History;
 use super::error::HistoryError;
 use super::op::{Process, Type};
-use super::values::ValueId;
 use crate::parallel;
 
 /// The outcome of a call.
@@ -109,15 +109,22 @@ impl Last {
     const NONE: u32 = u32::MAX;
     const LOW_MAX: u32 = 1 << 22;
 
+    #[inline]
     fn slot(&mut self, process: u32) -> &mut u32 {
+        if (process as usize) < self.low.len() {
+            return &mut self.low[process as usize];
+        }
+        self.other_slot(process)
+    }
+
+    #[cold]
+    fn other_slot(&mut self, process: u32) -> &mut u32 {
         if process >= Self::LOW_MAX {
             return self.high.entry(process).or_insert(Self::NONE);
         }
         let at = process as usize;
-        if at >= self.low.len() {
-            self.low
-                .resize((at + 1).next_power_of_two().max(64), Self::NONE);
-        }
+        self.low
+            .resize((at + 1).next_power_of_two().max(64), Self::NONE);
         &mut self.low[at]
     }
 }
@@ -174,11 +181,19 @@ impl History {
     fn pair(&self, rows: Range<usize>, last: &mut Last) -> Part {
         let (start, processes) = (rows.start, &self.process_column()[rows.clone()]);
         let mut part = Part {
-            calls: Vec::with_capacity(rows.len() / 2 + 1),
+            calls: vec![
+                Call {
+                    invoke: 0,
+                    complete: Call::OPEN
+                };
+                rows.len()
+            ],
             leading: Vec::new(),
             open: Vec::new(),
             mismatch: None,
         };
+        let mut count = 0;
+        // Nothing branches on `begins`, which the processor cannot predict.
         for (row, &process) in rows.zip(processes) {
             if process == Process::NEMESIS {
                 continue;
@@ -187,29 +202,23 @@ impl History {
             // ignored.
             let slot = last.slot(process);
             let number = (*slot as usize).wrapping_sub(start);
-            let known = part.calls.get_mut(number);
             let begins = self.begins(row);
-            match known {
+            match part.calls[..count].get_mut(number) {
                 None => part.leading.push(row as u32),
                 Some(call) => {
-                    let open = call.completion().is_none().then_some(*call);
-                    if let Err(mismatch) = self.follows(row, open) {
-                        part.mismatch = Some(mismatch);
+                    let is_open = call.complete == Call::OPEN;
+                    if !select_unpredictable(is_open, self.completes(row, *call), begins) {
+                        part.mismatch = Some(self.mismatch(row, is_open.then_some(*call)));
                         break;
                     }
-                    if !begins {
-                        call.complete = row as u32;
-                    }
+                    call.complete = select_unpredictable(begins, call.complete, row as u32);
                 }
             }
-            if begins {
-                *slot = (start + part.calls.len()) as u32;
-                part.calls.push(Call {
-                    invoke: row as u32,
-                    complete: Call::OPEN,
-                });
-            }
+            part.calls[count].invoke = row as u32;
+            *slot = select_unpredictable(begins, (start + count) as u32, *slot);
+            count += usize::from(begins);
         }
+        part.calls = part.calls[..count].to_vec();
         let open = part.calls.iter().zip(0..);
         let open = open.filter(|(call, _)| call.completion().is_none());
         part.open = open.map(|(_, number)| number).collect();
@@ -250,27 +259,19 @@ impl History {
 
     /// Checks that an op can follow what its process did before. `open` is its open call.
     fn follows(&self, row: usize, open: Option<Call>) -> Result<(), HistoryError> {
-        let tags = self.tag_column();
-        let fits = match open {
-            Some(call) => {
-                let invoke = call.invoke as usize;
-                !self.begins(row)
-                    && tags[invoke] >> 2 == tags[row] >> 2
-                    && self.same_key(invoke, row)
-            }
-            None => self.begins(row),
-        };
-        if fits {
+        if open.map_or(self.begins(row), |call| self.completes(row, call)) {
             Ok(())
         } else {
             Err(self.mismatch(row, open))
         }
     }
 
-    /// True unless an invocation and its completion name different keys.
-    fn same_key(&self, invoke: usize, complete: usize) -> bool {
-        let [one, other] = [invoke, complete].map(|row| self.key_column()[row]);
-        one == other || one == ValueId::NULL || other == ValueId::NULL
+    /// True if a row is a completion with the function of a call, and with no other key.
+    #[inline]
+    fn completes(&self, row: usize, call: Call) -> bool {
+        let (invoke, tags, keys) = (call.invoke as usize, self.tag_column(), self.key_column());
+        let same_key = (keys[invoke] == keys[row]) | keys[invoke].is_null() | keys[row].is_null();
+        !self.begins(row) & (tags[invoke] >> 2 == tags[row] >> 2) & same_key
     }
 
     #[cold]

@@ -265,6 +265,7 @@ impl History {
     }
 
     /// One op, borrowed.
+    #[inline]
     pub fn row(&self, row: usize) -> Row<'_> {
         let tag = self.tag[row];
         Row {

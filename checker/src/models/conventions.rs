@@ -9,6 +9,10 @@ use std::borrow::Cow;
 use super::{Model, Operation, misread};
 use crate::history::fields::is_transaction;
 use crate::history::{Call, Extent, History, Outcome, Process, Type};
+use crate::parallel;
+
+/// The number of rows that a thread scans at a time.
+const PART_ROWS: usize = 1 << 17;
 
 /// The history as the model expects it. Also returns the row of the first operation that may have
 /// written an unknown value, because it has neither an argument nor an answer.
@@ -88,17 +92,50 @@ fn has_blanks(history: &History, operations: &[Option<&Operation>]) -> bool {
         ]
     });
     let needs_value: Vec<bool> = needs_value.collect();
-    let rows = history.tag_column().iter().zip(history.value_column());
-    let lacks_value = rows.fold(false, |any, (&tag, value)| {
-        any | (needs_value[usize::from(tag)] & value.is_null())
+    let parts = parallel::map(history.len().div_ceil(PART_ROWS), &|part| {
+        let rows = part * PART_ROWS..history.len().min((part + 1) * PART_ROWS);
+        let (mut lacks_value, mut has_key, mut lacks_key) = (false, false, false);
+        for (&tag, value) in history.tag_column()[rows.clone()]
+            .iter()
+            .zip(&history.value_column()[rows.clone()])
+        {
+            lacks_value |= needs_value[usize::from(tag)] & value.is_null();
+        }
+        for (key, &process) in history.key_column()[rows.clone()]
+            .iter()
+            .zip(&history.process_column()[rows])
+        {
+            has_key |= !key.is_null();
+            lacks_key |= key.is_null() && process != Process::NEMESIS;
+        }
+        [lacks_value, has_key, lacks_key]
     });
-    let (mut has_key, mut lacks_key) = (false, false);
-    for (key, &process) in history.key_column().iter().zip(history.process_column()) {
-        has_key |= !key.is_null();
-        lacks_key |= key.is_null() && process != Process::NEMESIS;
+    let [lacks_value, has_key, lacks_key] = [0, 1, 2].map(|at| parts.iter().any(|it| it[at]));
+    lacks_value || (has_key && lacks_key) || has_blank_cas(history)
+}
+
+/// False if the nulls in all `cas` operations are old values that their completions repeat. These
+/// stand for an empty register.
+fn has_blank_cas(history: &History) -> bool {
+    /// The completion is looked for within this many rows.
+    const DISTANCE_MAX: usize = 1 << 13;
+    if history.functions().iter().all(|f| f != "cas") || !history.values().contain_null() {
+        return false;
     }
-    let has_cas = history.functions().iter().any(|f| f == "cas");
-    lacks_value || (has_key && lacks_key) || (has_cas && history.values().contain_null())
+    let (values, processes) = (history.value_column(), history.process_column());
+    let is_blank = |row: usize| {
+        let json = history.values().json_bytes(values[row]).unwrap_or_default();
+        if !json.contains(&b'n') || history.row(row).type_ != Type::Invoke {
+            return false;
+        }
+        let mut later = processes[row + 1..].iter().take(DISTANCE_MAX);
+        let distance = later.position(|process| *process == processes[row]);
+        json.ends_with(b"null]") || distance.is_none_or(|it| values[row + 1 + it] != values[row])
+    };
+    let parts = parallel::map(history.len().div_ceil(PART_ROWS), &|part| {
+        (part * PART_ROWS..history.len().min((part + 1) * PART_ROWS)).any(is_blank)
+    });
+    parts.contains(&true)
 }
 
 /// Completes one op of a successful operation from the other. Returns true if that was its

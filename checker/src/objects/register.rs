@@ -88,6 +88,7 @@ impl<'a> Decoder<'a> {
     ///
     /// # Errors
     /// If the call is not understood. The error describes the expected form.
+    #[inline]
     pub(crate) fn decode(&self, call: Call) -> Result<Option<Operation>, String> {
         let (tags, values) = (self.history.tag_column(), self.history.value_column());
         let outcome = call.outcome(self.history);
@@ -109,7 +110,17 @@ impl<'a> Decoder<'a> {
                 action,
             }));
         }
-        let argument = values[call.invoke as usize];
+        self.decode_other(call, function, outcome)
+    }
+
+    #[inline(never)]
+    fn decode_other(
+        &self,
+        call: Call,
+        function: Function,
+        outcome: Outcome,
+    ) -> Result<Option<Operation>, String> {
+        let argument = self.history.value_column()[call.invoke as usize];
         let action = match function {
             Function::Read => return Ok(None),
             Function::Write | Function::Unknown if outcome == Outcome::Fail => return Ok(None),

@@ -28,6 +28,7 @@ impl<'a> Token<'a> {
     }
 
     /// The number at the start of a text, unless it has too many digits.
+    #[inline]
     pub(crate) fn leading_number(text: &'a [u8]) -> Option<Self> {
         let (mut number, mut length) = (0, 0);
         while let Some(digit) = text.get(length).map(|byte| byte.wrapping_sub(b'0'))

@@ -64,6 +64,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Takes this text if it comes next, without skipping white space.
+    #[inline]
     pub(crate) fn take_text(&mut self, text: &[u8]) -> bool {
         let found = self.text[self.at..].starts_with(text);
         self.at += if found { text.len() } else { 0 };
@@ -102,6 +103,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Takes the next JSON value, with its number if it is a small one.
+    #[inline]
     pub(crate) fn token(&mut self) -> Result<Token<'a>, Malformed> {
         if let Some(number) = Token::leading_number(&self.text[self.at..]) {
             let end = self.at + number.text.len();

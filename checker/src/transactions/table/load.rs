@@ -139,6 +139,7 @@ impl<'a> Batch<'a> {
                 self.asked.clear();
                 // An invocation that is not a transaction is ignored.
                 if asked.starts_with(b"[")
+                    && !micro_op::is_blank_copy(data, asked, json, &self.ops[start..])
                     && micro_op::parse(data, status, asked, &mut self.asked).is_ok()
                     && !micro_op::answers(&self.asked, &self.ops[start..])
                 {

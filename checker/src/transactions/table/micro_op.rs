@@ -51,6 +51,28 @@ pub(crate) fn answers(asked: &[ParsedOp], completed: &[ParsedOp]) -> bool {
         })
 }
 
+/// True if an invocation is the text of its completion with null for each answer. This implies
+/// [`answers`], and saves parsing the invocation. `ops` must have been parsed from `completed`.
+pub(crate) fn is_blank_copy(
+    data: Data,
+    mut asked: &[u8],
+    completed: &[u8],
+    ops: &[ParsedOp],
+) -> bool {
+    let brackets = usize::from(data == Data::Lists);
+    let reads = ops.iter().filter(|op| op.kind == OpKind::Read);
+    let mut compared = 0;
+    for answer in reads.filter_map(|op| op.value) {
+        let start = answer.text.as_ptr().addr() - completed.as_ptr().addr();
+        let rest = asked.strip_prefix(&completed[compared..start - brackets]);
+        let Some(rest) = rest.and_then(|rest| rest.strip_prefix(b"null")) else {
+            return false;
+        };
+        (asked, compared) = (rest, start + answer.text.len() + brackets);
+    }
+    *asked == completed[compared..]
+}
+
 fn parse_op<'a>(
     data: Data,
     status: Status,
@@ -77,17 +99,21 @@ fn parse_op<'a>(
 /// Parses the function name and the comma after it.
 fn parse_kind(data: Data, cursor: &mut Cursor) -> Result<OpKind, Malformed> {
     let (write, expected): (&[u8], _) = match data {
-        Data::Lists => (b"\"append\",", "\"append\" or \"r\" before this"),
-        Data::Registers => (b"\"w\",", "\"w\" or \"r\" before this"),
+        Data::Lists => (b"\"append\"", "\"append\" or \"r\" before this"),
+        Data::Registers => (b"\"w\"", "\"w\" or \"r\" before this"),
     };
     if cursor.take_text(b"\"r\",") {
         return Ok(OpKind::Read);
     }
-    if cursor.take_text(write) {
+    // Comparisons with constants are inlined.
+    let is_write = match data {
+        Data::Lists => cursor.take_text(b"\"append\","),
+        Data::Registers => cursor.take_text(b"\"w\","),
+    };
+    if is_write {
         return Ok(OpKind::Write);
     }
     // The slow path allows white space.
-    let write = &write[..write.len() - 1];
     let kind = match cursor.value()? {
         b"\"r\"" => OpKind::Read,
         word if word == write => OpKind::Write,
