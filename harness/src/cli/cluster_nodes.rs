@@ -8,7 +8,6 @@ use futures::future::{join_all, try_join_all};
 use ordeal_control::Call;
 use ordeal_control::cluster::Host;
 use ordeal_control::daemon::Daemon;
-use ordeal_system::Configuration;
 use serde_json::{Value, json};
 
 use super::operate::{Command, authorize, hosts};
@@ -120,8 +119,11 @@ impl<'a> Command<'a> {
             hosts(self.operator.cluster, nodes)?
         };
         let daemons = self.daemons_on(hosts).await?;
-        let now = self.operator.configuration().await;
-        let now = now.filter(Configuration::has_quorum);
+        let seen = self.operator.observe().await;
+        // The configuration is that of the first group. A node may be a member of others.
+        let now = seen
+            .configuration
+            .filter(|now| now.has_quorum() && seen.groups <= 1);
         let needed = |host: &Host| now.as_ref().is_none_or(|now| now.contains(&host.name));
         let needed = daemons.iter().filter(|(host, _)| needed(host));
         let needed: Vec<&Host> = needed.map(|(host, _)| *host).collect();

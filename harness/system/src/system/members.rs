@@ -183,6 +183,7 @@ impl Members {
                 .map(|leads| self.lags_in(&leads.answer))
                 .unwrap_or_default(),
             responding,
+            groups: groups.len(),
             configuration,
             leader,
             leaders,
@@ -523,6 +524,8 @@ pub struct Observation {
     pub configuration: Option<Configuration>,
     /// The leader according to most members. With several groups, that of the first one that has one.
     pub leader: Option<String>,
+    /// The number of Raft groups or streams.
+    pub groups: usize,
     /// The leaders of all groups.
     pub leaders: Vec<String>,
     /// How many log entries each node lacks, as far as the leader reports it.
