@@ -64,11 +64,7 @@ impl Server {
         let (inbox, inbox_receiver) = Inbox::new(groups.clone(), incarnation);
         let options = TransportOptions {
             id: config.id,
-            // Nodes with different numbers of groups would look for a key in different ones.
-            cluster: match config.groups {
-                1 => config.cluster.clone(),
-                groups => format!("{} with {groups} groups", config.cluster),
-            },
+            cluster: cluster_name(config),
             process: rand::random(),
             lineage: identity.lineage,
             secrets,
@@ -170,6 +166,14 @@ impl Server {
         let wal = self.wal;
         tokio::task::spawn_blocking(move || wal.close()).await?;
         Ok(())
+    }
+}
+
+/// The name that peers must share. It includes the number of groups, which decides where a key is.
+fn cluster_name(config: &Config) -> String {
+    match config.groups {
+        1 => config.cluster.clone(),
+        groups => format!("{} with {groups} groups", config.cluster),
     }
 }
 

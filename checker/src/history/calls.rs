@@ -268,6 +268,7 @@ impl History {
 
     /// True if a row is a completion with the function of a call, and with no other key.
     #[inline]
+    #[expect(clippy::needless_bitwise_bool, reason = "avoids branches")]
     fn completes(&self, row: usize, call: Call) -> bool {
         let (invoke, tags, keys) = (call.invoke as usize, self.tag_column(), self.key_column());
         let same_key = (keys[invoke] == keys[row]) | keys[invoke].is_null() | keys[row].is_null();
