@@ -5,6 +5,6 @@ about: >-
   run must be invalid.
 
 include: [../galera/transactions.yaml]
-parameters: {flush_log: 0}
+parameters: {flush_log: 0, during: 25s}
 faults:
   - {kill: all, at: [2s, 16s], for: 1s}

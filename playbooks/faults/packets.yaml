@@ -6,7 +6,7 @@ parameters: {system: raft-node}   # try `--set system=etcd`
 
 system: {use: "${system}"}
 nodes: 3
-time: {before: 2s, during: 18s, after: 5s}
+time: {before: 2s, during: 24s, after: 5s}
 workloads:
   - {kind: register, clients: 2n, readers: 1n, keys: 5, rate: 100/s}
 faults:

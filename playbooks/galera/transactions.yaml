@@ -9,7 +9,7 @@ parameters:
   sync_wait: 15
   flush_log: 1
   level: snapshot-isolation
-  during: 25s
+  during: 35s
 
 system:
   use: galera

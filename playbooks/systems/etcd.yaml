@@ -7,6 +7,7 @@ about: >-
 parameters:
   serializable: false
   release: null                 # use the etcd of this Debian release: `trixie` has 3.5
+  failpoints: ""                # build etcd with gofail, and set these; see etcd/failpoints.yaml
   client_port: 2379
   peer_port: 2380
   heartbeat_ms: 50
@@ -14,14 +15,23 @@ parameters:
 
 install:
   packages: {etcd-server: etcd}
+  build:
+    when: failpoints
+    packages:
+      golang-go: go
+      golang-etcd-server-dev: /usr/share/gocode/src/go.etcd.io/etcd
+      golang-github-etcd-io-gofail: gofail
+      golang-github-etcd-io-gofail-dev: /usr/share/gocode/src/go.etcd.io/gofail
+    commands: [[sh, etcd-gofail.sh, build/etcd]]
   upload:
+    - {when: failpoints, from: ./build/etcd, to: /var/lib/ordeal/bin/etcd}
     - {when: release, package: "etcd-server/{{ release }}", from: usr/bin/etcd, to: /var/lib/ordeal/bin/etcd}
 
 data: [/var/lib/ordeal/etcd]
 
 daemon:
   argv:
-    - "{{ '/var/lib/ordeal/bin/etcd' if release else 'etcd' }}"
+    - "{{ '/var/lib/ordeal/bin/etcd' if release or failpoints else 'etcd' }}"
     - --name={{ node.name }}
     - --data-dir=/var/lib/ordeal/etcd
     - --listen-client-urls=http://{{ node.address }}:{{ client_port }}
@@ -36,6 +46,7 @@ daemon:
     - --election-timeout={{ election_ms }}
     - --logger=zap
     - --log-outputs=stderr
+  env: {GOFAIL_FAILPOINTS: "{{ failpoints }}"}
   log: /var/log/ordeal-etcd.log
 
 messages: {ports: ["{{ peer_port }}"]}

@@ -108,6 +108,30 @@ fn a_jump_reaches_children_and_restarts_but_not_the_monotonic_clock() {
 }
 
 #[test]
+fn a_jump_reaches_a_statically_linked_go_program() {
+    let Some(injector) = Injector::start() else {
+        return;
+    };
+    if !injector
+        .shell("go version")
+        .output()
+        .unwrap()
+        .status
+        .success()
+    {
+        return injector::skip("needs the package golang-go");
+    }
+    let source =
+        r#"package main; import ("fmt"; "time"); func main() { fmt.Print(time.Now().UnixNano()) }"#;
+    std::fs::write(injector.top.path().join("now.go"), source).unwrap();
+    injector::succeed(&mut injector.shell("CGO_ENABLED=0 GOCACHE=$PWD/cache go build now.go"));
+    injector.add("1", &json!({"clock": {"jump_ms": 3_600_000}}));
+    let before = real(CLOCK_REALTIME);
+    let seen = injector.ask(&["exec", "./now"]).parse::<f64>().unwrap() / 1e9 - 3600.0;
+    assert!((before - EPSILON..real(CLOCK_REALTIME) + EPSILON).contains(&seen));
+}
+
+#[test]
 fn absolute_deadlines_are_neither_early_nor_a_day_late() {
     let Some(injector) = Injector::start() else {
         return;

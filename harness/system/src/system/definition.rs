@@ -106,6 +106,9 @@ pub struct Build {
     pub packages: BTreeMap<String, String>,
     /// The commands. They run in the folder of the system file.
     pub commands: Vec<Vec<Argument>>,
+    /// An expression. Nothing is built if it is false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub when: Option<String>,
 }
 
 /// A file to copy to each node.

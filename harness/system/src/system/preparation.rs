@@ -24,7 +24,16 @@ impl System {
     /// long. The nodes of a lab use this machine's packages; other hosts install their own.
     pub fn prepare_machine(&self, kind: Kind, progress: &dyn Fn(&str)) -> Result<()> {
         let install = &self.definition.install;
-        if let Some(build) = &install.build {
+        let when = install
+            .build
+            .as_ref()
+            .and_then(|build| build.when.as_deref());
+        let is_built = self
+            .engine
+            .evaluate(when.unwrap_or("true"), &Value::from(()));
+        let is_built = is_built.map_err(|why| anyhow!("install: build: when: {why}"))?;
+        let build = install.build.as_ref().filter(|_| is_built.is_true());
+        if let Some(build) = build {
             install_missing(&build.packages, progress)?;
         }
         if kind == Kind::Lab {
@@ -40,10 +49,11 @@ impl System {
             }
         }
         self.prepare_clients(progress)?;
-        for command in install.build.iter().flat_map(|build| &build.commands) {
+        for command in build.iter().flat_map(|build| &build.commands) {
             let argv = argument::render(&self.engine, command, &Value::from(()));
             let argv = argv.map_err(|why| anyhow!("install: build: {why}"))?;
             let argv: Vec<&str> = argv.iter().map(String::as_str).collect();
+            progress(&format!("build: {}", argv.join(" ")));
             run(&argv, &self.folder)?;
         }
         Ok(())
