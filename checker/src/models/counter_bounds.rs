@@ -30,7 +30,7 @@ pub const MODEL: Model = Model {
     findings: &[Finding::new(
         Weight::Final,
         "out-of-bounds",
-        "a read answered {value}; with what was added by then it must be from {least} to {most}",
+        "a read returned {value}, but the adds so far allow only values from {least} to {most}",
     )
     .counted("reads out of bounds")],
     check: |history, options| check_keys(history, options, check_bounds),

@@ -65,8 +65,9 @@ pub const MODEL: Model = Model {
 pub(super) const INCONSISTENT_OFFSET: Finding = Finding::new(
     Weight::Final,
     "inconsistent-offset",
-    "offset {offset} has both {value} and {other}",
-);
+    "offset {offset} has two values, {value} and {other}",
+)
+.counted("offset conflicts");
 pub(super) const DUPLICATE: Finding = Finding::new(
     Weight::Final,
     "duplicate",

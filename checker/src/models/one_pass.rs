@@ -280,7 +280,7 @@ impl<'a> Tally<'a> {
             .filter(|found| found.count > 1 && self.history.extent == Extent::Whole);
         let count = worst.map(|worst| {
             let count = integer::with_commas(worst.count);
-            format!("{count} {}, such as: ", worst.finding.plural)
+            format!("{count} {}; for example, ", worst.finding.plural)
         });
         let mut report = Report::new(self.options.model.name, verdict);
         report.figures.ops = self.operations;

@@ -28,7 +28,7 @@ pub const MODEL: Model = Model {
         Finding::new(
             Weight::AtTheEnd,
             "lost",
-            "element {element} was in the set, and the last reads, which began {after_ms} ms later, miss it",
+            "element {element} was added but is missing from the last read",
         )
         .counted("acknowledged elements lost"),
         Finding::new(
@@ -46,7 +46,7 @@ pub const MODEL: Model = Model {
         Finding::new(
             Weight::Remark,
             "stale",
-            "element {element} was in the set, a read that began {after_ms} ms later misses it, and later ones see it",
+            "element {element} was missing from a read {after_ms} ms after it was added, but appeared later",
         ),
     ],
     check: |history, options| {

@@ -28,7 +28,7 @@ pub const MODEL: Model = Model {
         Finding::new(
             Weight::AtTheEnd,
             "lost",
-            "item {item} was enqueued {put} times and came out {taken} times",
+            "item {item} is missing (enqueued: {put}, dequeued: {taken})",
         )
         .counted("acknowledged items lost"),
         Finding::new(

@@ -11,10 +11,11 @@ use super::axis::{clip, duration_ns, moment_ns};
 use super::faults::FaultView;
 use super::nodes::Nodes;
 use super::proof::{evidence, last_response};
-use crate::verdict::{CRASHES, DaemonExit, Property};
+use crate::verdict::{AVAILABILITY, CRASHES, DaemonExit, INVARIANTS, Property, REPLICAS};
 
 const VALUE_BYTES_MAX: usize = 40;
 const FAULTS_NAMED: usize = 3;
+const ANSWERS_NAMED: usize = 3;
 
 /// The circumstances of a violation, in words.
 #[derive(Clone, Debug, Serialize, JsonSchema)]
@@ -35,6 +36,7 @@ impl Circumstances {
         exits: &[DaemonExit],
         nodes: &Nodes,
         faults: &[FaultView],
+        end_ns: u64,
     ) -> Option<Self> {
         if property.name == CRASHES {
             let is_named = |exit: &&DaemonExit| property.reason.contains(&exit.node);
@@ -43,10 +45,13 @@ impl Circumstances {
                 .find(is_named)
                 .map(|exit| Self::of_crash(exit, faults));
         }
+        let cluster = Cluster { nodes, faults };
+        if [AVAILABILITY, INVARIANTS, REPLICAS].contains(&property.name.as_str()) {
+            return Some(Self::of_observation(property, &cluster, end_ns));
+        }
         let report = &property.report;
         let (ops, last) = (evidence(report), last_response(report)?);
         let since_ns = ops.iter().map(|op| op.time).min()?;
-        let cluster = Cluster { nodes, faults };
         let worst = report.anomalies.first();
         let (nodes, faults) = if worst.is_some_and(|anomaly| anomaly.name == "lost") {
             (
@@ -66,6 +71,25 @@ impl Circumstances {
             since_ns,
             proven_ns: last.time,
         })
+    }
+
+    /// A violation that the harness observed itself. Its proof has no operations.
+    fn of_observation(property: &Property, cluster: &Cluster<'_>, end_ns: u64) -> Self {
+        let first = property.report.anomalies.first();
+        let time_ns = first.and_then(crate::verdict::proven_ns).unwrap_or(end_ns);
+        let (time, named) = (moment_ns(time_ns), cluster.named_in(&property.reason));
+        // Any earlier fault may have damaged a node's state.
+        let (nodes, faults_since_ns) = match property.name.as_str() {
+            AVAILABILITY => (cluster.outage(time_ns), time_ns),
+            REPLICAS => (format!("Found by comparing {named} after the run."), 0),
+            _ => (format!("Found in the state of {named} at {time}."), 0),
+        };
+        Self {
+            nodes,
+            faults: faults_before(faults_since_ns, time_ns, cluster.faults),
+            since_ns: time_ns,
+            proven_ns: time_ns,
+        }
     }
 
     fn of_crash(exit: &DaemonExit, faults: &[FaultView]) -> Self {
@@ -96,15 +120,50 @@ struct Cluster<'a> {
 impl Cluster<'_> {
     /// The node that answered an op, with its state: `n5 (cut off, still leading)`.
     fn node(&self, op: &Op) -> String {
-        let node = op.node.as_deref().unwrap_or("the system");
-        match self.nodes.state(node, op.time, self.faults).as_str() {
+        self.node_at(op.node.as_deref().unwrap_or("the system"), op.time)
+    }
+
+    fn node_at(&self, node: &str, at_ns: u64) -> String {
+        match self.nodes.state(node, at_ns, self.faults).as_str() {
             "" => node.to_owned(),
             state => format!("{node} ({state})"),
         }
     }
 
+    fn is_cut_off(&self, op: &Op) -> bool {
+        let node = op.node.as_deref().unwrap_or_default();
+        self.faults
+            .iter()
+            .any(|fault| fault.is_active(op.time) && fault.cut_off.contains(node))
+    }
+
+    /// The nodes that a message mentions: `n1, n3`.
+    fn named_in(&self, message: &str) -> String {
+        let words = message.split([' ', ',', ';']);
+        let named: BTreeSet<&str> = words
+            .filter(|word| self.nodes.roles.contains_key(*word))
+            .collect();
+        if named.is_empty() {
+            return "the nodes".into();
+        }
+        Vec::from_iter(named).join(", ")
+    }
+
+    fn outage(&self, at_ns: u64) -> String {
+        let nodes = self.nodes.roles.keys();
+        let leaders: Vec<String> = nodes
+            .filter(|node| self.nodes.is_leader(node, at_ns))
+            .map(|node| self.node_at(node, at_ns))
+            .collect();
+        let time = moment_ns(at_ns);
+        if leaders.is_empty() {
+            return format!("No leader was known at {time}.");
+        }
+        format!("{} claimed leadership at {time}.", leaders.join(" and "))
+    }
+
     /// The last answer only completes a contradiction: an earlier one can be the stale one. So this names
-    /// both sides.
+    /// both sides, starting with a node that was cut off.
     fn contradiction(&self, ops: &[Op], last: &Op) -> String {
         let answer = |op: &Op| {
             let (node, time) = (self.node(op), moment_ns(op.time));
@@ -118,12 +177,24 @@ impl Cluster<'_> {
             .filter(|op| op.value != last.value)
             .max_by_key(|op| op.time)
         {
+            Some(other) if self.is_cut_off(other) && !self.is_cut_off(last) => {
+                format!("{}, but {}.", answer(other), answer(last))
+            }
             Some(other) => format!("{}, but {}.", answer(last), answer(other)),
             None => format!("{}.", answer(last)),
         }
     }
 
     fn anomaly(&self, ops: &[Op], last: &Op) -> String {
+        let mut answers: Vec<&Op> = responses(ops).collect();
+        if answers.len() <= ANSWERS_NAMED {
+            answers.sort_by_key(|op| op.time);
+            let clauses: Vec<String> = answers
+                .iter()
+                .map(|op| format!("{} at {}", self.node(op), moment_ns(op.time)))
+                .collect();
+            return format!("Answered by {}.", clauses.join(", then by "));
+        }
         let nodes: BTreeSet<String> = responses(ops).map(|op| self.node(op)).collect();
         format!(
             "The operations involved ran on {}, the last one at {}.",
@@ -220,5 +291,38 @@ fn name(fault: &FaultView) -> String {
         )
     } else {
         format!("Fault {number} ({kind} on {})", targets.join(", "))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::verdict::Violation;
+
+    #[test]
+    fn a_broken_invariant_names_its_node_and_earlier_faults() {
+        let mut nodes = Nodes::default();
+        for node in ["n1", "n10"] {
+            nodes.roles.insert(node.to_owned(), Vec::new());
+        }
+        let kill = FaultView {
+            number: 1,
+            kind: "kill".into(),
+            targets: vec!["n10".into()],
+            end_ns: 4_000_000_000,
+            installed: true,
+            ..FaultView::default()
+        };
+        let violation = Violation {
+            name: "vote-lost",
+            description: "n10 lost its vote".into(),
+            time_ns: 5_000_000_000,
+        };
+        let property = Property::observed(INVARIANTS, &[violation]);
+        let found = Circumstances::of(&property, &[], &nodes, &[kill], 9_000_000_000);
+        assert_eq!(
+            found.unwrap().text(),
+            "Found in the state of n10 at 5 s. Fault 1 (kill on n10) had ended 1 s earlier."
+        );
     }
 }

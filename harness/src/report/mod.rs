@@ -133,7 +133,13 @@ impl Report {
             return None;
         }
         let exits = &self.results().figures.daemon_exits;
-        Circumstances::of(property, exits, &self.nodes, &self.faults)
+        Circumstances::of(
+            property,
+            exits,
+            &self.nodes,
+            &self.faults,
+            self.timeline.end_ns,
+        )
     }
 
     pub fn results(&self) -> &Results {

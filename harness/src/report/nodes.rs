@@ -103,12 +103,16 @@ impl Nodes {
         Some(&role_at(self.roles.get(node)?, at_ns)?.name)
     }
 
+    pub(super) fn is_leader(&self, node: &str, at_ns: u64) -> bool {
+        self.role(node, at_ns) == Some(LEADER)
+    }
+
     /// A node's state in a few words, such as `cut off, still leading`.
     pub(super) fn state(&self, node: &str, at_ns: u64, faults: &[FaultView]) -> String {
         let active = faults.iter().filter(|fault| fault.is_active(at_ns));
         let partition = active.clone().find(|fault| fault.cut_off.contains(node));
         let is_verified = partition.map(|fault| fault.verified_ns <= at_ns);
-        let state = match (is_verified, self.role(node, at_ns) == Some(LEADER)) {
+        let state = match (is_verified, self.is_leader(node, at_ns)) {
             (Some(true), true) => Some("cut off, still leading"),
             (Some(true), false) => Some("cut off"),
             (Some(false), true) => Some("leader, being cut off"),

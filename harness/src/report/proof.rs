@@ -13,6 +13,7 @@ use super::nodes::Nodes;
 use super::operation::{Line, Operation};
 
 const BARS_MAX: usize = 60;
+const LIST_VALUES_MAX: usize = 8;
 const STEPS_MAX: usize = 150;
 const STEP_BYTES_MAX: usize = 1_000;
 
@@ -129,12 +130,26 @@ fn shortened(steps: &[String]) -> Vec<String> {
     steps
 }
 
+/// Shortens each list that a transaction read. Clipping the whole value would merge its steps.
+fn abridged_json(op: &Op) -> String {
+    let mut json = serde_json::to_value(op).unwrap_or_default();
+    let steps = json.get_mut("value").and_then(Value::as_array_mut);
+    for step in steps.into_iter().flatten() {
+        let read = step.get_mut(2).and_then(Value::as_array_mut);
+        if let Some(list) = read.filter(|list| list.len() > LIST_VALUES_MAX) {
+            let tail = list.len() - 3;
+            list.splice(2..tail, [Value::from("…")]);
+        }
+    }
+    json.to_string()
+}
+
 /// Pairs each invocation with its completion.
 fn bars(ops: &[Op], nodes: &Nodes, faults: &[FaultView]) -> Vec<Bar> {
     let mut bars: Vec<Bar> = Vec::new();
     let mut open: HashMap<Process, usize> = HashMap::new();
     for op in ops {
-        let json = serde_json::to_string(op).unwrap_or_default();
+        let json = abridged_json(op);
         let Ok(line) = serde_json::from_str::<Line<'_>>(&json) else {
             continue;
         };

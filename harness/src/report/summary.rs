@@ -88,6 +88,7 @@ impl Summary {
         let results = &folder.results;
         let mut properties_violated = results.properties.iter();
         let violated = properties_violated.find(|it| it.verdict == Verdict::Invalid);
+        let exits = &results.figures.daemon_exits;
         let mut figures = figures(timeline);
         figures.push(fault_figure(faults));
         figures.extend(term_figure(results));
@@ -95,7 +96,7 @@ impl Summary {
         Self {
             banner: banner(results, timeline, faults),
             circumstances: violated
-                .and_then(|it| Circumstances::of(it, &results.figures.daemon_exits, nodes, faults)),
+                .and_then(|it| Circumstances::of(it, exits, nodes, faults, timeline.end_ns)),
             parts: [properties(results), coverage(results), harness(results)],
             figures,
         }

@@ -42,7 +42,7 @@ pub(super) fn judge(
             && (second - failed[0]) as f64 > promise.within.0.as_secs_f64()
         {
             let description = format!(
-                "every write failed from {} s to {second} s without a fault that excuses it; the playbook allows {}",
+                "every write failed from {} s to {second} s; the playbook allows an outage of at most {}",
                 failed[0], promise.within
             );
             let time_ns = (second + 1) * SECOND_NS;

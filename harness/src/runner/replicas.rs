@@ -56,16 +56,37 @@ fn difference(states: &[(&str, &str, &str)]) -> Option<String> {
         let (first, first_hash) = *seen.entry(position).or_insert((node, hash));
         if first_hash != *hash {
             return Some(format!(
-                "{first} and {node} have different data at position {position} of the log"
+                "{first} and {node} have different data at position {position} of the log{}",
+                groups(states, position)
             ));
         }
     }
     None
 }
 
+/// Shows which nodes agree, if more than two are at the position.
+fn groups(states: &[(&str, &str, &str)], position: &str) -> String {
+    let mut by_hash: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for &(node, _, hash) in states.iter().filter(|state| state.1 == position) {
+        by_hash.entry(hash).or_default().push(node);
+    }
+    if by_hash.values().map(Vec::len).sum::<usize>() <= 2 {
+        return String::new();
+    }
+    let mut sides: Vec<String> = by_hash.values().map(|nodes| nodes.join(" ")).collect();
+    sides.sort();
+    format!("; nodes grouped by equal data: {}", sides.join(" | "))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_difference_shows_which_nodes_agree() {
+        let found = difference(&[("n1", "7", "b"), ("n2", "7", "a"), ("n3", "7", "a")]);
+        assert!(found.unwrap().ends_with("equal data: n1 | n2 n3"));
+    }
 
     #[test]
     fn only_nodes_at_the_same_position_are_compared() {

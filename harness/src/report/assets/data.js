@@ -178,7 +178,8 @@ function transactionLabel(json) {
       w: `write ${key} = ${value}; `,
       append: `append ${value} to ${key}; `,
     })[f];
-  return json.slice(1, -1).replace(TRANSACTION_STEP, words).replace(/; $/, "");
+  const steps = json.slice(1, -1).replaceAll('"…"', "…");
+  return steps.replace(TRANSACTION_STEP, words).replace(/; $/, "");
 }
 
 function operationDetails(operation) {

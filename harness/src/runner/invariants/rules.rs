@@ -267,7 +267,7 @@ fn vote_changed(
     let (old, new) = (vote(&before.state).as_ref()?, vote(&now.state).as_ref());
     (new != Some(old)).then(|| {
         let new = new.map_or("nobody".into(), Value::to_string);
-        format!("{before} had voted for {old}, but {now} for {new} in the same term")
+        format!("{before} had voted for {old}, but {now} had voted for {new} in the same term")
     })
 }
 
