@@ -32,9 +32,12 @@ use crate::transactions::{
 
 /// The budget of this analysis. The check's deadline also applies.
 const BUDGET: Budget = Budget {
-    time: Duration::from_millis(250),
+    time: Duration::from_secs(3),
     memory_bytes: 64 << 20,
 };
+
+/// The part of the time that the search may take. The rest is for counting stale reads.
+const SEARCH_TIME: Duration = Duration::from_millis(250);
 
 /// Maximum number of nodes in a sentence.
 const NODES_SHOWN: usize = 5;
@@ -83,7 +86,13 @@ impl Weaker {
         let initial = decoder.id(initial);
         let mut steps = steps(history, by_key, &decoder, tracker)?;
         let _memory = tracker.hold(steps.capacity() * size_of::<Step>())?;
-        let (sequential, causal) = in_sessions(&steps, initial, tracker);
+        let search = BudgetTracker::new(&Budget {
+            time: SEARCH_TIME.min(tracker.time_left()),
+            memory_bytes: tracker.memory_left() as u64,
+        });
+        let (sequential, causal) = in_sessions(&steps, initial, &search);
+        // Counts the search's memory towards the peak.
+        drop(tracker.hold(search.peak_bytes().min(tracker.memory_left())));
         Ok(Weaker {
             sequential,
             causal,

@@ -98,15 +98,11 @@ fn verdict(name: &str, analysis: &Analysis, level: Level) -> Report {
         LevelStatus::Violated => {
             let weakest = names(&analysis.weakest_violated()).join(", ");
             let strongest = names(&analysis.strongest_possible()).join(", ");
-            let strongest = if strongest.is_empty() {
-                "none"
-            } else {
-                &strongest
+            let rest = match strongest.as_str() {
+                "" => "so no level holds".to_owned(),
+                _ => format!("the strongest that may hold is {strongest}"),
             };
-            let reason = format!(
-                "not {level}: the weakest level violated is {weakest}, the strongest that may hold is \
-                 {strongest}"
-            );
+            let reason = format!("not {level}: the weakest level violated is {weakest}, {rest}");
             (Verdict::Invalid, Some(reason))
         }
     };

@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::axis::{clip, duration_ns, moment_ns};
 use super::faults::FaultView;
 use super::nodes::Nodes;
-use super::proof::{evidence, last_response};
+use super::proof::{evidence, is_cut_off, last_response};
 use crate::verdict::{AVAILABILITY, CRASHES, DaemonExit, INVARIANTS, Property, REPLICAS};
 
 const VALUE_BYTES_MAX: usize = 40;
@@ -130,13 +130,6 @@ impl Cluster<'_> {
         }
     }
 
-    fn is_cut_off(&self, op: &Op) -> bool {
-        let node = op.node.as_deref().unwrap_or_default();
-        self.faults
-            .iter()
-            .any(|fault| fault.is_active(op.time) && fault.cut_off.contains(node))
-    }
-
     /// The nodes that a message mentions: `n1, n3`.
     fn named_in(&self, message: &str) -> String {
         let words = message.split([' ', ',', ';']);
@@ -177,7 +170,7 @@ impl Cluster<'_> {
             .filter(|op| op.value != last.value)
             .max_by_key(|op| op.time)
         {
-            Some(other) if self.is_cut_off(other) && !self.is_cut_off(last) => {
+            Some(other) if is_cut_off(other, self.faults) && !is_cut_off(last, self.faults) => {
                 format!("{}, but {}.", answer(other), answer(last))
             }
             Some(other) => format!("{}, but {}.", answer(last), answer(other)),

@@ -56,6 +56,14 @@ pub(super) fn last_response(report: &Report) -> Option<&Op> {
     responses.max_by_key(|op| (op.time, op.index))
 }
 
+/// True if the node of an op could not reach a majority.
+pub(super) fn is_cut_off(op: &Op, faults: &[FaultView]) -> bool {
+    let node = op.node.as_deref().unwrap_or_default();
+    faults
+        .iter()
+        .any(|fault| fault.is_active(op.time) && fault.cut_off.contains(node))
+}
+
 /// One proof for each anomaly, or one for the counterexample if the model names no anomalies.
 pub(super) fn proofs(report: &Report, nodes: &Nodes, faults: &[FaultView]) -> Vec<Proof> {
     let proof = |title: &str, ops: &[Op], steps: &[String], details: &Value| {
@@ -86,6 +94,9 @@ pub(super) fn proofs(report: &Report, nodes: &Nodes, faults: &[FaultView]) -> Ve
         // The counterexample is minimal: without its last response it would be valid. In a cycle, no
         // single operation is to blame.
         let last = last_response(report).filter(|_| proof.dependencies.is_null());
+        // Nor is a healthy node whose answer reveals that a cut-off one was wrong.
+        let is_suspect = |op: &Op| op.type_ == Type::Ok && op.f == "read" && is_cut_off(op, faults);
+        let last = last.filter(|op| is_suspect(op) || !ops.iter().any(is_suspect));
         for bar in &mut proof.bars {
             bar.impossible = last.is_some_and(|op| bar.end_index == Some(op.index));
         }
