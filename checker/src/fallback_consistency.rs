@@ -86,13 +86,7 @@ impl Weaker {
         let initial = decoder.id(initial);
         let mut steps = steps(history, by_key, &decoder, tracker)?;
         let _memory = tracker.hold(steps.capacity() * size_of::<Step>())?;
-        let search = BudgetTracker::new(&Budget {
-            time: SEARCH_TIME.min(tracker.time_left()),
-            memory_bytes: tracker.memory_left() as u64,
-        });
-        let (sequential, causal) = in_sessions(&steps, initial, &search);
-        // Counts the search's memory towards the peak.
-        drop(tracker.hold(search.peak_bytes().min(tracker.memory_left())));
+        let (sequential, causal) = in_sessions(&steps, initial, &tracker.with_timeout(SEARCH_TIME));
         Ok(Weaker {
             sequential,
             causal,

@@ -249,7 +249,8 @@ impl Nemesis {
         };
         let mut settled = fault.clone();
         let plan = settled.as_kind_mut().plan(&view, rng)?;
-        let (id, notes) = self.execute(&plan).await?;
+        let (id, mut notes) = self.execute(&plan).await?;
+        notes.dedup();
         Ok(Installed {
             id,
             kind: fault.kind(),
