@@ -250,14 +250,14 @@ impl Recorder {
         }
     }
 
-    /// Syncs the history, and compresses the rest of a long one. Nothing may be recorded afterwards.
+    /// Syncs the history, and compresses the rest of a long one.
     pub fn finish(&self) {
-        self.segments().bytes_max = u64::MAX;
         self.sync();
         let mut segments = self.segments();
         segments.wait();
-        if let Some(last) = segments.current.take() {
-            compress(&last);
+        if segments.current.is_some() && self.error.get().is_none() {
+            self.check(segments.rotate(&mut self.lines().file));
+            segments.wait();
         }
     }
 
@@ -275,7 +275,6 @@ impl Recorder {
 impl Segments {
     /// Continues the history in a new file, and starts to compress the old one.
     fn rotate(&mut self, file: &mut Arc<File>) -> io::Result<()> {
-        file.sync_data()?;
         let full = match self.current.take() {
             Some(segment) => segment,
             None => Segment::split_off(&self.run)?,
@@ -400,8 +399,19 @@ mod tests {
         assert_eq!(read().unwrap().len(), 20);
         assert!(!folder.path().join(segments::FILE).exists());
 
-        std::fs::remove_file(folder.path().join("history/000002.blocks")).unwrap();
-        assert!(read().is_err(), "a history with a hole must not be checked");
+        let files = folder.path().join(segments::FOLDER).read_dir().unwrap();
+        for file in files.map(|it| it.unwrap().path()).collect::<Vec<_>>() {
+            assert!(
+                read_file(&file, ReadOptions::default()).is_err(),
+                "{file:?} alone"
+            );
+            let bytes = std::fs::read(&file).unwrap();
+            std::fs::remove_file(&file).unwrap();
+            assert!(read().is_err(), "{file:?} is missing");
+            std::fs::write(&file, "").unwrap();
+            assert!(read().is_err() || bytes.is_empty(), "{file:?} is empty");
+            std::fs::write(&file, bytes).unwrap();
+        }
     }
 
     #[test]

@@ -12,9 +12,12 @@
 //! A segment is synced before the next one is created, and its lines are deleted only after its blocks
 //! are synced. So a crash at any moment leaves a prefix of the history, and a history can be read while
 //! it is being recorded.
+//!
+//! An incomplete copy is refused: each segment but the last ends with an empty line, and the last one is
+//! never compressed.
 
 use std::fs::{self, File};
-use std::io::{self, BufRead, BufReader, Cursor, Read, Write};
+use std::io::{self, BufReader, Cursor, Read, Seek, SeekFrom, Write};
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
@@ -26,6 +29,9 @@ pub const FILE: &str = "history.jsonl";
 
 /// The name of the folder with the segments.
 pub const FOLDER: &str = "history";
+
+/// The last bytes of a complete segment.
+const END: &[u8] = b"\n\n";
 
 /// True if the folder of a run has a history.
 pub fn exists(run: &Path) -> bool {
@@ -59,11 +65,14 @@ impl Segment {
         Ok(first)
     }
 
-    /// Creates the next segment, and returns its file for writing. This one must be complete and synced.
+    /// Completes and syncs this segment. Creates the next one, and returns its file for writing.
     ///
     /// # Errors
     /// If the file cannot be created.
     pub fn create_next(&self) -> io::Result<(Segment, File)> {
+        let mut own = File::options().append(true).open(self.path("jsonl"))?;
+        own.write_all(END)?;
+        own.sync_data()?;
         let next = self.with_number(self.number + 1);
         let file = File::create_new(next.path("jsonl"))?;
         File::open(&self.folder)?.sync_all()?;
@@ -78,6 +87,7 @@ impl Segment {
         let mut draft = tempfile::NamedTempFile::new_in(&self.folder)?;
         draft.write_all(blocks::MAGIC)?;
         encode(File::open(self.path("jsonl"))?, &mut draft)?;
+        draft.write_all(END)?;
         draft.as_file().sync_all()?;
         draft.persist(self.path("blocks"))?;
         File::open(&self.folder)?.sync_all()?;
@@ -100,18 +110,34 @@ impl Segment {
     }
 
     /// The blocks of the segment. The lines are tried first: once they are gone, the blocks exist.
-    fn open(&self) -> io::Result<Box<dyn Read>> {
-        if let Ok(lines) = File::open(self.path("jsonl")) {
+    fn open(&self, is_last: bool) -> io::Result<Box<dyn Read>> {
+        if let Ok(mut lines) = File::open(self.path("jsonl")) {
+            if !is_last {
+                complete_length(&mut lines)?;
+            }
             let mut blocks = Vec::new();
             encode(lines, &mut blocks)?;
             return Ok(Box::new(Cursor::new(blocks)));
         }
-        let file = File::open(self.path("blocks"))
-            .map_err(|error| io::Error::other(format!("segment {}: {error}", self.number)))?;
-        let mut blocks = BufReader::new(file);
-        blocks.skip_until(b'\n')?;
+        let mut file = File::open(self.path("blocks"))?;
+        let length = complete_length(&mut file)?;
+        let mut blocks = file.take(length);
+        blocks.read_exact(&mut [0; blocks::MAGIC.len()])?;
         Ok(Box::new(blocks))
     }
+}
+
+/// The length of a segment without its [`END`]. Fails if that is missing.
+fn complete_length(file: &mut File) -> io::Result<u64> {
+    let length = file.metadata()?.len().saturating_sub(END.len() as u64);
+    let mut end = Vec::new();
+    file.seek(SeekFrom::Start(length))?;
+    file.read_to_end(&mut end)?;
+    file.rewind()?;
+    if end != END {
+        return Err(io::Error::other("the file is truncated"));
+    }
+    Ok(length)
 }
 
 /// Converts lines to blocks.
@@ -134,16 +160,20 @@ pub(super) fn open(folder: &Path) -> io::Result<(Box<dyn Read>, u64)> {
     const COMPRESSION: u64 = 12;
     // The last segment is chosen now. If one that is created later were read too, the lines that were
     // appended to its predecessor in the meantime would be missing.
-    let (mut last, mut length) = (1, 0);
+    let (mut last, mut length) = ((1, false), 0);
     for entry in folder.read_dir()? {
         let entry = entry?;
         if let Some((stem, extension)) = entry.file_name().to_string_lossy().split_once('.')
             && let Ok(number) = stem.parse()
         {
-            last = last.max(number);
+            last = last.max((number, extension == "jsonl"));
             let bytes = entry.metadata().map_or(0, |it| it.len());
             length += bytes / if extension == "jsonl" { COMPRESSION } else { 1 };
         }
+    }
+    let (last, is_tail) = last;
+    if !is_tail {
+        return Err(io::Error::other(format!("segment {} is missing", last + 1)));
     }
     let stream = Stream {
         first: Segment::first(folder),
@@ -169,7 +199,12 @@ impl Read for Stream {
             let Some(number) = self.unopened.next() else {
                 return Ok(0);
             };
-            self.current = self.first.with_number(number).open()?;
+            let opened = self
+                .first
+                .with_number(number)
+                .open(self.unopened.is_empty());
+            self.current =
+                opened.map_err(|error| io::Error::other(format!("segment {number}: {error}")))?;
         }
     }
 }

@@ -332,6 +332,14 @@ pub fn open(path: &Path) -> io::Result<(Box<dyn Read>, u64)> {
             return segments::open(folder);
         }
     }
+    if path
+        .parent()
+        .is_some_and(|it| it.ends_with(segments::FOLDER) && Segment::first(it).exists())
+    {
+        return Err(io::Error::other(
+            "this is only a segment of a history; name its folder",
+        ));
+    }
     let (mut all, mut length): (Box<dyn Read>, u64) = (Box::new(io::empty()), 0);
     for path in locate(path)? {
         let file = File::open(path)?;

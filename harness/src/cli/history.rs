@@ -18,9 +18,9 @@ use crate::stderr::note;
 /// Generate, inspect, filter and convert histories
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  \
-    ordeal history stats store/latest/history.jsonl\n  \
-    ordeal history head store/latest/history.jsonl\n  \
-    ordeal history filter store/latest/history.jsonl --key k3\n  \
+    ordeal history stats latest\n  \
+    ordeal history head latest\n  \
+    ordeal history filter latest --key k3\n  \
     ordeal history convert history.edn history.jsonl\n  \
     ordeal history generate --ops 5000 --cas 0.2 --seed 7\n  \
     ordeal history generate --model list-append --anomaly G-single -o bad.jsonl")]

@@ -277,10 +277,9 @@ mod tests {
 "#;
         let run = tempfile::tempdir().unwrap();
         std::fs::write(run.path().join(segments::FILE), text).unwrap();
-        segments::Segment::split_off(run.path())
-            .unwrap()
-            .compress()
-            .unwrap();
+        let first = segments::Segment::split_off(run.path()).unwrap();
+        first.create_next().unwrap();
+        first.compress().unwrap();
         let compressed = Timeline::read(run.path(), None, &Moments::default()).unwrap();
         let shown = |it: Timeline| serde_json::to_string(&it.operations.view()).unwrap();
         assert_eq!(shown(compressed), shown(read(text)));
