@@ -1,81 +1,105 @@
 //! Final reads, which reveal lost writes after all faults are healed.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use crate::generator::{Completion, Generator, Invocation, Slot};
 
 /// The maximum number of attempts per read and process. The node may still be recovering.
 const ATTEMPTS_MAX: u32 = 10;
 
-/// The final reads of a workload, shared by its processes.
+/// The final reads of a workload. Its processes share them, so that each key is read even if some
+/// processes cannot reach their node.
 #[derive(Debug, Clone)]
-pub(super) struct FinalReads(Arc<[Read]>);
+pub(super) struct FinalReads(Arc<Mutex<Reads>>);
 
-#[derive(Debug)]
-struct Read {
-    invocation: Invocation,
-    has_succeeded: AtomicBool,
+#[derive(Debug, Default)]
+struct Reads {
+    all: Vec<Invocation>,
+    /// The number of reads that were started.
+    started: usize,
+    /// The positions of those that have not succeeded yet.
+    open: BTreeSet<usize>,
+    /// The open ones with a failed attempt.
+    failed: BTreeSet<usize>,
 }
 
 impl FinalReads {
-    pub(super) fn new(invocations: Vec<Invocation>) -> FinalReads {
-        let reads = invocations.into_iter().map(|invocation| Read {
-            invocation,
-            has_succeeded: AtomicBool::new(false),
-        });
-        FinalReads(reads.collect())
+    pub(super) fn new(all: Vec<Invocation>) -> FinalReads {
+        FinalReads(Arc::new(Mutex::new(Reads {
+            all,
+            ..Reads::default()
+        })))
     }
 
     pub(super) fn reader(&self, slot: Slot) -> Reader {
         Reader {
             reads: self.clone(),
-            first: slot.number * self.0.len() / slot.of,
-            passed: 0,
+            fallback: slot.number.checked_rem(self.lock().all.len()),
+            current: None,
             attempts: 0,
+            given_up: BTreeSet::new(),
         }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Reads> {
+        self.0.lock().expect("no reader panics")
     }
 }
 
-/// Goes through all reads, from a position of its own, and skips those that have succeeded elsewhere. So
-/// a key is read even if some processes cannot reach their node. The first read is never skipped, so
-/// that every node is read from.
+impl Reads {
+    /// Prefers a read that has failed, then a new one, then one that another process is waiting for.
+    fn choose(&mut self, given_up: &BTreeSet<usize>) -> Option<usize> {
+        if let Some(&failed) = self.failed.difference(given_up).next() {
+            return Some(failed);
+        }
+        if self.started < self.all.len() {
+            self.open.insert(self.started);
+            self.started += 1;
+            return Some(self.started - 1);
+        }
+        self.open.difference(given_up).next().copied()
+    }
+}
+
+/// The final reads of one process.
 #[derive(Debug)]
 pub(super) struct Reader {
     reads: FinalReads,
-    first: usize,
-    /// The number of reads that were completed, skipped or given up.
-    passed: usize,
+    /// The first read if no other is left, so that every node is read from.
+    fallback: Option<usize>,
+    current: Option<usize>,
     attempts: u32,
-}
-
-impl Reader {
-    fn current(&self) -> Option<&Read> {
-        let reads = &self.reads.0;
-        (self.passed < reads.len()).then(|| &reads[(self.first + self.passed) % reads.len()])
-    }
-
-    fn advance(&mut self) {
-        self.passed += 1;
-        self.attempts = 0;
-    }
+    given_up: BTreeSet<usize>,
 }
 
 impl Generator for Reader {
     fn next(&mut self) -> Option<Invocation> {
-        while self.passed > 0 && self.current()?.has_succeeded.load(Ordering::Relaxed) {
-            self.advance();
+        let mut reads = self.reads.lock();
+        if self.attempts == ATTEMPTS_MAX {
+            // If another process has succeeded, this one's node is unavailable.
+            let hopeless = self.current.take().filter(|it| reads.open.contains(it))?;
+            self.given_up.insert(hopeless);
         }
-        Some(self.current()?.invocation.clone())
+        if self.current.is_none() {
+            self.attempts = 0;
+            self.current = reads.choose(&self.given_up).or(self.fallback.take());
+        }
+        Some(reads.all[self.current?].clone())
     }
 
     fn completed(&mut self, _: &Invocation, completion: Completion<'_>) {
-        self.attempts += 1;
-        if let (Completion::Ok(_), Some(read)) = (completion, self.current()) {
-            read.has_succeeded.store(true, Ordering::Relaxed);
-            self.advance();
-        } else if self.attempts == ATTEMPTS_MAX {
-            self.advance();
+        let Some(current) = self.current else { return };
+        let mut reads = self.reads.lock();
+        if matches!(completion, Completion::Ok(_)) {
+            reads.open.remove(&current);
+            reads.failed.remove(&current);
+            self.current = None;
+        } else {
+            self.attempts += 1;
+            if reads.open.contains(&current) {
+                reads.failed.insert(current);
+            }
         }
     }
 }
@@ -102,7 +126,7 @@ mod tests {
             keys_read(0, Completion::Fail).len(),
             6 * ATTEMPTS_MAX as usize
         );
-        assert_eq!(keys_read(1, ok), [2, 3, 4, 5, 0, 1]);
-        assert_eq!(keys_read(2, ok), [4]);
+        assert_eq!(keys_read(1, ok), [0, 1, 2, 3, 4, 5]);
+        assert_eq!(keys_read(2, ok), [2]);
     }
 }
