@@ -16,6 +16,7 @@ use super::one_pass::{Entry, Tally, after_greatest, check_keys};
 use super::{Finding, Model, Operation, Weight};
 use crate::history::{Call, History, Row, ValueId};
 use crate::options::operation::Format;
+use crate::report::Verdict;
 use crate::sort::Sort;
 
 /// `acquire` answers a token, `renew` and `release` take it, and so does a `write` to the protected
@@ -56,10 +57,17 @@ pub const MODEL: Model = Model {
         .counted("writes with an old token accepted"),
     ],
     check: |history, options| {
-        if has_leases_without_times(history) {
-            return Err("leases with ttl_ms can only be checked if each op has a `time` in nanoseconds".into());
+        if !has_leases_without_times(history) {
+            return check_keys(history, options, |tally, entries| {
+                let holds = check_tokens(tally, entries);
+                check_exclusion(tally, &holds);
+            });
         }
-        check_keys(history, options, check_holders)
+        let report = check_keys(history, options, |tally, entries| drop(check_tokens(tally, entries)))?;
+        Ok(match report.verdict {
+            Verdict::Valid => report.without_verdict("leases with ttl_ms need a `time` in nanoseconds in each op".to_owned()),
+            _ => report,
+        })
     },
     ..Model::DEFAULT
 };
@@ -103,7 +111,8 @@ struct Hold<'a> {
     until_ns: u64,
 }
 
-fn check_holders(tally: &mut Tally, entries: &[Entry]) {
+/// Checks all rules that do not depend on times. Returns the spans in which the lock was held.
+fn check_tokens<'a>(tally: &mut Tally, entries: &[Entry<'a>]) -> Vec<Hold<'a>> {
     let mut holds: Vec<Hold> = Vec::new();
     let mut by_token: HashMap<i64, usize> = HashMap::new();
     for entry in entries {
@@ -143,9 +152,9 @@ fn check_holders(tally: &mut Tally, entries: &[Entry]) {
         }
     }
     tally.count("holders", holds.len() as u64);
-    check_exclusion(tally, &holds);
     check_order(tally, &holds);
     check_fence(tally, entries);
+    holds
 }
 
 fn token(tally: &Tally, id: ValueId) -> Option<i64> {
