@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! DIR/identity.json             cluster, node, incarnation and lineage
+//! DIR/groups                    the number of groups
 //! DIR/rebuilding                present if the data was set aside, in DIR/old-NUMBER
 //! DIR/lock                      locked by the process that uses the directory
 //! DIR/log/SEQUENCE.wal          log segments; SEQUENCE.spare are kept to be overwritten

@@ -169,9 +169,10 @@ status)
 kill)
     if ! find_daemon; then
         # A daemon that has crashed may have left children.
-        pid=none
+        pid=none parent=none
         freeze
         kill -s KILL $all 2>/dev/null
+        wait_for 1000 gone || fail "processes still exist after SIGKILL:" $(processes)
         echo stopped
         exit 0
     fi
