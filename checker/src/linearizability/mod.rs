@@ -83,7 +83,8 @@ pub(crate) fn check_registers(
             zones::Outcome::Exhausted(exhausted) => Err(exhausted),
             zones::Outcome::Ambiguous => {
                 let (mut space, timed) = RegisterStates::new(&operations, initial);
-                decide_by_search(history, &mut space, &timed, &tracker, steps)
+                // Registers are common enough for a search that is compiled for them.
+                decide_by_search(history, &mut space, search::search, &timed, &tracker, steps)
             }
         }
     });
@@ -160,7 +161,14 @@ fn check<M: Specification>(
             }
         }
         let mut space = NumberedStates::new(model, ops.as_slice());
-        decide_by_search(history, &mut space, operations, &tracker, steps)
+        decide_by_search(
+            history,
+            &mut space,
+            |space, operations, meter| search::search::<dyn StateSpace>(space, operations, meter),
+            operations,
+            &tracker,
+            steps,
+        )
     });
     let decide_quickly = |operations: &[TimedOp], ops: &[M::Op], meter: &mut Meter<'_>| match decide(
         operations, ops, meter,
@@ -199,9 +207,10 @@ fn calls(history: &History, tracker: &BudgetTracker) -> Result<Calls, DecodeErro
     }
 }
 
-fn decide_by_search(
+fn decide_by_search<S: StateSpace>(
     history: &History,
-    space: &mut dyn StateSpace,
+    space: &mut S,
+    search: fn(&mut S, &[TimedOp], &mut Meter<'_>) -> Result<Answer, Exhausted>,
     operations: &[TimedOp],
     tracker: &BudgetTracker,
     steps: u64,
@@ -212,7 +221,7 @@ fn decide_by_search(
     {
         return Ok(Decision::Valid(Some(order)));
     }
-    let answer = match search::search(space, operations, &mut Meter::new(tracker, steps)) {
+    let answer = match search(space, operations, &mut Meter::new(tracker, steps)) {
         Err(Exhausted::Steps) => {
             let mut meter = Meter::new(tracker, steps / FRONTIER_SHARE);
             frontier::search(space, operations, &mut meter)

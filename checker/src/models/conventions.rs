@@ -119,13 +119,18 @@ fn has_blanks(history: &History, operations: &[Option<&Operation>]) -> bool {
 fn has_blank_cas(history: &History) -> bool {
     /// The completion is looked for within this many rows.
     const DISTANCE_MAX: usize = 1 << 13;
-    if history.functions().iter().all(|f| f != "cas") || !history.values().contain_null() {
+    let is_cas: Vec<bool> = history.functions().iter().map(|f| f == "cas").collect();
+    if !is_cas.contains(&true) || !history.values().contain_null() {
         return false;
     }
     let (values, processes) = (history.value_column(), history.process_column());
     let is_blank = |row: usize| {
+        let tag = history.tag_column()[row];
+        if !is_cas[usize::from(tag >> 2)] || tag & 3 != Type::Invoke as u16 {
+            return false;
+        }
         let json = history.values().json_bytes(values[row]).unwrap_or_default();
-        if !json.contains(&b'n') || history.row(row).type_ != Type::Invoke {
+        if !json.contains(&b'n') {
             return false;
         }
         let mut later = processes[row + 1..].iter().take(DISTANCE_MAX);

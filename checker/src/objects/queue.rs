@@ -125,6 +125,13 @@ fn heap_bytes(value: &Value) -> usize {
 #[derive(Clone, Copy)]
 pub(crate) struct Priority<V>(pub(crate) V);
 
+impl Priority<&Value> {
+    /// A key with the same order that is faster to compare, because it rarely follows the reference.
+    pub(crate) fn sort_key(self) -> (i64, Self) {
+        (self.0.as_f64().map_or(i64::MAX, |it| it as i64), self)
+    }
+}
+
 impl<V: Borrow<Value>> Ord for Priority<V> {
     fn cmp(&self, other: &Self) -> Ordering {
         let (left, right) = (self.0.borrow(), other.0.borrow());

@@ -1,6 +1,6 @@
 //! The moves that a search tries when an operation returns, the most promising first.
 
-use super::{Move, Search};
+use super::{Move, Search, StateSpace};
 use crate::objects::Effect;
 
 /// The ranks of moves that let the returning operation itself take effect, above all others.
@@ -8,7 +8,7 @@ const TAKE_LATE: u8 = 19;
 const HIDE: u8 = 20;
 const TAKE: u8 = 21;
 
-impl<const N: usize> Search<'_, N> {
+impl<S: StateSpace + ?Sized, const N: usize> Search<'_, S, N> {
     /// Adds the candidates for letting `returning` take effect, the best last.
     pub(super) fn add_candidates(&mut self, returning: u32) {
         let start = self.candidates.len();

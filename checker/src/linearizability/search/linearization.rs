@@ -1,9 +1,9 @@
 //! Turns the moves of a search into an order of operations.
 
-use super::{Move, Search};
+use super::{Move, Search, StateSpace};
 use crate::objects::Effect;
 
-impl<const N: usize> Search<'_, N> {
+impl<S: StateSpace + ?Sized, const N: usize> Search<'_, S, N> {
     /// Puts hidden writes before the write that hides them. Of the operations of unknown outcome in
     /// a class, those that were invoked first are used first.
     pub(super) fn linearization(&self) -> Vec<u32> {

@@ -47,17 +47,17 @@ use bit_set::BitSet;
 use timeline::Timeline;
 
 /// Searches for a linearization of the operations, which are sorted by invocation.
-pub(crate) fn search(
-    space: &mut dyn StateSpace,
+pub(crate) fn search<S: StateSpace + ?Sized>(
+    space: &mut S,
     operations: &[TimedOp],
     meter: &mut Meter<'_>,
 ) -> Result<Answer, Exhausted> {
     let timeline = Timeline::new(operations);
     match timeline.width {
-        0..=64 => Search::<1>::new(space, operations, &timeline).run(meter),
-        65..=128 => Search::<2>::new(space, operations, &timeline).run(meter),
-        129..=512 => Search::<8>::new(space, operations, &timeline).run(meter),
-        513..=8192 => Search::<128>::new(space, operations, &timeline).run(meter),
+        0..=64 => Search::<S, 1>::new(space, operations, &timeline).run(meter),
+        65..=128 => Search::<S, 2>::new(space, operations, &timeline).run(meter),
+        129..=512 => Search::<S, 8>::new(space, operations, &timeline).run(meter),
+        513..=8192 => Search::<S, 128>::new(space, operations, &timeline).run(meter),
         _ => Err(Exhausted::Concurrency),
     }
 }
@@ -99,8 +99,8 @@ struct Choice<const N: usize> {
     candidates_start: u32,
 }
 
-struct Search<'a, const N: usize> {
-    space: &'a mut dyn StateSpace,
+struct Search<'a, S: StateSpace + ?Sized, const N: usize> {
+    space: &'a mut S,
     /// By class.
     effects: Vec<Effect>,
     operations: &'a [TimedOp],
@@ -148,12 +148,8 @@ struct Open {
     now: u32,
 }
 
-impl<'a, const N: usize> Search<'a, N> {
-    fn new(
-        space: &'a mut dyn StateSpace,
-        operations: &'a [TimedOp],
-        timeline: &'a Timeline,
-    ) -> Self {
+impl<'a, S: StateSpace + ?Sized, const N: usize> Search<'a, S, N> {
+    fn new(space: &'a mut S, operations: &'a [TimedOp], timeline: &'a Timeline) -> Self {
         let classes = space.classes();
         let now = Configuration {
             event: 0,

@@ -2,8 +2,8 @@
 
 use std::hash::BuildHasher;
 
-use super::Search;
 use super::bit_set::BitSet;
+use super::{Search, StateSpace};
 use crate::budget::{table_bytes, vec_bytes};
 
 pub(super) struct Visited<const N: usize> {
@@ -16,7 +16,7 @@ pub(super) struct Visited<const N: usize> {
     used: std::ops::Range<u32>,
 }
 
-impl<const N: usize> Search<'_, N> {
+impl<S: StateSpace + ?Sized, const N: usize> Search<'_, S, N> {
     /// True if this configuration was visited before, or one that can do everything that it can.
     /// Remembers it if not.
     pub(super) fn was_visited(&mut self) -> bool {

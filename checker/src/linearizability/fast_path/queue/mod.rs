@@ -131,7 +131,7 @@ fn assign_unknown_takes<'u>(
     if discipline == Discipline::Priority {
         order.order_by(|&it| {
             let it = &elements[it];
-            (Reverse(Priority(it.value)), it.take.is_none())
+            (Reverse(Priority(it.value).sort_key()), it.take.is_none())
         });
     } else {
         order.order_by(|&it| {

@@ -19,7 +19,7 @@ pub(super) fn place<'a>(
     elements: &[Element<'a>],
 ) -> Result<Vec<Element<'a>>, Vec<Element<'a>>> {
     let mut elements = elements.to_vec();
-    elements.order_by(|it| Priority(it.value));
+    elements.order_by(|it| Priority(it.value).sort_key());
     place_sorted(gaps, &elements).map_err(|impossible| {
         let last = elements[impossible];
         let with_last = |lesser: &[Element<'a>]| [lesser, &[last]].concat();
