@@ -32,14 +32,21 @@ fn machine() -> Vec<String> {
 
 /// Stops the lab and asserts that no process, namespace, mount or file is left.
 fn assert_nothing_is_left(lab: &Lab, namespaces: &BTreeSet<u64>) {
+    // The kernel gives the numbers of freed namespaces to other labs.
+    let before = processes_in(namespaces);
+    let survivors = || {
+        let mut now = processes_in(namespaces);
+        now.retain(|pid| before.contains(pid));
+        now
+    };
     lab.succeed(&["lab", "down"]);
     assert!(lab.inits().is_empty(), "processes are left");
     // Exiting processes leave their namespaces with a delay.
     let deadline = Instant::now() + Duration::from_secs(20);
-    while !processes_in(namespaces).is_empty() && Instant::now() < deadline {
+    while !survivors().is_empty() && Instant::now() < deadline {
         std::thread::sleep(Duration::from_millis(10));
     }
-    let left = processes_in(namespaces);
+    let left = survivors();
     assert!(left.is_empty(), "namespaces are left: {left:?}");
     for folder in ["/run/ordeal/lab", "/var/lib/ordeal/lab"] {
         assert!(!Path::new(folder).join(&lab.name).exists(), "{folder}");

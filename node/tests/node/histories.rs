@@ -44,6 +44,12 @@ async fn a_recovered_node_and_the_others_form_two_clusters_until_the_others_join
 
     // Node 2 gives up its old data, and joins node 1 although node 3 still knows it.
     cluster.kill(2);
+    // Until it notices that it is alone, node 3 would take the empty node back.
+    cluster
+        .wait_for_status(3, "it does not lead", |status| {
+            status["groups"][0]["leader"] != 3
+        })
+        .await;
     std::fs::remove_dir_all(&cluster.node(2).data).unwrap();
     cluster.start_node_with(2, &["--join"]);
     eventually("node 2 is added", async || {

@@ -12,9 +12,13 @@ async fn change(cluster: &Cluster, changes: Json) {
 /// the change may be rejected because it was already made.
 async fn change_as(cluster: &Cluster, body: Json) {
     let mut lost = false;
+    // The change may have removed the node that was asked.
+    let mut nodes = [1, 2, 3].into_iter().cycle();
     eventually("the membership change succeeds", async || {
         let body = Some(body.clone());
-        let answer = cluster.try_send(1, "POST", "/members", body, &[]).await;
+        let answer = cluster
+            .try_send(nodes.next()?, "POST", "/members", body, &[])
+            .await;
         let (status, answer) = answer?;
         let error = &answer["error"];
         lost |= error["definite"] == false;
