@@ -144,8 +144,11 @@ impl Timeline {
         }
         let idle_since_ns = std::mem::replace(&mut self.last_client_ns, line.time);
         if line.type_ == Type::Invoke {
-            // The clients were idle, not waiting.
-            if self.pending.is_empty() && line.time.saturating_sub(idle_since_ns) > IDLE_NS {
+            // The clients were idle, not waiting. A pause after a failure does not end an outage.
+            if self.pending.is_empty()
+                && self.last_ok_ns == Some(idle_since_ns)
+                && line.time.saturating_sub(idle_since_ns) > IDLE_NS
+            {
                 self.last_ok_ns = Some(line.time);
             }
             self.last_ok_ns.get_or_insert(line.time);
@@ -296,6 +299,17 @@ mod tests {
 {"time":60001000000,"process":0,"type":"ok","f":"w"}"#,
         );
         assert_eq!(timeline.outage_ns, Some((1_000_000, 9_000_000)));
+    }
+
+    #[test]
+    fn an_outage_goes_on_while_clients_pause_after_failures() {
+        let timeline = read(
+            r#"{"time":0,"process":0,"type":"invoke","f":"w"}
+{"time":1000,"process":0,"type":"fail","f":"w"}
+{"time":2000000000,"process":0,"type":"invoke","f":"w"}
+{"time":2000001000,"process":0,"type":"ok","f":"w"}"#,
+        );
+        assert_eq!(timeline.outage_ns, Some((0, 2_000_001_000)));
     }
 
     #[test]
