@@ -234,10 +234,17 @@ pub(crate) fn read(bytes: &Bytes, segment: u64, at: usize) -> ReadResult {
 /// Searches a segment from an offset on for intact records of batch `batch_min` or later. Returns
 /// the latest batch found.
 pub(crate) fn find_latest(bytes: &Bytes, segment: u64, from: usize, batch_min: u64) -> Option<u64> {
+    /// No header that starts within this many bytes ends beyond `ZEROS`.
+    const STRIDE: usize = 512 * ALIGNMENT;
+    const ZEROS: &[u8] = &[0; STRIDE + HEADER_LEN];
     let mut latest: Option<u64> = None;
     let mut at = from.next_multiple_of(ALIGNMENT);
     while let Some(header) = bytes.get(at..at + HEADER_LEN) {
         let batch = number(&header[8..16]);
+        if batch == 0 && bytes[at..].starts_with(ZEROS) {
+            at += STRIDE;
+            continue;
+        }
         // Cheap checks first: most of the segment is zeros or old records of a recycled file.
         let plausible = batch >= batch_min && header[21] <= LAST && header[22..24] == [0, 0];
         if plausible
