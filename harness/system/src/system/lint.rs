@@ -517,7 +517,7 @@ mod tests {
         assert!(is_safe_to_empty("/srv/db/"));
         for folder in [
             "/var/lib/",
-            "/home/me",
+            "/usr/lib",
             "/var",
             "/var/",
             "//",
