@@ -39,8 +39,7 @@ runs:
       package: nats-server
       setting: "sync_interval: always"
       promise: nothing acknowledged is lost
-  - playbook: ../nats/log.yaml
-    set: {sync_interval: 2m}
+  - playbook: ../canary/nats-lost-messages.yaml
     labels:
       system: NATS JetStream
       package: nats-server
@@ -69,8 +68,7 @@ runs:
       package: rabbitmq-server
       setting: quorum queue
       promise: nothing confirmed is lost
-  - playbook: ../rabbitmq/queue.yaml
-    set: {queue: transient}
+  - playbook: ../canary/rabbitmq-lost-messages.yaml
     labels:
       system: RabbitMQ
       package: rabbitmq-server
