@@ -274,7 +274,7 @@ impl Worker {
         };
         let start = due.unwrap_or_else(Instant::now);
         let time_ns = sink.invoke(line(Type::Invoke, &invocation.value));
-        // One write then serves the invocations of many workers.
+        // Lets other workers record their invocations, so that a single flush writes them all.
         next_turn().await;
         sink.flush(time_ns);
         let answer = self.connection.call(process, invocation).await;

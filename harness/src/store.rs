@@ -152,7 +152,7 @@ impl RunFolder {
     /// Copies a file into the folder. Runs of one store share the disk space of equal files.
     pub fn keep(&self, name: &Path, original: &Path) -> Result<()> {
         let file = self.path.join(name);
-        // It may be a hard link to the original, and copying a file onto itself empties it.
+        // An existing file may be a hard link to the original. Copying onto it would empty both.
         if file.exists() {
             return Ok(());
         }

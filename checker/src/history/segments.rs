@@ -38,7 +38,7 @@ pub fn exists(run: &Path) -> bool {
     run.join(FILE).is_file() || Segment::first(&run.join(FOLDER)).exists()
 }
 
-/// One segment of a history.
+/// A numbered file with consecutive ops of a history.
 #[derive(Clone, Debug)]
 pub struct Segment {
     folder: PathBuf,

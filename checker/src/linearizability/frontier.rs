@@ -1,7 +1,7 @@
 //! The second search: breadth-first, and kept simple so that it can confirm the results of the
 //! others.
 //!
-//! It walks through the history and keeps every configuration that the object could be in: its
+//! The search walks through the history and keeps every possible configuration of the object: its
 //! state, and the set of open operations that have taken effect. When an operation returns,
 //! configurations in which it has not taken effect are dropped. If none is left, the history is not
 //! linearizable. This rests on nothing but the definition of linearizability; duplicates are all

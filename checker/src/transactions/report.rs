@@ -156,8 +156,7 @@ impl Reporter<'_> {
             anomalies.push(report::Anomaly {
                 name: kind.to_string(),
                 count: count as u64,
-                // One cycle is searched for in each group of transactions that depend on each
-                // other.
+                // The search finds only one cycle in each strongly connected component.
                 is_minimum: matches!(kind, AnomalyKind::Cycle(..)),
                 explanation,
                 ops: self.ops(&self.with_witnesses(&smallest.evidence)),

@@ -25,7 +25,7 @@ const DISK_MB: u32 = 512;
 /// The cluster is in use. Unlike the lock's own error, this does not get the exit code of an invalid run.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-struct NotLocked(String);
+struct ClusterInUse(String);
 
 /// The cluster for one run or several, locked until the last one has ended.
 #[derive(Debug)]
@@ -86,7 +86,7 @@ impl RunCluster {
             }),
             Err(error) => {
                 // Two commands can start the same lab at once. It belongs to the one that has the lock.
-                if let Some(name) = started_lab.filter(|_| !error.is::<NotLocked>()) {
+                if let Some(name) = started_lab.filter(|_| !error.is::<ClusterInUse>()) {
                     lab::down(&name)?;
                 }
                 Err(error)
@@ -106,7 +106,7 @@ impl RunCluster {
             let control = Arc::new(Control::connect(&used).await?);
             let lock = ClusterLock::acquire(&control, Use::Run).await;
             lock.map_err(|error| match error {
-                LockError::InUse { .. } => NotLocked(error.to_string()).into(),
+                LockError::InUse { .. } => ClusterInUse(error.to_string()).into(),
                 _ => anyhow::Error::msg(error),
             })
         })?;

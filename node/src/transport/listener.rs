@@ -186,7 +186,7 @@ async fn serve(
     }
 }
 
-/// One connection's share of the memory for incomplete frames.
+/// The memory that a connection has reserved for incomplete frames.
 struct Incomplete<'a> {
     total: &'a AtomicUsize,
     len: usize,

@@ -2,7 +2,7 @@
 //!
 //! All traffic stays on the loopback interface, and each attack has a fixed size, so that the suite
 //! runs within a minute. To add an attack, write a test in the file of the port that it concerns.
-//! It starts a [`cluster`], attacks it, and then checks that honest clients and peers notice
+//! Each test starts a [`cluster`], attacks it, and checks that honest clients and peers notice
 //! nothing.
 
 #[allow(dead_code, reason = "the other tests use the rest")]
