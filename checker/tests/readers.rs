@@ -264,7 +264,9 @@ fn lines_are_read_as_serde_reads_them(bytes: &[u8]) {
     for line in bytes.split(|&byte| byte == b'\n') {
         let mut whole = line.to_vec();
         whole.push(b'\n');
-        let expected = serde_json::from_slice::<Op>(line.trim_ascii());
+        // Reading an `Op` skips unknown fields without checking that they are valid JSON.
+        let expected = serde_json::from_slice::<serde_json::Value>(line.trim_ascii())
+            .and_then(|_| serde_json::from_slice::<Op>(line.trim_ascii()));
         match (jsonl::read(whole.as_slice()), expected) {
             (Ok(read), Ok(op)) => assert_eq!(ops(&read), [op]),
             (Ok(read), Err(error)) => {
