@@ -53,7 +53,8 @@ daemon:
   argv:
     - /var/lib/ordeal/bin/galera.sh
     - /var/lib/ordeal/galera
-    - "{{ 'yes' if node.id == members[0].id else 'no' }}"
+    - "{{ (['none'] + members | selectattr('id', 'lt', node.id) | map(attribute='address') | list) | last }}"
+    - "{{ port }}"
     - --defaults-file=/var/lib/ordeal/galera.cnf
   log: /var/log/ordeal-galera.log
 
