@@ -72,6 +72,25 @@ faults_at_once: 3
 expect: {faults: {kill: 1, membership: 1}}
 ";
 
+/// Installing the first fault takes all the time.
+const SLOW: &str = "\
+name: slow
+system: {use: raft-node}
+nodes: 1
+time: {before: 1s, during: 6s, after: 1s}
+workloads: [{kind: register, clients: 1, keys: 5, rate: 50/s}]
+faults:
+  - command:
+      name: slow
+      on: n1
+      install: [sh, -c, 'sleep 6; touch /tmp/slow']
+      verify: [test, -e, /tmp/slow]
+      heal: [rm, /tmp/slow]
+    at: 0s
+    for: 100ms
+  - {pause: n1, at: [2s, 4s], for: 100ms}
+";
+
 fn results(store: &Path) -> Value {
     let file = store.join("latest/results.json");
     serde_json::from_slice(&std::fs::read(file).expect("results")).expect("JSON")
@@ -130,6 +149,17 @@ fn a_fault_waits_for_its_condition_or_is_skipped() {
     assert!(start("kill") > start("membership"), "{results:#}");
     let skipped = "skipped: condition never met: 9 voters";
     assert_eq!(described(&results, "pause"), [skipped]);
+}
+
+#[test]
+fn an_entry_that_has_had_no_turn_gets_one_in_overtime() {
+    let Some(lab) = Lab::up("overtime", 1) else {
+        return;
+    };
+    let (code, said, results) = run(&lab, SLOW);
+    assert_eq!(code, Some(0), "{said}\n{results:#}");
+    let pauses = described(&results, "pause");
+    assert_eq!(pauses[1..], ["skipped: earlier faults took too long"]);
 }
 
 #[test]

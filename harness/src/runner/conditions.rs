@@ -61,13 +61,18 @@ impl Conditions {
         if until.is_event() {
             let events = self.events.clone();
             let watch = events.watch(&until, when.watch.as_ref(), seed, false).await;
-            self.watching.lock().expect("no holder panics").spawn(async move {
-let mut watch = watch?;
+            let waiting = async move {
+                let mut watch = watch?;
                 let result = tokio::select! {
                     event = &mut watch.event => event.map(|_| happen.send_modify(|it| *it = true)),
                     () = happen.closed() => Ok(()),
                 };
-result.and(events.end(watch).await) });
+                result.and(events.end(watch).await)
+            };
+            self.watching
+                .lock()
+                .expect("no holder panics")
+                .spawn(waiting);
         }
         Some(Condition {
             until,

@@ -23,6 +23,9 @@ use crate::verdict::{FaultRecord, Settled};
 /// How often `after:` and `until:` conditions are checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
+/// The longest extension of the time for faults.
+const OVERTIME_MAX: Duration = Duration::from_secs(60);
+
 #[derive(Debug)]
 pub(super) struct FaultScheduler {
     nemesis: Arc<Nemesis>,
@@ -60,6 +63,7 @@ struct ActiveFault {
     record: usize,
     /// Number of the fault in the journal.
     id: u64,
+    started: Duration,
     ends: Duration,
     until: Option<Condition>,
 }
@@ -165,6 +169,9 @@ impl FaultScheduler {
     }
 
     /// Injects and heals the planned faults, until the time is over or the run ends early.
+    ///
+    /// On slow hosts, time can run out before each entry of the playbook has had a turn. Those entries
+    /// get overtime, which at most doubles the time.
     pub(super) async fn run(
         &mut self,
         recorder: &Recorder,
@@ -175,26 +182,37 @@ impl FaultScheduler {
         let mut clock = Clock::new();
         let mut manual_steps = ManualSteps::new(self.conditions.clone());
         let mut planned = std::mem::take(&mut self.plan).into_iter().peekable();
+        let mut deadline = lasts;
         while !ending.has_come() {
             let next_end = self.active.iter().map(|fault| fault.ends).min();
             let next_start = planned.peek().map(|fault| fault.at);
-            let is_polling = !self.changing.is_empty()
+            let is_polling = deadline > lasts
+                || !self.changing.is_empty()
                 || !self.triggered.is_empty()
                 || !self.waiting.is_empty()
                 || self.active.iter().any(|fault| fault.until.is_some());
             let next_poll = is_polling.then(|| clock.now() + POLL_INTERVAL);
             let next = [next_end, next_start, next_poll].into_iter().flatten();
-            let next = next.fold(lasts, Duration::min);
+            let next = next.fold(deadline, Duration::min);
             ending.sleep(next.saturating_sub(clock.now())).await;
             let now = clock.now();
             self.finish_changes(recorder, clock, false).await;
             self.finish_triggered(recorder, clock, false).await;
             self.heal_due(recorder, now).await;
-            if now >= lasts {
-                break;
+            if let Some(due) = planned.next_if(|fault| fault.at <= now) {
+                self.enqueue(due).await;
             }
-            let due = planned.next_if(|fault| fault.at <= now);
-            let Some(due) = self.next_ready(due).await else {
+            if now >= lasts {
+                deadline = lasts + lasts.min(OVERTIME_MAX);
+                self.skip_repetitions(recorder);
+                let is_done = planned.peek().is_none()
+                    && self.waiting.is_empty()
+                    && self.active.iter().all(|fault| fault.started < lasts);
+                if is_done || now >= deadline {
+                    break;
+                }
+            }
+            let Some(due) = self.next_ready().await else {
                 continue;
             };
             let entry = &self.entries[due.entry];
@@ -219,17 +237,20 @@ impl FaultScheduler {
         }
         self.finish_triggered(recorder, clock, true).await;
         if !ending.has_come() {
-            // On slow hosts, time can run out before some faults start. Record them as skipped.
             self.waiting.extend(planned.map(|fault| (fault, None)));
         }
-        self.record_skipped(recorder, ending);
+        for (planned, condition) in std::mem::take(&mut self.waiting) {
+            let reason = if ending.has_come() {
+                "the run ended early".into()
+            } else {
+                why_late(condition)
+            };
+            self.skip(recorder, &planned, &reason);
+        }
     }
 
     /// The next fault to start, if its condition holds and not too many others are active.
-    async fn next_ready(&mut self, due: Option<PlannedFault>) -> Option<PlannedFault> {
-        if let Some(due) = due {
-            self.enqueue(due).await;
-        }
+    async fn next_ready(&mut self) -> Option<PlannedFault> {
         if self.active.len() >= self.at_once {
             return None;
         }
@@ -302,14 +323,18 @@ impl FaultScheduler {
         }
     }
 
-    fn record_skipped(&mut self, recorder: &Recorder, ending: &Ending) {
+    /// Skips the waiting faults of entries that have had a turn.
+    fn skip_repetitions(&mut self, recorder: &Recorder) {
         for (planned, condition) in std::mem::take(&mut self.waiting) {
-            let reason = match condition {
-                _ if ending.has_come() => "the run ended early".into(),
-                Some(condition) => format!("condition never met: {condition}"),
-                None => "earlier faults took too long".into(),
-            };
-            self.skip(recorder, &planned, &reason);
+            if self
+                .records
+                .iter()
+                .any(|it| it.entry == Some(planned.entry))
+            {
+                self.skip(recorder, &planned, &why_late(condition));
+            } else {
+                self.waiting.push((planned, condition));
+            }
         }
     }
 
@@ -450,6 +475,7 @@ impl FaultScheduler {
         let active = ActiveFault {
             record: fault.record,
             id: installed.id,
+            started: fault.started,
             ends: clock.now() + lasts,
             until: fault.until,
         };
@@ -508,6 +534,13 @@ impl FaultScheduler {
                 .errors
                 .push(format!("cannot heal {kind}: {}", chain(&error))),
         }
+    }
+}
+
+fn why_late(condition: Option<Condition>) -> String {
+    match condition {
+        Some(condition) => format!("condition never met: {condition}"),
+        None => "earlier faults took too long".into(),
     }
 }
 
