@@ -203,6 +203,31 @@ fn disk_faults_fill_the_disk_and_discard_unsynced_writes() {
 }
 
 #[test]
+fn a_daemon_does_not_outlive_its_disk_in_a_power_cut() {
+    let Some(lab) = Lab::up_with("outlive", 1, &["--disk", "64"]) else {
+        return;
+    };
+    // The variable makes the writer one of the daemon's processes.
+    let writer = "ORDEAL_DAEMON=$(ls /run/ordeal/daemons/*.pid) setsid -f sh -c '
+            while echo 1<>/var/lib/idle/data; do :; done; echo >/tmp/outlived' >/dev/null 2>&1
+        until [ -e /var/lib/idle/data ]; do sleep 0.01; done";
+    lab.with_control(async |cluster, control| {
+        let mut scene = Scene::new(cluster, control).await;
+        let n1 = scene.control.host("n1").clone();
+        sh(&n1, writer).await;
+        match scene.attempt(r#"{"power-cut": {"on": "n1"}}"#).await {
+            Ok(cut) => {
+                assert!(n1.run(["test", "-e", "/tmp/outlived"]).await.is_err());
+                scene.nemesis.heal(cut.id).await.expect("heal");
+            }
+            Err(NemesisError::Unsupported { said, .. }) => lab::skip("power-cut", &said),
+            Err(error) => panic!("{error}"),
+        }
+        scene.nemesis.close().await;
+    });
+}
+
+#[test]
 fn damage_changes_one_file_and_kills_the_daemon() {
     let Some(lab) = Lab::up("damage", 1) else {
         return;

@@ -419,8 +419,8 @@ is_own_disk() { # FOLDER
     [ "$(findmnt -no FSROOT -T "$1" | tail -n 1)" = / ] && [ "$(stat -c %d -- "$1")" != "$(stat -c %d /)" ]
 }
 
-# Discards unsynced writes, as a power cut does: shuts down the file system without flushing its
-# journal, kills the daemon, and mounts the file system again. The injector's file system, if it is
+# Discards unsynced writes, as a power cut does: kills the daemon, shuts down the file system
+# without flushing its journal, and mounts it again. The injector's file system, if it is
 # mounted, undoes the writes itself.
 cut_power() { # PIDFILE FOLDER UNSYNCED SEED [posix]
     if has_disk_layer; then
@@ -435,8 +435,9 @@ cut_power() { # PIDFILE FOLDER UNSYNCED SEED [posix]
     is_own_disk "${3:-/}" ||
         fail "unsupported: the data shares its file system with the host; put it on a disk of its own (ordeal lab up --disk 256)"
     note "mount $4 $2 $3" "start $1"
-    xfs_io -x -c shutdown "$3" || fail "unsupported: the file system on $3 ($4) cannot be shut down"
+    # The daemon must die first: on ext4, an fsync during the shutdown can succeed and still be lost.
     sh "$home/daemon" kill "$1" >/dev/null || exit 1
+    xfs_io -x -c shutdown "$3" || fail "unsupported: the file system on $3 ($4) cannot be shut down"
     unmount "$3" && mount -t "$4" "$2" "$3" || fail "cannot mount $3 again"
     echo "unsynced writes in $3 are lost"
 }

@@ -1,7 +1,7 @@
 //! Power cut: kills the daemon and discards everything it had not synced. Healing starts it again.
 //!
-//! Shuts the file system down without flushing its journal, kills the daemon, and mounts the file
-//! system again, which recovers only what had reached the disk.
+//! Kills the daemon, shuts the file system down without flushing its journal, and mounts it
+//! again, which recovers only what had reached the disk.
 //!
 //! That needs `xfs_io` and a separate disk with ext4 or xfs. Otherwise, and for torn or reordered writes,
 //! the injector's file system undoes the writes.
