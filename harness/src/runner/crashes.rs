@@ -3,7 +3,8 @@
 //! A crash is an error in the program: a panic, a failed assertion, a segmentation fault. A daemon can
 //! also end on purpose, or because its host has no memory left. That alone proves nothing about the
 //! system, so then the property is unknown. After a fault that a correct daemon may react to by ending,
-//! such as a full disk, its end does not count.
+//! such as a full disk, its end does not count. Wrong clocks and removals from the cluster only explain
+//! an end while they last.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,12 +13,12 @@ use std::time::Duration;
 use futures::future::join_all;
 use ordeal_checker::{Report, Verdict};
 use ordeal_nemesis::Fault;
-use ordeal_system::Deployment;
+use ordeal_system::{Change, Deployment};
 use serde_json::json;
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
-use crate::playbook::Crashes;
+use crate::playbook::{Crashes, FaultEntry};
 use crate::recorder::Recorder;
 use crate::verdict::{CRASHES, Coverage, DaemonExit, FaultRecord, Property};
 
@@ -27,6 +28,13 @@ const WATCH_SECONDS: u16 = 5;
 
 /// How long to wait after a host could not be asked.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The shortest pause between two searches of the logs.
+const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long a fault explains an exit after its effect is gone. Both the daemon and the harness need
+/// time to notice.
+const GRACE_NS: u64 = 5_000_000_000;
 
 /// The end of a log that is shown with an exit.
 const LOG_LINES_SHOWN: usize = 5;
@@ -109,6 +117,67 @@ async fn watch_node(
     }
 }
 
+/// A search of the logs during the run.
+#[derive(Debug)]
+pub(super) struct LogSearch {
+    start_ns: u64,
+    end_ns: u64,
+    /// The number of errors in each node's log.
+    counts: BTreeMap<String, usize>,
+}
+
+/// Searches the logs until the run is over, to learn when each error was logged. Does nothing if
+/// none of the faults could explain an error.
+pub(super) async fn watch_logs(
+    deployment: Arc<Deployment>,
+    recorder: Arc<Recorder>,
+    faults: Vec<FaultEntry>,
+    mut over: watch::Receiver<bool>,
+) -> Vec<LogSearch> {
+    let mut searches = Vec::new();
+    if !faults
+        .iter()
+        .any(|it| Fault::may_end_daemon(it.fault.kind()))
+    {
+        return searches;
+    }
+    let patterns = patterns(&deployment.system().definition.daemon.crash_log);
+    loop {
+        let (began, start_ns) = (Instant::now(), recorder.now_ns());
+        let found = tokio::select! {
+            found = deployment.search_logs(&patterns) => found,
+            _ = over.changed() => return searches,
+        };
+        let mut pause = SEARCH_INTERVAL;
+        if let Ok(found) = found {
+            let counts = found.into_iter().map(|(node, errors)| (node, errors.len()));
+            searches.push(LogSearch {
+                start_ns,
+                end_ns: recorder.now_ns(),
+                counts: counts.collect(),
+            });
+            // Large logs and large clusters are searched less often.
+            pause = pause.max(began.elapsed() * 20);
+        }
+        tokio::select! {
+            () = sleep(pause) => {}
+            _ = over.changed() => return searches,
+        }
+    }
+}
+
+/// The earliest and the latest time at which a node can have logged its error with this index.
+fn logged_between(searches: &[LogSearch], node: &str, index: usize) -> (u64, u64) {
+    let mut from_ns = 0;
+    for search in searches {
+        if search.counts.get(node).is_some_and(|count| *count > index) {
+            return (from_ns, search.end_ns);
+        }
+        from_ns = search.start_ns;
+    }
+    (from_ns, u64::MAX)
+}
+
 /// The regular expressions for errors in the nodes' logs. `own` has the system's texts.
 pub(super) fn patterns(own: &[String]) -> Vec<String> {
     let mut patterns = ERRORS.map(str::to_owned).to_vec();
@@ -131,24 +200,24 @@ pub(super) fn judge(
     expected: &Crashes,
     exits: &[DaemonExit],
     errors: &BTreeMap<String, Vec<String>>,
+    searches: &[LogSearch],
     memory_kills: &BTreeMap<String, Vec<String>>,
     faults: &[FaultRecord],
 ) -> Property {
-    // The fault that explains why a daemon ended. One that names the node is preferred.
-    let explained = |node: &String, until_ns: u64| {
+    // The fault that explains why a daemon ended between two times.
+    let explained = |node: &String, from_ns: u64, until_ns: u64| {
         let causes = faults
             .iter()
-            .filter(|it| it.start_ns <= until_ns && may_end(it, node));
-        causes.min_by_key(|it| it.targets.is_empty())
+            .filter(|it| it.start_ns <= until_ns && may_end(it, node, from_ns, faults));
+        causes.min_by_key(|it| !excuses_errors(it))
     };
     let mut found: Vec<(Verdict, String, &str)> = Vec::new();
     for exit in exits {
         let seconds = exit.time_ns as f64 / 1e9;
         let how = describe(exit.code);
         let text = format!("{} ended by itself at {seconds:.1} s: {how}", exit.node);
-        found.push(match explained(&exit.node, exit.time_ns) {
-            // An operator may have caused the crash, but nothing says so.
-            Some(fault) if fault.targets.is_empty() && is_error(exit.code) => (
+        found.push(match explained(&exit.node, exit.time_ns, exit.time_ns) {
+            Some(fault) if !excuses_errors(fault) && is_error(exit.code) => (
                 Verdict::Unknown,
                 format!("{text}, after `{}`", fault.description),
                 &exit.log,
@@ -163,30 +232,29 @@ pub(super) fn judge(
             None => (Verdict::Unknown, text, &exit.log),
         });
     }
-    let joined = |lines: &BTreeMap<String, Vec<String>>| -> Vec<(String, String)> {
-        let lines = lines.iter();
-        lines
-            .map(|(node, lines)| (node.clone(), lines.join("\n")))
-            .collect()
-    };
-    let (errors, memory_kills) = (joined(errors), joined(memory_kills));
+    let memory_kills: Vec<(&String, String)> = memory_kills
+        .iter()
+        .map(|(node, lines)| (node, lines.join("\n")))
+        .collect();
     for (node, lines) in &memory_kills {
-        let verdict = match explained(node, u64::MAX) {
+        let verdict = match explained(node, 0, u64::MAX) {
             Some(_) => Verdict::Valid,
             None => Verdict::Unknown,
         };
         let text = format!("the kernel of {node} killed a process because memory ran out");
         found.push((verdict, text, lines));
     }
-    for (node, lines) in &errors {
-        let verdict = match explained(node, u64::MAX) {
-            Some(fault) if fault.targets.is_empty() => Verdict::Unknown,
-            Some(_) => Verdict::Valid,
-            None if reports_shortage(lines) => Verdict::Unknown,
-            None => Verdict::Invalid,
-        };
-        let text = format!("{node} reported an error in the program");
-        found.push((verdict, text, lines));
+    for (node, logged) in errors {
+        for (index, error) in logged.iter().enumerate() {
+            let (from_ns, until_ns) = logged_between(searches, node, index);
+            let verdict = match explained(node, from_ns, until_ns) {
+                Some(fault) if excuses_errors(fault) => Verdict::Valid,
+                None if !reports_shortage(&logged.join("\n")) => Verdict::Invalid,
+                _ => Verdict::Unknown,
+            };
+            let text = format!("{node} reported an error in the program");
+            found.push((verdict, text, error.as_str()));
+        }
     }
     let verdict = match expected {
         Crashes::Allowed => Verdict::Valid,
@@ -218,18 +286,54 @@ pub(super) fn judge(
 /// ready at the end of the run.
 pub(super) fn never_back(unready: &[String], faults: &[FaultRecord]) -> Vec<Coverage> {
     let only_lost_power = |node: &&String| {
-        let mut causes = faults.iter().filter(|it| may_end(it, node)).peekable();
+        let mut causes = faults
+            .iter()
+            .filter(|it| may_end(it, node, u64::MAX, faults))
+            .peekable();
         causes.peek().is_some() && causes.all(|it| it.kind == "power-cut")
     };
     let goal = |node| Coverage::at_least(format!("{node} ready after its power cut"), 1, 0, None);
     unready.iter().filter(only_lost_power).map(goal).collect()
 }
 
-/// True if a correct daemon on this node may end because of the fault.
-fn may_end(fault: &FaultRecord, node: &String) -> bool {
-    Fault::may_end_daemon(&fault.kind)
+/// True if a correct daemon on this node may end because of the fault, at `from_ns` or later.
+fn may_end(fault: &FaultRecord, node: &String, from_ns: u64, all: &[FaultRecord]) -> bool {
+    let is_over = |it: &FaultRecord| it.end_ns.is_some_and(|end_ns| end_ns + GRACE_NS < from_ns);
+    let applies = match change_of(fault) {
+        Some(Change::Remove | Change::Replace) => {
+            let mut later = all.iter().filter(|it| it.start_ns > fault.start_ns);
+            fault.targets.first() == Some(node)
+                && !later.any(|it| added_by(it) == Some(node) && is_over(it))
+        }
+        Some(_) => false,
+        None => fault.kind != "clock" || !is_over(fault),
+    };
+    applies
+        && Fault::may_end_daemon(&fault.kind)
         && !fault.never_began()
         && (fault.targets.is_empty() || fault.targets.contains(node))
+}
+
+/// True if the fault also explains a crash. An operator may have caused one, and a daemon may abort
+/// on purpose when its clock is wrong, but nothing says so.
+fn excuses_errors(fault: &FaultRecord) -> bool {
+    !fault.targets.is_empty() && fault.kind != "clock"
+}
+
+/// The membership change that a fault has completed.
+fn change_of(fault: &FaultRecord) -> Option<Change> {
+    match &fault.settled.as_ref()?.fault {
+        Fault::Membership(membership) => Some(membership.change),
+        _ => None,
+    }
+}
+
+/// The node that a fault has added to the cluster.
+fn added_by(fault: &FaultRecord) -> Option<&String> {
+    match change_of(fault)? {
+        Change::Add | Change::AddLearner | Change::Replace => fault.targets.last(),
+        _ => None,
+    }
 }
 
 fn is_error(code: u8) -> bool {
@@ -255,6 +359,9 @@ fn describe(code: u8) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::verdict::Settled;
+
+    const MINUTE_NS: u64 = 60_000_000_000;
 
     fn exit(code: u8, log: &str) -> DaemonExit {
         DaemonExit {
@@ -288,7 +395,76 @@ mod tests {
             .into_iter()
             .filter(|it: &(_, Vec<_>)| !it.1.is_empty());
         let none = BTreeMap::new();
-        judge(&Crashes::None, exits, &errors.collect(), &none, faults).verdict
+        judge(&Crashes::None, exits, &errors.collect(), &[], &none, faults).verdict
+    }
+
+    fn change(name: &str, targets: &[&str], minute: u64) -> FaultRecord {
+        FaultRecord {
+            targets: targets.iter().map(ToString::to_string).collect(),
+            end_ns: Some(minute * MINUTE_NS + 1),
+            settled: Some(Settled {
+                fault: serde_json::from_value(json!({"membership": name})).unwrap(),
+                at_ns: 0,
+                lasts_ns: 1,
+            }),
+            ..fault("membership", "", minute * MINUTE_NS)
+        }
+    }
+
+    fn verdict_of_exit(code: u8, minute: u64, faults: &[FaultRecord]) -> Verdict {
+        let ended = DaemonExit {
+            time_ns: minute * MINUTE_NS,
+            ..exit(code, "")
+        };
+        verdict(&[ended], &[], faults)
+    }
+
+    #[test]
+    fn a_membership_change_only_excuses_a_node_while_it_is_removed() {
+        for name in ["add", "add-learner", "promote", "demote", "transfer"] {
+            let faults = [change(name, &["n2"], 1)];
+            assert_eq!(verdict_of_exit(134, 2, &faults), Verdict::Invalid, "{name}");
+        }
+        let faults = [
+            change("replace", &["n2", "n4"], 1),
+            change("replace", &["n1", "n2"], 3),
+            change("remove", &["n2"], 5),
+        ];
+        assert_eq!(verdict_of_exit(134, 2, &faults), Verdict::Valid);
+        assert_eq!(verdict_of_exit(134, 4, &faults), Verdict::Invalid);
+        assert_eq!(verdict_of_exit(134, 6, &faults), Verdict::Valid);
+    }
+
+    #[test]
+    fn a_wrong_clock_only_explains_an_exit_while_it_lasts() {
+        let faults = [FaultRecord {
+            end_ns: Some(MINUTE_NS - 1),
+            ..fault("clock", "n2", 1)
+        }];
+        assert_eq!(verdict_of_exit(1, 1, &faults), Verdict::Valid);
+        assert_eq!(verdict_of_exit(134, 1, &faults), Verdict::Unknown);
+        assert_eq!(verdict_of_exit(134, 2, &faults), Verdict::Invalid);
+    }
+
+    #[test]
+    fn a_logged_error_is_only_excused_by_a_fault_of_its_time() {
+        let faults = [change("remove", &["n2"], 2), change("add", &["n2"], 4)];
+        let errors = BTreeMap::from([("n2".to_owned(), vec!["panic: x".to_owned()])]);
+        let none = BTreeMap::new();
+        for (first_seen, expected) in [
+            (1, Verdict::Invalid),
+            (3, Verdict::Valid),
+            (5, Verdict::Valid),
+            (7, Verdict::Invalid),
+        ] {
+            let searches = [1_u64, 3, 5].map(|minute| LogSearch {
+                start_ns: minute * MINUTE_NS,
+                end_ns: minute * MINUTE_NS + 1,
+                counts: BTreeMap::from([("n2".to_owned(), usize::from(minute >= first_seen))]),
+            });
+            let property = judge(&Crashes::None, &[], &errors, &searches, &none, &faults);
+            assert_eq!(property.verdict, expected, "{first_seen}");
+        }
     }
 
     #[test]
@@ -337,7 +513,8 @@ mod tests {
     fn a_child_process_that_the_kernel_killed_leaves_the_verdict_open() {
         let line = "Out of memory: Killed process 123 (postgres)".to_owned();
         let kills = BTreeMap::from([("n2".to_owned(), vec![line])]);
-        let judge = |faults: &[_]| judge(&Crashes::None, &[], &BTreeMap::new(), &kills, faults);
+        let judge =
+            |faults: &[_]| judge(&Crashes::None, &[], &BTreeMap::new(), &[], &kills, faults);
         assert_eq!(judge(&[]).verdict, Verdict::Unknown);
         assert!(judge(&[]).reason.contains("killed a process"));
         assert_eq!(judge(&[fault("memory", "n2", 1)]).verdict, Verdict::Valid);

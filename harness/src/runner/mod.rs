@@ -101,6 +101,7 @@ struct RunOutcome {
     unready: Vec<String>,
     /// Lines in the log of each node that reveal an error in the program.
     logged_errors: BTreeMap<String, Vec<String>>,
+    log_searches: Vec<crashes::LogSearch>,
     /// Lines in the log of each node's kernel about processes that it killed for lack of memory.
     memory_kills: BTreeMap<String, Vec<String>>,
     /// The comparison of the nodes' data.
@@ -170,6 +171,7 @@ pub async fn run(context: RunContext<'_>) -> Result<(RunRecord, Results)> {
             &plan.loaded.playbook.expect.crashes,
             &outcome.daemon_exits,
             &outcome.logged_errors,
+            &outcome.log_searches,
             &outcome.memory_kills,
             &outcome.faults,
         ));
@@ -416,6 +418,12 @@ async fn run_workloads(
     let (end, ended) = watch::channel(false);
     let exits = crashes::watch(Arc::clone(deployment), Arc::clone(&recorder), ended.clone());
     let exits = tokio::spawn(exits);
+    let searches = tokio::spawn(crashes::watch_logs(
+        Arc::clone(deployment),
+        Arc::clone(&recorder),
+        plan.loaded.playbook.faults.0.clone(),
+        ended.clone(),
+    ));
     let actions = tokio::spawn(actions.record(Arc::clone(&recorder), ended));
     let (stop, stopped) = watch::channel(false);
     let recording = Recording::new(&recorder, tally);
@@ -474,6 +482,7 @@ async fn run_workloads(
     }
     end.send_replace(true);
     outcome.daemon_exits = exits.await.unwrap_or_default();
+    outcome.log_searches = searches.await.unwrap_or_default();
     outcome.faults.extend(actions.await.unwrap_or_default());
     outcome.phases.end(&recorder);
     syncing.abort();

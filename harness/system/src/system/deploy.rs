@@ -436,9 +436,9 @@ impl Deployment {
     }
 
     /// Finds the first lines in each node's log that match one of these extended regular expressions,
-    /// each with the line after it.
+    /// each joined with the line after it.
     pub async fn search_logs(&self, patterns: &[String]) -> Result<BTreeMap<String, Vec<String>>> {
-        let script = "[ ! -e \"$2\" ] || LC_ALL=C grep -aE -m 5 -A 1 --no-group-separator -e \"$1\" -- \"$2\"";
+        let script = "[ ! -e \"$2\" ] || LC_ALL=C grep -anE -m 5 -A 1 --no-group-separator -e \"$1\" -- \"$2\"";
         let patterns = patterns.join("\n");
         let mut found = BTreeMap::new();
         let searches = self.daemons.iter().map(|(node, daemon)| {
@@ -453,9 +453,15 @@ impl Deployment {
                     output.stderr.trim()
                 );
             }
-            if !output.stdout.is_empty() {
-                let lines = output.stdout.lines().map(str::to_owned);
-                found.insert(node.clone(), lines.collect());
+            for line in output.stdout.lines() {
+                let errors: &mut Vec<String> = found.entry(node.clone()).or_default();
+                // After the line number, grep marks a match with `:` and the next line with `-`.
+                let line = line.trim_start_matches(|c: char| c.is_ascii_digit());
+                if let Some(error) = line.strip_prefix(':') {
+                    errors.push(error.to_owned());
+                } else if let Some(error) = errors.last_mut() {
+                    error.push_str(&line.replacen('-', "\n", 1));
+                }
             }
         }
         Ok(found)
