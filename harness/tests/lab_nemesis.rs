@@ -139,6 +139,29 @@ fn killed_stopped_and_paused_daemons_run_again_after_the_heal() {
 }
 
 #[test]
+fn a_daemon_runs_again_when_the_last_fault_that_stops_it_is_healed() {
+    let Some(lab) = Lab::up("held", 1) else {
+        return;
+    };
+    lab.with_control(async |cluster, control| {
+        let mut scene = Scene::new(cluster, control).await;
+        // A restart stays active, but does not keep the daemon down.
+        let restart = scene.install(r#"{"restart": {}}"#).await;
+        for fault in [r#"{"kill": "n1"}"#, r#"{"pause": "n1"}"#] {
+            let first = scene.install(fault).await;
+            let second = scene.install(fault).await;
+            for (id, runs) in [(first.id, false), (second.id, true)] {
+                scene.nemesis.heal(id).await.expect("heal");
+                let state = scene.state("n1").await;
+                assert_eq!(matches!(state, State::Running(_)), runs, "{fault}");
+            }
+        }
+        scene.nemesis.heal(restart.id).await.expect("heal");
+        scene.nemesis.close().await;
+    });
+}
+
+#[test]
 fn a_partly_installed_fault_is_undone() {
     let Some(lab) = Lab::up("whole", 3) else {
         return;

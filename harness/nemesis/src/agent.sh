@@ -4,6 +4,7 @@
 #     chain FAMILY        remove the fault's chain of iptables rules
 #     resume PIDFILE      resume a paused daemon
 #     start PIDFILE       start a daemon again with its previous command
+#     down PIDFILE        the same; until then, healing another fault does not start it
 #     end PIDFILE         stop a helper process of the agent
 #     qdisc DEVICE        remove the traffic shaping of a device
 #     queue PIDFILE       stop the packet engine and remove its rules
@@ -88,11 +89,25 @@ undo_chain() { # FAMILY
 
 # ---- undoing
 
+# Succeeds if another fault has this undo step. One without a lease may never be healed.
+is_held() { # LINE
+    for other in "$home"/undo/*; do
+        other=${other##*/}
+        [ "$other" != "$id" ] && [ -e "$home/lease.${other%-*}" ] &&
+            grep -qsxF -- "$1" "$home/undo/$other" && return
+    done
+    return 1
+}
+
 undo_resume() { # PIDFILE
+    ! is_held "resume $1" || return 0
     sh "$home/daemon" resume "$1" >/dev/null
 }
 
+undo_down() { undo_start "$1"; }
+
 undo_start() { # PIDFILE
+    ! is_held "down $1" || return 0
     exits=$(cat -- "$1.exits" 2>/dev/null)
     sh "$home/daemon" again "$1" >/dev/null && return
     # If the daemon ran and ended at once, the fault is healed and the exit is the system's own.
@@ -247,7 +262,7 @@ heal() {
     healed=0
     while read -r what rest; do
         case $what in
-        chain | resume | start | end | qdisc | queue | remove | mount | rule | thaw | command | clock) "undo_$what" "$rest" || healed=1 ;;
+        chain | resume | start | down | end | qdisc | queue | remove | mount | rule | thaw | command | clock) "undo_$what" "$rest" || healed=1 ;;
         *) echo "unknown undo step: $what" >&2; healed=1 ;;
         esac
     done <"$home/undo/$id"
@@ -424,7 +439,7 @@ is_own_disk() { # FOLDER
 # mounted, undoes the writes itself.
 cut_power() { # PIDFILE FOLDER UNSYNCED SEED [posix]
     if has_disk_layer; then
-        note "start $1"
+        note "down $1"
         sh "$home/daemon" kill "$1" >/dev/null && "$injector" cut-power "$3" "$4" ${5+"$5"}
         return
     fi
@@ -434,7 +449,7 @@ cut_power() { # PIDFILE FOLDER UNSYNCED SEED [posix]
     set -- "$1" $(df --output=source,target,fstype -- "$(existing "$2")" | tail -n 1)
     is_own_disk "${3:-/}" ||
         fail "unsupported: the data shares its file system with the host; put it on a disk of its own (ordeal lab up --disk 256)"
-    note "mount $4 $2 $3" "start $1"
+    note "mount $4 $2 $3" "down $1"
     # The daemon must die first: on ext4, an fsync during the shutdown can succeed and still be lost.
     sh "$home/daemon" kill "$1" >/dev/null || exit 1
     xfs_io -x -c shutdown "$3" || fail "unsupported: the file system on $3 ($4) cannot be shut down"
@@ -446,7 +461,7 @@ cut_power() { # PIDFILE FOLDER UNSYNCED SEED [posix]
 rollback() { # PIDFILE FILES SECONDS DATA-FOLDER...
     copy=/var/tmp/ordeal-rollback.$id
     sh "$home/daemon" status "$1" | grep -q '^running' || fail "busy: its daemon is not running"
-    note "remove $copy" "resume $1" "start $1"
+    note "remove $copy" "resume $1" "down $1"
     sh "$home/daemon" pause "$1" >/dev/null || exit 1
     IFS=
     check_confined "$@"
@@ -487,7 +502,7 @@ replace_files() { # FILES ARCHIVE
 }
 
 damage() { # PIDFILE FILES truncate|flip PER_MILLE BYTES
-    note "start $1"
+    note "down $1"
     sh "$home/daemon" kill "$1" >/dev/null || exit 1
     IFS=
     file=$(ls -1td -- $2 2>/dev/null | head -n 1)

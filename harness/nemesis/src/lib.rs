@@ -471,16 +471,16 @@ impl Nemesis {
             }
             Action::Kill => {
                 let daemon = self.daemon(host)?;
-                agent.note(id, &format!("start {}", daemon.pidfile)).await?;
+                agent.note(id, &format!("down {}", daemon.pidfile)).await?;
                 if !daemon.kill(session).await? {
                     return Ok(vec![format!("{host} was not running")]);
                 }
             }
-            Action::Stop => return self.stop(id, host).await,
+            Action::Stop => return self.stop(id, host, "down").await,
             Action::Upgrade(with) => return self.upgrade(id, host, with).await,
             Action::Restart { after } => {
                 sleep(*after).await;
-                let notes = self.stop(id, host).await?;
+                let notes = self.stop(id, host, "start").await?;
                 self.daemon(host)?.start_again(session).await?;
                 return Ok(notes);
             }
@@ -502,11 +502,12 @@ impl Nemesis {
         Ok(Vec::new())
     }
 
-    /// Shuts a daemon down, and kills it after [`STOP_TIMEOUT`].
-    async fn stop(&self, id: u64, host: &str) -> Result<Vec<String>, NemesisError> {
+    /// Shuts a daemon down, and kills it after [`STOP_TIMEOUT`]. `undo` is the agent's undo step:
+    /// `down` if the daemon stays down until the fault is healed, or else `start`.
+    async fn stop(&self, id: u64, host: &str, undo: &str) -> Result<Vec<String>, NemesisError> {
         let (session, daemon) = (self.session(host), self.daemon(host)?);
         self.agent(host)
-            .note(id, &format!("start {}", daemon.pidfile))
+            .note(id, &format!("{undo} {}", daemon.pidfile))
             .await?;
         match daemon.stop(session, STOP_TIMEOUT).await {
             Ok(()) => Ok(Vec::new()),

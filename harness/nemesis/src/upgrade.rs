@@ -111,7 +111,7 @@ impl Nemesis {
         if self.daemon(host)?.status(self.session(host)).await? == State::Stopped {
             return Ok(vec![format!("{host} was not running")]);
         }
-        let mut notes = self.stop(id, host).await?;
+        let mut notes = self.stop(id, host, "start").await?;
         if let Some(problem) = self.start_upgraded(node, probes).await? {
             *halted = Some(id);
             notes.push(problem);
