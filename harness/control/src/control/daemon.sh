@@ -85,7 +85,7 @@ $pidfile"*) return 1 ;;
 begun_or_ended() { begun || ! lives "$parent"; }
 gone() { [ -z "$(processes)" ] && ! is_watched; }
 paused() { [ -z "$(processes T)" ]; }
-awake() { find_daemon && [ "$state" != T ]; }
+awake() { find_daemon && [ "$state" != T ] && [ "$state" != t ]; }
 
 # Succeeds if the shell that waits for the daemon is still there.
 is_watched() { grep -qsF -- "$pidfile" "/proc/$parent/cmdline"; }
@@ -160,11 +160,10 @@ again) # start with the previous arguments
     exec xargs -0 -a "$pidfile.start" sh "$0" start "$pidfile"
     ;;
 status)
-    if find_daemon; then
-        [ "$state" = T ] && echo "paused $pid" || echo "running $pid"
-    else
-        echo stopped
-    fi
+    find_daemon || { echo stopped; exit 0; }
+    # A traced daemon is in state t while it is paused, but also whenever it waits for its tracer.
+    [ "$state" != t ] || wait_for 30 awake || find_daemon || { echo stopped; exit 0; }
+    case $state in [Tt]) echo "paused $pid" ;; *) echo "running $pid" ;; esac
     ;;
 kill)
     if ! find_daemon; then
