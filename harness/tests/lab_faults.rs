@@ -3,11 +3,14 @@
 
 mod lab;
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use ordeal_control::Session;
 use ordeal_control::daemon::State;
+use ordeal_control::yaml::source::Source;
 use ordeal_nemesis::NemesisError;
+use ordeal_system::{Node, System, compile};
 
 use lab::Lab;
 use lab::scene::Scene;
@@ -202,6 +205,29 @@ fn disk_faults_fill_the_disk_and_discard_unsynced_writes() {
     });
 }
 
+/// The system of the idle daemon, which names its data folder.
+fn idle_system() -> System {
+    let text = "
+name: idle
+data: [/var/lib/idle]
+daemon: {argv: [sleep, '1000'], log: /var/log/idle.log}
+ready: {command: [echo], answer: status == 0}
+client: {exec: {argv: [cat]}}
+operations: {}
+";
+    let source = Source {
+        file: "idle.yaml".into(),
+        text: text.into(),
+    };
+    let node = Node {
+        name: "n1".into(),
+        id: 1,
+        address: "10.0.0.1".into(),
+        joins: false,
+    };
+    compile(&source, &BTreeMap::new(), vec![node]).unwrap_or_else(|mistake| panic!("{mistake}"))
+}
+
 #[test]
 fn a_daemon_does_not_outlive_its_disk_in_a_power_cut() {
     let Some(lab) = Lab::up_with("outlive", 1, &["--disk", "64"]) else {
@@ -235,6 +261,7 @@ fn damage_changes_one_file_and_kills_the_daemon() {
     lab.with_control(async |cluster, control| {
         let mut scene = Scene::new(cluster, control).await;
         let n1 = scene.control.host("n1").clone();
+        scene.nemesis = scene.nemesis.with_system(&idle_system());
         sh(&n1, "cd /var/lib/idle; head -c 1000 /dev/zero >old; sleep 0.02; head -c 1000 /dev/zero >'the log'").await;
         let cut = scene.install(r#"{"damage": {"files": "/var/lib/idle/*", "bytes": 300}}"#).await;
         assert!(cut.description.contains("from 1000 to 700"), "{}", cut.description);
@@ -245,7 +272,10 @@ fn damage_changes_one_file_and_kills_the_daemon() {
         assert!(flip.description.contains("one bit"), "{}", flip.description);
         assert_eq!(sh(&n1, "tr -d '\\0' <'/var/lib/idle/the log' | wc -c").await, "1\n");
         scene.nemesis.heal(flip.id).await.expect("heal");
-        let none = scene.attempt(r#"{"damage": {"files": "/no/such/*"}}"#).await;
+        sh(&n1, "ln -s /var/log /var/lib/idle/link").await;
+        let linked = scene.attempt(r#"{"damage": {"files": "/var/lib/idle/link/idle.log"}}"#).await;
+        assert!(linked.expect_err("refused").to_string().contains("is outside"));
+        let none = scene.attempt(r#"{"damage": {"files": "/var/lib/idle/no/such/*"}}"#).await;
         assert!(none.expect_err("no file").to_string().contains("/no/such/*"));
         assert!(matches!(scene.state("n1").await, State::Running(_)), "the daemon was started again");
         assert_clean(&n1).await;

@@ -469,19 +469,23 @@ rollback() { # PIDFILE FILES SECONDS DATA-FOLDER...
     sh "$home/daemon" resume "$1" >/dev/null && sleep "$3" && locked restore "$@"
 }
 
-# Fails unless all matches are in a data folder. Links, and patterns that match `..`, can lead outside.
+# Fails unless a path is in a data folder. Links, and patterns that match `..`, can lead outside.
+check_inside() { # PATH DATA-FOLDER...
+    path=$1
+    shift
+    [ ! -L "$path" ] || fail "cannot damage $path: it is a symbolic link; name its target"
+    real=$(realpath -m -- "$path") || exit 1
+    for folder; do
+        folder=$(realpath -m -- "$folder") || exit 1
+        case $real/ in "$folder"/*) return 0 ;; esac
+    done
+    fail "cannot damage $path: $real is outside the system's data folders"
+}
+
 check_confined() { # PIDFILE FILES SECONDS DATA-FOLDER...
     pattern=$2
     shift 3
-    for path in $pattern; do
-        [ ! -L "$path" ] || fail "cannot roll back $path: it is a symbolic link; name its target"
-        real=$(realpath -m -- "$path") || exit 1
-        for folder; do
-            folder=$(realpath -m -- "$folder") || exit 1
-            case $real/ in "$folder"/*) continue 2 ;; esac
-        done
-        fail "cannot roll back $path: $real is outside the system's data folders"
-    done
+    for match in $pattern; do check_inside "$match" "$@"; done
 }
 
 restore() { # PIDFILE FILES SECONDS DATA-FOLDER...
@@ -501,13 +505,14 @@ replace_files() { # FILES ARCHIVE
     tar -xPf "$2" && find $1 -xdev \( -type f -o -type d \) -exec sync {} +
 }
 
-damage() { # PIDFILE FILES truncate|flip PER_MILLE BYTES
+damage() { # PIDFILE FILES truncate|flip PER_MILLE BYTES DATA-FOLDER...
     note "down $1"
     sh "$home/daemon" kill "$1" >/dev/null || exit 1
     IFS=
     file=$(ls -1td -- $2 2>/dev/null | head -n 1)
     unset IFS
     [ -f "$file" ] || fail "no file matches $2"
+    (shift 5 && check_inside "$file" "$@") || exit 1
     size=$(stat -c %s -- "$file")
     [ "$size" -gt 0 ] || fail "$file is empty"
     case $3 in
@@ -588,7 +593,7 @@ cut-power) # ID PIDFILE FOLDER UNSYNCED SEED [posix]
     shift
     cut_power "$@"
     ;;
-damage) # ID PIDFILE FILES HOW PER_MILLE BYTES
+damage) # ID PIDFILE FILES HOW PER_MILLE BYTES DATA-FOLDER...
     id=$1
     shift
     damage "$@"

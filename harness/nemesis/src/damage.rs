@@ -64,13 +64,13 @@ impl Damage {
         self.how == DamageKind::Rollback
     }
 
-    /// A rollback deletes all matching files, so they must be in one of the system's data folders.
+    /// Damage is never repaired, so the files must be in one of the system's data folders.
     fn check_confined(&self, data: &[String]) -> Result<(), String> {
         let files = Path::new(&self.files);
         let is_inside = data.iter().any(|folder| files.starts_with(folder));
-        if self.rolls_back() && (!is_inside || self.files.contains("..")) {
+        if !is_inside || self.files.contains("..") {
             return Err(format!(
-                "cannot roll back {}: expected a path in the system's `data:` folders [{}]",
+                "cannot damage {}: expected a path in the system's `data:` folders [{}]",
                 self.files,
                 data.join(", ")
             ));
@@ -118,13 +118,14 @@ impl FaultKind for Damage {
         let done = format!("killed, with a damaged file in {}", self.files);
         Plan::on_each(targets, &done, |name| {
             let position_per_mille = rng.random_range(0..1000_u32);
-            let arguments = vec![
+            let mut arguments = vec![
                 view.pidfile(name)?.to_owned(),
                 self.files.clone(),
                 how.to_owned(),
                 position_per_mille.to_string(),
                 self.bytes.to_string(),
             ];
+            arguments.extend_from_slice(&view.data);
             Ok(Action::AgentKill("damage", arguments))
         })
     }
@@ -135,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rollback_is_confined_to_the_data_folders() {
+    fn damage_is_confined_to_the_data_folders() {
         for (files, is_allowed) in [
             ("/srv/db", true),
             ("/srv/db/*.wal", true),
@@ -143,10 +144,12 @@ mod tests {
             ("/srv/db/../www", false),
             ("/var/lib/dpkg", false),
         ] {
-            let options = serde_json::json!({"how": "rollback", "files": files});
-            let damage: Damage = serde_json::from_value(options).unwrap();
-            let checked = damage.check_confined(&["/srv/db".to_owned()]);
-            assert_eq!(checked.is_ok(), is_allowed, "{files}");
+            for how in ["truncate", "flip", "rollback"] {
+                let options = serde_json::json!({"how": how, "files": files});
+                let damage: Damage = serde_json::from_value(options).unwrap();
+                let checked = damage.check_confined(&["/srv/db".to_owned()]);
+                assert_eq!(checked.is_ok(), is_allowed, "{how} {files}");
+            }
         }
     }
 }
