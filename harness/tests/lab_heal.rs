@@ -7,6 +7,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use lab::{Lab, ordeal, scene, succeed};
+use serde_json::json;
 use tempfile::TempDir;
 
 /// A lab with an idle daemon on each node, and a store.
@@ -213,4 +214,23 @@ fn heal_continues_after_an_unreadable_journal() {
     let text = lab::text_of(&output);
     assert_eq!(output.status.code(), Some(3), "{text}");
     assert_eq!(text.matches("NOT HEALED").count(), 2, "{text}");
+}
+
+#[test]
+fn heal_runs_the_commands_of_a_foreign_journal_only_with_trust() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let proof = folder.path().join("proof");
+    let exec = json!(["sh", "-c", "touch \"$0\"; exit 1", proof]);
+    let host = json!({"name": "n1", "id": 1, "address": "10.0.0.1", "exec": exec});
+    let cluster = json!({"name": "x", "selector": "x", "kind": "containers", "hosts": [host]});
+    let begin = json!({"event": "begin", "tag": "abc123", "cluster": cluster});
+    let install = json!({"event": "install", "id": 1, "description": "x", "hosts": ["n1"]});
+    let journal = folder.path().join("journal.jsonl");
+    std::fs::write(journal, format!("{begin}\n{install}\n")).expect("written");
+    let run = folder.path().to_str().expect("text");
+    let refused = ordeal(&["heal", run]);
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("--trust"));
+    assert!(!proof.exists());
+    let trusted = ordeal(&["heal", run, "--trust"]);
+    assert!(proof.exists(), "{trusted:?}");
 }

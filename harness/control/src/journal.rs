@@ -4,6 +4,9 @@
 //! the harness is killed, `ordeal heal` reads here which hosts may still have faults, how to reach
 //! them, and which daemons to start again. A running harness holds a lock on its journal, so that
 //! nobody heals a run in progress.
+//!
+//! The way to reach a host can be any local command, and a store can come from anyone. So the
+//! clusters of a user's own journals are remembered outside the store.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -11,8 +14,11 @@ use std::io::{self, BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use tracing::warn;
 
 use crate::cluster::Cluster;
+use crate::digest::sha256;
+use crate::user_state;
 
 pub const FILE: &str = "journal.jsonl";
 
@@ -53,6 +59,27 @@ pub struct Outstanding {
     pub cluster: Cluster,
     /// In the order they were installed.
     pub faults: Vec<Entry>,
+}
+
+impl Outstanding {
+    /// True if this user has created a journal for exactly this cluster, so that it is safe to
+    /// connect. The tag must be that of a single run, not `all`.
+    pub fn is_trusted(&self) -> bool {
+        self.tag.bytes().all(|byte| byte.is_ascii_hexdigit()) && marker(&self.cluster).exists()
+    }
+}
+
+/// The empty file that marks a cluster as the user's own.
+fn marker(cluster: &Cluster) -> PathBuf {
+    let json = serde_json::to_vec(cluster).expect("a cluster is plain data");
+    let folder = user_state::folder().unwrap_or_else(user_state::cache_folder);
+    folder.join("trusted").join(sha256(&json))
+}
+
+fn trust(cluster: &Cluster) -> io::Result<()> {
+    let file = marker(cluster);
+    std::fs::create_dir_all(file.parent().unwrap_or(&file))?;
+    std::fs::write(file, "")
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -97,6 +124,9 @@ impl Journal {
             cluster: cluster.clone(),
         };
         journal.append(&begin)?;
+        if let Err(error) = trust(cluster) {
+            warn!(%error, "cannot remember the cluster; `ordeal heal` will need --trust");
+        }
         Ok(journal)
     }
 

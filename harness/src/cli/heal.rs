@@ -5,7 +5,7 @@ use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, bail};
 use clap::Args;
 use ordeal_control::Control;
 use ordeal_control::cluster::{self, Cluster, Kind};
@@ -36,6 +36,10 @@ pub(super) struct Heal {
     /// With --on: take the cluster over from another command without asking
     #[arg(long)]
     force: bool,
+
+    /// Also use journals of other users and machines, which can run any command here
+    #[arg(long)]
+    trust: bool,
 }
 
 /// The result for one journal or one cluster.
@@ -58,7 +62,7 @@ impl Heal {
         let all = self.run == "all";
         let mut healed = Vec::new();
         for path in self.journals(&context.store)? {
-            match heal_run(context, &path) {
+            match heal_run(context, &path, self.trust) {
                 Ok(done) => healed.extend(done),
                 Err(error) if !all => return Err(error),
                 Err(error) if matches!(error.downcast_ref(), Some(JournalError::Busy(_))) => {
@@ -142,10 +146,17 @@ impl Heal {
 }
 
 /// Heals the run whose journal is at `path`. Returns `None` if there is nothing to report.
-fn heal_run(context: &Context, path: &Path) -> anyhow::Result<Option<Healed>> {
+fn heal_run(context: &Context, path: &Path, trust: bool) -> anyhow::Result<Option<Healed>> {
     let (journal, outstanding) = Journal::resume(path)?;
-    if outstanding.faults.is_empty() && !was_killed(path) {
+    let is_trusted = trust || outstanding.is_trusted();
+    if outstanding.faults.is_empty() && !(is_trusted && was_killed(path)) {
         return Ok(None);
+    }
+    if !is_trusted {
+        bail!(
+            "untrusted journal: you have not used its cluster from this account, and it can run \
+             any command here; if you know where it comes from, use --trust"
+        );
     }
     cluster::acquire_privileges(&outstanding.cluster.selector)?;
     let done = on_new_thread(|| heal_journal(context, path, journal, outstanding))?;
