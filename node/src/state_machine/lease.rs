@@ -76,6 +76,16 @@ impl State {
             _ => Outcome::Refused(Refusal::LeaseLost),
         }
     }
+
+    /// Frees the memory of expired leases. No answer changes: commands treat them as absent.
+    pub(super) fn remove_expired_leases(&mut self) {
+        let leases = self.leases.iter();
+        let expired = leases.filter(|(_, lease)| lease.deadline_ms <= self.clock_ms);
+        let names: Vec<Bytes> = expired.map(|(name, _)| name.clone()).collect();
+        for name in names {
+            self.leases.remove(&name);
+        }
+    }
 }
 
 impl Lease {

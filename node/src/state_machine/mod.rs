@@ -119,7 +119,9 @@ impl State {
         self.advance(index);
         let (now_ms, command) = Command::decode(bytes)?;
         self.clock_ms = self.clock_ms.max(now_ms.saturating_add(self.skew_ms));
-        self.sessions.remove_expired(self.clock_ms);
+        if self.sessions.remove_expired(self.clock_ms) {
+            self.remove_expired_leases();
+        }
         let answer = |outcome| Answer {
             index,
             term,

@@ -13,7 +13,7 @@ use super::command::{Answer, Outcome, Refusal, RequestId};
 
 /// A session expires after this time without a request.
 pub(super) const TTL_MS: u64 = 15 * 60 * 1000;
-/// How often expired sessions are removed.
+/// How often expired sessions and leases are removed.
 const CLEANUP_INTERVAL_MS: u64 = TTL_MS / 8;
 /// Answers kept per session, which limits its concurrent requests.
 const ANSWERS_MAX: usize = 32;
@@ -103,10 +103,10 @@ impl Sessions {
         }
     }
 
-    /// Removes expired sessions from time to time.
-    pub(super) fn remove_expired(&mut self, now_ms: u64) {
+    /// Removes expired sessions from time to time. Returns true if a cleanup was due.
+    pub(super) fn remove_expired(&mut self, now_ms: u64) -> bool {
         if now_ms < self.cleaned_ms.saturating_add(CLEANUP_INTERVAL_MS) {
-            return;
+            return false;
         }
         self.cleaned_ms = now_ms;
         let expired = self
@@ -116,6 +116,7 @@ impl Sessions {
         for id in expired.map(|(id, _)| *id).collect::<Vec<u64>>() {
             self.open.remove(&id);
         }
+        true
     }
 
     fn get_alive(&mut self, id: u64, now_ms: u64) -> Option<&mut Session> {

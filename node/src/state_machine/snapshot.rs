@@ -51,10 +51,14 @@ impl State {
         Ok(())
     }
 
-    /// The SHA-256 of everything that a snapshot contains, in hexadecimal.
+    /// The SHA-256 of everything that a snapshot contains, in hexadecimal. Expired leases are left
+    /// out, since a snapshot of an older version has some that other replicas have removed.
     pub(crate) fn hash(&self) -> String {
+        let mut state = self.clone();
+        state.remove_expired_leases();
         let mut hasher = Hasher(Context::new(&SHA256));
-        self.write_to(&mut hasher)
+        state
+            .write_to(&mut hasher)
             .expect("a state in memory can be written to memory");
         let mut text = String::new();
         for byte in hasher.0.finish().as_ref() {

@@ -322,6 +322,30 @@ fn a_lease_has_one_owner_until_it_expires_and_its_token_increases() {
 }
 
 #[test]
+fn a_lease_is_removed_once_it_has_expired_and_its_token_is_not_reused() {
+    let mut driver = Driver::default();
+    driver.run(acquire("a", TTL_MS + 1));
+    driver.at(TTL_MS, None, put("k", "1"));
+    assert_eq!(driver.state.leases.len(), 1);
+    driver.at(2 * TTL_MS, None, put("k", "1"));
+    assert!(driver.state.leases.is_empty());
+    let again = driver.run(acquire("a", 1));
+    assert!(matches!(again, Outcome::Held { token: 4, .. }));
+}
+
+#[test]
+fn the_hash_covers_a_lease_until_it_expires() {
+    let hash = |owner: &str, now_ms| {
+        let mut driver = Driver::default();
+        driver.run(acquire(owner, 100));
+        driver.at(now_ms, None, put("k", "1"));
+        driver.state.hash()
+    };
+    assert_ne!(hash("a", 99), hash("b", 99));
+    assert_eq!(hash("a", 100), hash("b", 100));
+}
+
+#[test]
 fn a_member_with_another_incarnation_is_refused_until_readmitted_or_removed() {
     let register = |incarnation, readmit| Operation::Register {
         node: 3,
