@@ -155,7 +155,7 @@ impl Server {
         }
     }
 
-    /// Hands leadership over, stops accepting clients, and closes the log.
+    /// Hands leadership over, sends the last responses, and closes the log.
     pub(crate) async fn stop(self) -> anyhow::Result<()> {
         tracing::info!("stopping");
         self.stop_engine.send_replace(true);

@@ -96,6 +96,11 @@ impl Connections {
         }
     }
 
+    /// Waits until no connection is open.
+    pub(super) async fn all_closed(&self) {
+        let _slots = self.slots.acquire_many(self.slots_max as u32).await;
+    }
+
     pub(super) fn open(&self, address: IpAddr) -> Arc<Connection> {
         let connection = Arc::new(Connection {
             address,

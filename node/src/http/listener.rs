@@ -25,6 +25,8 @@ use super::connections::{Connection, Connections};
 
 /// How often connections that exceed a time limit are closed.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// How long a stopping node waits for its last responses to be sent.
+const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Protocol {
@@ -32,7 +34,7 @@ enum Protocol {
     Http2,
 }
 
-/// Accepts connections until `stop` turns true. Does not wait for open connections to close.
+/// Accepts connections until `stop` turns true. Then waits briefly for the requests in progress.
 pub(crate) async fn serve(
     listener: TcpListener,
     tls: Option<TlsAcceptor>,
@@ -51,7 +53,7 @@ pub(crate) async fn serve(
                 connections.close_overdue();
                 continue;
             }
-            _ = stop.wait_for(|stop| *stop) => return,
+            _ = stop.wait_for(|stop| *stop) => break,
         };
         let (socket, address) = match accepted {
             Ok(accepted) => accepted,
@@ -65,7 +67,7 @@ pub(crate) async fn serve(
         };
         let slot = tokio::select! {
             slot = connections.slot() => slot,
-            _ = stop.wait_for(|stop| *stop) => return,
+            _ = stop.wait_for(|stop| *stop) => break,
         };
         let _ = socket.set_nodelay(true);
         let connection = connections.open(address.ip());
@@ -95,6 +97,8 @@ pub(crate) async fn serve(
         });
         connection.set_task(task.abort_handle());
     }
+    drop(listener);
+    let _ = timeout(STOP_TIMEOUT, connections.all_closed()).await;
 }
 
 /// Detects the protocol by the first bytes, without consuming them.

@@ -7,7 +7,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, eventually};
 
 const HALF_A_HEAD: &[u8] = b"GET /kv/k HTTP/1.1\r\nhost: node\r\nx-more: ";
 
@@ -96,4 +96,33 @@ async fn unfinished_bodies_cannot_fill_the_memory() {
     cluster.put(1, "k", json!(1)).await;
     let peak = cluster.peak_memory(1) >> 20;
     assert!(peak < 450, "{peak} MiB");
+}
+
+#[tokio::test]
+async fn a_stopping_node_answers_requests_in_progress_but_does_not_wait_forever() {
+    let mut cluster = Cluster::start(1, &["--timeout-ms", "600000"]).await;
+    let address = cluster.node(1).http.clone();
+    let head = b"PUT /kv/k HTTP/1.1\r\nexpect: 100-continue\r\ncontent-length: 1\r\n\r\n";
+    let mut clients = Vec::new();
+    for _ in 0..2 {
+        let mut client = TcpStream::connect(&address).await.unwrap();
+        client.write_all(head).await.unwrap();
+        // The node asks for the body once it handles the request.
+        client.read_u8().await.unwrap();
+        clients.push(client);
+    }
+    // The second client never sends its body.
+    let finish_first = async {
+        eventually("the port is closed", async || {
+            TcpStream::connect(&address).await.err()
+        })
+        .await;
+        clients[0].write_all(b"1").await.unwrap();
+        let mut response = String::new();
+        clients[0].read_to_string(&mut response).await.unwrap();
+        response
+    };
+    let (exit, response) = tokio::join!(cluster.stop(1), finish_first);
+    assert!(exit.success());
+    assert!(response.contains("the node is stopping"), "{response}");
 }
