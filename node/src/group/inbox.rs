@@ -1,11 +1,13 @@
 //! The queue between the transport and the engine.
 
-use raft::{Message, NodeId};
+use bytes::Bytes;
+use raft::{Body, Message, NodeId, Payload};
 use tokio::sync::mpsc::{self, error::TrySendError};
 
 use super::peer_request::{PeerRequest, encode_response};
 use super::{GroupId, Groups};
 use crate::lineage::Lineage;
+use crate::state_machine::SHARED_LEN_MIN;
 use crate::transport::{Receiver, Reply, Request, Response};
 
 /// Capacity of the queue. Further messages are dropped, which Raft tolerates.
@@ -78,7 +80,15 @@ impl Inbox {
 }
 
 impl Receiver for Inbox {
-    fn messages(&self, from: NodeId, lineage: Option<Lineage>, messages: Vec<(GroupId, Message)>) {
+    fn messages(
+        &self,
+        from: NodeId,
+        lineage: Option<Lineage>,
+        mut messages: Vec<(GroupId, Message)>,
+    ) {
+        for (_, message) in &mut messages {
+            copy_long_commands(message);
+        }
         self.put(Inbound::Messages {
             from,
             lineage,
@@ -110,5 +120,18 @@ impl Receiver for Inbox {
 
     fn unreachable(&self, peer: NodeId) {
         self.put(Inbound::Unreachable { peer });
+    }
+}
+
+/// Copies long commands out of the connection's buffer; see [`SHARED_LEN_MIN`].
+fn copy_long_commands(message: &mut Message) {
+    if let Body::Append { entries, .. } = &mut message.body {
+        for entry in entries {
+            if let Payload::Command(command) = &mut entry.payload
+                && command.len() >= SHARED_LEN_MIN
+            {
+                *command = Bytes::copy_from_slice(command);
+            }
+        }
     }
 }

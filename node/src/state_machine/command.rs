@@ -12,6 +12,9 @@ use super::value::Value;
 
 /// Length of the replicated time at the start of a command.
 const TIME_LEN: usize = 8;
+/// From this length on, the value of a put shares its memory with the log entry. So a command of
+/// this length must not be part of a larger buffer, which the value would keep in memory.
+pub(crate) const SHARED_LEN_MIN: usize = 4 << 10;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Command {
@@ -235,6 +238,16 @@ impl Command {
             .split_first_chunk()
             .ok_or(postcard::Error::DeserializeUnexpectedEnd)?;
         Ok((u64::from_le_bytes(*time), postcard::from_bytes(rest)?))
+    }
+
+    /// Makes the long value of a put refer to the encoded command, which ends with it.
+    pub(super) fn share_value(&mut self, encoded: &Bytes) {
+        if let Operation::Put { value, .. } = &mut self.operation {
+            let (Value::Json(bytes) | Value::Raw(bytes)) = value;
+            if bytes.len() >= SHARED_LEN_MIN && encoded.ends_with(&bytes[..]) {
+                *bytes = encoded.slice(encoded.len() - bytes.len()..);
+            }
+        }
     }
 
     /// The member and its incarnation, if an encoded command registers one.

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use command::{
     Action, Answer, Command, Expect, Kind, MicroOp, Operation, Outcome, Refusal, RequestId,
-    set_time,
+    SHARED_LEN_MIN, set_time,
 };
 pub(crate) use kv::Page;
 pub(crate) use value::Value;
@@ -114,10 +114,11 @@ impl State {
         &mut self,
         index: Index,
         term: Term,
-        bytes: &[u8],
+        bytes: &Bytes,
     ) -> Result<Answer, postcard::Error> {
         self.advance(index);
-        let (now_ms, command) = Command::decode(bytes)?;
+        let (now_ms, mut command) = Command::decode(bytes)?;
+        command.share_value(bytes);
         self.clock_ms = self.clock_ms.max(now_ms.saturating_add(self.skew_ms));
         if self.sessions.remove_expired(self.clock_ms) {
             self.remove_expired_leases();

@@ -23,7 +23,7 @@ impl Driver {
         .encode();
         assert!(set_time(&mut bytes, now_ms));
         self.state
-            .apply(self.state.applied() + 1, 1, &bytes)
+            .apply(self.state.applied() + 1, 1, &bytes.freeze())
             .unwrap()
     }
 
@@ -346,6 +346,20 @@ fn the_hash_covers_a_lease_until_it_expires() {
 }
 
 #[test]
+fn a_long_value_shares_its_memory_with_the_log() {
+    let text = format!("{:?}", "x".repeat(SHARED_LEN_MIN));
+    let command = Command {
+        request_id: None,
+        operation: put("k", &text),
+    };
+    let (mut state, entry) = (State::default(), command.encode().freeze());
+    state.apply(1, 1, &entry).unwrap();
+    let value = &state.get(b"k").unwrap().value;
+    assert_eq!(*value, json(&text));
+    assert!(entry.as_ptr_range().contains(&value.bytes().as_ptr()));
+}
+
+#[test]
 fn a_member_with_another_incarnation_is_refused_until_readmitted_or_removed() {
     let register = |incarnation, readmit| Operation::Register {
         node: 3,
@@ -505,7 +519,7 @@ proptest! {
         bytes in proptest::collection::vec(any::<u8>(), 0..64),
     ) {
         let mut state = State::default();
-        let _ = state.apply(1, 1, &bytes);
+        let _ = state.apply(1, 1, &Bytes::copy_from_slice(&bytes));
         prop_assert_eq!(state.applied(), 1);
         let _ = State::read_from(&mut bytes.as_slice());
     }
