@@ -104,7 +104,8 @@ pub(crate) struct Times {
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Limits")]
 pub(crate) struct Limits {
-    /// Applied entries between two snapshots of a group
+    /// Applied entries between two snapshots of a group; a state larger than its share of
+    /// --log-bytes-max also waits until the log has half its size
     #[arg(long, value_name = "N", default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) snapshot_entries: u64,
     /// Entries to keep in the log after a snapshot, for slow followers

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use raft::{Body, Index, Message, Raft, SnapshotMeta, SnapshotRequest};
+use raft::{Body, Index, Message, SnapshotMeta, SnapshotRequest};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::spawn_blocking;
 use tracing::Instrument;
@@ -100,17 +100,15 @@ impl Snapshotter {
         if group.writing || index <= group.index.max(group.retry_index) {
             return;
         }
-        if index >= group.index.saturating_add(self.interval)
-            || self.log_is_too_long(&replica.raft, shared)
-        {
+        let log_bytes = replica.raft.log_bytes();
+        let state_bytes = shared.state.read().size_bytes() as usize;
+        let has_many_entries = index >= group.index.saturating_add(self.interval);
+        let is_too_long = log_bytes > self.log_bytes_max.max(state_bytes);
+        // Writing a large, growing state at fixed intervals would take quadratic time.
+        let is_worthwhile = state_bytes <= self.log_bytes_max || log_bytes >= state_bytes / 2;
+        if is_too_long || (has_many_entries && is_worthwhile) {
             self.write(replica, shared);
         }
-    }
-
-    /// True if the log exceeds its limit and is larger than the state that would replace it.
-    fn log_is_too_long(&self, raft: &Raft, shared: &SharedGroup) -> bool {
-        let bytes = raft.log_bytes();
-        bytes > self.log_bytes_max && bytes as u64 > shared.state.read().size_bytes()
     }
 
     /// Writes a snapshot at a client's request, unless the latest one is up to date.

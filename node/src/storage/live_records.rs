@@ -75,7 +75,13 @@ impl LiveRecords {
     /// The oldest segment that contains a live record.
     pub(crate) fn oldest_segment(&self) -> Option<u64> {
         let groups = self.groups.values();
-        groups.filter_map(GroupRecords::oldest_segment).min()
+        groups.flat_map(GroupRecords::segments).min()
+    }
+
+    /// True if the segment contains a live record.
+    pub(crate) fn uses(&self, segment: u64) -> bool {
+        let mut segments = self.groups.values().flat_map(GroupRecords::segments);
+        segments.any(|used| used == segment)
     }
 
     /// Approximate size of the live records in bytes.
@@ -92,7 +98,7 @@ impl LiveRecords {
             if len >= len_max {
                 break;
             }
-            if log.oldest_segment().is_some_and(|oldest| oldest <= last) {
+            if log.segments().any(|segment| segment <= last) {
                 len += log.copy(group, last, len_max - len, &mut records);
             }
         }
@@ -151,16 +157,16 @@ impl GroupRecords {
         }
     }
 
-    fn oldest_segment(&self) -> Option<u64> {
-        // Not simply the first entry's, since copies are in later segments.
-        let entries = self.entries.iter().map(|entry| entry.segment).min();
+    /// The segment of each record. They are not sorted, since copies are in later segments.
+    fn segments(&self) -> impl Iterator<Item = u64> {
+        let entries = self.entries.iter().map(|entry| entry.segment);
         let hard_state = self.hard_state.as_ref().map(|located| located.segment);
         let snapshot = self.snapshot.as_ref().map(|located| located.segment);
         let wiped = self.wiped.as_ref().map(|located| located.segment);
-        [entries, hard_state, snapshot, wiped]
+        [hard_state, snapshot, wiped]
             .into_iter()
             .flatten()
-            .min()
+            .chain(entries)
     }
 
     fn copy(

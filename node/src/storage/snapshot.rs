@@ -24,6 +24,8 @@ const MAGIC: &[u8; 8] = b"ORDEALSN";
 const FORMAT_VERSION: u32 = 1;
 /// Length of all chunks but the last.
 const CHUNK_LEN: usize = 256 << 10;
+/// Bytes written between two syncs. Syncing gigabytes at once would stall the log's syncs.
+const SYNC_LEN: u64 = 128 * CHUNK_LEN as u64;
 const END_LEN: u64 = 16;
 /// A longer header indicates damage.
 const HEADER_LEN_MAX: u32 = 1 << 24;
@@ -376,6 +378,9 @@ impl SnapshotWriter {
         self.total += self.chunk.len() as u64;
         self.digest = crc32c::crc32c_append(self.digest, &sum.to_le_bytes());
         self.chunk.clear();
+        if self.total.is_multiple_of(SYNC_LEN) {
+            self.file.sync_data()?;
+        }
         Ok(())
     }
 }

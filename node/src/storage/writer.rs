@@ -298,6 +298,11 @@ impl Writer {
 
     /// Removes the oldest segments from the log while they contain no live records.
     fn recycle(&mut self) -> Result<(), WriteError> {
+        // The usual case needs no pass over all entries.
+        let first = self.sealed.front();
+        if first.is_none_or(|&first| self.records.uses(first)) {
+            return Ok(());
+        }
         let oldest = self
             .records
             .oldest_segment()

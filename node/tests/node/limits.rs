@@ -66,6 +66,21 @@ async fn a_log_of_large_values_is_compacted_by_size() {
 }
 
 #[tokio::test]
+async fn a_large_state_is_not_written_again_for_a_few_small_entries() {
+    let cluster = Cluster::start(1, &["--log-bytes-max=1000", "--snapshot-entries=10"]).await;
+    cluster.put(1, "large", json!("x".repeat(100_000))).await;
+    let snapshot = |status: &Json| status["groups"][0]["snapshot_index"].as_u64();
+    cluster
+        .wait_for_status(1, "a snapshot", |status| snapshot(status) > Some(0))
+        .await;
+    for value in 0..60 {
+        cluster.put(1, "k", json!(value)).await;
+    }
+    let (_, status) = cluster.send(1, "GET", "/status", None).await;
+    assert!(snapshot(&status) < Some(10), "{status}");
+}
+
+#[tokio::test]
 async fn a_peer_that_sends_garbage_is_disconnected_and_counted() {
     let cluster = Cluster::start(1, &[]).await;
     let mut peer = TcpStream::connect(&cluster.node(1).peer).await.unwrap();
