@@ -200,7 +200,14 @@ impl Cluster {
 
     /// Resident memory of each running node in bytes.
     pub(crate) fn memory(&self) -> Vec<u64> {
-        self.pids().map(resident).collect()
+        self.pids().map(|pid| memory(pid, "VmRSS:")).collect()
+    }
+
+    /// Describes a node's resident memory, now and at its peak.
+    pub(crate) fn describe_memory(&self, id: usize) -> String {
+        let pid = self.nodes[id - 1].child.as_ref().map_or(0, Child::id);
+        let [now, peak] = ["VmRSS:", "VmHWM:"].map(|field| memory(pid, field) >> 20);
+        format!("{now} MiB of memory (peak {peak} MiB)")
     }
 }
 
@@ -227,9 +234,9 @@ fn processor_time(pid: u32) -> Duration {
     Duration::from_millis(ticks * 1000 / TICKS_PER_SECOND)
 }
 
-fn resident(pid: u32) -> u64 {
+fn memory(pid: u32, field: &str) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
+    let line = status.lines().find_map(|line| line.strip_prefix(field));
     let kib = line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok());
     kib.unwrap_or_default() * 1024
 }

@@ -14,6 +14,7 @@ mod http;
 mod http2;
 mod load;
 mod measure;
+mod scaling;
 mod scenarios;
 
 use anyhow::{Result, bail};
@@ -104,9 +105,15 @@ enum Verb {
         #[arg(long, default_value_t = 1000)]
         count: u32,
     },
+    /// Measure puts by the number of groups, and of cores if there are more than two
+    Scaling {
+        /// Numbers of groups, one row for each
+        #[arg(long, value_delimiter = ',', default_values_t = [1, 3, 12, 48])]
+        groups: Vec<u32>,
+    },
     /// Measure the time from killing the leader to the next successful write
     Failover,
-    /// Measure the time that a node with a large state needs to restart
+    /// Measure the memory of a node with a large state, and its recovery time
     Restart {
         /// Total length of the values in bytes
         #[arg(long, default_value_t = 1 << 30)]
@@ -199,6 +206,7 @@ async fn measure(common: &Common, verb: Verb) -> Result<()> {
         Verb::Reads => measure::reads(common).await,
         Verb::Open { rate } => scenarios::open(common, rate).await,
         Verb::Groups { count } => scenarios::groups(common, count).await,
+        Verb::Scaling { groups } => scaling::run(common, &groups).await,
         Verb::Failover => scenarios::failover(common).await,
         Verb::Restart { bytes, nodes } => scenarios::restart(common, bytes, nodes).await,
         Verb::Soak { rate } => scenarios::soak(common, rate).await,

@@ -60,6 +60,22 @@ pub(crate) struct Figure {
 }
 
 impl Figure {
+    /// `before` is the cluster's processor time at the start of the load.
+    pub(crate) fn new(
+        cluster: &Cluster,
+        before: Duration,
+        plan: Plan,
+        measured: Measured,
+    ) -> Figure {
+        // Exclude the warm-up, whose requests cost as much as the measured ones.
+        let share = plan.measured.as_secs_f64() / (plan.warm_up + plan.measured).as_secs_f64();
+        let used = cluster.processor_time().saturating_sub(before);
+        Figure {
+            measured,
+            processor: used.mul_f64(share),
+        }
+    }
+
     fn cell(&self) -> String {
         let m = &self.measured;
         let done = m.latency_us.len().max(1);
@@ -97,7 +113,6 @@ async fn figure_over(
     let address = |number: usize| cluster.address(through[number % through.len()]);
     let shared = clients.div_ceil(CLIENTS_PER_CONNECTION);
     let before = cluster.processor_time();
-    let whole = plan.warm_up + plan.measured;
     let measured = match wire {
         Wire::Http1 => {
             let mut connections = Vec::new();
@@ -128,16 +143,7 @@ async fn figure_over(
             load::run(share_connections(&connections, clients), plan).await?
         }
     };
-    // Exclude the warm-up, whose requests cost as much as the measured ones.
-    let share = plan.measured.as_secs_f64() / whole.as_secs_f64();
-    let processor = cluster
-        .processor_time()
-        .saturating_sub(before)
-        .mul_f64(share);
-    Ok(Figure {
-        measured,
-        processor,
-    })
+    Ok(Figure::new(cluster, before, plan, measured))
 }
 
 /// Distributes the clients over the connections.
@@ -284,12 +290,12 @@ struct Row {
     figures: Vec<(usize, Vec<Figure>)>,
 }
 
-struct Table {
+pub(crate) struct Table {
     rows: Vec<Row>,
 }
 
 impl Table {
-    fn new(names: impl Iterator<Item = String>) -> Table {
+    pub(crate) fn new(names: impl Iterator<Item = String>) -> Table {
         Table {
             rows: names
                 .map(|name| Row {
@@ -300,7 +306,7 @@ impl Table {
         }
     }
 
-    fn add(&mut self, row: usize, clients: usize, figure: Figure) {
+    pub(crate) fn add(&mut self, row: usize, clients: usize, figure: Figure) {
         let row = &mut self.rows[row];
         eprintln!("{:>4} clients  {:<28} {}", clients, row.name, figure.cell());
         match row
@@ -314,7 +320,7 @@ impl Table {
     }
 
     /// Prints the median of each cell.
-    fn print(&self, title: &str, common: &Common) {
+    pub(crate) fn print(&self, title: &str, common: &Common) {
         println!(
             "\n{title}: {} bytes, {} rounds of {} s",
             common.value_len, common.rounds, common.seconds

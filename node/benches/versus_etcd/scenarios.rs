@@ -6,12 +6,15 @@ use crate::http::Http;
 use crate::load::{Client, Operation, Outcome, Plan};
 use crate::measure::figure;
 use anyhow::{Context, Result, bail};
+use std::ops::Range;
 use std::path::Path;
 use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
 
 /// Number of clients of an open loop.
 const OPEN_CLIENTS: usize = 256;
+/// Number of clients that write a large state.
+const WRITERS: u64 = 32;
 
 /// Measures latencies at a fixed rate.
 pub(crate) async fn open(common: &Common, rate: f64) -> Result<()> {
@@ -120,62 +123,74 @@ pub(crate) async fn failover(common: &Common) -> Result<()> {
     Ok(())
 }
 
-/// Writes a large state, kills a node, and measures the time until it is ready again.
+/// Writes a large state, kills a node, and measures the time until it serves a linearizable read.
 pub(crate) async fn restart(common: &Common, bytes: u64, nodes: usize) -> Result<()> {
-    let value_len = 16 << 10;
-    let keys = bytes / value_len as u64;
+    let value = vec![7; 16 << 10];
+    let keys = (bytes / value.len() as u64).max(1);
     let mut recipe = common.recipe(System::Ordeal);
     recipe.nodes = nodes;
     let mut cluster = Cluster::start(&recipe)?;
     let leader = cluster.leader().await?;
-    let mut clients = Vec::new();
-    for _ in 0..32 {
-        clients.push(Http::connect(cluster.address(leader), "index").await?);
-    }
-    let value = vec![7; value_len];
-    let tasks = clients.into_iter().enumerate().map(|(number, mut client)| {
-        let value = &value;
-        async move {
-            for key in (number as u64..keys).step_by(32) {
-                while client.put(key, value).await? != Outcome::Done {
-                    sleep(Duration::from_millis(10)).await;
-                }
-            }
-            Ok::<_, anyhow::Error>(())
-        }
-    });
-    for done in futures::future::join_all(tasks).await {
-        done?;
-    }
+    let started = Instant::now();
+    let writers = (0..WRITERS).map(|first| write_keys(&cluster, leader, first..keys, &value));
+    futures::future::try_join_all(writers).await?;
+    println!(
+        "wrote {} MiB of values in {:.1} s: {}",
+        bytes >> 20,
+        started.elapsed().as_secs_f64(),
+        usage(&cluster, leader)
+    );
+    // Enough for a disk that reads 20 MB/s.
+    let limit = Duration::from_secs(120 + bytes / 20_000_000);
+    // `/ready` can succeed before the node knows that its log is committed.
+    let last_key = format!("/kv/key{:08}?read=follower", keys - 1);
     for id in [leader % nodes + 1, leader] {
         cluster.kill(id)?;
         let started = Instant::now();
         cluster.start_node(id)?;
-        let served = loop {
-            let answer = async {
-                let mut node = Http::connect(cluster.address(id), "stale").await?;
-                node.json("/ready").await
+        loop {
+            let read = async {
+                let mut node = Http::connect(cluster.address(id), "follower").await?;
+                node.json(&last_key).await
             };
-            if answer.await.is_ok() {
-                break started.elapsed();
-            }
-            if started.elapsed() > Duration::from_secs(120) {
-                bail!("node {id} is not ready after two minutes");
+            let Err(error) = read.await else { break };
+            if started.elapsed() > limit {
+                bail!("node {id} timed out after {limit:?} of recovery: {error}");
             }
             sleep(Duration::from_millis(20)).await;
-        };
+        }
         println!(
-            "restart of node {id} with {} MiB of values, {} MiB on disk: ready after {:.2} s",
-            bytes >> 20,
-            disk_usage(&cluster.data(id)) >> 20,
-            served.as_secs_f64()
+            "node {id} recovered in {:.2} s: {}",
+            started.elapsed().as_secs_f64(),
+            usage(&cluster, id)
         );
     }
-    println!(
-        "memory per node: {:?} MiB",
-        cluster.memory().iter().map(|b| b >> 20).collect::<Vec<_>>()
-    );
     Ok(())
+}
+
+/// Writes one client's share of the keys, and shows the progress.
+async fn write_keys(cluster: &Cluster, id: usize, keys: Range<u64>, value: &[u8]) -> Result<()> {
+    let mut client = Http::connect(cluster.address(id), "index").await?;
+    let (total, started) = (keys.end, Instant::now());
+    for key in keys.step_by(WRITERS as usize) {
+        let sent = Instant::now();
+        while let Outcome::Refused(reason) = client.put(key, value).await? {
+            if sent.elapsed() > Duration::from_secs(90) {
+                bail!("a put was refused for 90 s: {reason}");
+            }
+            sleep(Duration::from_millis(10)).await;
+        }
+        if key.is_multiple_of(20_000) {
+            let seconds = started.elapsed().as_secs();
+            eprintln!("{seconds} s, {key} of {total} keys: {}", usage(cluster, id));
+        }
+    }
+    Ok(())
+}
+
+fn usage(cluster: &Cluster, id: usize) -> String {
+    let disk = disk_usage(&cluster.data(id)) >> 20;
+    format!("{}, {disk} MiB on disk", cluster.describe_memory(id))
 }
 
 /// Runs a long load at a fixed rate. Memory and disk usage rise until the next snapshot and fall
