@@ -55,7 +55,7 @@ fn assert_nothing_is_left(lab: &Lab, namespaces: &BTreeSet<u64>) {
 
 #[test]
 fn up_and_down_are_idempotent_and_do_not_change_the_machine() {
-    if !lab::has_root("twice") {
+    if !lab::has_root() {
         return;
     }
     let before = machine();

@@ -41,7 +41,7 @@ fn as_user(range: &str, script: &str) -> (Option<i32>, String) {
 
 #[test]
 fn a_user_with_subordinate_ids_runs_faults_and_leaves_nothing_behind() {
-    if !lab::has_root("rootless") {
+    if !lab::has_root() {
         return;
     }
     lab::install("uidmap", "newuidmap");
@@ -72,7 +72,7 @@ END
 
 #[test]
 fn a_user_without_subordinate_ids_is_told_what_to_do() {
-    if !lab::has_root("no-ids") {
+    if !lab::has_root() {
         return;
     }
     let (code, output) = as_user("", "ordeal run quickstart");

@@ -109,7 +109,7 @@ fn run(line: &str, folder: &Path, lab: &Lab) -> Result<(), String> {
 }
 
 fn follow_all(test: &str, is_wanted: impl Fn(&str) -> bool) {
-    if !lab::has_root(test) {
+    if !lab::has_root() {
         return;
     }
     let mut failures = Vec::new();

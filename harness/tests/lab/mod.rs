@@ -51,10 +51,11 @@ pub(crate) fn skip(test: &str, why: &str) {
 }
 
 /// True for root. Otherwise, prints that the test is skipped.
-pub(crate) fn has_root(test: &str) -> bool {
+pub(crate) fn has_root() -> bool {
     let is_root = nix::unistd::geteuid().is_root();
     if !is_root {
-        skip(test, "this test requires root");
+        let test = std::thread::current();
+        skip(test.name().unwrap_or_default(), "requires root");
     }
     is_root
 }
@@ -79,7 +80,7 @@ impl Lab {
 
     /// Like [`up`](Self::up), with more arguments for `ordeal lab up`.
     pub(crate) fn up_with(test: &str, nodes: u16, more: &[&str]) -> Option<Self> {
-        if !has_root(test) {
+        if !has_root() {
             return None;
         }
         let lab = Self {

@@ -1,6 +1,7 @@
 //! `cargo verify`: everything that must hold before a change lands. Runs every step, even after a
 //! failure, and ends with one line of totals.
 
+use std::collections::BTreeSet;
 use std::process::Command;
 
 use crate::step::{Outcome, binaries, cargo, root, run, run_to};
@@ -36,21 +37,22 @@ pub(crate) fn verify(is_root: bool) -> bool {
         &mut cargo(&format!("test --no-fail-fast {FEATURES}")),
     );
     let (tests_passed, tests_failed) = count(&tests);
-    let mut skipped: Vec<String> = tests
-        .lines
+    outcomes.push(tests);
+    let mut skipped: BTreeSet<String> = outcomes
         .iter()
+        .flat_map(|outcome| &outcome.lines)
         .filter_map(|line| Some(line.split_once("SKIPPED ")?.1.to_owned()))
         .collect();
-    outcomes.push(tests);
     let playbooks = [
         ("a sound cluster passes", "quickstart.yaml", 0),
         ("a broken cluster is caught", "canary/stale-reads.yaml", 1),
     ];
     let obstacle = if is_root { None } else { obstacle_to_labs() };
     for (name, file, exit_code) in playbooks {
-        match &obstacle {
-            None => outcomes.push(run_to(name, &mut playbook(file), exit_code)),
-            Some(why) => skipped.push(format!("{name}: {why}")),
+        if let Some(why) = &obstacle {
+            skipped.insert(format!("{name}: {why}"));
+        } else {
+            outcomes.push(run_to(name, &mut playbook(file), exit_code));
         }
     }
 
@@ -102,11 +104,17 @@ fn ordeal(arguments: &str) -> Command {
     command
 }
 
-/// The reason why this user cannot start a lab, if there is one.
+/// The reason why this user cannot start a lab or partition it, if there is one.
 fn obstacle_to_labs() -> Option<String> {
-    let up = ordeal("lab up --name verify --nodes 1").output().ok()?;
-    ordeal("lab down --name verify").output().ok()?;
-    (!up.status.success()).then(|| String::from_utf8_lossy(&up.stderr).trim().to_owned())
+    let error_of = |arguments: &str| {
+        let output = ordeal(arguments).output().ok()?;
+        let error = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+        (!output.status.success()).then_some(error)
+    };
+    let obstacle = error_of("lab up --name verify --nodes 1")
+        .or_else(|| error_of("lab exec --name verify n1 -- /usr/sbin/iptables -S"));
+    let _ = ordeal("lab down --name verify").output();
+    obstacle
 }
 
 /// A run of a playbook on a lab of its own.
