@@ -4,7 +4,6 @@ mod lab;
 
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
 
 use lab::{Lab, ordeal, scene, succeed};
 use serde_json::json;
@@ -37,16 +36,8 @@ impl Scene {
             .stderr(Stdio::null())
             .spawn()
             .expect("ordeal runs");
-        self.wait_until(is_active);
+        lab::wait_until("the fault is active", || is_active(self));
         child
-    }
-
-    fn wait_until(&self, condition: impl Fn(&Self) -> bool) {
-        let deadline = Instant::now() + Duration::from_secs(60);
-        while !condition(self) {
-            assert!(Instant::now() < deadline, "timed out");
-            std::thread::sleep(Duration::from_millis(100));
-        }
     }
 
     fn print(&self, node: &str, command: &[&str]) -> String {
@@ -103,7 +94,9 @@ fn watchdogs_heal_the_faults_of_a_killed_harness() {
         .and_then(|()| pause.wait())
         .expect("it is killed");
     assert!(scene.is_cut() && scene.is_paused());
-    scene.wait_until(|scene| scene.is_healed() && !scene.is_paused());
+    lab::wait_until("the faults are healed", || {
+        scene.is_healed() && !scene.is_paused()
+    });
     // The journal still lists the faults. `heal` finds nothing to undo and marks them as healed.
     let message = scene.heal();
     assert!(

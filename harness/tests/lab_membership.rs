@@ -4,7 +4,6 @@ mod lab;
 
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 
 use lab::{Lab, ordeal};
 use serde_json::Value;
@@ -190,11 +189,9 @@ fn manual_changes_are_recorded_in_the_history_and_the_report() {
         .spawn()
         .expect("ordeal runs");
     let history = store.path().join("latest/history.jsonl");
-    let deadline = Instant::now() + Duration::from_secs(120);
-    while !std::fs::read_to_string(&history).is_ok_and(|text| text.contains("start-manual")) {
-        assert!(Instant::now() < deadline, "the step never came");
-        std::thread::sleep(Duration::from_millis(100));
-    }
+    lab::wait_until("the step begins", || {
+        std::fs::read_to_string(&history).is_ok_and(|text| text.contains("start-manual"))
+    });
     let added = command(&["members", "add", "n3"])
         .output()
         .expect("ordeal runs");
@@ -227,16 +224,7 @@ fn a_manual_step_without_a_condition_needs_a_terminal() {
     let folder = tempfile::tempdir().expect("a folder");
     let playbook = folder.path().join("p.yaml");
     std::fs::write(&playbook, BY_HAND.replace("    until: {voters: 3}\n", "")).expect("written");
-    let output = Command::new(env!("CARGO_BIN_EXE_ordeal"))
-        .args([
-            "run",
-            playbook.to_str().expect("text"),
-            "--on",
-            "lab:there-is-no-such-lab",
-        ])
-        .stdin(Stdio::null())
-        .output()
-        .expect("ordeal runs");
+    let output = ordeal(&["run", playbook.to_str().expect("text"), "--on", "lab:never"]);
     assert_eq!(output.status.code(), Some(64));
     let said = String::from_utf8_lossy(&output.stderr);
     assert!(

@@ -8,18 +8,10 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use lab::Lab;
 use lab::load::{Load, contents, state_hash};
 use lab::verbs::{done, forced, json, refused, three, typed};
+use lab::{Lab, wait_until};
 use serde_json::Value;
-
-fn wait_until(what: &str, condition: impl Fn() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while !condition() {
-        assert!(Instant::now() < deadline, "it never happened: {what}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
-}
 
 fn leader(lab: &Lab) -> String {
     format!("n{}", json(lab, &["members", "list"])["leader"])

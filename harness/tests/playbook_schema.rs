@@ -184,11 +184,11 @@ fn the_manual_lists_the_operations_as_they_are() {
     let (before, rest) = text.split_once(begin).expect("a table");
     let (table, after) = rest.split_once(end).expect("an end");
     let generated = ordeal::playbook::operations::markdown();
-    if table != generated && std::env::var_os("UPDATE_MANUAL").is_some() {
+    if table != generated && std::env::var_os("ORDEAL_UPDATE").is_some() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../playbooks");
         let text = [before, begin, &generated, end, after].concat();
         std::fs::write(root.join(FILE), text).expect("writable");
         return;
     }
-    assert_eq!(table, generated, "run this test with UPDATE_MANUAL=1");
+    assert_eq!(table, generated, "run this test with ORDEAL_UPDATE=1");
 }

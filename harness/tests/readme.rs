@@ -5,7 +5,6 @@ mod lab;
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::Command;
 
 use ordeal::runner::Plan;
 use ordeal_control::yaml::source::Source;
@@ -96,19 +95,6 @@ fn the_example_system_passes_its_playbook() {
     let copy = folder.path().join("my-server");
     std::fs::copy(server, &copy).expect("the folder is ours");
     std::fs::set_permissions(&copy, std::fs::Permissions::from_mode(0o755)).expect("it is ours");
-    let run = Command::new(env!("CARGO_BIN_EXE_ordeal"))
-        .args([
-            "run",
-            "mine.yaml",
-            "--seed",
-            "1",
-            "--store",
-            "store",
-            "--on",
-        ])
-        .arg(lab.selector())
-        .current_dir(folder.path())
-        .output()
-        .expect("ordeal runs");
-    assert_eq!(run.status.code(), Some(0), "{}", lab::text_of(&run));
+    let mut run = lab::command(&["run", "mine.yaml", "--seed", "1", "--on", &lab.selector()]);
+    lab::exits_with(0, run.args(["--store", "store"]).current_dir(folder.path()));
 }

@@ -12,16 +12,12 @@ mod site;
 
 use std::path::Path;
 
-use assert_cmd::Command;
 use fixture::{Broken, Plan};
 
 fn report(folder: &Path, format: &str) -> String {
-    let output = Command::new(env!("CARGO_BIN_EXE_ordeal"))
-        .args(["report", "--format", format, "--output", "-", "--no-color"])
-        .arg(folder)
-        .assert()
-        .success();
-    String::from_utf8(output.get_output().stdout.clone()).expect("reports are UTF-8")
+    let folder = folder.to_str().expect("text");
+    let options = ["--format", format, "--output", "-", "--no-color"];
+    lab::succeed(&[&["report", folder][..], &options[..]].concat())
 }
 
 #[test]
@@ -187,22 +183,14 @@ fn a_run_that_was_killed_can_be_reported_and_checked_but_is_never_valid() {
     let text = report(&folder, "text");
     assert!(text.contains("INTERRUPTED"), "{text}");
     assert!(text.contains("ordeal recheck"), "{text}");
-    let assert = Command::new(env!("CARGO_BIN_EXE_ordeal"))
-        .args(["recheck", "--no-color"])
-        .arg(&folder)
-        .assert()
-        .code(2);
-    let text = String::from_utf8_lossy(&assert.get_output().stdout).into_owned();
+    let text = lab::exits_with(2, lab::command(&["recheck", "--no-color"]).arg(&folder));
     assert!(text.contains("INTERRUPTED"), "{text}");
     assert!(text.contains("1 property held"), "{text}");
 }
 
 #[test]
 fn a_folder_without_a_run_is_a_usage_error() {
-    let assert = Command::new(env!("CARGO_BIN_EXE_ordeal"))
-        .args(["report", env!("CARGO_TARGET_TMPDIR")])
-        .assert()
-        .code(64);
-    let stderr = String::from_utf8_lossy(&assert.get_output().stderr).into_owned();
-    assert!(stderr.contains("not the folder of a run"), "{stderr}");
+    let mut command = lab::command(&["report", env!("CARGO_TARGET_TMPDIR")]);
+    let text = lab::exits_with(64, &mut command);
+    assert!(text.contains("not the folder of a run"), "{text}");
 }

@@ -4,7 +4,6 @@
 mod lab;
 
 use std::path::Path;
-use std::process::Command;
 
 use lab::Lab;
 
@@ -18,14 +17,8 @@ fn run(playbook: &str, expected: i32) {
         return;
     }
     let folder = tempfile::tempdir().expect("a folder");
-    let mut run = Command::new(env!("CARGO_BIN_EXE_ordeal"));
-    let run = run.args(["run", playbook, "--seed", "1", "--on", &lab.selector()]);
-    let output = run
-        .current_dir(folder.path())
-        .output()
-        .expect("ordeal runs");
-    let said = lab::text_of(&output);
-    assert_eq!(output.status.code(), Some(expected), "{playbook}: {said}");
+    let mut run = lab::command(&["run", playbook, "--seed", "1", "--on", &lab.selector()]);
+    lab::exits_with(expected, run.current_dir(folder.path()));
 }
 
 #[test]

@@ -17,7 +17,6 @@ use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::{Mutex, MutexGuard};
-use std::time::{Duration, Instant};
 
 use lab::Lab;
 use nix::sys::signal::{Signal, kill};
@@ -85,15 +84,10 @@ impl Scene {
     }
 
     fn wait_until_cut(&self, run: &mut Child) {
-        let deadline = Instant::now() + Duration::from_secs(120);
-        while !self.is_cut() {
-            assert!(
-                Instant::now() < deadline,
-                "timed out waiting for a partition"
-            );
+        lab::wait_until("there is a partition", || {
             assert_eq!(run.try_wait().expect("a child"), None);
-            std::thread::sleep(Duration::from_millis(200));
-        }
+            self.is_cut()
+        });
     }
 
     /// True if a node drops packets because of a fault.
@@ -304,15 +298,8 @@ fn an_invalid_playbook_does_not_start_a_lab() {
     let file = store.path().join("p.yaml");
     std::fs::write(&file, LONG.replace("partition", "partitoin")).expect("written");
     let lab = format!("t{}-mistake", std::process::id());
-    let output = Command::new(env!("CARGO_BIN_EXE_ordeal"))
-        .args([
-            "run",
-            file.to_str().expect("text"),
-            "--on",
-            &format!("lab:{lab}"),
-        ])
-        .output()
-        .expect("ordeal runs");
+    let on = format!("lab:{lab}");
+    let output = lab::ordeal(&["run", file.to_str().expect("text"), "--on", &on]);
     assert_eq!(output.status.code(), Some(64));
     let said = String::from_utf8_lossy(&output.stderr);
     assert!(

@@ -1,6 +1,8 @@
 //! The playbooks, campaigns and system files of this repository are valid, and errors in a playbook
 //! show the line.
 
+mod lab;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -229,12 +231,7 @@ fn a_template_that_grows_without_bound_is_stopped() {
         let text = etcd.replace("--logger=zap", &format!("\"{hostile}\""));
         assert_ne!(text, etcd);
         std::fs::write(&file, text).unwrap();
-        let lint = assert_cmd::Command::new(env!("CARGO_BIN_EXE_ordeal"))
-            .args(["playbook", "lint"])
-            .arg(&file)
-            .assert()
-            .code(64);
-        let stderr = String::from_utf8_lossy(&lint.get_output().stderr).into_owned();
-        assert!(stderr.contains("more than 1024 MiB of memory"), "{stderr}");
+        let error = lab::exits_with(64, lab::command(&["playbook", "lint"]).arg(&file));
+        assert!(error.contains("more than 1024 MiB of memory"), "{error}");
     }
 }

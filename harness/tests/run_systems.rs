@@ -4,21 +4,14 @@ mod lab;
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use lab::Lab;
 
 /// Runs `ordeal` in a folder, asserts its exit code, and returns all its output.
 fn ordeal(lab: &Lab, folder: &Path, line: &str, code: i32) -> String {
-    let output = Command::new(env!("CARGO_BIN_EXE_ordeal"))
-        .args(line.split(' '))
-        .args(["--on", &lab.selector()])
-        .current_dir(folder)
-        .output()
-        .expect("ordeal runs");
-    let text = lab::text_of(&output);
-    assert_eq!(output.status.code(), Some(code), "{line}: {text}");
-    text
+    let mut command = lab::command(&line.split(' ').collect::<Vec<_>>());
+    command.args(["--on", &lab.selector()]).current_dir(folder);
+    lab::exits_with(code, &mut command)
 }
 
 #[test]

@@ -11,16 +11,36 @@ use std::fs;
 use std::io::Write;
 use std::os::unix::fs::MetadataExt;
 use std::process::{Command, Output};
+use std::time::{Duration, Instant};
 
 use ordeal_control::Control;
 use ordeal_control::cluster::{self, Cluster};
 
-/// Runs the `ordeal` binary built by cargo.
+/// A command for the `ordeal` binary built by cargo.
+pub(crate) fn command(arguments: &[&str]) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_ordeal"));
+    command.args(arguments);
+    command
+}
+
 pub(crate) fn ordeal(arguments: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_ordeal"))
-        .args(arguments)
-        .output()
-        .expect("ordeal runs")
+    command(arguments).output().expect("ordeal runs")
+}
+
+/// Runs a command, asserts its exit code, and returns its stdout and stderr.
+pub(crate) fn exits_with(code: i32, command: &mut Command) -> String {
+    let output = command.output().expect("the command runs");
+    let text = text_of(&output);
+    assert_eq!(output.status.code(), Some(code), "{command:?}: {text}");
+    text
+}
+
+pub(crate) fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
+    let deadline = Instant::now() + Duration::from_secs(120);
+    while !condition() {
+        assert!(Instant::now() < deadline, "timed out waiting until {what}");
+        std::thread::sleep(Duration::from_millis(50));
+    }
 }
 
 /// Runs `ordeal`, asserts that it succeeds, and returns its stdout.
