@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ordeal_checker::Verdict;
 use ordeal_checker::history::Process;
+use ordeal_checker::{Model, Verdict};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -56,8 +56,7 @@ pub struct RunRecord {
 pub struct Part {
     /// The workload's kind.
     pub kind: String,
-    /// The checker's model.
-    pub model: String,
+    pub model: Model,
     /// The isolation level that transactions must keep. None: the checker's default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub level: Option<String>,

@@ -171,7 +171,7 @@ impl Check {
 
     /// The checks of the run's workloads that have the given model, or else of the whole history.
     fn tasks<'a>(&self, recorded: &'a [Part]) -> Result<Vec<Task<'a>>, String> {
-        let is_wanted = |part: &&Part| self.model.is_none_or(|it| it.name == part.model);
+        let is_wanted = |part: &&Part| self.model.is_none_or(|it| it == part.model);
         let tasks = recorded
             .iter()
             .filter(is_wanted)

@@ -183,7 +183,7 @@ fn explain(plan: &Plan) -> String {
         let pace = load
             .rate
             .map_or("closed loop".into(), |rate| rate.to_string());
-        let model = load.check.as_deref().unwrap_or(load.kind.model());
+        let model = load.model();
         let name = load.kind.name();
         let _ = writeln!(
             text,

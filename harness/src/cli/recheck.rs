@@ -39,7 +39,7 @@ impl Recheck {
         let mut parts = record.parts.clone();
         for part in &mut parts {
             if let Some(model) = self.model {
-                part.model = model.to_string();
+                part.model = model;
             }
             part.level = self
                 .level

@@ -131,8 +131,8 @@ fn check_load(load: &Load, source: &Source, path: &[Step]) -> Result<(), YamlErr
     if !load.mix.is_empty() && load.mix.values().all(|weight| *weight == 0) {
         return Err(source.error(&at("mix"), "at least one weight must be above 0"));
     }
-    let model = load.check.as_deref().unwrap_or(load.kind.model());
-    let model: Model = model
+    let model: Model = load
+        .model()
         .parse()
         .map_err(|why: String| source.error(&at("check"), why))?;
     if let Some(f) = load.kind.needs(load).find(|f| !model.understands(f)) {

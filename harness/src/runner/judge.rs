@@ -16,7 +16,7 @@ pub(crate) fn options(part: &Part) -> Result<Options, String> {
             "the history proves nothing about the system: {why}"
         ));
     }
-    let mut options = Options::new(part.model.parse()?);
+    let mut options = Options::new(part.model);
     // The accounts of the bank workload start at 0, so they must be overdrawn.
     options.bank.total = Some(0);
     options.bank.negative_balances = true;
@@ -54,7 +54,7 @@ pub fn judge(run: &Path, parts: &[Part]) -> Result<Vec<Property>> {
     let properties = parts.iter().map(|part| {
         let (name, report) = match options(part) {
             Ok(options) => (property_name(part, &options), reports.remove(0)),
-            Err(why) => (part.kind.clone(), Report::unknown(&part.model, why)),
+            Err(why) => (part.kind.clone(), Report::unknown(part.model.name, why)),
         };
         Property {
             name,

@@ -153,7 +153,7 @@ mod tests {
         let mut file = File::create(&path).unwrap();
         let part = Part {
             kind: "register".into(),
-            model: "register".into(),
+            model: ordeal_checker::models::register::MODEL,
             level: None,
             first: 0,
             clients: 2,

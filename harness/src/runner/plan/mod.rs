@@ -361,11 +361,7 @@ impl Plan {
     pub(super) fn parts(&self) -> Vec<Part> {
         let planned = self.loads().into_iter().map(|planned| Part {
             kind: planned.load.kind.name().into(),
-            model: planned
-                .load
-                .check
-                .clone()
-                .unwrap_or(planned.load.kind.model().into()),
+            model: planned.load.model().parse().expect("checked when loaded"),
             level: planned.load.level.clone(),
             first: planned.first_slot,
             clients: planned.clients,

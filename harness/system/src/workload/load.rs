@@ -55,6 +55,13 @@ pub struct Load {
     pub with: BTreeMap<String, serde_json::Value>,
 }
 
+impl Load {
+    /// The name of the model that checks this workload.
+    pub fn model(&self) -> &str {
+        self.check.as_deref().unwrap_or(self.kind.model())
+    }
+}
+
 fn two_per_node() -> Count {
     "2n".parse().expect("a count")
 }
