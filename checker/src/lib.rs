@@ -1,5 +1,6 @@
 //! Decides whether a recorded history is consistent, and explains why not.
 //!
+//! # Examples
 //! ```
 //! use ordeal_checker::history::{History, Op, Type};
 //! use ordeal_checker::{Options, Verdict, check, models};

@@ -1,4 +1,4 @@
-//! The table of models in `README.md` is that of the registry.
+//! The table of models in `MODELS.md` is that of the registry.
 
 use std::fmt::Write;
 use std::path::Path;
@@ -39,14 +39,14 @@ fn table() -> String {
 }
 
 #[test]
-fn the_readme_lists_all_models_and_their_operations() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("README.md");
-    let text = std::fs::read_to_string(&path).expect("the README");
+fn the_manual_lists_all_models_and_their_operations() {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("MODELS.md");
+    let text = std::fs::read_to_string(&path).expect("the page");
     let (before, rest) = text.split_once(BEGIN).expect("the table begins");
     let (found, after) = rest.split_once(END).expect("the table ends");
     let expected = table();
     if std::env::var_os("ORDEAL_UPDATE").is_some() {
-        std::fs::write(&path, [before, BEGIN, &expected, END, after].concat()).expect("the README");
+        std::fs::write(&path, [before, BEGIN, &expected, END, after].concat()).expect("the page");
         return;
     }
     assert_eq!(

@@ -99,7 +99,7 @@ pub(super) async fn status(operator: &Operator<'_>) -> (Value, String) {
 
 fn role(node: &str, seen: &Observation, is_up: bool) -> &'static str {
     match &seen.configuration {
-        Some(now) if now.strangers.contains(node) => "other cluster",
+        Some(now) if now.foreign_nodes.contains(node) => "other cluster",
         Some(now) if now.contains(node) && !now.reachable.contains(node) => "unreachable",
         Some(now) if now.wiped.contains(node) => "no vote",
         Some(now) if now.unready.contains(node) => "not ready",
@@ -120,7 +120,7 @@ pub(super) fn advice(now: &Configuration) -> Vec<String> {
              members readmit {node}`"
         )
     });
-    let strangers = now.strangers.iter().map(|node| {
+    let foreign_nodes = now.foreign_nodes.iter().map(|node| {
         format!(
             "{node} has data of another cluster and may accept writes that the others never see; to \
              replace its data, run `ordeal cluster deploy --join {node} --force`"
@@ -131,7 +131,7 @@ pub(super) fn advice(now: &Configuration) -> Vec<String> {
             "{node} responds but is not ready, and may be cut off; run `ordeal cluster logs {node}`"
         )
     });
-    wiped.chain(strangers).chain(unready).collect()
+    wiped.chain(foreign_nodes).chain(unready).collect()
 }
 
 /// Prints the health of the cluster, for scripts. The exit code follows the convention of Nagios.
@@ -187,7 +187,7 @@ fn assess(seen: &Observation, needs_leader: bool) -> Health {
     let mut problems = Vec::new();
     let members = now.voters.iter().chain(&now.learners);
     let silent =
-        members.filter(|node| !now.reachable.contains(*node) && !now.strangers.contains(*node));
+        members.filter(|node| !now.reachable.contains(*node) && !now.foreign_nodes.contains(*node));
     problems.extend(silent.map(|node| format!("{node} does not respond")));
     problems.extend(advice(now));
     if !now.has_quorum() {
@@ -196,7 +196,7 @@ fn assess(seen: &Observation, needs_leader: bool) -> Health {
     } else if needs_leader && !has_leader {
         problems.insert(0, "there is no leader".into());
         ("critical", Exit::Unknown, problems)
-    } else if !now.strangers.is_empty() {
+    } else if !now.foreign_nodes.is_empty() {
         ("critical", Exit::Unknown, problems)
     } else if problems.is_empty() {
         ("healthy", Exit::Valid, problems)

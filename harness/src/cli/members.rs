@@ -286,7 +286,7 @@ impl Command<'_> {
         }
         let added = matches!(change, Change::Add | Change::AddLearner | Change::Replace);
         let mut objections = Vec::from_iter(objection);
-        if added && before.strangers.contains(target) {
+        if added && before.foreign_nodes.contains(target) {
             objections.extend(advice(&before));
         } else if added && !before.reachable.contains(target) {
             objections.push(format!(

@@ -5,7 +5,9 @@
 //! to write, send and apply. Equal inputs produce equal outputs, so that a test can simulate a
 //! whole cluster and repeat every run.
 //!
-//! # Driving a node
+//! # Examples
+//!
+//! The loop that drives a node:
 //!
 //! ```
 //! use raft::{Config, Configuration, Envelope, Payload, Raft, Restored};
@@ -169,7 +171,7 @@
 //!   version: "the Raft paper".
 //! - D. Ongaro, *Consensus: Bridging Theory and Practice*: "the thesis".
 
-#![warn(missing_docs)]
+#![warn(missing_docs, clippy::missing_errors_doc)]
 
 mod applying;
 mod bugs;

@@ -116,7 +116,7 @@ pub struct Configuration {
     /// Voters that lost their data, and with it their vote until they are readmitted.
     pub wiped: BTreeSet<String>,
     /// Nodes that respond, but whose data belongs to another cluster.
-    pub strangers: BTreeSet<String>,
+    pub foreign_nodes: BTreeSet<String>,
     /// Voters that respond but cannot serve clients, for example because they are cut off from the
     /// others. Only the commands of operators look for them.
     pub unready: BTreeSet<String>,

@@ -152,17 +152,17 @@ impl Members {
             })
             .collect();
         let responding = answers.keys().map(ToString::to_string).collect();
-        let strangers = strangers(&answers);
-        answers.retain(|node, _| !strangers.contains(*node));
+        let foreign_nodes = foreign_nodes(&answers);
+        answers.retain(|node, _| !foreign_nodes.contains(*node));
         for votes in &mut groups {
-            votes.retain(|(node, _)| !strangers.contains(node));
+            votes.retain(|(node, _)| !foreign_nodes.contains(node));
         }
         let configuration = self.latest(
             &answers,
             groups.first().and_then(|votes| likeliest_leader(votes)),
         );
         let configuration = configuration.map(|configuration| Configuration {
-            strangers,
+            foreign_nodes,
             ..configuration
         });
         let member = |node: &str| {
@@ -544,7 +544,7 @@ struct NodeReport {
 }
 
 /// The nodes whose data belongs to another cluster than that of most voters.
-fn strangers(answers: &BTreeMap<&str, NodeReport>) -> BTreeSet<String> {
+fn foreign_nodes(answers: &BTreeMap<&str, NodeReport>) -> BTreeSet<String> {
     let mut voters: BTreeMap<&str, (usize, u64)> = BTreeMap::new();
     for (node, report) in answers {
         if let Some(history) = &report.history {
@@ -556,8 +556,8 @@ fn strangers(answers: &BTreeMap<&str, NodeReport>) -> BTreeSet<String> {
     let ours = voters.into_iter().max_by_key(|(_, voters)| *voters);
     let ours = ours.map(|(history, _)| history.to_owned());
     let differs = |report: &NodeReport| report.history.is_some() && report.history != ours;
-    let strangers = answers.iter().filter(|(_, report)| differs(report));
-    strangers.map(|(node, _)| (*node).to_owned()).collect()
+    let foreign_nodes = answers.iter().filter(|(_, report)| differs(report));
+    foreign_nodes.map(|(node, _)| (*node).to_owned()).collect()
 }
 
 /// Why a system did not accept a change.
@@ -592,6 +592,6 @@ mod tests {
             report("n3", "n1 n2 n3", Some("old")),
             report("n4", "", None),
         ];
-        assert_eq!(strangers(&nodes.into()), ["n1".to_owned()].into());
+        assert_eq!(foreign_nodes(&nodes.into()), ["n1".to_owned()].into());
     }
 }
