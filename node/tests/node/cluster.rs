@@ -6,6 +6,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
+use rustix::process::{Resource, getrlimit, setrlimit};
 use serde_json::{Value as Json, json};
 use tempfile::TempDir;
 
@@ -103,6 +104,10 @@ impl Cluster {
 
     /// Nodes that are not started yet.
     pub(crate) fn new(count: u64, flags: &[&str]) -> Cluster {
+        // Tests that run side by side open more sockets than the usual limit of 1,024.
+        let mut limit = getrlimit(Resource::Nofile);
+        limit.current = limit.maximum;
+        let _ = setrlimit(Resource::Nofile, limit);
         let mut cluster = Cluster {
             nodes: Vec::new(),
             flags: Vec::new(),
