@@ -215,12 +215,11 @@ fn sort_by_number<T: Copy>(items: &[T], numbers: &[u32], count: usize) -> (Vec<T
         starts[number + 1] += starts[number];
     }
     let mut next = starts.clone();
-    let mut order = vec![0_u32; items.len()];
-    for (at, &number) in (0..).zip(numbers) {
+    let mut sorted = items.to_vec();
+    for (item, &number) in items.iter().zip(numbers) {
         let place = &mut next[number as usize];
-        order[*place as usize] = at;
+        sorted[*place as usize] = *item;
         *place += 1;
     }
-    let sorted = order.iter().map(|&at| items[at as usize]).collect();
     (sorted, starts)
 }

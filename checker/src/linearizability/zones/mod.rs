@@ -56,6 +56,9 @@ const NONE: u32 = u32::MAX;
 /// The writer of the initial value.
 const INITIAL: u32 = u32::MAX - 1;
 
+/// Operations are added in batches, with one bit for each.
+const BATCH_LEN: usize = u64::BITS as usize;
+
 /// The operations on one value. Rows in `latest_invoke` are one too high, so that 0 means none.
 #[derive(Clone, Copy)]
 struct Cluster {
@@ -69,6 +72,15 @@ struct Cluster {
     /// More than one operation may have written the value.
     is_rewritten: bool,
 }
+
+const UNSEEN: Cluster = Cluster {
+    writer: NONE,
+    replacer: NONE,
+    earliest_return: NEVER,
+    latest_invoke: 0,
+    is_observed: false,
+    is_rewritten: false,
+};
 
 /// The zone of a block. Rows are one too high, so that the initial value was written at 0.
 #[derive(Clone, Copy)]
@@ -122,41 +134,55 @@ impl<'a> Zones<'a> {
         initial: u32,
         meter: &mut Meter<'_>,
     ) -> Result<Self, Outcome> {
-        let (slots, total) = Slots::new(operations, initial);
-        let bytes = total * size_of::<Cluster>()
-            + slots.memory_bytes()
-            + operations.len() / 2 * (size_of::<Zone>() + size_of::<u32>());
-        meter.hold(bytes).map_err(Outcome::Exhausted)?;
-        let unseen = Cluster {
-            writer: NONE,
-            replacer: NONE,
-            earliest_return: NEVER,
-            latest_invoke: 0,
-            is_observed: false,
-            is_rewritten: false,
+        let (mut slots, expected) = Slots::new(operations, initial);
+        let bytes = |slots: &Slots, clusters: usize| {
+            clusters * size_of::<Cluster>()
+                + slots.memory_bytes()
+                + operations.len() / 2 * (size_of::<Zone>() + size_of::<u32>())
         };
+        meter
+            .hold(bytes(&slots, expected))
+            .map_err(Outcome::Exhausted)?;
         let mut zones = Zones {
             operations,
-            initial: slots.of(initial),
+            initial: slots.insert(initial),
             slots,
-            clusters: vec![unseen; total],
-            writes: Vec::with_capacity(operations.len() / 2 + 1),
+            clusters: vec![UNSEEN; expected],
+            writes: Vec::with_capacity(operations.len() * 9 / 16),
             replaced: 0,
             has_failed_cas: false,
         };
-        zones.clusters[zones.initial].writer = INITIAL;
-        zones.add_operations(meter)?;
+        zones.cluster(initial).writer = INITIAL;
+        let mut unknown_cas = Vec::new();
+        for (first, batch) in (0..).step_by(BATCH_LEN).zip(operations.chunks(BATCH_LEN)) {
+            check_round(first, meter)?;
+            zones.add_batch(first, batch, &mut unknown_cas)?;
+        }
+        meter
+            .hold(bytes(&zones.slots, zones.clusters.len()))
+            .map_err(Outcome::Exhausted)?;
+        zones.add_unknown_cas(unknown_cas)?;
         zones.check_writers()?;
         Ok(zones)
     }
 
-    fn add_operations(&mut self, meter: &Meter<'_>) -> Result<(), Outcome> {
-        let mut unknown_cas = Vec::new();
-        for (number, operation) in (0..).zip(self.operations) {
-            check_round(number, meter)?;
+    /// Adds operations from number `first` on. Reads come last, because the processor cannot predict
+    /// a mix of reads and writes.
+    fn add_batch(
+        &mut self,
+        first: u32,
+        batch: &[Operation],
+        unknown_cas: &mut Vec<u32>,
+    ) -> Result<(), Outcome> {
+        let reads = batch.iter().rev().fold(0, |bits, it| {
+            bits << 1 | u64::from(matches!(it.action, Action::Read(_)))
+        });
+        let all = u64::MAX >> (BATCH_LEN - batch.len());
+        for at in ones(all & !reads).chain(ones(reads)) {
+            let (number, operation) = (first + at, &batch[at as usize]);
             match operation.action {
                 Action::Read(value) => {
-                    let cluster = &mut self.clusters[self.slots.of(value)];
+                    let cluster = self.cluster(value);
                     cluster.is_observed = true;
                     cluster.earliest_return = cluster.earliest_return.min(operation.ret);
                     cluster.latest_invoke = cluster.latest_invoke.max(operation.invoke + 1);
@@ -177,17 +203,26 @@ impl<'a> Zones<'a> {
                 Action::Differs(_) => self.has_failed_cas = true,
             }
         }
-        self.add_unknown_cas(unknown_cas)
+        Ok(())
+    }
+
+    #[inline]
+    fn cluster(&mut self, value: u32) -> &mut Cluster {
+        let slot = self.slots.insert(value);
+        if slot == self.clusters.len() {
+            self.clusters.push(UNSEEN);
+        }
+        &mut self.clusters[slot]
     }
 
     fn write(&mut self, value: u32, number: u32) {
-        let cluster = &mut self.clusters[self.slots.of(value)];
+        let cluster = self.cluster(value);
         cluster.is_rewritten |= cluster.writer != NONE;
         cluster.writer = number;
     }
 
     fn replace(&mut self, old: u32, number: u32) -> Result<(), Outcome> {
-        let cluster = &mut self.clusters[self.slots.of(old)];
+        let cluster = self.cluster(old);
         cluster.is_observed = true;
         let other = std::mem::replace(&mut cluster.replacer, number);
         self.replaced += 1;
@@ -233,11 +268,15 @@ impl<'a> Zones<'a> {
 
     /// Checks that each value that was observed was written once.
     fn check_writers(&self) -> Result<(), Outcome> {
-        let mut observed = self.clusters.iter().filter(|it| it.is_observed);
-        if observed.clone().any(|it| it.is_rewritten) {
+        let (mut is_ambiguous, mut lacks_writer) = (false, false);
+        for cluster in &self.clusters {
+            is_ambiguous |= cluster.is_observed & cluster.is_rewritten;
+            lacks_writer |= cluster.writer == NONE && cluster.is_observed;
+        }
+        if is_ambiguous {
             return Err(Outcome::Ambiguous);
         }
-        if !observed.any(|it| it.writer == NONE) {
+        if !lacks_writer {
             return Ok(());
         }
         let is_unwritten = |value| {
@@ -265,14 +304,8 @@ impl<'a> Zones<'a> {
             check_round(round, meter)?;
             let operation = &self.operations[write as usize];
             let slot = self.slots.of(written(operation.action));
-            if self.clusters[slot].is_observed {
+            if operation.ret != NEVER || self.clusters[slot].is_observed {
                 zones.push(self.zone(write, slot, &mut linked)?);
-            } else if operation.ret != NEVER {
-                zones.push(Zone {
-                    earliest_return: operation.ret + 1,
-                    latest_invoke: operation.invoke + 1,
-                    write,
-                });
             }
         }
         if linked < self.replaced {
@@ -422,6 +455,15 @@ impl<'a> Zones<'a> {
     }
 }
 
+/// The positions of the bits that are set, from the lowest.
+fn ones(mut bits: u64) -> impl Iterator<Item = u32> {
+    std::iter::from_fn(move || {
+        let position = bits.trailing_zeros();
+        bits &= bits.checked_sub(1)?;
+        Some(position)
+    })
+}
+
 fn written(action: Action) -> u32 {
     match action {
         Action::Write(value) | Action::Cas(_, value) => value,
@@ -437,6 +479,9 @@ fn check_round(round: u32, meter: &Meter<'_>) -> Result<(), Outcome> {
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
+
+    use rand::rngs::StdRng;
+    use rand::{RngExt, SeedableRng};
 
     use super::{Action, Meter, NEVER, Operation, Outcome};
     use crate::budget::{Budget, BudgetTracker, Exhausted};
@@ -489,6 +534,39 @@ mod tests {
         assert_eq!(decide(&operations, MINUTE), Outcome::Ambiguous);
         operations[3].action = Action::Read(1);
         assert!(matches!(decide(&operations, MINUTE), Outcome::Invalid(_)));
+    }
+
+    #[test]
+    fn values_that_are_far_apart_are_decided_like_consecutive_ones() {
+        let mut rng = StdRng::seed_from_u64(crate::random::seed());
+        for _ in 0..500 {
+            let seed = rng.random();
+            let [consecutive, apart] = [1, 100_000].map(|step| {
+                let (mut rng, mut value) = (StdRng::seed_from_u64(seed), 0);
+                let action = |_| {
+                    let seen = if rng.random_ratio(1, 100) {
+                        rng.random_range(0..200) * step
+                    } else {
+                        value
+                    };
+                    let kind = rng.random_range(0..3_u32);
+                    value += step * kind.min(1);
+                    [
+                        Action::Read(seen),
+                        Action::Write(value),
+                        Action::Cas(seen, value),
+                    ][kind as usize]
+                };
+                let mut operations = sequential(&(0..150).map(action).collect::<Vec<_>>());
+                for operation in &mut operations {
+                    if matches!(operation.action, Action::Cas(..)) && rng.random_bool(0.3) {
+                        operation.ret = NEVER;
+                    }
+                }
+                decide(&operations, MINUTE)
+            });
+            assert_eq!(consecutive, apart);
+        }
     }
 
     #[test]

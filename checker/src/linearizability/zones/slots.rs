@@ -19,7 +19,7 @@ pub(super) enum Slots {
 const IS_INTEGER: u32 = 1 << 31;
 
 impl Slots {
-    /// The slots of all values of a register, and their number.
+    /// Chooses a mapping for the values of a register. Also returns the expected number of slots.
     pub(super) fn new(operations: &[Operation], initial: u32) -> (Self, usize) {
         let mut ranges = [(u32::MAX, 0_u32); 2];
         each_value(operations, initial, |value| {
@@ -37,14 +37,19 @@ impl Slots {
             return (slots, total);
         }
         // About half of the operations write a new value.
-        let mut map =
-            HashMap::with_capacity_and_hasher(operations.len() / 2, FixedState::default());
-        each_value(operations, initial, |value| {
-            let next = map.len() as u32;
-            map.entry(value).or_insert(next);
-        });
-        let total = map.len();
-        (Slots::Hashed(map), total)
+        let expected = operations.len() * 9 / 16;
+        let map = HashMap::with_capacity_and_hasher(expected, FixedState::default());
+        (Slots::Hashed(map), expected)
+    }
+
+    /// The slot of a value, which may be new.
+    #[inline]
+    pub(super) fn insert(&mut self, value: u32) -> usize {
+        let Slots::Hashed(map) = self else {
+            return self.of(value);
+        };
+        let next = map.len() as u32;
+        *map.entry(value).or_insert(next) as usize
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
@@ -54,6 +59,8 @@ impl Slots {
         }
     }
 
+    /// The slot of a value that was inserted.
+    #[inline]
     pub(super) fn of(&self, value: u32) -> usize {
         match self {
             Slots::Dense { interned_min, .. } if value & IS_INTEGER == 0 => {
