@@ -108,8 +108,7 @@ impl RunFolder {
                 .unwrap_or_else(|| name.to_owned()),
             _ => name.trim_end_matches('/').to_owned(),
         };
-        let runs = list(store)?;
-        let Some(run) = runs.iter().find(|run| run.name() == name) else {
+        let Some(run) = find(store, &name) else {
             bail!(
                 "no run in {} is called {name:?}; run `ordeal runs` for a list of full names",
                 store.display()
@@ -212,6 +211,14 @@ fn remove_unshared(shared: &Path) {
             let _ = fs::remove_file(entry.path());
         }
     }
+}
+
+/// The run with this full name. Never follows a link to a folder, and never leaves the store.
+pub(crate) fn find(store: &Path, name: &str) -> Option<RunFolder> {
+    let path = store.join(name);
+    let is_plain = !name.is_empty() && !name.starts_with('.') && !name.contains('/');
+    let is_run = is_plain && !path.is_symlink() && path.join("run.json").is_file();
+    is_run.then_some(RunFolder { path, _lock: None })
 }
 
 /// Lists the runs of a store, oldest first.
