@@ -9,6 +9,7 @@
 //! A system file that refers to files outside its folder, such as `../target/my-server`, gets the
 //! last parts of its folder's path, so that these references keep working.
 
+use std::ffi::OsStr;
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::Context as _;
@@ -35,14 +36,9 @@ impl Bundle {
         for upgraded in loaded.playbook.faults.upgrades(system) {
             files.extend(upgraded.relative_files()?);
         }
-        let folder = std::path::absolute(&system.folder)?;
+        let folder = system.folder.canonicalize()?;
         let upwards = files.iter().map(|file| parents(file)).max().unwrap_or(0);
-        let mut last_parts: Vec<Component<'_>> = folder.components().rev().take(upwards).collect();
-        last_parts.reverse();
-        let home: PathBuf = [Component::Normal("systems".as_ref())]
-            .into_iter()
-            .chain(last_parts)
-            .collect();
+        let home = system_folder(&folder, upwards);
         let name = system.source.file.file_name();
         let file = home.join(name.context("the system file has no name")?);
         let reference = &loaded.playbook.system.name;
@@ -62,6 +58,15 @@ impl Bundle {
             system: (file, system.source.text.clone()),
         })
     }
+}
+
+/// The folder of the system file in the copy, `depth` levels below `systems`.
+fn system_folder(original: &Path, depth: usize) -> PathBuf {
+    let mut names: Vec<&OsStr> = original.ancestors().filter_map(Path::file_name).collect();
+    // A path can have more `..` than there are folders above it.
+    names.resize(depth, OsStr::new("_"));
+    names.push(OsStr::new("systems"));
+    names.into_iter().rev().collect()
 }
 
 /// The number of folders that a path leaves before it enters others: 2 for `../../x/y`.
@@ -122,4 +127,22 @@ fn with_reference(source: &Source, old: &str, new: &str) -> Option<Source> {
         file: source.file.clone(),
         text,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_file_lands_outside_the_copy() {
+        for (folder, file, copy) in [
+            ("/a/b", "./server", "systems/server"),
+            ("/a/b", "../target/server", "systems/target/server"),
+            ("/a/b/../..", "../../server", "systems/server"),
+            ("/a", "../../../server", "systems/server"),
+        ] {
+            let home = system_folder(Path::new(folder), parents(Path::new(file)));
+            assert_eq!(without_dots(&home.join(file)), Path::new(copy), "{folder}");
+        }
+    }
 }
