@@ -1,6 +1,6 @@
 //! The stored runs of a campaign, and which one counts if a run was repeated.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ordeal_checker::Verdict;
 use serde::Serialize;
@@ -24,9 +24,9 @@ pub(crate) struct CampaignRun {
     pub(crate) is_complete: bool,
     #[serde(skip)]
     pub(crate) plan: String,
-    /// Digests of the uploaded programs.
+    /// Digests of the uploaded files, without their paths, which can differ between shards.
     #[serde(skip)]
-    pub(crate) build: BTreeMap<String, String>,
+    pub(crate) build: BTreeSet<String>,
     pub(crate) ops: u64,
     /// Operations per second.
     pub(crate) rate: f64,
@@ -64,7 +64,7 @@ impl CampaignRun {
             is_complete: results.verdict == Verdict::Invalid
                 || results.harness.ok && results.interrupted.is_none(),
             plan: mark.plan,
-            build: record.digests,
+            build: record.digests.into_values().collect(),
             ops: figures.ops,
             rate: figures.rate,
             outage: figures.longest_outage_ms / 1e3,
@@ -123,7 +123,7 @@ pub(crate) mod tests {
             exit_code,
             is_complete: exit_code != 3,
             plan: String::new(),
-            build: BTreeMap::new(),
+            build: BTreeSet::new(),
             ops: 0,
             rate: 0.0,
             outage: 0.0,
@@ -147,7 +147,7 @@ pub(crate) mod tests {
             assert_eq!((kept.len(), kept[0].exit_code), (1, counted), "{codes:?}");
         }
         let mut fixed = finished(0, Verdict::Valid);
-        fixed.build.insert("server".into(), "new".into());
+        fixed.build.insert("new".into());
         assert!(replaces(&fixed, &finished(1, Verdict::Valid)));
     }
 }

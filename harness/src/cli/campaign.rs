@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context as _;
 use comfy_table::Table;
 use ordeal_checker::Verdict;
+use ordeal_control::cluster::Kind;
 use serde::Serialize;
 
 use super::{Context, Exit, UsageError, launch};
@@ -66,7 +67,13 @@ impl Campaign {
         let planned = self.cells.len();
         let mut finished = Vec::new();
         if self.resume {
-            finished = self.take_recorded(&context.store, &plans)?;
+            let stored = Stored::read(&context.store, &self.name)?.runs;
+            let kind = launch::kind(context.run_selector());
+            // A build can change the files under test.
+            for plan in &plans {
+                launch::prepare_systems(plan, kind, &progress)?;
+            }
+            finished = self.take_recorded(up_to_date(stored, &plans, kind)?);
             progress.tell(&format!(
                 "{} of {planned} runs are already done",
                 finished.len()
@@ -88,15 +95,11 @@ impl Campaign {
         Ok((finished, exit))
     }
 
-    /// Removes the cells whose results are in the store, and returns these results.
-    fn take_recorded(&mut self, store: &Path, plans: &[Plan]) -> anyhow::Result<Vec<CampaignRun>> {
-        let marks = plans.iter().filter_map(|plan| plan.mark.as_ref());
-        let digests: BTreeMap<_, _> = marks.map(|mark| (&mark.labels, &mark.plan)).collect();
+    /// Removes the cells whose results are among `stored`, and returns these results.
+    fn take_recorded(&mut self, stored: Vec<CampaignRun>) -> Vec<CampaignRun> {
         let mut done = BTreeMap::new();
-        for run in Stored::read(store, &self.name)?.runs {
-            if run.is_complete && digests.get(&run.labels) == Some(&&run.plan) {
-                done.insert((run.labels.clone(), run.seed), run);
-            }
+        for run in stored.into_iter().filter(|run| run.is_complete) {
+            done.insert((run.labels.clone(), run.seed), run);
         }
         let mut finished = Vec::new();
         self.cells.retain(|cell| {
@@ -109,7 +112,7 @@ impl Campaign {
             });
             false
         });
-        Ok(finished)
+        finished
     }
 
     /// Checks all plans before the first run. Returns one for each combination.
@@ -172,6 +175,26 @@ impl Campaign {
             one.run,
         )
     }
+}
+
+/// Keeps the runs whose playbook, system file and uploaded files have not changed.
+fn up_to_date(
+    mut runs: Vec<CampaignRun>,
+    plans: &[Plan],
+    kind: Kind,
+) -> anyhow::Result<Vec<CampaignRun>> {
+    let (mut current, mut cache) = (BTreeMap::new(), BTreeMap::new());
+    for plan in plans {
+        let Some(mark) = &plan.mark else { continue };
+        let digests = plan.upload_digests(kind, &mut cache)?;
+        let build: BTreeSet<String> = digests.into_values().collect();
+        current.insert(mark.labels.clone(), (mark.plan.clone(), build));
+    }
+    runs.retain(|run| {
+        let wanted = current.get(&run.labels);
+        wanted.is_some_and(|(plan, build)| *plan == run.plan && *build == run.build)
+    });
+    Ok(runs)
 }
 
 /// Estimates the remaining time. Runs take longer than planned, so it measures their overhead.
@@ -407,6 +430,27 @@ fn exit(finished: &[CampaignRun], skipped: usize) -> Exit {
 mod tests {
     use super::*;
     use crate::campaign::tests::finished;
+    use crate::playbook::{load, matrix};
+
+    #[test]
+    fn a_run_of_another_build_is_out_of_date() {
+        let folder = tempfile::tempdir().unwrap();
+        let binary = folder.path().join("server");
+        let set = BTreeMap::from([("system.binary".to_owned(), binary.display().to_string())]);
+        let loaded = load(Path::new("quickstart"), &set).unwrap();
+        let cells = matrix::repeated(vec![loaded], 1, 1);
+        let plans = [Plan::of_cell(&cells[0], "nightly", 1).unwrap()];
+        let run = CampaignRun {
+            plan: plans[0].digest(),
+            build: BTreeSet::from([ordeal_control::digest::sha256(b"old")]),
+            ..finished(0, Verdict::Valid)
+        };
+        for (content, kept) in [("old", 1), ("new", 0)] {
+            std::fs::write(&binary, content).unwrap();
+            let runs = up_to_date(vec![run.clone()], &plans, Kind::Lab).unwrap();
+            assert_eq!(runs.len(), kept, "{content}");
+        }
+    }
 
     #[test]
     fn the_exit_code_reflects_the_worst_run_and_skipped_runs() {

@@ -53,10 +53,7 @@ impl RunCluster {
         let (mut nodes, mut disk_mb) = (1, None);
         for plan in plans {
             // Before the cluster is entered: a lab has no network to download from.
-            let tell = |text: &str| progress.tell(text);
-            for system in plan.systems() {
-                system.prepare_machine(kind(selector), &tell)?;
-            }
+            prepare_systems(plan, kind(selector), progress)?;
             plan.prepare_flight_recorder(kind(selector))?;
             let playbook = &plan.loaded.playbook;
             nodes = nodes.max(playbook.nodes + playbook.client_hosts.len());
@@ -168,7 +165,16 @@ pub(super) fn check(context: &Context, plan: &Plan) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn kind(selector: &str) -> Kind {
+/// Installs and builds what the plan's systems need on this machine.
+pub(super) fn prepare_systems(plan: &Plan, kind: Kind, progress: &Progress) -> anyhow::Result<()> {
+    let tell = |text: &str| progress.tell(text);
+    for system in plan.systems() {
+        system.prepare_machine(kind, &tell)?;
+    }
+    Ok(())
+}
+
+pub(super) fn kind(selector: &str) -> Kind {
     match lab_name(selector) {
         Some(_) => Kind::Lab,
         None => Kind::Inventory,

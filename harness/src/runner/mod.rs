@@ -258,7 +258,7 @@ async fn execute(
     let mut deployment = Deployment::new(Arc::clone(&plan.system), Arc::clone(&control))?;
     let messages = FlightRecorder::start(plan, &mut deployment).await?;
     let deployment = Arc::new(deployment.with_layers(plan.loaded.playbook.faults.layers()));
-    record.digests.clone_from(&deployment.digests);
+    record.digests = plan.upload_digests(control.kind(), &mut deployment.digests.clone())?;
     let probes = Probes::new(Arc::clone(&plan.system), Arc::clone(&control));
     let probes = Arc::new(probes.map_err(anyhow::Error::msg)?);
     stop_others(context).await?;

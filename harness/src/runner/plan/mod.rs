@@ -195,6 +195,19 @@ impl Plan {
         std::iter::once(Arc::clone(&self.system)).chain(upgraded)
     }
 
+    /// Like [`System::digests`], including the files of upgrades.
+    pub fn upload_digests(
+        &self,
+        kind: Kind,
+        cache: &mut BTreeMap<String, String>,
+    ) -> anyhow::Result<BTreeMap<String, String>> {
+        let mut digests = BTreeMap::new();
+        for system in self.systems() {
+            digests.extend(system.digests(kind, cache)?);
+        }
+        Ok(digests)
+    }
+
     /// Checks that all files exist that the run uploads, and the client program.
     pub fn check_files(&self, kind: Kind) -> Result<(), YamlError> {
         let checked = self

@@ -49,18 +49,10 @@ impl Deployment {
     /// Finds the files to upload and renders the daemons' commands. Does not access any host.
     pub fn new(system: Arc<System>, control: Arc<Control>) -> Result<Deployment> {
         let mut daemons = BTreeMap::new();
-        let mut digests = BTreeMap::new();
+        let digests = system.digests(control.kind(), &mut BTreeMap::new())?;
         for node in &system.nodes {
             let context = system.node_context(node);
             daemons.insert(node.name.clone(), daemon(&system, &context)?);
-            for upload in system.uploads(node)? {
-                let file = system.locate(&upload, control.kind())?;
-                if let std::collections::btree_map::Entry::Vacant(entry) =
-                    digests.entry(file.display().to_string())
-                {
-                    entry.insert(digest(&file)?);
-                }
-            }
         }
         Ok(Deployment {
             system,
@@ -561,11 +553,6 @@ fn files(system: &System, context: &Value) -> Result<BTreeMap<String, String>> {
         files.insert(file.clone(), text.map_err(|why| anyhow!("{file}: {why}"))?);
     }
     Ok(files)
-}
-
-fn digest(file: &Path) -> Result<String> {
-    let content = std::fs::read(file).with_context(|| format!("cannot read {}", file.display()))?;
-    Ok(sha256(&content))
 }
 
 fn owned((name, version): (&str, &str)) -> (String, String) {

@@ -1,11 +1,12 @@
 //! The local files that a system needs: uploads for its nodes, and its client program.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, anyhow, bail};
 use ordeal_control::cluster::Kind;
+use ordeal_control::digest::sha256;
 use ordeal_control::packages::ReleasePackage;
 
 use super::{Node, System, argument};
@@ -69,6 +70,27 @@ impl System {
             Some(package) => local_file(upload.from.trim_start_matches('/'), &package.folder()),
             None => find_program(&upload.from, &self.folder, kind),
         }
+    }
+
+    /// The SHA-256 digest of each file to upload, by path. Files in `cache` are not read again.
+    pub fn digests(
+        &self,
+        kind: Kind,
+        cache: &mut BTreeMap<String, String>,
+    ) -> Result<BTreeMap<String, String>> {
+        let mut digests = BTreeMap::new();
+        for upload in self.all_uploads()? {
+            let file = self.locate(&upload, kind)?;
+            let name = file.display().to_string();
+            let digest = cache.entry(name.clone()).or_default();
+            if digest.is_empty() {
+                let content =
+                    std::fs::read(&file).with_context(|| format!("cannot read {name}"))?;
+                *digest = sha256(&content);
+            }
+            digests.insert(name, digest.clone());
+        }
+        Ok(digests)
     }
 
     /// Checks that the client program and all uploads for hosts of this kind exist.
