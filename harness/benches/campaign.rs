@@ -91,7 +91,8 @@ fn write_campaign(folder: &Path) -> Result<()> {
     // Any large program can stand in for the system under test.
     let set = json!({"rate": rates, "system.binary": [folder.join("ordeal")]});
     let campaign = json!({
-        "name": "big", "playbooks": ["workloads/register"], "seeds": RUNS / COMBINATIONS, "set": set,
+        "name": "big", "playbooks": ["workloads/register"], "seeds": RUNS / COMBINATIONS,
+        "set": set,
     });
     fs::write(&file, serde_yaml::to_string(&campaign)?)?;
     let cells = matrix::read(&file)?.cells(&BTreeMap::new(), 1)?;
