@@ -86,16 +86,91 @@ impl Clock {
 
 #[cfg(test)]
 mod tests {
+    use ordeal_checker::history::{Process, ReadOptions, Type, read_file};
+    use proptest::collection::vec;
     use proptest::prelude::*;
 
     use super::*;
+    use crate::recorder::{Line, Recorder};
+
+    /// A host with one client: the offset and rate of its clock, and for each operation the two
+    /// delays of the round trip before it, and its duration.
+    type Host = (u64, u64, Vec<[u64; 3]>);
+
+    /// Records the operations of a host, with the real time as each line's value. Returns the largest
+    /// uncertainty.
+    fn record(recorder: &Recorder, number: usize, (offset, rate_ppm, delays): &Host) -> u64 {
+        let (mut now, mut clock, mut uncertainty) = (*offset, None, 0);
+        let real = |local: u64| (local - offset) * rate_ppm / 1_000_000;
+        let insert = |time_ns, kind, local| {
+            let process = Process::Client(number as u32);
+            recorder.insert(
+                time_ns,
+                Line::of(process, kind, "read", &real(local).into()),
+            );
+        };
+        for [there, back, duration] in delays {
+            let trip = RoundTrip {
+                sent: now,
+                answer: real(now + there),
+                received: now + there + back,
+            };
+            let clock = clock.get_or_insert(Clock::new(trip));
+            clock.update(trip).unwrap();
+            now = trip.received;
+            recorder.advance(number, clock.earliest(now));
+            insert(clock.earliest(now), Type::Invoke, now);
+            now += duration;
+            insert(clock.latest(now), Type::Ok, now);
+            uncertainty = uncertainty.max(clock.latest(now) - clock.earliest(now));
+            now += clock.wait(now).as_nanos() as u64;
+        }
+        recorder.advance(number, u64::MAX);
+        uncertainty
+    }
+
+    /// Compares the recorded order of every pair of operations with the real one.
+    fn assert_real_order(hosts: &[Host]) {
+        let folder = tempfile::tempdir().unwrap();
+        let recorder = Recorder::create(folder.path(), std::time::Instant::now()).unwrap();
+        let recorder = recorder.merging(hosts.len());
+        let uncertainties = (0..hosts.len()).map(|at| record(&recorder, at, &hosts[at]));
+        let uncertainty = uncertainties.max().unwrap();
+        let history = read_file(folder.path(), ReadOptions::default()).unwrap();
+        let calls = history.calls().expect("each process keeps its order");
+        assert_eq!(
+            calls.len(),
+            hosts.iter().map(|it| it.2.len()).sum::<usize>()
+        );
+        let real = |row: u32| history.op(row as usize).value.as_u64().unwrap();
+        for one in calls.iter() {
+            for other in calls.iter() {
+                let (ended, began) = (real(one.complete), real(other.invoke));
+                if one.complete < other.invoke {
+                    assert!(ended <= began, "an order was invented");
+                } else {
+                    assert!(began <= ended + 2 * uncertainty, "an order was lost");
+                }
+            }
+        }
+    }
 
     proptest! {
+        #[test]
+        fn a_merged_history_has_the_real_order_up_to_the_uncertainty(
+            hosts in vec(
+                (0..1_u64 << 50, 999_000..=1_001_000_u64, vec([0..90_000_u64, 0..9_000, 0..200_000], 1..12)),
+                2..5,
+            ),
+        ) {
+            assert_real_order(&hosts);
+        }
+
         #[test]
         fn the_bounds_hold_for_any_offset_drift_and_delays(
             offset in 0..1_u64 << 50,
             rate_ppm in 999_000..=1_001_000_u64,
-            delays in prop::collection::vec([0..50_000_000_u64, 0..5_000_000, 0..90_000_000], 1..50),
+            delays in vec([0..50_000_000_u64, 0..5_000_000, 0..90_000_000], 1..50),
         ) {
             let real = |local: u64| offset + local * rate_ppm / 1_000_000;
             let mut now = 0;
