@@ -160,10 +160,26 @@ undo_thaw() { # PIDFILE
     undo_resume "$1"
 }
 
+# Runs a command of a user-defined fault. Its errors go through a file, because a background process
+# would otherwise keep the session open.
+run_command() { # FILE
+    sh "$1" </dev/null >/dev/null 2>"$1.log"
+    code=$?
+    cat -- "$1.log" >&2
+    return "$code"
+}
+
 undo_command() { # ID
-    sh "$home/commands/$1.heal" >/dev/null || return 1
-    ! sh "$home/commands/$1.verify" >/dev/null 2>&1 || { echo "still active: $(cat "$home/commands/$1.verify")" >&2; return 1; }
-    rm -f -- "$home/commands/$1.heal" "$home/commands/$1.verify"
+    set -- "$home/commands/$1"
+    run_command "$1.heal"
+    heal_code=$?
+    run_command "$1.verify" 2>/dev/null
+    # `heal` may fail if the fault never began or has ended by itself, so `verify` decides if it can run.
+    case $? in
+    0) echo "still active, according to the command in $1.verify: $(cat "$1.verify")" >&2; return 1 ;;
+    126 | 127) [ "$heal_code" = 0 ] || return 1 ;;
+    esac
+    rm -f -- "$1".*
 }
 
 undo_clock() { # "UPTIME NOW SERVICE..."
@@ -617,11 +633,12 @@ wait) # ID: prints the event if the trigger fires soon
 command) # ID INSTALL VERIFY HEAL: quoted for a shell
     id=$1
     mkdir -p "$home/commands" || exit 1
+    printf '%s\n' "$2" >"$home/commands/$id.install"
     printf '%s\n' "$3" >"$home/commands/$id.verify"
     printf '%s\n' "$4" >"$home/commands/$id.heal"
     note "command $id"
-    sh -c "$2" >/dev/null || fail "the command to install the fault failed: $2"
-    sh -c "$3" >/dev/null || fail "the fault has no effect, as this command says: $3"
+    run_command "$home/commands/$id.install" || fail "the command to install the fault failed: $2"
+    run_command "$home/commands/$id.verify" || fail "the fault has no effect, as this command says: $3"
     ;;
 clock) # ID RULE [MILLISECONDS]: the latter if the rule is only a jump
     id=$1

@@ -34,6 +34,13 @@ impl FaultKind for Command {
         Some(&self.on)
     }
 
+    fn check_options(&self) -> Result<(), String> {
+        if self.install.is_empty() || self.verify.is_empty() || self.heal.is_empty() {
+            return Err("`install`, `verify` and `heal` must each have a command".into());
+        }
+        Ok(())
+    }
+
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
         let targets = self.on.settle(view, rng)?;
         let quoted = [&self.install, &self.verify, &self.heal].map(|command| {
@@ -45,5 +52,17 @@ impl FaultKind for Command {
         Plan::on_each(targets, &self.name, |_| {
             Ok(Action::Agent("command", arguments.clone()))
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_empty_command_is_refused() {
+        let text = r#"{"name":"x","install":["a"],"verify":[],"heal":["c"]}"#;
+        let command: Command = serde_json::from_str(text).unwrap();
+        assert!(command.check_options().is_err());
     }
 }
