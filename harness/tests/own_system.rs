@@ -93,4 +93,20 @@ fn an_answer_in_the_wrong_format_is_named_before_any_run() {
         "{}",
         text_of(&tried)
     );
+
+    std::fs::write(&file, text.replace("json.value", "json.renamed")).expect("ours");
+    let tried = ordeal(top.path(), &["try", "my-db.yaml", "--on", &lab.selector()]);
+    assert_eq!(tried.status.code(), Some(3), "{}", text_of(&tried));
+}
+
+#[test]
+fn a_name_may_contain_a_placeholder_of_the_templates() {
+    let top = tempfile::tempdir().expect("a folder");
+    for name in ["my-server", "minerva"] {
+        let new = ordeal(top.path(), &["new", "system", name, "--http"]);
+        assert!(new.status.success(), "{}", text_of(&new));
+        let file = top.path().join(format!("{name}.yaml"));
+        let text = std::fs::read_to_string(file).expect("it was written");
+        assert!(text.starts_with(&format!("name: {name}\n")), "{text}");
+    }
 }

@@ -30,6 +30,10 @@ enum What {
         /// Name of the system, such as my-db
         name: String,
 
+        /// The system speaks HTTP and needs no client program (the default)
+        #[arg(long, conflicts_with = "exec")]
+        http: bool,
+
         /// The system does not speak HTTP: write a client program in this language, too
         #[arg(long, value_name = "LANGUAGE")]
         exec: Option<Language>,
@@ -91,7 +95,13 @@ ureq = { version = \"3\", default-features = false }
 
 impl New {
     pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
-        let What::System { name, exec, folder } = self.what;
+        let What::System {
+            name,
+            http,
+            exec,
+            folder,
+        } = self.what;
+        let exec = if http { None } else { exec };
         if !is_valid_name(&name) {
             let rule = crate::playbook::lint::NAME_RULE;
             return Err(UsageError(format!("invalid name `{name}`: {rule}")).into());
@@ -109,10 +119,10 @@ impl New {
             }
         }
         let rename = |text: &str| {
-            let own = text
+            // The user's name comes last, because it may contain one of the placeholders.
+            text.replace("my-server", "my-system-server")
+                .replace("name: mine", "name: my-system-test")
                 .replace("my-system", &name)
-                .replace("my-server", &format!("{name}-server"));
-            own.replace("name: mine", &format!("name: {name}-test"))
         };
         let files: Vec<(PathBuf, String)> = files
             .into_iter()

@@ -8,7 +8,9 @@ use anyhow::{Context, Result, anyhow};
 use ordeal_control::Control;
 use ordeal_control::cluster::Cluster;
 use ordeal_system::generator::{Completion, Invocation};
-use ordeal_system::{Client, ClientFailure, Deployment, Exchange, Outcome, Probes};
+use ordeal_system::{
+    Client, ClientFailure, Deployment, Exchange, Outcome, Probes, UNREADABLE_VALUE,
+};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -116,12 +118,18 @@ async fn try_workload(
             .value
             .as_ref()
             .map_or(String::new(), Value::to_string);
+        let error = answer.error.unwrap_or_default();
         let outcome = match answer.outcome {
             Outcome::Ok => format!("ok {value}"),
-            Outcome::Fail => format!("fail {}", answer.error.unwrap_or_default()),
-            Outcome::Info => format!("info {}", answer.error.unwrap_or_default()),
+            Outcome::Fail => format!("fail {error}"),
+            Outcome::Info => format!("info {error}"),
         };
         let wrong = result.err().filter(|_| answer.outcome == Outcome::Ok);
+        let problem = if error.starts_with(UNREADABLE_VALUE) {
+            Some("check `value` in the system file".to_owned())
+        } else {
+            wrong.map(|expected| format!("expected {expected}"))
+        };
         let one = TriedOperation {
             workload: kind.name(),
             operation: describe(&invocation),
@@ -130,7 +138,7 @@ async fn try_workload(
             position: process,
             is_empty,
             outcome: outcome.trim_end().to_owned(),
-            problem: wrong.map(|expected| format!("expected {expected}")),
+            problem,
         };
         tried.insert(invocation.f.to_string(), one);
     }
