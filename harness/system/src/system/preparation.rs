@@ -128,7 +128,10 @@ fn install_python(packages: &[String], progress: &dyn Fn(&str)) -> Result<()> {
     let mut pip = vec![own_python.as_str(), "-m", "pip", "install", "--quiet"];
     pip.extend(["--disable-pip-version-check", "--no-input", "--"]);
     pip.extend(packages.iter().map(String::as_str));
-    run(&pip, here)?;
+    if let Err(error) = run(&pip, here) {
+        fs::remove_dir_all(&folder).ok();
+        return Err(error);
+    }
     File::create(&complete)?;
     Ok(())
 }
