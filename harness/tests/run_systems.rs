@@ -107,3 +107,42 @@ fn a_system_that_understands_no_request_is_a_failure_of_the_harness() {
     let error = ordeal(&lab, folder.path(), "run old.yaml", 3);
     assert!(error.contains("no operation succeeded"), "{error}");
 }
+
+#[test]
+fn the_safe_rows_of_the_gallery_are_those_that_must_be_valid() {
+    let output = Command::new(env!("CARGO_BIN_EXE_ordeal"))
+        .args(["gallery", "--safe", "--list"])
+        .output()
+        .expect("ordeal runs");
+    let text = lab::text_of(&output);
+    assert!(text.contains("etcd") && !text.contains("invalid"), "{text}");
+}
+
+#[test]
+fn a_user_defined_fault_may_run_in_the_background_and_is_healed_if_it_never_began() {
+    let Some(lab) = Lab::up("command", 1) else {
+        return;
+    };
+    let folder = tempfile::tempdir().expect("a folder");
+    let playbook = "
+        name: own
+        system: {use: raft-node}
+        nodes: 1
+        time: {before: 1s, during: 3s, after: 1s}
+        workloads: [{kind: register, rate: 50/s, mix: {read: 1, write: 1}}]
+        faults:
+          - command:
+              name: backup
+              install: [sh, -c, 'INSTALL']
+              verify: [test, -e, /run/backup]
+              heal: [rm, /run/backup]
+            at: 0s
+            for: 1s";
+    for (install, code) in [("sleep 600 & touch /run/backup", 0), ("false", 3)] {
+        let text = playbook.replace("INSTALL", install);
+        fs::write(folder.path().join("own.yaml"), text).expect("written");
+        ordeal(&lab, folder.path(), "run own.yaml", code);
+        let left = lab.exec("n1", &["ls", "/run/ordeal/commands"]);
+        assert!(left.stdout.is_empty(), "{left:?}");
+    }
+}

@@ -68,6 +68,12 @@ runs:
       package: rabbitmq-server
       setting: quorum queue
       promise: nothing confirmed is lost
+  - playbook: ../rabbitmq/stream.yaml
+    labels:
+      system: RabbitMQ
+      package: rabbitmq-server
+      setting: stream
+      promise: nothing confirmed is lost without a power cut
   - playbook: ../canary/rabbitmq-lost-messages.yaml
     labels:
       system: RabbitMQ
@@ -131,6 +137,21 @@ runs:
       package: mariadb-server
       setting: "default, without faults"
       promise: no lost updates between nodes
+    verdict: invalid
+  - playbook: ../galera/bank.yaml
+    set: {snapshot_isolation: "OFF", sync_wait: 0}
+    labels:
+      system: MariaDB Galera
+      package: mariadb-server
+      setting: "default, bank transfers"
+      promise: repeatable read
+    verdict: invalid
+  - playbook: ../canary/galera-write-skew.yaml
+    labels:
+      system: MariaDB Galera
+      package: mariadb-server
+      setting: "innodb_snapshot_isolation=ON, checked as serializable"
+      promise: snapshot isolation
     verdict: invalid
   - playbook: ../canary/galera-lost-writes.yaml
     labels:

@@ -5,6 +5,7 @@ about: >-
   run must be invalid.
 
 include: [../galera/transactions.yaml]
-parameters: {flush_log: 0, during: 25s}
+parameters: {flush_log: 0, during: 80s}
 faults:
-  - {kill: all, at: [2s, 16s], for: 1s}
+  # About half of the kills lose nothing, because one node has just written its log.
+  - {kill: all, every: 12s ± 1s, for: 1s, after: ready}

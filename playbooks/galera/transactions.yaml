@@ -1,14 +1,15 @@
 name: galera-transactions
 about: >-
   Transactions on a MariaDB Galera cluster whose clients write to all nodes. With
-  `innodb_snapshot_isolation` and `wsrep_sync_wait`, they must keep snapshot isolation while nodes
+  `innodb_snapshot_isolation` and `wsrep_sync_wait`, they must keep strong snapshot isolation while nodes
   are killed and cut off.
 
 parameters:
   snapshot_isolation: "ON"
   sync_wait: 15
   flush_log: 1
-  level: snapshot-isolation
+  # Without `strong`, a lost transaction that nobody has read can pass as the last one.
+  level: strong-snapshot-isolation
   during: 35s
 
 system:

@@ -1,6 +1,7 @@
 """RabbitMQ client for Ordeal. Usage: rabbitmq-client.py PORT QUEUE"""
 import json
 import sys
+import uuid
 
 import ordeal_client
 import pika
@@ -21,11 +22,12 @@ class Client(ordeal_client.Client):
         self.channel = self.connection.channel()
         self.channel.confirm_delivery()
         self.queues = set()
+        self.received = {}                        # the messages of each stream, on this connection
 
     def close(self):
         self.connection.close()
 
-    def declare(self, queue):
+    def declare(self, queue, durable=durable, arguments=arguments):
         if queue not in self.queues:
             try:
                 self.channel.queue_declare(queue, durable=durable, arguments=arguments)
@@ -52,6 +54,35 @@ class Client(ordeal_client.Client):
         if message.redelivered:
             raise ordeal_client.Info("redelivered")
         return json.loads(body)
+
+    # A stream keeps its messages when they are read, so it is tested as a set.
+
+    def stream(self, key):
+        name = f"stream-{key}"
+        self.declare(name, durable=True, arguments={"x-queue-type": "stream"})
+        return name
+
+    def add(self, op):
+        self.enqueue(op | {"key": self.stream(op["key"])})
+
+    def set_read(self, op):
+        """A consumer cannot tell where a stream ends, so this publishes a marker and reads up to it."""
+        stream, marker = self.stream(op["key"]), uuid.uuid4().hex
+        self.enqueue({"key": stream, "value": marker})
+        if stream not in self.received:
+            self.subscribe(stream)
+        while marker not in self.received[stream]:
+            self.connection.process_data_events(time_limit=1)
+        return sorted(value for value in self.received[stream] if isinstance(value, int))
+
+    def subscribe(self, stream):
+        def receive(channel, message, _, body):
+            self.received[stream].add(json.loads(body))
+            channel.basic_ack(message.delivery_tag)
+
+        self.received[stream] = set()
+        self.channel.basic_qos(prefetch_count=1000)
+        self.channel.basic_consume(stream, receive, arguments={"x-stream-offset": "first"})
 
 
 ordeal_client.serve(Client)

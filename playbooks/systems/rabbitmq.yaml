@@ -69,3 +69,5 @@ client:
 operations:
   enqueue: {}
   dequeue: {}
+  set.add: {}                   # sets are stored in streams
+  set.read: {harmless: true}

@@ -41,6 +41,7 @@ const VERDICT_COLUMN: usize = 4;
     ordeal gallery --list\n  \
     ordeal gallery zookeeper\n  \
     ordeal gallery --repeat 3 --output gallery.html\n  \
+    ordeal gallery --safe --repeat 20\n  \
     ordeal gallery --recorded --output gallery.md\n\n\
     The systems' packages are installed on this machine, without starting their services; `ordeal \
     doctor --uninstall` removes them. The exit code is 0 if all results are as expected. To spread the \
@@ -56,6 +57,10 @@ pub(super) struct Gallery {
     /// Show the runs that the store has, without running anything
     #[arg(long)]
     recorded: bool,
+
+    /// Only the rows that are expected to be valid
+    #[arg(long)]
+    safe: bool,
 
     /// Run each row N times, with consecutive seeds
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=1_000))]
@@ -91,7 +96,7 @@ impl Gallery {
     pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
         if self.recorded {
             let (mut finished, _) = campaign::recorded(&context.store, NAME)?;
-            finished.retain(|run| self.selects(&run.labels));
+            finished.retain(|run| self.selects(&run.labels, run.expected));
             // Shards end in any order.
             finished.sort_by_key(|run| (run.number, run.seed));
             context.print(&finished, terminal(&finished))?;
@@ -130,10 +135,11 @@ impl Gallery {
         let mut rows = sheet
             .cells(&BTreeMap::new(), seed)
             .map_err(UsageError::wrap)?;
-        rows.retain(|cell| self.selects(&cell.labels));
+        rows.retain(|cell| self.selects(&cell.labels, cell.expected));
         if rows.is_empty() {
             let message = format!(
-                "no row has the word {}; run `ordeal gallery --list`",
+                "no {} has the word {}; run `ordeal gallery --list`",
+                if self.safe { "safe row" } else { "row" },
                 self.words.join(" or ")
             );
             return Err(UsageError(message).into());
@@ -149,7 +155,10 @@ impl Gallery {
         Ok(numbered.collect())
     }
 
-    fn selects(&self, labels: &BTreeMap<String, String>) -> bool {
+    fn selects(&self, labels: &BTreeMap<String, String>, expected: Verdict) -> bool {
+        if self.safe && expected != Verdict::Valid {
+            return false;
+        }
         let has = |word: &String| {
             let word = word.to_lowercase();
             labels
