@@ -1,10 +1,16 @@
-//! Lists: acknowledged appends that every later read misses.
+//! Lists: acknowledged appends that later reads miss.
 //!
 //! They are not reported as anomalies, but they cause real-time cycles and incompatible reads.
+
+use std::time::Duration;
 
 use super::table::lists::NO_POSITION;
 use super::table::{Status, Table};
 use crate::budget::{BudgetTracker, Exhausted};
+use crate::history::History;
+
+/// An append that is missing for a shorter time may just not have reached a replica yet.
+pub(crate) const LAG_MAX: Duration = Duration::from_secs(2);
 
 /// The lost appends of a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,10 +62,33 @@ impl<'a> Reads<'a> {
     }
 }
 
-/// Finds the lost appends of committed transactions.
+/// Finds the committed appends that all later reads miss.
 pub(crate) fn find(
     table: &Table,
     budget: &BudgetTracker,
+) -> Result<Option<LostAppends>, Exhausted> {
+    find_from(table, budget, &|completed, _| Some(completed))
+}
+
+/// Finds the committed appends that the last read of their key misses, long after their commit.
+pub(crate) fn find_at_end(
+    history: &History,
+    table: &Table,
+    budget: &BudgetTracker,
+) -> Result<Option<LostAppends>, Exhausted> {
+    let time = |row: u32| history.row(row as usize).time;
+    find_from(table, budget, &|completed, last_read| {
+        let lag = Duration::from_nanos(time(last_read).saturating_sub(time(completed)));
+        (lag > LAG_MAX).then_some(last_read)
+    })
+}
+
+/// `first_row` takes the rows of a commit and of its key's last read, and returns the row from which
+/// reads count.
+fn find_from(
+    table: &Table,
+    budget: &BudgetTracker,
+    first_row: &dyn Fn(u32, u32) -> Option<u32>,
 ) -> Result<Option<LostAppends>, Exhausted> {
     const READ_BYTES: usize = size_of::<(u32, &[u32])>() + size_of::<usize>();
     let _reads = budget.hold(2 * table.op_count() * READ_BYTES)?;
@@ -83,7 +112,11 @@ pub(crate) fn find(
         let completed = table.completed(txn);
         for version in table.written(txn) {
             let reads = &reads[table.key_of(version) as usize];
-            if !reads.all_miss(table, version, completed) {
+            let row = reads
+                .lists
+                .last()
+                .and_then(|last| first_row(completed, last.0));
+            if !row.is_some_and(|row| reads.all_miss(table, version, row)) {
                 continue;
             }
             let first = lost.filter(|first| table.completed(first.txn) <= completed);

@@ -58,6 +58,10 @@ fn check_in_pool(history: &History, options: &Options, data: Data) -> Report {
         let note = format!("the anomalies below violate only levels stronger than {level}");
         report.notes.push(note);
     }
+    let is_strict = analysis.status(Level::StrictSerializable) == LevelStatus::Holds;
+    if report.verdict == Verdict::Valid && data == Data::Lists && !is_strict {
+        reporter.note_possible_loss(level, &budget, &mut report);
+    }
     if report.verdict == Verdict::Invalid {
         if options.explain {
             reporter.add_lost_appends(&analysis, &budget, &mut report);
@@ -221,6 +225,24 @@ impl Reporter<'_> {
             report.reason = Some(format!("{sentence}; {reason}"));
             report.details["lost_appends"] = json!(lost.count);
         }
+    }
+
+    /// A level that ignores real time can order a lost transaction after all reads.
+    fn note_possible_loss(&self, level: Level, budget: &BudgetTracker, report: &mut Report) {
+        let note = match lost_appends::find_at_end(self.history, self.table, budget) {
+            Ok(None) => return,
+            Ok(Some(lost)) => format!(
+                "acknowledged appends may be lost, which {level} allows: the last reads miss {} of them \
+                 after more than {:?}, such as that of op {} to key {}",
+                lost.count,
+                lost_appends::LAG_MAX,
+                self.history.index(self.table.invoked(lost.txn) as usize),
+                self.table.key_text(self.table.key_of(lost.version)),
+            ),
+            Err(exhausted) => format!("cannot look for lost appends: {}", String::from(exhausted)),
+        };
+        report.details["possible_loss"] = json!(note);
+        report.notes.push(note);
     }
 
     /// If no anomaly explains the violation, or only one with many transactions, adds a few

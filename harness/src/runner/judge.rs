@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 use ordeal_checker::history::{self, ReadOptions};
-use ordeal_checker::{Options, Report, Source, Task, check_source};
+use ordeal_checker::{Options, Report, Source, Task, Verdict, check_source};
 
 use crate::record::Part;
 use crate::verdict::Property;
@@ -53,7 +53,10 @@ pub fn judge(run: &Path, parts: &[Part]) -> Result<Vec<Property>> {
     let mut reports = check_source(source, &tasks).with_context(what)?;
     let properties = parts.iter().map(|part| {
         let (name, report) = match options(part) {
-            Ok(options) => (property_name(part, &options), reports.remove(0)),
+            Ok(options) => (
+                property_name(part, &options),
+                doubt_durability(reports.remove(0)),
+            ),
             Err(why) => (part.kind.clone(), Report::unknown(part.model.name, why)),
         };
         Property {
@@ -66,6 +69,19 @@ pub fn judge(run: &Path, parts: &[Part]) -> Result<Vec<Property>> {
     Ok(properties.collect())
 }
 
+/// A run ends by reading all keys, so it must not pass if these reads miss acknowledged appends. It
+/// is not invalid either, since its isolation level allows stale reads.
+fn doubt_durability(mut report: Report) -> Report {
+    if let Some(loss) = report.details["possible_loss"].as_str() {
+        report.notes.retain(|note| note != loss);
+        report.reason = Some(format!(
+            "{loss}; if reads must be current, use `level: strong-snapshot-isolation` or `strict-serializable`"
+        ));
+        report.verdict = Verdict::Unknown;
+    }
+    report
+}
+
 /// The check of one of the workloads of a run.
 pub(crate) fn task<'a>(part: &'a Part, all: &[Part]) -> Result<Task<'a>, String> {
     let mut task = Task {
@@ -76,4 +92,38 @@ pub(crate) fn task<'a>(part: &'a Part, all: &[Part]) -> Result<Task<'a>, String>
         task.processes = Some(Box::new(|process| part.has(process)));
     }
     Ok(task)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_append_that_is_missing_at_the_end_does_not_pass_at_any_level() {
+        for (level, seconds, list, expected) in [
+            ("serializable", 9, json!([1]), Verdict::Valid),
+            ("serializable", 1, json!([]), Verdict::Valid),
+            ("serializable", 9, json!([]), Verdict::Unknown),
+            ("read-committed", 9, json!([]), Verdict::Unknown),
+            ("strict-serializable", 9, json!([]), Verdict::Invalid),
+        ] {
+            let txn = |process: u32, time: u64, step: serde_json::Value| {
+                let op = |kind| json!({"process": process, "time": time, "type": kind, "f": "txn", "value": [&step]});
+                format!("{}\n{}\n", op("invoke"), op("ok"))
+            };
+            let text = txn(0, 0, json!(["append", "k", 1]))
+                + &txn(0, 1, json!(["r", "k", [1]]))
+                + &txn(1, seconds * 1_000_000_000, json!(["r", "k", list]));
+            let run = tempfile::tempdir().unwrap();
+            std::fs::write(run.path().join("history.jsonl"), text).unwrap();
+            let part = json!({
+                "kind": "append", "model": "list-append", "level": level,
+                "first": 0, "clients": 2, "all": 2,
+            });
+            let properties = judge(run.path(), &[serde_json::from_value(part).unwrap()]).unwrap();
+            assert_eq!(properties[0].verdict, expected, "{level} {seconds} {list}");
+        }
+    }
 }
