@@ -261,7 +261,7 @@ fn damage_changes_one_file_and_kills_the_daemon() {
     lab.with_control(async |cluster, control| {
         let mut scene = Scene::new(cluster, control).await;
         let n1 = scene.control.host("n1").clone();
-        scene.nemesis = scene.nemesis.with_system(&idle_system());
+        scene.nemesis = scene.nemesis.with_system(&std::sync::Arc::new(idle_system()));
         sh(&n1, "cd /var/lib/idle; head -c 1000 /dev/zero >old; sleep 0.02; head -c 1000 /dev/zero >'the log'").await;
         let cut = scene.install(r#"{"damage": {"files": "/var/lib/idle/*", "bytes": 300}}"#).await;
         assert!(cut.description.contains("from 1000 to 700"), "{}", cut.description);

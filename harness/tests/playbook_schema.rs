@@ -104,6 +104,13 @@ fn the_schema_rejects_common_mistakes() {
 }
 
 #[test]
+fn the_schema_accepts_a_fault_of_the_system_file() {
+    let text = "name: p\nsystem: {use: s}\nworkloads: [{kind: register}]\n\
+                faults: [{command: a, every: 5s}, {command: {name: a, on: leader}, every: 5s}]\n";
+    assert_eq!(Schema::new(schema::playbook()).validate(text), Ok(()));
+}
+
+#[test]
 fn a_parameter_can_replace_any_value() {
     let schema = Schema::new(schema::playbook());
     let text = "name: p\nsystem: {use: \"${system}\"}\nnodes: ${nodes}\ntime: {before: \"${t}\"}\n\
@@ -150,6 +157,7 @@ fn the_manual_explains_every_key() {
                 "DaemonDefinition",
                 "Probe",
                 "Gauges",
+                "FaultDefinition",
                 "MembersDefinition",
                 "ViewDefinition",
                 "ClientDefinition",

@@ -3,55 +3,138 @@
 //! Each node keeps the commands that heal and verify the fault, so that it is healed even if the harness
 //! dies.
 
+use std::fmt;
+
+use ordeal_system::System;
 use rand::Rng;
-use schemars::JsonSchema;
+use schemars::{JsonSchema, Schema, json_schema};
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{self, Deserializer, MapAccess, Visitor};
 use serde::{Deserialize, Serialize};
 
 use super::{Action, FaultKind, NemesisError, Plan, Target, View};
 
-/// Runs a command as root, and another one to undo it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(
-    deny_unknown_fields,
-    expecting = "a map such as {name: backup, install: [start-backup], verify: [pgrep, backup], heal: [pkill, backup]}"
-)]
-pub struct Command {
-    /// Name of the fault in the report.
+/// Runs a command as root, and another one to undo it. Either the name of a fault of the system
+/// file, or a map.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+pub struct Command(CommandOptions);
+
+/// A user-defined fault. If it has no commands, they come from the system file.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(transform = or_name)]
+struct CommandOptions {
+    /// Name of the fault in the report, and in the system file.
     name: String,
-    /// The nodes to run the commands on.
-    #[serde(default = "Target::one")]
-    on: Target,
+    /// The nodes to run the commands on. Defaults to the system file's target, or else to `one`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    on: Option<Target>,
     /// Starts the fault, and returns. Each command is a list of arguments, without a shell.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     install: Vec<String>,
     /// Succeeds only while the fault is active.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     verify: Vec<String>,
     /// Ends the fault.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     heal: Vec<String>,
+}
+
+/// Accepts a name in place of a map.
+fn or_name(schema: &mut Schema) {
+    let map = std::mem::take(schema);
+    *schema = json_schema!({"anyOf": [{"type": "string"}, map]});
+}
+
+impl Command {
+    fn own_commands(&self) -> [&Vec<String>; 3] {
+        [&self.0.install, &self.0.verify, &self.0.heal]
+    }
+
+    fn is_of_system(&self) -> bool {
+        self.own_commands().into_iter().all(Vec::is_empty)
+    }
+
+    /// Templates are rendered only here, so a stored fault has no addresses and no secrets.
+    fn commands(&self, system: Option<&System>, host: &str) -> Result<Vec<Vec<String>>, String> {
+        if !self.is_of_system() {
+            return Ok(self.own_commands().into_iter().cloned().collect());
+        }
+        let system = system.ok_or("it has no commands")?;
+        let node = system.nodes.iter().find(|node| node.name == host);
+        let node = node.ok_or_else(|| format!("{host} is not a node of the system"))?;
+        system.fault_commands(&self.0.name, node)
+    }
 }
 
 impl FaultKind for Command {
     fn target(&self) -> Option<&Target> {
-        Some(&self.on)
+        self.0.on.as_ref()
+    }
+
+    fn fill_defaults(&mut self, system: &System) {
+        let defined = system.definition.faults.get(&self.0.name);
+        let defined = defined.filter(|_| self.is_of_system());
+        if self.0.on.is_none() {
+            let word = defined.and_then(|fault| fault.on.as_deref());
+            self.0.on = Some(word.map_or(Target::One, Target::of_word));
+        }
     }
 
     fn check_options(&self) -> Result<(), String> {
-        if self.install.is_empty() || self.verify.is_empty() || self.heal.is_empty() {
+        if !self.is_of_system() && self.own_commands().into_iter().any(Vec::is_empty) {
             return Err("`install`, `verify` and `heal` must each have a command".into());
         }
         Ok(())
     }
 
+    fn check_system(&self, system: &System) -> Result<(), String> {
+        let mut nodes = system.nodes.iter();
+        nodes.try_for_each(|node| self.commands(Some(system), &node.name).map(drop))
+    }
+
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
-        let targets = self.on.settle(view, rng)?;
-        let quoted = [&self.install, &self.verify, &self.heal].map(|command| {
-            let words = command.iter().map(String::as_str);
-            shlex::try_join(words).map_err(|_| NemesisError::BadCommand(command.join(" ")))
-        });
-        let [install, verify, heal] = quoted;
-        let arguments = vec![install?, verify?, heal?];
-        Plan::on_each(targets, &self.name, |_| {
-            Ok(Action::Agent("command", arguments.clone()))
+        let targets = self.0.on.get_or_insert(Target::One).settle(view, rng)?;
+        Plan::on_each(targets, &self.0.name, |host| {
+            let commands = self.commands(view.system.as_deref(), host);
+            let commands = commands.map_err(NemesisError::BadOptions)?;
+            let quoted = commands.iter().map(|command| {
+                let words = command.iter().map(String::as_str);
+                shlex::try_join(words).map_err(|_| NemesisError::BadCommand(command.join(" ")))
+            });
+            let arguments = quoted.collect::<Result<Vec<String>, NemesisError>>()?;
+            Ok(Action::Agent("command", arguments))
         })
+    }
+}
+
+impl<'de> Deserialize<'de> for Command {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(CommandVisitor).map(Self)
+    }
+}
+
+struct CommandVisitor;
+
+impl<'de> Visitor<'de> for CommandVisitor {
+    type Value = CommandOptions;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(
+            "the name of a fault of the system file, or a map such as \
+             {name: backup, install: [start-backup], verify: [pgrep, backup], heal: [pkill, backup]}",
+        )
+    }
+
+    fn visit_str<E: de::Error>(self, name: &str) -> Result<CommandOptions, E> {
+        Ok(CommandOptions {
+            name: name.to_owned(),
+            ..CommandOptions::default()
+        })
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<CommandOptions, A::Error> {
+        CommandOptions::deserialize(MapAccessDeserializer::new(map))
     }
 }
 

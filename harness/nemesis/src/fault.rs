@@ -114,6 +114,11 @@ impl Fault {
             )
     }
 
+    /// Fills in omitted options from a system's file.
+    pub fn fill_defaults(&mut self, system: &System) {
+        self.as_kind_mut().fill_defaults(system);
+    }
+
     /// Fits a fault of a group to a system. Where no minority exists, a single node is the target.
     /// None if the system cannot have the fault at all.
     #[must_use]
@@ -221,6 +226,8 @@ mod tests {
             r#"{"damage":{"files":"/var/lib/x/*.wal","how":"flip"}}"#,
             r#"{"clock":{"by":"1min","back":true}}"#,
             r#"{"command":{"name":"x","install":["a"],"verify":["b"],"heal":["c"]}}"#,
+            r#"{"command":"backup"}"#,
+            r#"{"command":{"name":"backup","on":"leader"}}"#,
             r#"{"membership":{"do":"replace","on":"leader","join":"vote-at-once"}}"#,
             r#"{"manual":"replace the disk of n2"}"#,
         ];

@@ -24,6 +24,9 @@ pub(super) trait FaultKind {
         self.target().map(Target::names).unwrap_or_default()
     }
 
+    /// Fills in omitted options from a system's file.
+    fn fill_defaults(&mut self, _: &System) {}
+
     /// Checks that the options make sense together.
     fn check_options(&self) -> Result<(), String> {
         Ok(())

@@ -91,6 +91,7 @@ pub struct Nemesis {
     message_kinds: BTreeMap<String, Pattern>,
     /// The system's data folders.
     data: Vec<String>,
+    system: Option<Arc<System>>,
     members: Option<Arc<Members>>,
     /// True if the members can change during the run, so that targets depend on the current ones.
     members_change: bool,
@@ -142,6 +143,7 @@ impl Nemesis {
             daemons,
             message_kinds: BTreeMap::new(),
             data: Vec::new(),
+            system: None,
             leaders,
             members: None,
             upgrader: None,
@@ -161,9 +163,10 @@ impl Nemesis {
         self
     }
 
-    /// Adds a system's data folders and message kinds.
+    /// Adds a system's data folders, message kinds and faults.
     #[must_use]
-    pub fn with_system(mut self, system: &System) -> Self {
+    pub fn with_system(mut self, system: &Arc<System>) -> Self {
+        self.system = Some(Arc::clone(system));
         self.data.clone_from(&system.definition.data);
         if let Ok(messages) = system.messages() {
             self.message_kinds = messages.kinds.clone();
@@ -421,6 +424,7 @@ impl Nemesis {
             there: None,
             message_kinds: self.message_kinds.clone(),
             data: self.data.clone(),
+            system: self.system.clone(),
             pidfiles: self
                 .daemons
                 .iter()

@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use ordeal_injector::{Pattern, Rule};
-use ordeal_system::{ChangeStep, Configuration};
+use ordeal_system::{ChangeStep, Configuration, System};
 
 use super::NemesisError;
 
@@ -34,6 +35,7 @@ pub(crate) struct View {
     pub(crate) message_kinds: BTreeMap<String, Pattern>,
     /// The system's data folders.
     pub(crate) data: Vec<String>,
+    pub(crate) system: Option<Arc<System>>,
 }
 
 impl View {

@@ -56,8 +56,9 @@ impl Target {
         Self::All
     }
 
-    fn of_word(word: &str) -> Option<Self> {
-        Some(match word {
+    /// One of [`Self::WORDS`], or else the name of a node.
+    pub(super) fn of_word(word: &str) -> Self {
+        match word {
             "one" => Self::One,
             "minority" => Self::Minority,
             "majority" => Self::Majority,
@@ -67,8 +68,8 @@ impl Target {
             "followers" => Self::Followers,
             "learners" => Self::Learners,
             "there" => Self::There,
-            _ => return None,
-        })
+            name => Self::Names(vec![name.to_owned()]),
+        }
     }
 
     fn word(&self) -> Option<&'static str> {
@@ -210,7 +211,7 @@ impl<'de> Visitor<'de> for TargetVisitor {
         if word.is_empty() {
             return Err(E::invalid_value(de::Unexpected::Str(word), &self));
         }
-        Ok(Target::of_word(word).unwrap_or_else(|| Target::Names(vec![word.to_owned()])))
+        Ok(Target::of_word(word))
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut names: A) -> Result<Target, A::Error> {

@@ -15,7 +15,7 @@ use ordeal_control::daemon::Daemon;
 use ordeal_control::journal::Journal;
 use ordeal_control::lock::{ClusterLock, Use};
 use ordeal_nemesis::{Fault, Installed, Leaders, Nemesis};
-use ordeal_system::{Members, Probes};
+use ordeal_system::{Members, Probes, System};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
@@ -35,6 +35,7 @@ pub(super) const BY_HAND: &str = "by-hand";
     ordeal fault partition '{shape: groups, groups: [[n1, n2], [n3, n4, n5]]}'\n  \
     ordeal fault kill n3 --for 10s\n  \
     ordeal fault kill leader --system etcd\n  \
+    ordeal fault command slow-backup       a fault that the system file defines\n  \
     ordeal fault pause '[n1, n2]' --on inventory.yaml\n\n\
     Ctrl-C heals the fault immediately. If ordeal is killed, watchdogs on the nodes heal it after\n\
     a while; `ordeal heal` does so at once.")]
@@ -81,7 +82,7 @@ impl FaultVerb {
             .iter()
             .map(|host| host.name.as_str())
             .collect();
-        let fault = self.fault(&nodes)?;
+        let mut fault = self.fault(&nodes)?;
         if let Some(name) = fault
             .names()
             .into_iter()
@@ -91,9 +92,18 @@ impl FaultVerb {
             return Err(UsageError(format!("unknown node {name}: expected one of {nodes}")).into());
         }
         cluster.enter()?;
+        let hosts: Vec<&Host> = cluster.hosts.iter().collect();
+        let system = system_of(&cluster, self.system.as_deref());
+        let system = system_on(&system, &BTreeMap::new(), &hosts)?;
+        fault.fill_defaults(&system);
+        if matches!(fault, Fault::Command(_))
+            && let Some(why) = fault.obstacle(&system)
+        {
+            return Err(UsageError(why).into());
+        }
         let folder = journal_folder(&context.store)?;
-        let result =
-            context.block_on(on_record(&cluster, self.inject(&fault, &cluster, &folder)))?;
+        let injecting = self.inject(&fault, &system, &cluster, &folder);
+        let result = context.block_on(on_record(&cluster, injecting))?;
         // Not reached after an error: `ordeal heal` needs the journal then.
         std::fs::remove_dir_all(&folder).context("cannot remove the journal")?;
         if context.json {
@@ -124,6 +134,7 @@ impl FaultVerb {
     async fn inject(
         &self,
         fault: &Fault,
+        system: &Arc<System>,
         cluster: &Cluster,
         folder: &Path,
     ) -> anyhow::Result<Value> {
@@ -143,7 +154,7 @@ impl FaultVerb {
         let mut signals = signals::listen();
         let daemons = self.daemons(&control).await?;
         let journal = Journal::create(folder, cluster)?;
-        let nemesis = self.nemesis(cluster, control, journal, daemons)?;
+        let nemesis = Self::nemesis(system, control, journal, daemons)?;
         let seed = self.seed.unwrap_or_else(rand::random);
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let lasts = Duration::from(self.lasts);
@@ -171,18 +182,14 @@ impl FaultVerb {
 
     /// Creates a nemesis for the cluster's system.
     fn nemesis(
-        &self,
-        cluster: &Cluster,
+        system: &Arc<System>,
         control: Arc<Control>,
         journal: Journal,
         daemons: BTreeMap<String, Daemon>,
     ) -> anyhow::Result<Nemesis> {
-        let hosts: Vec<&Host> = cluster.hosts.iter().collect();
-        let system = system_of(cluster, self.system.as_deref());
-        let system = system_on(&system, &BTreeMap::new(), &hosts)?;
-        let probes = Probes::new(Arc::clone(&system), Arc::clone(&control));
+        let probes = Probes::new(Arc::clone(system), Arc::clone(&control));
         let probes = Arc::new(probes.map_err(anyhow::Error::msg)?);
-        let members = Members::new(Arc::clone(&system), Arc::clone(&probes), None)
+        let members = Members::new(Arc::clone(system), Arc::clone(&probes), None)
             .map_err(anyhow::Error::msg)?;
         let members = members.map(Arc::new);
         let known = members.clone();
@@ -198,7 +205,7 @@ impl FaultVerb {
             .boxed()
         });
         let nemesis = Nemesis::new(control, journal, daemons, leaders);
-        Ok(nemesis.with_members(members, true).with_system(&system))
+        Ok(nemesis.with_members(members, true).with_system(system))
     }
 
     /// The daemon of each node. With several daemons, `--daemon` must select one.

@@ -53,9 +53,10 @@ impl Faults {
         self.0.is_empty()
     }
 
-    /// Adapts the faults of groups to a system, and leaves out those that it does not support.
+    /// Adapts the faults to a system, and leaves out faults of groups that it does not support.
     pub(crate) fn fit(&mut self, system: &System) {
-        let fit = |entry: FaultEntry| {
+        let fit = |mut entry: FaultEntry| {
+            entry.fault.fill_defaults(system);
             if !entry.is_of_group {
                 return Some(entry);
             }

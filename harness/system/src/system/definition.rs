@@ -68,6 +68,9 @@ pub struct Definition {
     /// How the nodes talk to each other, for faults and conditions on messages.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub messages: Option<super::messages::Messages>,
+    /// Faults of this system, by name. A playbook uses them with `command: NAME`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub faults: BTreeMap<String, super::faults::FaultDefinition>,
     pub client: ClientDefinition,
     /// The request and the outcome rules of each operation. `workload.operation` overrides
     /// `operation` for one workload.

@@ -113,6 +113,14 @@ pub fn compile(
                 .ports_of(&system, node)
                 .map_err(check.at(&["messages".into(), "ports".into()]))?;
         }
+        for (name, fault) in &system.definition.faults {
+            for (key, command) in fault.templates() {
+                check.arguments(
+                    command,
+                    &["faults".into(), name.as_str().into(), key.into()],
+                )?;
+            }
+        }
         check.client(&system.definition)?;
         check.operations(&system.definition)
     })?;

@@ -11,6 +11,7 @@ mod configuration;
 mod definition;
 mod deploy;
 mod exec;
+mod faults;
 mod files;
 mod find;
 mod http;

@@ -1,0 +1,103 @@
+//! Faults that a system file defines.
+
+mod lab;
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use ordeal::runner::Plan;
+use serde_json::json;
+
+use lab::Lab;
+
+const NODE: &str = include_str!("../../playbooks/systems/raft-node.yaml");
+
+const FAULTS: &str = "
+faults:
+  slow-backup:
+    on: all
+    install: [sh, -c, 'echo {{ node.name }}:{{ peer_port }} | tee -a /run/backups >/run/backup']
+    verify: [test, -e, /run/backup]
+    heal: [rm, /run/backup]
+";
+
+const PLAYBOOK: &str = "
+name: own
+system: {use: ./system.yaml, with: {peer_port: 7555}}
+nodes: 2
+time: {before: 1s, during: 3s, after: 1s}
+workloads: [{kind: register, rate: 50/s, mix: {read: 1, write: 1}}]
+faults: [{command: COMMAND, at: 0s, for: 1s}]
+";
+
+fn write_files(folder: &Path, faults: &str, command: &str) {
+    fs::write(folder.join("system.yaml"), [NODE, faults].concat()).expect("written");
+    let playbook = PLAYBOOK.replace("COMMAND", command);
+    fs::write(folder.join("own.yaml"), playbook).expect("written");
+}
+
+/// The options of the planned fault, or the mistake.
+fn planned(faults: &str, command: &str) -> Result<serde_json::Value, String> {
+    let folder = tempfile::tempdir().expect("a folder");
+    write_files(folder.path(), faults, command);
+    let plan = Plan::read(&folder.path().join("own.yaml"), &BTreeMap::new(), Some(1));
+    let plan = plan.map_err(|mistake| mistake.to_string())?;
+    let fault = json!(plan.loaded.playbook.faults[0].fault);
+    Ok(fault["command"].clone())
+}
+
+#[test]
+fn the_playbook_overrides_the_system_file() {
+    for (command, on) in [
+        ("slow-backup", "all"),
+        ("{name: slow-backup, on: leader}", "leader"),
+        (
+            "{name: slow-backup, install: [a], verify: [b], heal: [c]}",
+            "one",
+        ),
+    ] {
+        assert_eq!(planned(FAULTS, command).expect(command)["on"], on);
+    }
+}
+
+#[test]
+fn an_unknown_name_is_refused_with_the_known_ones() {
+    let mistake = planned(FAULTS, "restore").expect_err("a mistake");
+    assert!(mistake.contains("expected one of slow-backup"), "{mistake}");
+}
+
+#[test]
+fn a_wrong_template_is_a_mistake_in_the_system_file() {
+    let faults = FAULTS.replace("node.name", "node.nmae");
+    let mistake = planned(&faults, "slow-backup").expect_err("a mistake");
+    assert!(mistake.contains("system.yaml"), "{mistake}");
+}
+
+#[test]
+fn the_fault_works_in_a_run_in_its_replay_and_by_hand() {
+    let Some(lab) = Lab::up("sysfault", 2) else {
+        return;
+    };
+    let folder = tempfile::tempdir().expect("a folder");
+    write_files(folder.path(), FAULTS, "slow-backup");
+    for (line, code) in [
+        ("run own.yaml", 0),
+        ("replay", 0),
+        (
+            "fault command slow-backup --for 1s --system ./system.yaml",
+            0,
+        ),
+        ("fault command restore --system ./system.yaml", 64),
+    ] {
+        let mut command = lab::command(&line.split(' ').collect::<Vec<_>>());
+        command.args(["--on", &lab.selector()]);
+        lab::exits_with(code, command.current_dir(folder.path()));
+    }
+    for node in ["n1", "n2"] {
+        let log = lab.exec(node, &["cat", "/run/backups"]);
+        let expected = format!("{node}:7555\n{node}:7555\n{node}:7100\n");
+        assert_eq!(String::from_utf8_lossy(&log.stdout), expected);
+        assert!(!lab.exec(node, &["ls", "/run/backup"]).status.success());
+    }
+}
