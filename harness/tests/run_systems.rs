@@ -110,8 +110,7 @@ fn a_system_that_understands_no_request_is_a_failure_of_the_harness() {
 
 #[test]
 fn the_safe_rows_of_the_gallery_are_those_that_must_be_valid() {
-    let output = Command::new(env!("CARGO_BIN_EXE_ordeal"))
-        .args(["gallery", "--safe", "--list"])
+    let output = lab::command(&["gallery", "--safe", "--list"])
         .output()
         .expect("ordeal runs");
     let text = lab::text_of(&output);
