@@ -186,7 +186,7 @@ fn the_manual_explains_every_key() {
 
 #[test]
 fn the_manual_lists_the_operations_as_they_are() {
-    const FILE: &str = "README.md";
+    const FILE: &str = "manual/CLIENTS.md";
     let (begin, end) = ("<!-- operations: generated -->\n", "<!-- /operations -->");
     let text = page(FILE);
     let (before, rest) = text.split_once(begin).expect("a table");

@@ -1,4 +1,4 @@
-//! The examples in the READMEs work as they are written.
+//! The examples in the README and in the manual work as they are written.
 
 mod lab;
 
@@ -12,7 +12,7 @@ use ordeal_system::{Node, compile};
 
 use lab::Lab;
 
-/// The YAML block of a README that contains a word.
+/// The YAML block of a page that contains a word.
 fn yaml_with(readme: &str, word: &str) -> String {
     let file = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("..")
@@ -29,20 +29,24 @@ fn yaml_with(readme: &str, word: &str) -> String {
 }
 
 #[test]
-fn ordeal_new_writes_the_files_of_the_readme() {
+fn ordeal_new_writes_the_files_of_the_manual() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../playbooks/new");
     for (file, word) in [
         ("my-system.yaml", "name: my-system"),
         ("my-test.yaml", "name: mine"),
     ] {
         let text = std::fs::read_to_string(folder.join(file)).expect("it is there");
-        assert_eq!(text, yaml_with("playbooks/README.md", word), "{file}");
+        assert_eq!(
+            text,
+            yaml_with("playbooks/manual/SYSTEMS.md", word),
+            "{file}"
+        );
     }
 }
 
 #[test]
 fn the_example_system_compiles_and_has_at_most_sixty_lines() {
-    let text = yaml_with("playbooks/README.md", "name: my-system");
+    let text = yaml_with("playbooks/manual/SYSTEMS.md", "name: my-system");
     assert!(
         text.lines().count() <= 60,
         "it has {} lines",
@@ -88,7 +92,7 @@ fn the_example_system_passes_its_playbook() {
         ("my-system.yaml", "name: my-system"),
         ("mine.yaml", "name: mine"),
     ] {
-        let text = yaml_with("playbooks/README.md", word);
+        let text = yaml_with("playbooks/manual/SYSTEMS.md", word);
         std::fs::write(folder.path().join(file), text).expect("the folder is ours");
     }
     let server = Path::new(env!("CARGO_MANIFEST_DIR")).join("../playbooks/new/my-server.py");
