@@ -11,7 +11,8 @@ from nats.js.errors import APIError, NoStreamResponseError, NotFoundError
 port, reads = sys.argv[1:]
 
 NO_MESSAGE = 10037                    # codes of JetStream's errors
-WRONG_LAST_SEQUENCE = 10071, 10164
+WRONG_LAST_SEQUENCE = 10071
+WRITE_IN_FLIGHT = 10164
 
 
 async def ignore(_):
@@ -91,7 +92,9 @@ class Client(ordeal_client.Client):
         try:
             self.publish(f"$KV.registers.{op['key']}", new, headers)
         except APIError as error:
-            if error.err_code not in WRONG_LAST_SEQUENCE:
+            if error.err_code == WRITE_IN_FLIGHT:     # no mismatch: the value may still be `old`
+                raise ordeal_client.Fail("conflict") from error
+            if error.err_code != WRONG_LAST_SEQUENCE:
                 raise
             raise ordeal_client.Fail("mismatch") from error
 
