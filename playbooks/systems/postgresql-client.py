@@ -51,6 +51,10 @@ class Client(ordeal_client.SqlClient):
 
     def cas(self, op):
         def steps():
+            if old is None:                   # `for update` cannot lock a row that does not exist
+                self.sql.execute("insert into registers values (%s, %s) on conflict do nothing",
+                                 (op["key"], new))
+                return self.sql.rowcount == 1
             if self.one("select value from registers where key = %s for update", op["key"]) != old:
                 return False
             self.put(op["key"], new)
