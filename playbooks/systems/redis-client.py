@@ -17,12 +17,14 @@ class Client(ordeal_client.Client):
         sentinel = redis.sentinel.Sentinel([(node["address"], sentinel_port)], socket_timeout=1)
         host, port = sentinel.discover_master("ordeal")
         # With a single connection, the library never reconnects by itself, to a former primary.
-        self.db = redis.Redis(host, port, socket_timeout=1, single_connection_client=True)
+        # Without a pool of our own, redis-py 6 repeats commands that may have taken effect.
+        pool = redis.ConnectionPool(host=host, port=port, socket_timeout=1)
+        self.db = redis.Redis(connection_pool=pool, single_connection_client=True)
         if self.db.execute_command("ROLE")[0] != b"master":
             raise redis.ReadOnlyError("not the primary")
 
     def close(self):
-        self.db.close()
+        self.db.connection_pool.disconnect()
 
     def call(self, *command):
         try:
