@@ -452,10 +452,10 @@ is_own_disk() { # FOLDER
 
 # Discards unsynced writes, as a power cut does: kills the daemon, shuts down the file system
 # without flushing its journal, and mounts it again. The injector's file system, if it is
-# mounted, undoes the writes itself.
+# mounted, undoes the writes itself. The lock waits for a heal that is about to start the daemon.
 cut_power() { # PIDFILE FOLDER UNSYNCED SEED [posix]
     if has_disk_layer; then
-        note "down $1"
+        locked note "down $1" || exit 1
         sh "$home/daemon" kill "$1" >/dev/null && "$injector" cut-power "$3" "$4" ${5+"$5"}
         return
     fi
@@ -465,7 +465,7 @@ cut_power() { # PIDFILE FOLDER UNSYNCED SEED [posix]
     set -- "$1" $(df --output=source,target,fstype -- "$(existing "$2")" | tail -n 1)
     is_own_disk "${3:-/}" ||
         fail "unsupported: the data shares its file system with the host; put it on a disk of its own (ordeal lab up --disk 256)"
-    note "mount $4 $2 $3" "down $1"
+    locked note "mount $4 $2 $3" "down $1" || exit 1
     # The daemon must die first: on ext4, an fsync during the shutdown can succeed and still be lost.
     sh "$home/daemon" kill "$1" >/dev/null || exit 1
     xfs_io -x -c shutdown "$3" || fail "unsupported: the file system on $3 ($4) cannot be shut down"
@@ -522,7 +522,7 @@ replace_files() { # FILES ARCHIVE
 }
 
 damage() { # PIDFILE FILES truncate|flip PER_MILLE BYTES DATA-FOLDER...
-    note "down $1"
+    locked note "down $1" || exit 1
     sh "$home/daemon" kill "$1" >/dev/null || exit 1
     IFS=
     file=$(ls -1td -- $2 2>/dev/null | head -n 1)
