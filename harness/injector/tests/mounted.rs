@@ -66,6 +66,19 @@ fn file_operations_work_normally_without_faults() {
 }
 
 #[test]
+fn an_open_folder_shows_new_files_when_it_is_listed_again() {
+    let Some(disk) = Injector::start() else {
+        return;
+    };
+    let script = "python3 -c 'import os
+folder = os.open(\"data\", 0)
+os.listdir(folder)
+os.mkdir(\"data/new\")
+assert \"new\" in os.listdir(folder)'";
+    succeed(&mut disk.shell(script));
+}
+
+#[test]
 fn overlapping_faults_hit_their_own_files_until_they_are_healed() {
     let Some(disk) = Injector::start() else {
         return;

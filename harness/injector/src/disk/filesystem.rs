@@ -403,7 +403,19 @@ impl Filesystem for Disk {
         }
     }
 
-    fn opendir(&self, _: &Request, number: INodeNo, _: OpenFlags, reply: ReplyOpen) {
+    fn opendir(&self, _: &Request, _: INodeNo, _: OpenFlags, reply: ReplyOpen) {
+        let handle = self.add(Handle::Folder(Arc::new(Vec::new())));
+        reply.opened(handle, FopenFlags::empty());
+    }
+
+    fn readdir(
+        &self,
+        _: &Request,
+        number: INodeNo,
+        handle: FileHandle,
+        offset: u64,
+        mut reply: ReplyDirectory,
+    ) {
         let list = || -> Result<Vec<(u64, FileType, OsString)>> {
             let folder = self.open_content(number, OFlags::DIRECTORY.bits().cast_signed())?;
             let entries = Dir::new(folder).map_err(errno)?;
@@ -414,28 +426,20 @@ impl Filesystem for Disk {
             });
             entries.collect()
         };
-        match list() {
-            Ok(entries) => {
-                let handle = self.add(Handle::Folder(Arc::new(entries)));
-                reply.opened(handle, FopenFlags::empty());
-            }
-            Err(error) => reply.error(error),
-        }
-    }
-
-    fn readdir(
-        &self,
-        _: &Request,
-        _: INodeNo,
-        handle: FileHandle,
-        offset: u64,
-        mut reply: ReplyDirectory,
-    ) {
-        let entries = match self.handle(handle) {
+        let mut entries = match self.handle(handle) {
             Ok(Handle::Folder(entries)) => entries,
             Ok(Handle::File(_)) => return reply.error(Errno::ENOTDIR),
             Err(error) => return reply.error(error),
         };
+        // After `rewinddir`, a program must see the current names.
+        if offset == 0 || entries.is_empty() {
+            entries = match list() {
+                Ok(current) => Arc::new(current),
+                Err(error) => return reply.error(error),
+            };
+            let listed = Handle::Folder(Arc::clone(&entries));
+            self.open().handles.insert(handle.0, listed);
+        }
         for (number, (inode, kind, name)) in entries.iter().enumerate().skip(offset as usize) {
             if reply.add(INodeNo(*inode), number as u64 + 1, *kind, name) {
                 break;
