@@ -223,3 +223,23 @@ async fn send_heartbeats(session: Arc<Session>, tag: String, period: Duration, l
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::SCRIPT;
+
+    #[test]
+    fn healing_unmounts_a_file_system_that_fails_writes() {
+        let (_, rest) = SCRIPT.split_once("\nundo_mount()").unwrap();
+        let (body, _) = rest.split_once("\n\n").unwrap();
+        let script = format!(
+            "undo_mount(){body}
+            mountpoint() {{ true; }}
+            unmount() {{ echo unmounted; }}
+            undo_mount 'ext4 none /no/such/place'"
+        );
+        let mut shell = std::process::Command::new("sh");
+        let output = shell.arg("-c").arg(script).output().unwrap();
+        assert_eq!(String::from_utf8_lossy(&output.stdout), "unmounted\n");
+    }
+}

@@ -142,7 +142,7 @@ undo_remove() { # FILE
 undo_mount() { # "KIND DEVICE PLACE"
     set -- $1
     # A file system that was shut down and is still mounted fails every write.
-    if mountpoint -q "$3" && ! { { : >"$3/.ordeal"; } 2>/dev/null && rm -f -- "$3/.ordeal"; }; then
+    if mountpoint -q "$3" && ! { touch -- "$3/.ordeal" 2>/dev/null && rm -f -- "$3/.ordeal"; }; then
         unmount "$3" || return 1
     fi
     mountpoint -q "$3" || mount -t "$1" "$2" "$3"
