@@ -209,7 +209,7 @@ pub(super) fn judge(
         let causes = faults
             .iter()
             .filter(|it| it.start_ns <= until_ns && may_end(it, node, from_ns, faults));
-        causes.min_by_key(|it| !excuses_errors(it))
+        causes.min_by_key(|it| !excuses_errors(it, from_ns))
     };
     let mut found: Vec<(Verdict, String, &str)> = Vec::new();
     for exit in exits {
@@ -217,7 +217,7 @@ pub(super) fn judge(
         let how = describe(exit.code);
         let text = format!("{} ended by itself at {seconds:.1} s: {how}", exit.node);
         found.push(match explained(&exit.node, exit.time_ns, exit.time_ns) {
-            Some(fault) if !excuses_errors(fault) && is_error(exit.code) => (
+            Some(fault) if !excuses_errors(fault, exit.time_ns) && is_error(exit.code) => (
                 Verdict::Unknown,
                 format!("{text}, after `{}`", fault.description),
                 &exit.log,
@@ -248,7 +248,7 @@ pub(super) fn judge(
         for (index, error) in logged.iter().enumerate() {
             let (from_ns, until_ns) = logged_between(searches, node, index);
             let verdict = match explained(node, from_ns, until_ns) {
-                Some(fault) if excuses_errors(fault) => Verdict::Valid,
+                Some(fault) if excuses_errors(fault, from_ns) => Verdict::Valid,
                 None if !reports_shortage(&logged.join("\n")) => Verdict::Invalid,
                 _ => Verdict::Unknown,
             };
@@ -298,15 +298,14 @@ pub(super) fn never_back(unready: &[String], faults: &[FaultRecord]) -> Vec<Cove
 
 /// True if a correct daemon on this node may end because of the fault, at `from_ns` or later.
 fn may_end(fault: &FaultRecord, node: &String, from_ns: u64, all: &[FaultRecord]) -> bool {
-    let is_over = |it: &FaultRecord| it.end_ns.is_some_and(|end_ns| end_ns + GRACE_NS < from_ns);
     let applies = match change_of(fault) {
         Some(Change::Remove | Change::Replace) => {
             let mut later = all.iter().filter(|it| it.start_ns > fault.start_ns);
             fault.targets.first() == Some(node)
-                && !later.any(|it| added_by(it) == Some(node) && is_over(it))
+                && !later.any(|it| added_by(it) == Some(node) && is_over(it, from_ns))
         }
         Some(_) => false,
-        None => fault.kind != "clock" || !is_over(fault),
+        None => fault.kind != "clock" || !is_over(fault, from_ns),
     };
     applies
         && Fault::may_end_daemon(&fault.kind)
@@ -314,10 +313,19 @@ fn may_end(fault: &FaultRecord, node: &String, from_ns: u64, all: &[FaultRecord]
         && (fault.targets.is_empty() || fault.targets.contains(node))
 }
 
-/// True if the fault also explains a crash. An operator may have caused one, and a daemon may abort
-/// on purpose when its clock is wrong, but nothing says so.
-fn excuses_errors(fault: &FaultRecord) -> bool {
-    !fault.targets.is_empty() && fault.kind != "clock"
+/// True if the fault certainly explains a crash at `from_ns` or later. An operator, a wrong clock
+/// or a fault that is long over may have caused one, but nothing says so.
+fn excuses_errors(fault: &FaultRecord, from_ns: u64) -> bool {
+    let applies = match fault.kind.as_str() {
+        "clock" => false,
+        "power-cut" | "full-disk" | "memory" | "command" => !is_over(fault, from_ns),
+        _ => true,
+    };
+    applies && !fault.targets.is_empty()
+}
+
+fn is_over(fault: &FaultRecord, at_ns: u64) -> bool {
+    fault.end_ns.is_some_and(|end_ns| end_ns + GRACE_NS < at_ns)
 }
 
 /// The membership change that a fault has completed.
@@ -444,6 +452,17 @@ mod tests {
         assert_eq!(verdict_of_exit(1, 1, &faults), Verdict::Valid);
         assert_eq!(verdict_of_exit(134, 1, &faults), Verdict::Unknown);
         assert_eq!(verdict_of_exit(134, 2, &faults), Verdict::Invalid);
+    }
+
+    #[test]
+    fn a_crash_long_after_a_fault_that_corrupts_nothing_does_not_pass() {
+        for (kind, expected) in [("power-cut", Verdict::Unknown), ("damage", Verdict::Valid)] {
+            let faults = [FaultRecord {
+                end_ns: Some(2),
+                ..fault(kind, "n2", 1)
+            }];
+            assert_eq!(verdict_of_exit(134, 1, &faults), expected, "{kind}");
+        }
     }
 
     #[test]

@@ -430,7 +430,7 @@ impl Deployment {
     /// Finds the first lines in each node's log that match one of these extended regular expressions,
     /// each joined with the line after it.
     pub async fn search_logs(&self, patterns: &[String]) -> Result<BTreeMap<String, Vec<String>>> {
-        let script = "[ ! -e \"$2\" ] || LC_ALL=C grep -anE -m 5 -A 1 --no-group-separator -e \"$1\" -- \"$2\"";
+        let script = "[ ! -e \"$2\" ] || LC_ALL=C grep -anE -m 50 -A 1 --no-group-separator -e \"$1\" -- \"$2\"";
         let patterns = patterns.join("\n");
         let mut found = BTreeMap::new();
         let searches = self.daemons.iter().map(|(node, daemon)| {
