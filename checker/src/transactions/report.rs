@@ -60,6 +60,8 @@ fn check_in_pool(history: &History, options: &Options, data: Data) -> Report {
     }
     let is_strict = analysis.status(Level::StrictSerializable) == LevelStatus::Holds;
     if report.verdict == Verdict::Valid && data == Data::Lists && !is_strict {
+        // This is a single pass, and stronger levels may have used up the budget.
+        let budget = BudgetTracker::new(&options.budget);
         reporter.note_possible_loss(level, &budget, &mut report);
     }
     if report.verdict == Verdict::Invalid {
