@@ -169,11 +169,22 @@ run_command() { # FILE
     return "$code"
 }
 
+# Succeeds if a user-defined fault is active. A process takes a moment to start or to end, so this
+# asks for a second until it gets the expected answer.
+verify_command() { # FILE active|healed
+    for _ in 1 2 3 4 5; do
+        run_command "$1" 2>/dev/null
+        case $?:$2 in 0:active | [!0]*:healed) return "$code" ;; esac
+        sleep 0.2
+    done
+    run_command "$1"
+}
+
 undo_command() { # ID
     set -- "$home/commands/$1"
     run_command "$1.heal"
     heal_code=$?
-    run_command "$1.verify" 2>/dev/null
+    verify_command "$1.verify" healed 2>/dev/null
     # `heal` may fail if the fault never began or has ended by itself, so `verify` decides if it can run.
     case $? in
     0) echo "still active, according to the command in $1.verify: $(cat "$1.verify")" >&2; return 1 ;;
@@ -638,7 +649,7 @@ command) # ID INSTALL VERIFY HEAL: quoted for a shell
     printf '%s\n' "$4" >"$home/commands/$id.heal"
     note "command $id"
     run_command "$home/commands/$id.install" || fail "the command to install the fault failed: $2"
-    run_command "$home/commands/$id.verify" || fail "the fault has no effect, as this command says: $3"
+    verify_command "$home/commands/$id.verify" active || fail "the fault has no effect, as this command says: $3"
     ;;
 clock) # ID RULE [MILLISECONDS]: the latter if the rule is only a jump
     id=$1
