@@ -544,7 +544,7 @@ mod tests {
             let [consecutive, apart] = [1, 100_000].map(|step| {
                 let (mut rng, mut value) = (StdRng::seed_from_u64(seed), 0);
                 let action = |_| {
-                    let seen = if rng.random_ratio(1, 100) {
+                    let old = if rng.random_ratio(1, 100) {
                         rng.random_range(0..200) * step
                     } else {
                         value
@@ -552,9 +552,9 @@ mod tests {
                     let kind = rng.random_range(0..3_u32);
                     value += step * kind.min(1);
                     [
-                        Action::Read(seen),
+                        Action::Read(old),
                         Action::Write(value),
-                        Action::Cas(seen, value),
+                        Action::Cas(old, value),
                     ][kind as usize]
                 };
                 let mut operations = sequential(&(0..150).map(action).collect::<Vec<_>>());
