@@ -49,18 +49,23 @@ class Client(ordeal_client.Client):
 
     async def fetch(self, key):
         """Returns all records after the last one that this client has polled."""
+        # The consumer can be on a replica that lags, so the leader says where the log ends.
+        try:
+            end = (await self.streams.get_msg("log", subject=f"log.{key}")).seq
+        except NotFoundError:
+            end = 0
+        offset = self.offsets.get(key, 0)
         consumer = await self.streams.pull_subscribe(f"log.{key}", stream="log", config=ConsumerConfig(
-            deliver_policy=DeliverPolicy.BY_START_SEQUENCE, opt_start_seq=self.offsets.get(key, 0) + 1,
+            deliver_policy=DeliverPolicy.BY_START_SEQUENCE, opt_start_seq=offset + 1,
             ack_policy=AckPolicy.NONE, inactive_threshold=10))
         records = []
         pending = (await consumer.consumer_info()).num_pending
-        while pending:
-            messages = await consumer.fetch(pending, timeout=1)
+        while pending or offset < end:
+            messages = await consumer.fetch(pending or 1, timeout=1)
             records += [[m.metadata.sequence.stream, json.loads(m.data)] for m in messages]
-            pending = messages[-1].metadata.num_pending
+            pending, offset = messages[-1].metadata.num_pending, records[-1][0]
         await consumer.unsubscribe()
-        if records:
-            self.offsets[key] = records[-1][0]
+        self.offsets[key] = offset
         return records
 
     # A bucket `registers` is a stream `KV_registers`, which keeps the last message of each subject.
