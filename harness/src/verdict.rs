@@ -393,6 +393,7 @@ fn plain_name(anomaly: &str) -> &str {
         "G-single" => "read skew (G-single)",
         "G2-item" => "write skew (G2-item)",
         "internal" => "inconsistent reads in a transaction",
+        "wrong-total" => "wrong total of all accounts",
         "lost-update" => "lost update",
         "incompatible-order" => "reads disagree on the order of writes",
         "inconsistent-offset" => "messages overwritten at their offsets",
