@@ -110,3 +110,21 @@ fn a_name_may_contain_a_placeholder_of_the_templates() {
         assert!(text.starts_with(&format!("name: {name}\n")), "{text}");
     }
 }
+
+#[test]
+fn a_cluster_that_does_not_settle_is_redeployed_as_often_as_its_file_allows() {
+    let Some(lab) = Lab::up("redeploy", 1) else {
+        return;
+    };
+    let top = tempfile::tempdir().expect("a folder");
+    ordeal(top.path(), &["new", "system", "my-db"]);
+    let file = top.path().join("my-db.yaml");
+    let text = std::fs::read_to_string(&file).expect("it was written");
+    let fails_three_times = "echo >>/tmp/tries; test $(wc -l </tmp/tries) = 4";
+    let once = format!("once: {{redeploy: 1, settle: [[sh, -c, '{fails_three_times}']]}}");
+    std::fs::write(&file, text + &once).expect("ours");
+    for code in [3, 0] {
+        let tried = ordeal(top.path(), &["try", "my-db.yaml", "--on", &lab.selector()]);
+        assert_eq!(tried.status.code(), Some(code), "{}", text_of(&tried));
+    }
+}

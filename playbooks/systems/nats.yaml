@@ -70,6 +70,8 @@ members:                        # of the group that manages JetStream
   within: 60s
 
 once:
+  # A server that loses the first election may never become a member (seen with 2.10.27).
+  redeploy: 3
   settle:
     - [/var/lib/ordeal/bin/nats-admin, "{{ node.address }}", "{{ client_port }}", create, "{{ founders | length }}"]
 

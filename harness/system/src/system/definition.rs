@@ -86,6 +86,8 @@ pub struct Once {
     /// Commands run when all nodes are ready and settled. If the system file has `leader`, templates
     /// can use `leader`, a node.
     pub settle: Vec<Vec<Argument>>,
+    /// How often to deploy again from the start if `settle` fails. For clusters that do not always form.
+    pub redeploy: u8,
 }
 
 /// What to install on each node.

@@ -162,15 +162,28 @@ impl Deployment {
         self.secret.get_or_init(async || new_secret()).await;
         try_join_all(nodes.iter().map(|node| self.place(node))).await?;
         let once = &self.system.definition.once;
-        let context = self.system.node_context(nodes[0]);
-        self.commands(nodes[0], &once.prepare, &context).await?;
+        let first = self.system.node_context(nodes[0]);
+        self.commands(nodes[0], &once.prepare, &first).await?;
         self.start_injectors().await?;
-        self.start_all(&nodes).await?;
-        let founders = nodes.iter().filter(|node| !node.joins);
-        try_join_all(founders.map(|node| self.settle(node, probes))).await?;
-        if !once.settle.is_empty() {
+        for attempts_left in (0..=once.redeploy).rev() {
+            self.start_all(&nodes).await?;
+            let founders = nodes.iter().filter(|node| !node.joins);
+            try_join_all(founders.map(|node| self.settle(node, probes))).await?;
+            if once.settle.is_empty() {
+                break;
+            }
             let context = self.system.leader_context(nodes[0], probes).await?;
-            self.commands(nodes[0], &once.settle, &context).await?;
+            match self.commands(nodes[0], &once.settle, &context).await {
+                Ok(()) => break,
+                Err(error) if attempts_left == 0 => return Err(error),
+                Err(error) => tracing::warn!("deploying again: {error:#}"),
+            }
+            for node in &nodes {
+                let (daemon, session) = (&self.daemons[&node.name], self.session(&node.name));
+                daemon.kill(session).await?;
+                self.reset(node, &self.system.node_context(node)).await?;
+            }
+            self.commands(nodes[0], &once.prepare, &first).await?;
         }
         try_join_all(nodes.iter().map(|node| self.sync(node))).await?;
         Ok(())
