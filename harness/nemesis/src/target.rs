@@ -56,7 +56,7 @@ impl Target {
         Self::All
     }
 
-    /// One of [`Self::WORDS`], or else the name of a node.
+    /// Parses a target. A word that is not in [`Self::WORDS`] is taken as the name of a node.
     pub(super) fn of_word(word: &str) -> Self {
         match word {
             "one" => Self::One,
