@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ordeal_checker::history::Process;
+use ordeal_checker::transactions::Level;
 use ordeal_checker::{Model, Verdict};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -59,7 +60,7 @@ pub struct Part {
     pub model: Model,
     /// The isolation level that transactions must keep. None: the checker's default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub level: Option<String>,
+    pub level: Option<Level>,
     /// The first of its slots.
     pub first: usize,
     /// How many slots it has.

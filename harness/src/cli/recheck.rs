@@ -41,10 +41,7 @@ impl Recheck {
             if let Some(model) = self.model {
                 part.model = model;
             }
-            part.level = self
-                .level
-                .map(|level| level.to_string())
-                .or(part.level.take());
+            part.level = self.level.or(part.level);
         }
         if store::is_running(folder.path()) {
             bail!("{} is still running; wait for its end", folder.name());

@@ -20,9 +20,7 @@ pub(crate) fn options(part: &Part) -> Result<Options, String> {
     // The accounts of the bank workload start at 0, so they must be overdrawn.
     options.bank.total = Some(0);
     options.bank.negative_balances = true;
-    if let Some(level) = &part.level {
-        options.transactions.level = level.parse()?;
-    }
+    options.transactions.level = part.level.unwrap_or(options.transactions.level);
     Ok(options)
 }
 

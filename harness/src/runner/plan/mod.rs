@@ -372,10 +372,11 @@ impl Plan {
 
     /// How to check the history, workload by workload.
     pub(super) fn parts(&self) -> Vec<Part> {
+        let level = |name: &str| name.parse().expect("checked when loaded");
         let planned = self.loads().into_iter().map(|planned| Part {
             kind: planned.load.kind.name().into(),
             model: planned.load.model().parse().expect("checked when loaded"),
-            level: planned.load.level.clone(),
+            level: planned.load.level.as_deref().map(level),
             first: planned.first_slot,
             clients: planned.clients,
             all: planned.all_clients,
