@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::anomaly::{Anomaly, AnomalyKind, Dependency, Evidence, ExtraOrder, Shape, Step};
 use super::level_status::weakest_violated_in;
-use super::lost_appends::LostAppends;
+use super::lost_writes::LostWrites;
 use super::minimize::{Core, CoreTxn};
 use super::table::{Data, MicroOp, NEVER, Status, Table};
 use crate::history::History;
@@ -45,7 +45,7 @@ pub(crate) fn explain(history: &History, table: &Table, anomaly: &Anomaly) -> Ve
 }
 
 /// Says how many acknowledged appends are missing, and shows the first one.
-pub(crate) fn explain_lost(history: &History, table: &Table, lost: &LostAppends) -> String {
+pub(crate) fn explain_lost(history: &History, table: &Table, lost: &LostWrites) -> String {
     let explainer = Explainer {
         history,
         table,

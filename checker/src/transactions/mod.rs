@@ -34,8 +34,8 @@ mod graph;
 mod level;
 mod level_status;
 mod list_append;
-mod lost_appends;
 mod lost_update;
+mod lost_writes;
 mod minimize;
 mod order_search;
 

@@ -9,7 +9,7 @@ use super::certificate::Event;
 use super::explain::{explain, explain_core, explain_lost};
 use super::level::{Level, weakest_violated};
 use super::level_status::{LevelStatus, weakest_violated_in};
-use super::lost_appends;
+use super::lost_writes;
 use super::minimize::{Core, minimize};
 use super::table::load::load;
 use super::table::{Data, NEVER, Table};
@@ -59,7 +59,7 @@ fn check_in_pool(history: &History, options: &Options, data: Data) -> Report {
         report.notes.push(note);
     }
     let is_strict = analysis.status(Level::StrictSerializable) == LevelStatus::Holds;
-    if report.verdict == Verdict::Valid && data == Data::Lists && !is_strict {
+    if report.verdict == Verdict::Valid && !is_strict && !history.is_without_real_time() {
         // This is a single pass, and stronger levels may have used up the budget.
         let budget = BudgetTracker::new(&options.budget);
         reporter.note_possible_loss(level, &budget, &mut report);
@@ -221,7 +221,7 @@ impl Reporter<'_> {
         if self.table.data() != Data::Lists || !has_times || !kinds.any(is_sign) {
             return;
         }
-        if let Ok(Some(lost)) = lost_appends::find(self.table, budget) {
+        if let Ok(Some(lost)) = lost_writes::find_appends(self.table, budget) {
             let sentence = explain_lost(self.history, self.table, &lost);
             let reason = report.reason.take().unwrap_or_default();
             report.reason = Some(format!("{sentence}; {reason}"));
@@ -231,17 +231,17 @@ impl Reporter<'_> {
 
     /// A level that ignores real time can order a lost transaction after all reads.
     fn note_possible_loss(&self, level: Level, budget: &BudgetTracker, report: &mut Report) {
-        let note = match lost_appends::find_at_end(self.history, self.table, budget) {
+        let note = match lost_writes::find_at_end(self.history, self.table, budget) {
             Ok(None) => return,
             Ok(Some(lost)) => format!(
-                "acknowledged appends may be lost, which {level} allows: the last reads miss {} of them \
+                "acknowledged writes may be lost, which {level} allows: the last reads miss {} of them \
                  after more than {:?}, such as that of op {} to key {}",
                 lost.count,
-                lost_appends::LAG_MAX,
+                lost_writes::LAG_MAX,
                 self.history.index(self.table.invoked(lost.txn) as usize),
                 self.table.key_text(self.table.key_of(lost.version)),
             ),
-            Err(exhausted) => format!("cannot look for lost appends: {}", String::from(exhausted)),
+            Err(exhausted) => format!("cannot look for lost writes: {}", String::from(exhausted)),
         };
         report.details["possible_loss"] = json!(note);
         report.notes.push(note);

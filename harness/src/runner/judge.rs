@@ -67,7 +67,7 @@ pub fn judge(run: &Path, parts: &[Part]) -> Result<Vec<Property>> {
     Ok(properties.collect())
 }
 
-/// A run ends by reading all keys, so it must not pass if these reads miss acknowledged appends. It
+/// A run ends by reading all keys, so it must not pass if these reads miss acknowledged writes. It
 /// is not invalid either, since its isolation level allows stale reads.
 fn doubt_durability(mut report: Report) -> Report {
     if let Some(loss) = report.details["possible_loss"].as_str() {
@@ -98,6 +98,16 @@ mod tests {
 
     use super::*;
 
+    fn verdict(model: &str, level: &str, history: &str) -> Verdict {
+        let run = tempfile::tempdir().unwrap();
+        std::fs::write(run.path().join("history.jsonl"), history).unwrap();
+        let part = json!({
+            "kind": "test", "model": model, "level": level, "first": 0, "clients": 3, "all": 3,
+        });
+        let properties = judge(run.path(), &[serde_json::from_value(part).unwrap()]).unwrap();
+        properties[0].verdict
+    }
+
     #[test]
     fn an_append_that_is_missing_at_the_end_does_not_pass_at_any_level() {
         for (level, seconds, list, expected) in [
@@ -114,14 +124,38 @@ mod tests {
             let text = txn(0, 0, json!(["append", "k", 1]))
                 + &txn(0, 1, json!(["r", "k", [1]]))
                 + &txn(1, seconds * 1_000_000_000, json!(["r", "k", list]));
-            let run = tempfile::tempdir().unwrap();
-            std::fs::write(run.path().join("history.jsonl"), text).unwrap();
-            let part = json!({
-                "kind": "append", "model": "list-append", "level": level,
-                "first": 0, "clients": 2, "all": 2,
+            let found = verdict("list-append", level, &text);
+            assert_eq!(found, expected, "{level} {seconds} {list}");
+        }
+    }
+
+    #[test]
+    fn a_register_that_ends_with_an_older_value_does_not_pass() {
+        let (serial, overlapping) = ([0, 1, 2, 3, 9, 9], [0, 2, 1, 3, 9, 9]);
+        let blind = json!([["w", "k", 2]]);
+        let update = json!([["r", "k", 1], ["w", "k", 2]]);
+        for (seconds, writer, last, expected) in [
+            (serial, &update, Some(2), Verdict::Valid),
+            (serial, &blind, Some(1), Verdict::Unknown),
+            ([0, 1, 2, 3, 4, 4], &update, Some(1), Verdict::Valid),
+            (overlapping, &blind, Some(1), Verdict::Valid),
+            (overlapping, &blind, None, Verdict::Unknown),
+            (overlapping, &update, Some(1), Verdict::Unknown),
+        ] {
+            let txns = json!([[["w", "k", 1]], writer, [["r", "k", last]]]);
+            let mut events = [0_usize, 1, 2, 3, 4, 5];
+            events.sort_by_key(|&at| seconds[at]);
+            let lines = events.map(|at| {
+                let (process, kind) = (at / 2, ["invoke", "ok"][at % 2]);
+                let time = std::time::Duration::from_secs(seconds[at]).as_nanos() as u64;
+                let op = json!({
+                    "process": process, "time": time, "type": kind,
+                    "f": "txn", "value": txns[process],
+                });
+                format!("{op}\n")
             });
-            let properties = judge(run.path(), &[serde_json::from_value(part).unwrap()]).unwrap();
-            assert_eq!(properties[0].verdict, expected, "{level} {seconds} {list}");
+            let found = verdict("rw-register", "serializable", &lines.concat());
+            assert_eq!(found, expected, "{seconds:?} {txns}");
         }
     }
 }

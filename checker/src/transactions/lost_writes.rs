@@ -1,0 +1,182 @@
+//! Acknowledged writes that later reads miss.
+//!
+//! They are not reported as anomalies, but they cause real-time cycles and incompatible reads.
+
+use std::time::Duration;
+
+use super::table::lists::NO_POSITION;
+use super::table::{Data, NEVER, Status, Table};
+use crate::budget::{BudgetTracker, Exhausted};
+use crate::history::History;
+
+/// A write that is missing for a shorter time may just not have reached a replica yet.
+pub(crate) const LAG_MAX: Duration = Duration::from_secs(2);
+
+/// The lost writes of a history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct LostWrites {
+    pub(crate) count: usize,
+    /// The one that was acknowledged first.
+    pub(crate) version: u32,
+    pub(crate) txn: u32,
+}
+
+/// The committed reads of a key, in order of invocation.
+#[derive(Clone, Default)]
+struct Reads<'a> {
+    /// The row at which each began, and its list.
+    lists: Vec<(u32, &'a [u32])>,
+    /// From each read on, the length of the longest list that agrees with the key's longest read.
+    longest: Vec<usize>,
+    /// The positions of reads that do not agree with it.
+    others: Vec<usize>,
+}
+
+impl<'a> Reads<'a> {
+    fn add(&mut self, began: u32, list: &'a [u32], agrees: bool) {
+        if !agrees {
+            self.others.push(self.lists.len());
+        }
+        self.longest.push(if agrees { list.len() } else { 0 });
+        self.lists.push((began, list));
+    }
+
+    fn finish(&mut self) {
+        let mut longest = 0;
+        for length in self.longest.iter_mut().rev() {
+            longest = longest.max(*length);
+            *length = longest;
+        }
+    }
+
+    /// True if some reads began after this row, and none of them has the version.
+    fn all_miss(&self, table: &Table, version: u32, row: u32) -> bool {
+        let later = self.lists.partition_point(|(began, _)| *began < row);
+        let Some(&longest) = self.longest.get(later) else {
+            return false;
+        };
+        let position = table.lists().position(version);
+        let has_version = |at: &usize| *at >= later && self.lists[*at].1.contains(&version);
+        let is_read = position != NO_POSITION && (position as usize) < longest;
+        !is_read && !self.others.iter().any(has_version)
+    }
+}
+
+/// Finds the committed appends that all later reads miss.
+pub(crate) fn find_appends(
+    table: &Table,
+    budget: &BudgetTracker,
+) -> Result<Option<LostWrites>, Exhausted> {
+    find_in_lists(table, budget, &|completed, _| Some(completed))
+}
+
+/// Finds the committed writes that the last read of their key misses, long after their commit.
+pub(crate) fn find_at_end(
+    history: &History,
+    table: &Table,
+    budget: &BudgetTracker,
+) -> Result<Option<LostWrites>, Exhausted> {
+    let time = |row: u32| history.row(row as usize).time;
+    let is_old = |completed: u32, last_read: u32| {
+        Duration::from_nanos(time(last_read).saturating_sub(time(completed))) > LAG_MAX
+    };
+    match table.data() {
+        Data::Lists => find_in_lists(table, budget, &|completed, last_read| {
+            is_old(completed, last_read).then_some(last_read)
+        }),
+        Data::Registers => find_in_registers(table, budget, &is_old),
+    }
+}
+
+/// A register hides overwritten values, so a write is missing only if the last read returns a
+/// version that existed before it. No strictly serializable history has such a read.
+fn find_in_registers(
+    table: &Table,
+    budget: &BudgetTracker,
+    is_old: &dyn Fn(u32, u32) -> bool,
+) -> Result<Option<LostWrites>, Exhausted> {
+    let _rows = budget.hold((table.version_count() + 3 * table.key_count()) * size_of::<u32>())?;
+    // By version, the row of the first commit that wrote or read it.
+    let mut first_seen = vec![NEVER; table.version_count()];
+    // By key, the row at which its last read began, and the version that it returned.
+    let mut last_reads: Vec<Option<(u32, u32)>> = vec![None; table.key_count()];
+    for txn in committed(table) {
+        budget.check_round(txn)?;
+        for &op in table.ops(txn) {
+            let version = op.written().unwrap_or_else(|| table.version_read(op));
+            first_seen[version as usize] = table.completed(txn).min(first_seen[version as usize]);
+            if op.written().is_none() {
+                last_reads[op.key as usize] = Some((table.invoked(txn), version));
+            }
+        }
+    }
+    count_lost(table, budget, &|txn, version| {
+        let Some((began, last)) = last_reads[table.key_of(version) as usize] else {
+            return false;
+        };
+        let ops = table.ops(txn).iter();
+        let mut before = ops.take_while(|op| op.written() != Some(version));
+        is_old(table.completed(txn), began)
+            && (table.is_initial(last)
+                || first_seen[last as usize] < table.invoked(txn)
+                || before.any(|op| op.written().is_none() && table.version_read(*op) == last))
+    })
+}
+
+/// `first_row` takes the rows of a commit and of its key's last read, and returns the row from which
+/// reads count.
+fn find_in_lists(
+    table: &Table,
+    budget: &BudgetTracker,
+    first_row: &dyn Fn(u32, u32) -> Option<u32>,
+) -> Result<Option<LostWrites>, Exhausted> {
+    const READ_BYTES: usize = size_of::<(u32, &[u32])>() + size_of::<usize>();
+    let _reads = budget.hold(2 * table.op_count() * READ_BYTES)?;
+    let mut reads = vec![Reads::default(); table.key_count()];
+    for txn in committed(table) {
+        budget.check_round(txn)?;
+        for op in table.reads(txn) {
+            let (list, agrees) = (table.list(op), table.is_compatible(op));
+            reads[op.key as usize].add(table.invoked(txn), list, agrees);
+        }
+    }
+    reads.iter_mut().for_each(Reads::finish);
+    count_lost(table, budget, &|txn, version| {
+        let reads = &reads[table.key_of(version) as usize];
+        let last = reads.lists.last();
+        let row = last.and_then(|last| first_row(table.completed(txn), last.0));
+        row.is_some_and(|row| reads.all_miss(table, version, row))
+    })
+}
+
+fn committed(table: &Table) -> impl Iterator<Item = u32> {
+    let txns = table.txns();
+    txns.filter(move |&txn| table.status(txn) == Status::Committed)
+}
+
+/// `is_lost` takes a committed transaction and a version that it wrote.
+fn count_lost(
+    table: &Table,
+    budget: &BudgetTracker,
+    is_lost: &dyn Fn(u32, u32) -> bool,
+) -> Result<Option<LostWrites>, Exhausted> {
+    let mut lost: Option<LostWrites> = None;
+    for txn in committed(table) {
+        budget.check_round(txn)?;
+        let completed = table.completed(txn);
+        for version in table.written(txn) {
+            if !is_lost(txn, version) {
+                continue;
+            }
+            let first = lost.filter(|first| table.completed(first.txn) <= completed);
+            let first = first.unwrap_or(LostWrites {
+                count: 0,
+                version,
+                txn,
+            });
+            let count = lost.map_or(0, |lost| lost.count) + 1;
+            lost = Some(LostWrites { count, ..first });
+        }
+    }
+    Ok(lost)
+}
