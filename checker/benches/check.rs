@@ -5,9 +5,9 @@
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use ordeal_checker::history::generate::Isolation::StrictSerializable;
 use ordeal_checker::history::generate::{Anomaly, Object, Recipe, generate, generate_parts};
 use ordeal_checker::history::{self, Format, History, ReadOptions, Writer};
-use ordeal_checker::transactions::{Data, generate as transactions};
 use ordeal_checker::{Options, Source, Task, Verdict, check, check_source};
 
 #[global_allocator]
@@ -89,6 +89,8 @@ impl Row<'_> {
                 "set" => Object::Set,
                 "append-log" => Object::AppendLog,
                 "counter" => Object::Counter,
+                "list-append" => Object::ListAppend(StrictSerializable),
+                "rw-register" => Object::RwRegister(StrictSerializable),
                 _ => Object::Register,
             },
             operations: self.get("ops").unwrap(),
@@ -97,25 +99,17 @@ impl Row<'_> {
             unknown: self.get("unknown").unwrap_or(0.01),
             values: self.get("values"),
             cas: self.get("cas").unwrap_or(0.0),
-            anomaly: self.0.contains("anomaly").then_some(Anomaly::StaleRead),
+            anomaly: match self.get::<String>("anomaly").as_deref() {
+                Some("G2-item") => Some(Anomaly::Planted("G2-item")),
+                other => other.map(|_| Anomaly::StaleRead),
+            },
             contention: 1.0,
             seed: 1,
         }
     }
 
     fn history(&self) -> History {
-        let recipe = self.recipe();
-        let data = match self.options().model.name {
-            "list-append" => Data::Lists,
-            "rw-register" => Data::Registers,
-            _ => return generate(&recipe),
-        };
-        let mut plan = transactions::Plan::new(data, recipe.operations, 1);
-        (plan.keys, plan.processes) = (recipe.keys, recipe.clients);
-        plan.plant = transactions::plants(data).find(|it| self.0.ends_with(it));
-        let mut history = History::new();
-        transactions::generate(&plan, |op| history.push(&op));
-        history
+        generate(&self.recipe())
     }
 
     fn measure(&self) -> String {

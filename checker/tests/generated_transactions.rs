@@ -1,44 +1,37 @@
 //! Histories of a simulated database: correct ones are valid, planted anomalies are found.
 
+use ordeal_checker::history::generate::{
+    Anomaly, Isolation, Object, Recipe, Scheduler, Turn, generate, plants,
+};
 use ordeal_checker::history::{History, Op, Type};
 use ordeal_checker::models::{list_append, rw_register};
-use ordeal_checker::transactions::generate::{Database, Plan, generate, plants};
-use ordeal_checker::transactions::{Data, Expect, Level};
+use ordeal_checker::transactions::Level;
 use ordeal_checker::{Options, Report, Verdict, check};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 
+use crate::objects::{LISTS, REGISTERS, transactions};
 use crate::random::seed;
 
-fn history(plan: &Plan) -> History {
-    let mut history = History::new();
-    generate(plan, |op| history.push(&op));
-    history
-}
-
-fn check_plan(plan: &Plan, level: Level) -> Report {
-    let model = if plan.data == Data::Lists {
+fn check_recipe(recipe: &Recipe, level: Level) -> Report {
+    let model = if matches!(recipe.object, Object::ListAppend(_)) {
         list_append::MODEL
     } else {
         rw_register::MODEL
     };
     let mut options = Options::new(model);
-    options.transactions = Expect {
-        level,
-        ..Expect::default()
-    };
-    check(&history(plan), &options)
+    options.transactions.level = level;
+    check(&generate(recipe), &options)
 }
 
 #[test]
 fn a_strictly_serializable_database_is_valid() {
-    let plan = Plan {
+    let recipe = Recipe {
         unknown: 0.05,
-        failed: 0.05,
-        ..Plan::new(Data::Lists, 5_000, seed())
+        ..transactions(LISTS, 5_000, seed())
     };
-    let report = check_plan(&plan, Level::StrictSerializable);
+    let report = check_recipe(&recipe, Level::StrictSerializable);
     assert_eq!(report.verdict, Verdict::Valid, "{:?}", report.reason);
     assert!(report.anomalies.is_empty());
 }
@@ -46,54 +39,53 @@ fn a_strictly_serializable_database_is_valid() {
 #[test]
 fn registers_of_a_correct_database_are_never_invalid() {
     // The verdict may be unknown, as the search for an order of the writes has a limit.
-    let plan = Plan::new(Data::Registers, 500, seed());
-    let report = check_plan(&plan, Level::StrictSerializable);
+    let recipe = transactions(REGISTERS, 500, seed());
+    let report = check_recipe(&recipe, Level::StrictSerializable);
     assert_ne!(report.verdict, Verdict::Invalid, "{:?}", report.reason);
     assert!(report.anomalies.is_empty());
 }
 
 #[test]
 fn snapshot_isolation_has_no_anomaly_but_write_skew() {
-    for data in [Data::Lists, Data::Registers] {
-        let database = Database::SnapshotIsolation;
-        let plan = Plan {
-            database,
+    let isolation = Isolation::SnapshotIsolation;
+    for object in [Object::ListAppend(isolation), Object::RwRegister(isolation)] {
+        let recipe = Recipe {
             keys: 4,
-            ..Plan::new(data, 2_000, seed())
+            ..transactions(object, 2_000, seed())
         };
-        let report = check_plan(&plan, Level::StrongSnapshotIsolation);
-        assert_ne!(report.verdict, Verdict::Invalid, "{data:?}: {report:#?}");
+        let report = check_recipe(&recipe, Level::StrongSnapshotIsolation);
+        assert_ne!(report.verdict, Verdict::Invalid, "{object:?}: {report:#?}");
         let skew_only = report
             .anomalies
             .iter()
             .all(|found| found.name.starts_with("G2-item"));
-        assert!(skew_only, "{data:?}: {:?}", report.reason);
+        assert!(skew_only, "{object:?}: {:?}", report.reason);
     }
 }
 
 #[test]
 fn every_planted_anomaly_is_found() {
     let seed = seed();
-    for data in [Data::Lists, Data::Registers] {
-        for name in plants(data) {
-            let plan = Plan {
-                plant: Some(name),
-                ..Plan::new(data, 1_000, seed)
+    for object in [LISTS, REGISTERS] {
+        for name in plants(object) {
+            let recipe = Recipe {
+                anomaly: Some(Anomaly::Planted(name)),
+                ..transactions(object, 1_000, seed)
             };
-            let report = check_plan(&plan, Level::StrictSerializable);
-            assert_eq!(report.verdict, Verdict::Invalid, "{data:?} {name}");
+            let report = check_recipe(&recipe, Level::StrictSerializable);
+            assert_eq!(report.verdict, Verdict::Invalid, "{object:?} {name}");
             let found: Vec<&str> = report
                 .anomalies
                 .iter()
                 .map(|found| found.name.as_str())
                 .collect();
-            assert!(found.contains(&name), "{data:?} {name}: {found:?}");
+            assert!(found.contains(&name), "{object:?} {name}: {found:?}");
             for anomaly in &report.anomalies {
                 let of_plant = anomaly
                     .ops
                     .iter()
                     .all(|op| op.value.to_string().contains("planted"));
-                assert!(of_plant, "{data:?} {name}: {anomaly:#?}");
+                assert!(of_plant, "{object:?} {name}: {anomaly:#?}");
             }
         }
     }
@@ -103,12 +95,12 @@ fn every_planted_anomaly_is_found() {
 fn an_anomaly_in_a_long_history_is_found() {
     // Such a history is split between threads.
     let seed = seed();
-    for name in plants(Data::Lists).step_by(3) {
-        let plan = Plan {
-            plant: Some(name),
-            ..Plan::new(Data::Lists, 40_000, seed)
+    for name in plants(LISTS).step_by(3) {
+        let recipe = Recipe {
+            anomaly: Some(Anomaly::Planted(name)),
+            ..transactions(LISTS, 40_000, seed)
         };
-        let report = check_plan(&plan, Level::StrictSerializable);
+        let report = check_recipe(&recipe, Level::StrictSerializable);
         let found = report.anomalies.iter().any(|found| found.name == name);
         assert!(found, "{name}: {:?}", report.reason);
     }
@@ -117,13 +109,14 @@ fn an_anomaly_in_a_long_history_is_found() {
 #[test]
 fn names_and_the_order_of_keys_do_not_change_the_verdict() {
     let seed = seed();
-    for (number, name) in plants(Data::Lists).enumerate() {
-        let plan = Plan {
-            plant: Some(name),
-            ..Plan::new(Data::Lists, 200, seed + number as u64)
+    for (number, name) in plants(LISTS).enumerate() {
+        let recipe = Recipe {
+            anomaly: Some(Anomaly::Planted(name)),
+            ..transactions(LISTS, 200, seed + number as u64)
         };
         let mut renamed = History::new();
-        generate(&plan, |mut op| {
+        let original = generate(&recipe);
+        for mut op in original.ops() {
             // Other keys and values, whose order differs as well.
             for step in op.value.as_array_mut().expect("a transaction") {
                 step[1] = format!("key {}", step[1]).into();
@@ -137,9 +130,9 @@ fn names_and_the_order_of_keys_do_not_change_the_verdict() {
                 };
             }
             renamed.push(&op);
-        });
+        }
         let options = Options::new(list_append::MODEL);
-        let (one, other) = (check(&history(&plan), &options), check(&renamed, &options));
+        let (one, other) = (check(&original, &options), check(&renamed, &options));
         assert_eq!(one.details, other.details, "{name}");
         let counts = |report: &Report| -> Vec<(String, u64)> {
             report
@@ -156,12 +149,12 @@ fn names_and_the_order_of_keys_do_not_change_the_verdict() {
 fn an_exhausted_budget_makes_the_verdict_unknown() {
     let mut options = Options::new(list_append::MODEL);
     options.budget.time = std::time::Duration::ZERO;
-    let report = check(&history(&Plan::new(Data::Lists, 100, 1)), &options);
+    let report = check(&generate(&transactions(LISTS, 100, 1)), &options);
     assert_eq!(report.verdict, Verdict::Unknown);
     assert!(report.reason.unwrap().contains("time budget"));
     options.budget = ordeal_checker::Budget::default();
     options.budget.memory_bytes = 1_000;
-    let report = check(&history(&Plan::new(Data::Lists, 100, 1)), &options);
+    let report = check(&generate(&transactions(LISTS, 100, 1)), &options);
     assert_eq!(report.verdict, Verdict::Unknown);
     assert!(report.reason.unwrap().contains("memory budget"));
 }
@@ -191,13 +184,13 @@ fn no_order_explains_a_reduced_violation() {
 /// Transactions of three processes. Reads return random values that were written before.
 fn registers_at_random(rng: &mut StdRng) -> History {
     let mut ops: Vec<Op> = Vec::new();
-    let mut open: [Option<Value>; 3] = [None, None, None];
+    let mut scheduler: Scheduler<Value> = Scheduler::new(3, usize::MAX);
     let mut written = 0;
     for _ in 0..14 {
-        let process = rng.random_range(0..3);
         let keys = ["x", "y"];
-        match open[process].take() {
-            None => {
+        let (turn, process) = (scheduler.turn(rng), scheduler.process());
+        match turn {
+            Some(Turn::Invoke) => {
                 let step = |rng: &mut StdRng, written: &mut u64| {
                     let key = keys[rng.random_range(0..2)];
                     if rng.random_bool(0.5) {
@@ -208,10 +201,10 @@ fn registers_at_random(rng: &mut StdRng) -> History {
                     }
                 };
                 let value = Value::Array((0..2).map(|_| step(rng, &mut written)).collect());
-                ops.push(Op::new(process as u32, Type::Invoke, "txn", value.clone()));
-                open[process] = Some(value);
+                ops.push(Op::new(process, Type::Invoke, "txn", value.clone()));
+                scheduler.invoke(value);
             }
-            Some(mut value) => {
+            Some(Turn::TakeEffect(mut value)) => {
                 for step in value.as_array_mut().into_iter().flatten() {
                     if step[0] == "r" {
                         let odd = u64::from(step[1] == "y");
@@ -229,8 +222,9 @@ fn registers_at_random(rng: &mut StdRng) -> History {
                     }
                 }
                 let type_ = [Type::Ok, Type::Ok, Type::Ok, Type::Info][rng.random_range(0..4)];
-                ops.push(Op::new(process as u32, type_, "txn", value));
+                ops.push(Op::new(process, type_, "txn", value));
             }
+            _ => {}
         }
     }
     ops.into_iter().collect()

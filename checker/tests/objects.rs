@@ -1,7 +1,7 @@
 //! The objects of generated histories, with their models.
 
 use ordeal_checker::Model;
-use ordeal_checker::history::generate::Object;
+use ordeal_checker::history::generate::{Isolation, Object, Recipe};
 use ordeal_checker::models::{
     append_log, counter, kv, mutex, priority_queue, queue, register, set, stack,
 };
@@ -17,3 +17,17 @@ pub(crate) const OBJECTS: [(Object, Model); 9] = [
     (Object::AppendLog, append_log::MODEL),
     (Object::Mutex, mutex::MODEL),
 ];
+
+pub(crate) const LISTS: Object = Object::ListAppend(Isolation::StrictSerializable);
+pub(crate) const REGISTERS: Object = Object::RwRegister(Isolation::StrictSerializable);
+
+pub(crate) fn transactions(object: Object, operations: usize, seed: u64) -> Recipe {
+    Recipe {
+        object,
+        operations,
+        keys: 10,
+        unknown: 0.01,
+        seed,
+        ..Recipe::default()
+    }
+}

@@ -1,16 +1,15 @@
 //! If the first part of a history is invalid, so is the whole. So a run can stop at the first
 //! violation.
 
-use ordeal_checker::history::generate::{Recipe, generate};
+use ordeal_checker::history::generate::{Anomaly, Recipe, generate, plants};
 use ordeal_checker::history::{History, Op, Type};
 use ordeal_checker::models::{list_append, rw_register};
-use ordeal_checker::transactions::{Data, generate as transactions};
 use ordeal_checker::{Model, Options, Verdict, check};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde_json::json;
 
-use crate::objects::OBJECTS;
+use crate::objects::{LISTS, OBJECTS, REGISTERS, transactions};
 use crate::random::{rounds, seed};
 
 /// Checks the history up to each of these ops, and asserts that it stays invalid once it was.
@@ -80,17 +79,11 @@ fn an_invalid_prefix_of_an_object_stays_invalid() {
 #[test]
 fn an_invalid_prefix_of_transactions_stays_invalid() {
     let seed = seed();
-    for (data, model) in [
-        (Data::Lists, list_append::MODEL),
-        (Data::Registers, rw_register::MODEL),
-    ] {
-        for plant in transactions::plants(data) {
-            let mut plan = transactions::Plan::new(data, 60, seed);
-            plan.plant = Some(plant);
-            // Enough reads to show the order of the writes.
-            plan.reads = if data == Data::Lists { 0.5 } else { 0.9 };
-            let mut ops = Vec::new();
-            transactions::generate(&plan, |op| ops.push(op));
+    for (object, model) in [(LISTS, list_append::MODEL), (REGISTERS, rw_register::MODEL)] {
+        for plant in plants(object) {
+            let mut recipe = transactions(object, 60, seed);
+            recipe.anomaly = Some(Anomaly::Planted(plant));
+            let ops: Vec<Op> = generate(&recipe).ops().collect();
             let ends = (1..=ops.len()).step_by(7).chain([ops.len()]);
             assert!(stays_invalid(&ops, model, ends), "{model}: {plant}");
         }

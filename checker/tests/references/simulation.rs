@@ -1,5 +1,6 @@
 //! Simulates small systems with a few clients. Some of their answers are wrong.
 
+use ordeal_checker::history::generate::{Scheduler, Turn};
 use ordeal_checker::history::{History, Op, Type};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -109,19 +110,16 @@ impl Simulation {
     pub(crate) fn run(mut self, rng: &mut ChaCha8Rng) -> Vec<Call> {
         let wanted = rng.random_range(2..=9);
         let mut calls: Vec<Call> = Vec::new();
-        let mut slots: Vec<(u32, Option<usize>)> =
-            (0..rng.random_range(1..=3)).map(|p| (p, None)).collect();
-        let (mut now, mut fresh) = (0, 10);
-        while calls.len() < wanted || slots.iter().any(|(_, open)| open.is_some()) {
-            let slot = rng.random_range(0..slots.len());
-            let (process, open) = slots[slot];
+        let mut scheduler: Scheduler<usize> = Scheduler::new(rng.random_range(1..=3), wanted);
+        let mut now = 0;
+        while let Some(turn) = scheduler.turn(rng) {
             now += 1;
-            let Some(call) = open else {
-                if calls.len() < wanted {
+            match turn {
+                Turn::Invoke => {
                     let (f, argument) = (self.choose)(&mut self, rng);
-                    slots[slot].1 = Some(calls.len());
+                    scheduler.invoke(calls.len());
                     calls.push(Call {
-                        process,
+                        process: scheduler.process(),
                         f,
                         key: match self.keys {
                             0 => Value::Null,
@@ -134,19 +132,17 @@ impl Simulation {
                         completed: None,
                     });
                 }
-                continue;
-            };
-            if calls[call].type_ == Type::Invoke {
-                self.take_effect(&mut calls[call], rng);
-                continue;
+                Turn::TakeEffect(call) => {
+                    self.take_effect(&mut calls[call], rng);
+                    scheduler.respond(call);
+                }
+                Turn::Complete(call) if calls[call].type_ == Type::Info => {
+                    scheduler.crash();
+                    calls[call].completed = rng.random_bool(0.7).then_some(now);
+                }
+                Turn::Complete(call) => calls[call].completed = Some(now),
+                Turn::Wait => {}
             }
-            slots[slot].1 = None;
-            let info = calls[call].type_ == Type::Info;
-            if info {
-                slots[slot].0 = fresh;
-                fresh += 1;
-            }
-            calls[call].completed = Some(now).filter(|_| !info || rng.random_bool(0.7));
         }
         let is_correct = rng.random_bool(0.5);
         for call in calls.iter_mut().filter(|call| call.is_ok()) {

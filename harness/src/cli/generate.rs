@@ -1,14 +1,12 @@
 //! `ordeal history generate`: random histories, correct or with one anomaly.
 
-use std::iter::once;
 use std::path::PathBuf;
 
 use clap::builder::PossibleValuesParser;
 use clap::{Args, ValueEnum};
 use ordeal_checker::history::History;
-use ordeal_checker::history::generate::{Anomaly, Object, Recipe, generate_parts};
-use ordeal_checker::transactions::Data;
-use ordeal_checker::transactions::generate::{Plan, generate as generate_transactions, plants};
+use ordeal_checker::history::generate::Isolation::StrictSerializable;
+use ordeal_checker::history::generate::{Anomaly, Object, Recipe, generate_parts, plants};
 
 use super::UsageError;
 
@@ -74,7 +72,8 @@ const ANOMALIES: [(&str, Anomaly); 3] = [
 
 fn anomalies() -> Vec<&'static str> {
     let of_objects = ANOMALIES.iter().map(|(name, _)| *name);
-    of_objects.chain(plants(Data::Lists)).collect()
+    let of_transactions = plants(Object::ListAppend(StrictSerializable));
+    of_objects.chain(of_transactions).collect()
 }
 
 impl Generate {
@@ -90,18 +89,28 @@ impl Generate {
             ModelName::Counter => Object::Counter,
             ModelName::AppendLog => Object::AppendLog,
             ModelName::Mutex => Object::Mutex,
-            ModelName::ListAppend => return Ok(Box::new(once(self.transactions(Data::Lists)?))),
-            ModelName::RwRegister => {
-                return Ok(Box::new(once(self.transactions(Data::Registers)?)));
-            }
+            ModelName::ListAppend => Object::ListAppend(StrictSerializable),
+            ModelName::RwRegister => Object::RwRegister(StrictSerializable),
         };
         Ok(Box::new(generate_parts(&self.recipe(object)?)))
     }
 
     fn recipe(&self, object: Object) -> Result<Recipe, UsageError> {
+        let is_database = matches!(object, Object::ListAppend(_) | Object::RwRegister(_));
+        for (option, is_given) in [
+            ("--cas", self.cas.is_some()),
+            ("--values", self.values.is_some()),
+            ("--contention", self.contention.is_some()),
+        ] {
+            if is_database && is_given {
+                let what = format!("{option} is not supported for transactions");
+                return Err(UsageError(what));
+            }
+        }
         let anomaly = match self.anomaly.as_deref() {
             None => None,
-            Some(name) => Some(planted(name, object)?),
+            Some(name) if is_database => Some(transaction_anomaly(name, object)?),
+            Some(name) => Some(object_anomaly(name, object)?),
         };
         if self.cas.is_some() && object != Object::Register {
             return Err(UsageError("--cas needs --model register".into()));
@@ -115,7 +124,7 @@ impl Generate {
             operations: self.ops,
             clients: self.clients,
             contention: self.contention.unwrap_or(1.0),
-            keys: self.keys.unwrap_or(1),
+            keys: self.keys.unwrap_or(if is_database { 10 } else { 1 }),
             unknown: self.unknown,
             values: self.values,
             cas: self.cas.unwrap_or(0.0),
@@ -123,43 +132,19 @@ impl Generate {
             seed: self.seed,
         })
     }
-
-    fn transactions(&self, data: Data) -> Result<History, UsageError> {
-        let unsupported = [
-            ("--cas", self.cas.is_some()),
-            ("--values", self.values.is_some()),
-            ("--contention", self.contention.is_some()),
-        ];
-        if let Some((option, _)) = unsupported.iter().find(|(_, given)| *given) {
-            return Err(UsageError(format!(
-                "{option} is not supported for transactions"
-            )));
-        }
-        let plant = match self.anomaly.as_deref() {
-            None => None,
-            Some(name) => {
-                let known = plants(data).find(|it| *it == name);
-                Some(known.ok_or_else(|| {
-                    let which: Vec<&str> = plants(data).collect();
-                    let which = which.join(", ");
-                    UsageError(format!(
-                        "--anomaly {name} is not supported for this model: must be one of {which}"
-                    ))
-                })?)
-            }
-        };
-        let mut plan = Plan::new(data, self.ops, self.seed);
-        plan.processes = self.clients;
-        plan.keys = self.keys.unwrap_or(plan.keys);
-        plan.unknown = self.unknown;
-        plan.plant = plant;
-        let mut history = History::new();
-        generate_transactions(&plan, |op| history.push(&op));
-        Ok(history)
-    }
 }
 
-fn planted(name: &str, object: Object) -> Result<Anomaly, UsageError> {
+fn transaction_anomaly(name: &str, object: Object) -> Result<Anomaly, UsageError> {
+    let known = plants(object).find(|it| *it == name);
+    known.map(Anomaly::Planted).ok_or_else(|| {
+        let which = plants(object).collect::<Vec<_>>().join(", ");
+        UsageError(format!(
+            "--anomaly {name} is not supported for this model: must be one of {which}"
+        ))
+    })
+}
+
+fn object_anomaly(name: &str, object: Object) -> Result<Anomaly, UsageError> {
     let known = ANOMALIES.iter().find(|(known, _)| *known == name);
     let what = match known {
         None => "--anomaly must be stale-read, lost-write or phantom for this model",

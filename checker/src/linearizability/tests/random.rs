@@ -4,6 +4,7 @@ use hashbrown::HashMap;
 use rand::RngExt;
 use rand::rngs::StdRng;
 
+use crate::history::generate::{Scheduler, Turn};
 use crate::linearizability::state_space::TimedOp;
 use crate::objects::register::NEVER;
 use crate::objects::{Effect, Specification};
@@ -55,39 +56,36 @@ pub(super) fn correct<M: Specification>(
     let mut states = vec![state.clone()];
     // Without an operation until it takes effect.
     let mut all: Vec<(TimedOp, Option<M::Op>)> = Vec::new();
-    let mut open: Vec<Option<usize>> = vec![None; shape.clients];
+    let mut scheduler: Scheduler<usize> = Scheduler::new(shape.clients, shape.operations);
     let mut position = 0;
-    while all.len() < shape.operations || open.iter().any(Option::is_some) {
-        let client = rng.random_range(0..shape.clients);
+    while let Some(turn) = scheduler.turn(rng) {
         position += 1;
-        let Some(number) = open[client] else {
-            if all.len() < shape.operations {
-                open[client] = Some(all.len());
+        match turn {
+            Turn::Invoke => {
+                scheduler.invoke(all.len());
                 let (invoke, ret, class) = (position, NEVER, 0);
                 all.push((TimedOp { invoke, ret, class }, None));
             }
-            continue;
-        };
-        if all[number].1.is_some() {
-            all[number].0.ret = position;
-            open[client] = None;
-            continue;
-        }
-        let is_unknown = rng.random_bool(shape.unknown);
-        let op = invent(rng, &state, is_unknown);
-        if let Some(op) = &op
-            && (!is_unknown || rng.random_bool(0.5))
-        {
-            assert!(model.apply(&mut state, op), "the answer is wrong");
-            if states.len() == STATES_MAX {
-                states.remove(rng.random_range(0..STATES_MAX));
+            Turn::TakeEffect(number) => {
+                let is_unknown = rng.random_bool(shape.unknown);
+                let op = invent(rng, &state, is_unknown);
+                if let Some(op) = &op
+                    && (!is_unknown || rng.random_bool(0.5))
+                {
+                    assert!(model.apply(&mut state, op), "the answer is wrong");
+                    if states.len() == STATES_MAX {
+                        states.remove(rng.random_range(0..STATES_MAX));
+                    }
+                    states.push(state.clone());
+                }
+                if op.is_some() && !is_unknown {
+                    scheduler.respond(number);
+                }
+                all[number].1 = op;
             }
-            states.push(state.clone());
+            Turn::Complete(number) => all[number].0.ret = position,
+            Turn::Wait => {}
         }
-        if op.is_none() || is_unknown {
-            open[client] = None;
-        }
-        all[number].1 = op;
     }
     let happened = all.into_iter().filter_map(|(timed, op)| Some((timed, op?)));
     let (mut timed, ops): (Vec<TimedOp>, Vec<M::Op>) = happened.unzip();

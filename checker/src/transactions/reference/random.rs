@@ -4,6 +4,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
 use super::super::table::{Data, Header, Status, Table};
+use crate::history::generate::{Scheduler, Turn};
 
 #[derive(Clone, Debug)]
 pub(super) enum Op {
@@ -78,16 +79,12 @@ pub(super) const KEYS: usize = 2;
 /// Transactions of a few processes with the times of their begin and end. Reads are still empty.
 fn timeline(rng: &mut ChaCha8Rng) -> Vec<Txn> {
     let txn_count = rng.random_range(2..=4);
-    let mut processes: Vec<(u32, Option<usize>)> = (0..rng.random_range(1..=3))
-        .map(|process| (process, None))
-        .collect();
+    let mut scheduler: Scheduler<usize> = Scheduler::new(rng.random_range(1..=3), txn_count);
     let mut txns: Vec<Txn> = Vec::new();
-    let (mut now, mut value, mut next_process) = (0, 0, 10);
-    while txns.len() < txn_count || processes.iter().any(|(_, open)| open.is_some()) {
-        let slot = rng.random_range(0..processes.len());
+    let (mut now, mut value) = (0, 0);
+    while let Some(turn) = scheduler.turn(rng) {
         now += 1;
-        let (process, open) = &mut processes[slot];
-        if let Some(txn) = open.take() {
+        if let Turn::TakeEffect(txn) = turn {
             let status = match rng.random_range(0..10) {
                 0 => Status::Aborted,
                 1 => Status::Unknown,
@@ -97,10 +94,9 @@ fn timeline(rng: &mut ChaCha8Rng) -> Vec<Txn> {
             txns[txn].completed = Some(now);
             // After an unknown outcome a process may continue or be replaced.
             if status == Status::Unknown && rng.random_bool(0.5) {
-                *process = next_process;
-                next_process += 1;
+                scheduler.crash();
             }
-        } else if txns.len() < txn_count {
+        } else if matches!(turn, Turn::Invoke) {
             let mut op = || {
                 let key = rng.random_range(0..KEYS);
                 if rng.random_bool(0.5) {
@@ -112,12 +108,11 @@ fn timeline(rng: &mut ChaCha8Rng) -> Vec<Txn> {
             };
             let ops = (0..3).map(|_| op()).collect::<Vec<Op>>();
             let ops = ops[..rng.random_range(1..=3)].to_vec();
-            *open = Some(txns.len());
-            let (process, invoked) = (*process, now);
+            scheduler.invoke(txns.len());
             txns.push(Txn {
-                process,
+                process: scheduler.process(),
                 status: Status::Unknown,
-                invoked,
+                invoked: now,
                 completed: None,
                 ops,
             });

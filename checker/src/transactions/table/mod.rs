@@ -36,7 +36,7 @@ pub(crate) enum Status {
 
 /// The data type that transactions work on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Data {
+pub(crate) enum Data {
     /// Lists: `["append",k,v]` appends a value, `["r",k,[…]]` reads the whole list.
     Lists,
     /// Registers: `["w",k,v]` writes a value, `["r",k,v]` reads the current one.

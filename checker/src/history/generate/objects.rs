@@ -1,7 +1,4 @@
-//! Random histories of a linearizable object, optionally with one violation.
-//!
-//! Each operation takes effect at one moment between its invocation and its return, so without an
-//! anomaly the history is linearizable. The same seed gives the same history.
+//! Simulates linearizable objects, one for each key.
 
 use std::collections::VecDeque;
 
@@ -9,110 +6,10 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
-use super::columns::History;
-use super::op::{Op, Process, Type};
+use super::{Anomaly, Object, Recipe, Scheduler, Simulation, Turn};
+use crate::history::{History, Op, Type};
 
-/// The kind of object.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Object {
-    /// `read`, `write`, `cas`.
-    Register,
-    /// `get`, `put`, `append`, of strings.
-    Kv,
-    /// `enqueue`, `dequeue`, first in, first out.
-    Queue,
-    /// `push`, `pop`, last in, first out.
-    Stack,
-    /// `insert`, `extract`, the least first.
-    PriorityQueue,
-    /// `add`, `read`.
-    Set,
-    /// `add`, `add-and-get`, `read`.
-    Counter,
-    /// `append`, `read`.
-    AppendLog,
-    /// `acquire`, and `release` by any client.
-    Mutex,
-}
-
-/// A violation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Anomaly {
-    /// A read returns a value that was overwritten before it began. Registers only.
-    StaleRead,
-    /// A write is acknowledged but has no effect, as the next read of the key shows. Registers
-    /// only.
-    LostWrite,
-    /// A read returns a value that nobody wrote. Not for locks.
-    Phantom,
-}
-
-/// Describes the history to generate.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Recipe {
-    /// The kind of object. There is one for each key.
-    pub object: Object,
-    /// The number of operations.
-    pub operations: usize,
-    /// The number of clients. Each has one operation at a time.
-    pub clients: usize,
-    /// The probability, above 0, that an idle client begins an operation. With 1 all clients are
-    /// always busy; near 0 operations rarely overlap.
-    pub contention: f64,
-    /// The number of keys. If there is only one, ops have no key.
-    pub keys: usize,
-    /// The share of operations with an unknown outcome, from 0 to 1.
-    pub unknown: f64,
-    /// The number of distinct values. By default each value is written only once.
-    pub values: Option<u32>,
-    /// The share of `cas` operations, from 0 to 1. Registers only.
-    pub cas: f64,
-    /// The violation, about two thirds into the history.
-    pub anomaly: Option<Anomaly>,
-    /// The seed.
-    pub seed: u64,
-}
-
-impl Default for Recipe {
-    fn default() -> Self {
-        Recipe {
-            object: Object::Register,
-            operations: 1000,
-            clients: 10,
-            contention: 1.0,
-            keys: 1,
-            unknown: 0.0,
-            values: None,
-            cas: 0.0,
-            anomaly: None,
-            seed: 0,
-        }
-    }
-}
-
-/// Generates a history.
-pub fn generate(recipe: &Recipe) -> History {
-    Generator::new(recipe).run(usize::MAX)
-}
-
-/// Generates the same history in parts, so that it may be larger than memory.
-pub fn generate_parts(recipe: &Recipe) -> impl Iterator<Item = History> + use<> {
-    const PART_OPS: usize = 1 << 16;
-    let mut generator = Generator::new(recipe);
-    std::iter::repeat_with(move || generator.run(PART_OPS)).take_while(|part| !part.is_empty())
-}
-
-enum Client {
-    Idle,
-    /// The operation has not taken effect yet.
-    Open(Pending),
-    /// The operation has taken effect, with this outcome.
-    Done(Pending, Outcome),
-}
-
-#[derive(Clone)]
 struct Pending {
-    process: u32,
     key: usize,
     f: &'static str,
     argument: Value,
@@ -182,14 +79,13 @@ impl Cell {
     }
 }
 
-struct Generator {
+pub(super) struct Objects {
     recipe: Recipe,
     /// The number of ops in all parts.
     recorded: usize,
     rng: ChaCha8Rng,
     history: History,
-    clients: Vec<Client>,
-    processes: Vec<u32>,
+    scheduler: Scheduler<Pending, (Pending, Outcome)>,
     cells: Vec<Cell>,
     time: u64,
     fresh: u64,
@@ -197,15 +93,45 @@ struct Generator {
     anomaly: Option<Anomaly>,
 }
 
-impl Generator {
-    fn new(recipe: &Recipe) -> Self {
-        Generator {
+impl Simulation for Objects {
+    fn run(&mut self, ops_max: usize) -> History {
+        while self.history.len() < ops_max
+            && let Some(turn) = self.scheduler.turn(&mut self.rng)
+        {
+            self.time += self.rng.random_range(100..2000);
+            match turn {
+                Turn::Invoke if self.begins() => self.invoke(),
+                Turn::Invoke | Turn::Wait => {}
+                Turn::TakeEffect(pending) if self.is_unknown() => {
+                    // It may have happened before the answer was lost; an anomaly would not show.
+                    let anomaly = self.anomaly.take();
+                    if self.rng.random_bool(0.5) {
+                        self.effect(&pending);
+                    }
+                    self.anomaly = anomaly;
+                    let argument = pending.argument.clone();
+                    self.record(&pending, Type::Info, argument, Some("timeout"));
+                    self.scheduler.crash();
+                }
+                Turn::TakeEffect(pending) => {
+                    let outcome = self.effect(&pending);
+                    self.scheduler.respond((pending, outcome));
+                }
+                Turn::Complete((pending, outcome)) => self.finish(&pending, outcome),
+            }
+        }
+        self.history.take()
+    }
+}
+
+impl Objects {
+    pub(super) fn new(recipe: &Recipe) -> Self {
+        Objects {
             recipe: recipe.clone(),
             recorded: 0,
             rng: ChaCha8Rng::seed_from_u64(recipe.seed),
             history: History::new(),
-            clients: (0..recipe.clients.max(1)).map(|_| Client::Idle).collect(),
-            processes: (0..recipe.clients.max(1) as u32).collect(),
+            scheduler: Scheduler::new(recipe.clients, recipe.operations),
             cells: (0..recipe.keys.max(1))
                 .map(|_| Cell::of(recipe.object))
                 .collect(),
@@ -214,43 +140,6 @@ impl Generator {
             invoked: 0,
             anomaly: recipe.anomaly,
         }
-    }
-
-    /// The next ops.
-    fn run(&mut self, ops_max: usize) -> History {
-        while self.recorded / 2 < self.recipe.operations && self.history.len() < ops_max {
-            let number = self.rng.random_range(0..self.clients.len());
-            self.time += self.rng.random_range(100..2000);
-            match std::mem::replace(&mut self.clients[number], Client::Idle) {
-                Client::Idle if self.invoked < self.recipe.operations && self.begins() => {
-                    self.clients[number] = Client::Open(self.invoke(number));
-                }
-                Client::Idle => {}
-                Client::Open(pending) if self.is_unknown() => {
-                    // It may have happened before the answer was lost; an anomaly would not show.
-                    let anomaly = self.anomaly.take();
-                    if self.rng.random_bool(0.5) {
-                        self.effect(&pending);
-                    }
-                    self.anomaly = anomaly;
-                    self.record(
-                        &pending,
-                        Type::Info,
-                        pending.argument.clone(),
-                        Some("timeout"),
-                    );
-                    self.processes[number] += self.clients.len() as u32;
-                }
-                Client::Open(pending) => {
-                    let outcome = self.effect(&pending);
-                    self.clients[number] = Client::Done(pending, outcome);
-                }
-                Client::Done(pending, outcome) => {
-                    self.finish(&pending, outcome);
-                }
-            }
-        }
-        self.history.take()
     }
 
     fn begins(&mut self) -> bool {
@@ -271,7 +160,7 @@ impl Generator {
         }
     }
 
-    fn invoke(&mut self, number: usize) -> Pending {
+    fn invoke(&mut self) {
         let key = self.rng.random_range(0..self.cells.len());
         let cas = self.recipe.cas.clamp(0.0, 1.0);
         let cell_value = self.cells[key].value.clone();
@@ -314,10 +203,9 @@ impl Generator {
             Object::Mutex => ("release", Value::Null),
             Object::Set if self.rng.random_bool(0.1) => ("read", Value::Null),
             Object::Set => ("add", json!(self.value())),
+            Object::ListAppend(_) | Object::RwRegister(_) => unreachable!("not a single object"),
         };
-        let process = self.processes[number];
         let pending = Pending {
-            process,
             key,
             f,
             argument,
@@ -325,7 +213,7 @@ impl Generator {
         };
         self.record(&pending, Type::Invoke, pending.argument.clone(), None);
         self.invoked += 1;
-        pending
+        self.scheduler.invoke(pending);
     }
 
     fn effect(&mut self, pending: &Pending) -> Outcome {
@@ -466,12 +354,8 @@ impl Generator {
                 self.record(pending, Type::Ok, value, None);
             }
             Outcome::Mismatch => {
-                self.record(
-                    pending,
-                    Type::Fail,
-                    pending.argument.clone(),
-                    Some("mismatch"),
-                );
+                let argument = pending.argument.clone();
+                self.record(pending, Type::Fail, argument, Some("mismatch"));
             }
             Outcome::Empty => self.record(pending, Type::Fail, Value::Null, Some("empty")),
         }
@@ -487,14 +371,9 @@ impl Generator {
         self.history.push(&Op {
             index: self.recorded as u64,
             time: self.time,
-            process: Process::Client(pending.process),
-            type_,
-            f: pending.f.to_owned(),
             key,
-            value,
             error: error.map(str::to_owned),
-            node: None,
-            revision: None,
+            ..Op::new(self.scheduler.process(), type_, pending.f, value)
         });
         self.recorded += 1;
     }

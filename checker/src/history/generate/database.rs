@@ -1,80 +1,23 @@
-//! Generates histories of transactions with a simulated database, optionally with one anomaly.
+//! Simulates a database of lists or registers.
 //!
-//! The database is strictly serializable, or provides snapshot isolation where the first committer
-//! wins. Transactions use a few keys at a time; a key that has its number of writes is replaced by
-//! a new one. The same [`Plan`] always generates the same history.
+//! Transactions have 3 to 5 micro-operations, half of them reads. They use a few keys at a time.
 //!
 //! A planted anomaly is a short script that runs halfway through the history. It has its own keys
 //! and processes, so that it is the only anomaly.
-
-use std::ops::RangeInclusive;
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
-use super::table::Data;
-use crate::history::{Op, Type};
+use super::{Anomaly, Isolation, Object, Recipe, Scheduler, Simulation, Turn};
+use crate::history::{History, Op, Type};
 
-/// The isolation level of the simulated database.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Database {
-    /// Transactions run one after the other.
-    StrictSerializable,
-    /// Transactions read from a snapshot taken when they begin. If two of them write the same key,
-    /// the first to commit wins.
-    SnapshotIsolation,
-}
-
-/// The parameters of a history.
-#[derive(Clone, Debug)]
-pub struct Plan {
-    /// Lists or registers.
-    pub data: Data,
-    /// Number of transactions.
-    pub transactions: usize,
-    /// Number of concurrent processes.
-    pub processes: usize,
-    /// Number of keys in use at a time.
-    pub keys: usize,
-    /// Number of micro-operations per transaction.
-    pub steps: RangeInclusive<usize>,
-    /// Share of the micro-operations that read, from 0 to 1.
-    pub reads: f64,
-    /// Number of writes to a key before it is replaced.
-    pub writes_per_key: u64,
-    /// Share of the transactions whose outcome is unknown. Half of them take effect.
-    pub unknown: f64,
-    /// Share of the transactions that fail.
-    pub failed: f64,
-    /// The isolation level.
-    pub database: Database,
-    /// The anomaly to plant, one of [`plants`].
-    pub plant: Option<&'static str>,
-    /// Seed of the random numbers.
-    pub seed: u64,
-}
-
-impl Plan {
-    /// Ten processes, ten keys, 3 to 5 micro-operations, half of them reads, and 1% of the
-    /// transactions with an unknown outcome.
-    pub fn new(data: Data, transactions: usize, seed: u64) -> Self {
-        Self {
-            data,
-            transactions,
-            processes: 10,
-            keys: 10,
-            steps: 3..=5,
-            reads: 0.5,
-            writes_per_key: 32,
-            unknown: 0.01,
-            failed: 0.01,
-            database: Database::StrictSerializable,
-            plant: None,
-            seed,
-        }
-    }
-}
+/// The number of writes to a key before it is replaced.
+const WRITES_PER_KEY: u64 = 32;
+/// The share of transactions that fail without a conflict.
+const FAILED: f64 = 0.01;
+/// The number of processes that are reserved if there is a script.
+const SCRIPT_PROCESSES: u32 = 10;
 
 /// The anomalies that can be planted, and their scripts: `bN` begins transaction N, `eN` commits
 /// it, and `fN` aborts it. `aK V` writes V to key K, and `rK V W` reads the list of V and W from
@@ -103,41 +46,15 @@ const SCRIPTS: [(&str, &str); 15] = [
     ("G-single-realtime", "b0 aA1; e0; b1 rA; e1; b2 rA 1; e2"),
 ];
 
-/// The names of the anomalies that can be planted in histories of this data type.
-pub fn plants(data: Data) -> impl Iterator<Item = &'static str> {
+/// The names of the anomalies that can be [planted](Anomaly::Planted) for this object.
+pub fn plants(object: Object) -> impl Iterator<Item = &'static str> {
     let lists_only = ["G0", "incompatible-order", "duplicate-elements"];
     let names = SCRIPTS.iter().map(|(name, _)| *name);
-    names.filter(move |name| data == Data::Lists || !lists_only.contains(name))
-}
-
-/// Generates a history and passes each operation to `emit`.
-///
-/// # Panics
-/// If the plan has no keys or no processes, or its anomaly does not exist for its data type.
-pub fn generate(plan: &Plan, emit: impl FnMut(Op)) {
-    assert!(
-        plan.keys > 0 && plan.processes > 0,
-        "a plan needs keys and processes"
-    );
-    let plant = plan.plant.map(|name| {
-        assert!(
-            plants(plan.data).any(|known| known == name),
-            "{name} cannot be planted in {:?}",
-            plan.data
-        );
-        let script = SCRIPTS.iter().find(|(known, _)| *known == name);
-        script.expect("it is one of the scripts").1
-    });
-    let mut simulation = Simulation {
-        plan,
-        emit,
-        rng: ChaCha8Rng::seed_from_u64(plan.seed),
-        rows: 0,
-        keys: (0..plan.keys).map(|_| Key::default()).collect(),
-        keys_in_use: (0..plan.keys).collect(),
-        clock: 0,
-    };
-    simulation.run(plant);
+    names.filter(move |name| match object {
+        Object::ListAppend(_) => true,
+        Object::RwRegister(_) => !lists_only.contains(name),
+        _ => false,
+    })
 }
 
 #[derive(Default)]
@@ -159,97 +76,100 @@ struct Running {
     steps: Vec<Step>,
     /// The time of its snapshot.
     snapshot: u64,
-    /// Its completion, once it was executed.
-    completion: Option<(Type, Value)>,
 }
 
-struct Simulation<'a, E> {
-    plan: &'a Plan,
-    emit: E,
+pub(super) struct Database {
+    recipe: Recipe,
+    isolation: Isolation,
+    script: Option<&'static str>,
+    scheduler: Scheduler<Running, (Type, Value)>,
     rng: ChaCha8Rng,
+    history: History,
     rows: u64,
+    begun: usize,
     keys: Vec<Key>,
     keys_in_use: Vec<usize>,
     /// The number of commits.
     clock: u64,
 }
 
-impl<E: FnMut(Op)> Simulation<'_, E> {
-    fn run(&mut self, plant: Option<&str>) {
-        let mut processes: Vec<(u32, Option<Running>)> = (0..self.plan.processes as u32)
-            .map(|process| (process, None))
-            .collect();
-        // Each unknown outcome retires a process. The script's processes come after all of them.
-        let script_process = (self.plan.processes + self.plan.transactions) as u32 + 1;
-        let mut next_process = self.plan.processes as u32;
-        let (mut begun, mut running) = (0, 0);
-        while begun < self.plan.transactions || running > 0 {
-            let slot = self.rng.random_range(0..processes.len());
-            let (process, state) = &mut processes[slot];
-            match state.take() {
-                None if begun < self.plan.transactions => {
-                    *state = Some(self.begin(*process));
-                    begun += 1;
-                    running += 1;
-                    if begun == self.plan.transactions.div_ceil(2)
-                        && let Some(script) = plant
-                    {
-                        self.play(script, script_process);
-                    }
+impl Simulation for Database {
+    fn run(&mut self, ops_max: usize) -> History {
+        while self.history.len() < ops_max
+            && let Some(turn) = self.scheduler.turn(&mut self.rng)
+        {
+            let process = self.scheduler.process() + self.script.map_or(0, |_| SCRIPT_PROCESSES);
+            match turn {
+                Turn::Invoke => self.begin(process),
+                Turn::TakeEffect(txn) => {
+                    let completion = self.execute(&txn);
+                    self.scheduler.respond(completion);
                 }
-                None => {}
-                Some(Running {
-                    completion: Some((type_, value)),
-                    ..
-                }) => {
-                    self.emit(*process, type_, value);
-                    running -= 1;
+                Turn::Complete((type_, value)) => {
+                    self.emit(process, type_, value);
                     if type_ == Type::Info {
-                        *process = next_process;
-                        next_process += 1;
+                        self.scheduler.crash();
                     }
                 }
-                Some(mut txn) => {
-                    txn.completion = Some(self.execute(&txn));
-                    *state = Some(txn);
-                }
+                Turn::Wait => {}
             }
+        }
+        self.history.take()
+    }
+}
+
+impl Database {
+    pub(super) fn new(recipe: &Recipe, isolation: Isolation) -> Self {
+        let mut scripts = SCRIPTS.into_iter();
+        let planted = scripts.find(|it| recipe.anomaly == Some(Anomaly::Planted(it.0)));
+        Self {
+            recipe: recipe.clone(),
+            isolation,
+            script: planted.map(|it| it.1),
+            scheduler: Scheduler::new(recipe.clients, recipe.operations),
+            rng: ChaCha8Rng::seed_from_u64(recipe.seed),
+            history: History::new(),
+            rows: 0,
+            begun: 0,
+            keys: (0..recipe.keys.max(1)).map(|_| Key::default()).collect(),
+            keys_in_use: (0..recipe.keys.max(1)).collect(),
+            clock: 0,
         }
     }
 
     fn emit(&mut self, process: u32, type_: Type, value: Value) {
-        let index = self.rows;
-        self.rows += 1;
-        (self.emit)(Op {
-            index,
-            time: index * 1_000,
+        self.history.push(&Op {
+            index: self.rows,
+            time: self.rows * 1_000,
             ..Op::new(process, type_, "txn", value)
         });
+        self.rows += 1;
     }
 
-    fn begin(&mut self, process: u32) -> Running {
-        let steps = (0..self.rng.random_range(self.plan.steps.clone()))
-            .map(|_| self.step())
-            .collect();
-        let txn = Running {
-            steps,
-            snapshot: self.clock,
-            completion: None,
-        };
-        let value = self.to_json(&txn.steps, |_| Value::Null);
+    fn begin(&mut self, process: u32) {
+        let length: usize = self.rng.random_range(3..=5);
+        let steps: Vec<Step> = (0..length).map(|_| self.step()).collect();
+        let value = self.to_json(&steps, |_| Value::Null);
         self.emit(process, Type::Invoke, value);
-        txn
+        let snapshot = self.clock;
+        self.scheduler.invoke(Running { steps, snapshot });
+        self.begun += 1;
+        if self.begun == self.recipe.operations.div_ceil(2)
+            && let Some(script) = self.script
+        {
+            self.play(script);
+        }
     }
 
     fn step(&mut self) -> Step {
         let at = self.rng.random_range(0..self.keys_in_use.len());
         let key = self.keys_in_use[at];
-        if self.rng.random_bool(self.plan.reads) {
+        if self.rng.random_bool(0.5) {
             return Step::Read(key);
         }
         self.keys[key].writes += 1;
         let value = self.keys[key].writes;
-        if value >= self.plan.writes_per_key {
+        if value >= WRITES_PER_KEY {
             self.keys_in_use[at] = self.keys.len();
             self.keys.push(Key::default());
         }
@@ -260,12 +180,12 @@ impl<E: FnMut(Op)> Simulation<'_, E> {
     fn execute(&mut self, txn: &Running) -> (Type, Value) {
         let invoked = self.to_json(&txn.steps, |_| Value::Null);
         let chance: f64 = self.rng.random();
-        if chance < self.plan.failed {
+        if chance < FAILED {
             return (Type::Fail, invoked);
         }
-        let unknown = chance < self.plan.failed + self.plan.unknown;
+        let unknown = chance < FAILED + self.recipe.unknown;
         let lost = unknown && self.rng.random_bool(0.5);
-        let snapshots = self.plan.database == Database::SnapshotIsolation;
+        let snapshots = self.isolation == Isolation::SnapshotIsolation;
         let at = if snapshots { txn.snapshot } else { self.clock };
         let changed = |step: &Step| match step {
             Step::Write(key, _) => self.keys[*key]
@@ -307,9 +227,9 @@ impl<E: FnMut(Op)> Simulation<'_, E> {
         let visible = versions.partition_point(|(_, commit)| *commit <= at);
         let visible = versions[..visible].iter().map(|(value, _)| *value);
         let mut values = visible.chain(own);
-        match self.plan.data {
-            Data::Lists => values.collect::<Vec<u64>>().into(),
-            Data::Registers => values.next_back().map_or(Value::Null, Value::from),
+        match self.recipe.object {
+            Object::ListAppend(_) => values.collect::<Vec<u64>>().into(),
+            _ => values.next_back().map_or(Value::Null, Value::from),
         }
     }
 
@@ -323,15 +243,14 @@ impl<E: FnMut(Op)> Simulation<'_, E> {
     }
 
     fn write_name(&self) -> &'static str {
-        if self.plan.data == Data::Lists {
-            "append"
-        } else {
-            "w"
+        match self.recipe.object {
+            Object::ListAppend(_) => "append",
+            _ => "w",
         }
     }
 
     /// Runs a script, see [`SCRIPTS`].
-    fn play(&mut self, script: &str, first_process: u32) {
+    fn play(&mut self, script: &str) {
         let mut begun: Vec<(u32, Value)> = Vec::new();
         for event in script.split(';').map(str::trim) {
             let (head, steps) = event.split_once(' ').unwrap_or((event, ""));
@@ -341,7 +260,7 @@ impl<E: FnMut(Op)> Simulation<'_, E> {
             let number: usize = number.parse().expect("a transaction's number");
             match &head[..1] {
                 "b" => {
-                    let process = first_process + process.parse::<u32>().expect("a process number");
+                    let process = process.parse::<u32>().expect("a process number");
                     let (invoked, completed) = self.scripted(steps);
                     self.emit(process, Type::Invoke, invoked);
                     begun.push((process, completed));
@@ -363,11 +282,11 @@ impl<E: FnMut(Op)> Simulation<'_, E> {
                 .split_whitespace()
                 .map(|v| v.parse().expect("a value"))
                 .collect();
-            match (&step[..1], self.plan.data) {
+            match (&step[..1], self.recipe.object) {
                 ("a", _) => json!([self.write_name(), key, values[0]]),
                 _ if !is_completed => json!(["r", key, null]),
-                (_, Data::Lists) => json!(["r", key, values]),
-                (_, Data::Registers) => json!(["r", key, values.last()]),
+                (_, Object::ListAppend(_)) => json!(["r", key, values]),
+                _ => json!(["r", key, values.last()]),
             }
         };
         let txn = |is_completed| {
