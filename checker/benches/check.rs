@@ -41,6 +41,7 @@ budget queue ops=20000 clients=30 unknown=0.05 values=5 ms=1000 mb=30
 budget kv ops=20000 clients=30 unknown=0.05 values=3 ms=1000 mb=30
 budget rw-register ops=1000000 keys=100 clients=30 ms=700 mb=150
 read register ops=500000 keys=1000 clients=100
+disk register ops=20000000 keys=10000 clients=100 mb=500
 disk register ops=100000000 keys=10000 clients=100 anomaly=stale-read
 peer register ops=1000000 keys=1000 clients=100
 peer register ops=1000000 keys=1000 clients=100 unknown=0";
@@ -169,26 +170,44 @@ impl Row<'_> {
         file
     }
 
+    /// Takes turns with the limit: reading and decoding the same file once, on one thread.
     fn disk(&self) -> String {
-        let (input, folder) = (&mut self.file(Format::Blocks), &std::env::temp_dir());
-        let mb = input.path().metadata().unwrap().len() / 1_000_000;
-        let source = Source {
-            input,
-            options: ReadOptions::default(),
-            renames: &[],
-            folder,
+        const REPEATED_OPS_MAX: usize = 20_000_000;
+        let (file, mut options) = (self.file(Format::Blocks), self.options());
+        if let Some(mb) = self.get::<u64>("mb") {
+            options.budget.memory_bytes = mb * 1_000_000;
+        }
+        let tasks = [Task {
+            options,
+            processes: None,
+        }];
+        let round = || {
+            let (mut input, started) = (file.reopen().unwrap(), Instant::now());
+            history::read_parts(&mut input, ReadOptions::default(), 0, &mut |_| Ok(())).unwrap();
+            let limit = started.elapsed().as_secs_f64();
+            let source = Source {
+                input: &mut file.reopen().unwrap(),
+                options: ReadOptions::default(),
+                renames: &[],
+                folder: &std::env::temp_dir(),
+            };
+            let report = check_source(source, &tasks).unwrap().remove(0);
+            let is_from_disk = report.notes.concat().contains("from disk");
+            assert!(is_from_disk, "the history fits in memory; lower mb=");
+            (report.figures.elapsed_ms / 1e3, limit, report.verdict)
         };
-        let report = &check_source(
-            source,
-            &[Task {
-                options: self.options(),
-                processes: None,
-            }],
-        )
-        .unwrap()[0];
-        let (verdict, seconds) = (report.verdict.name(), report.figures.elapsed_ms / 1e3);
+        let (rounds, method) = if self.recipe().operations > REPEATED_OPS_MAX {
+            ([round(); ROUNDS], "one round")
+        } else {
+            ([(); ROUNDS].map(|()| round()), "medians")
+        };
+        let (own, limit) = (median(rounds.map(|it| it.0)), median(rounds.map(|it| it.1)));
         format!(
-            "{verdict}, {seconds:.0} s, a file of {mb} MB, {} MB resident",
+            "{}, {own:.1} s, reading {limit:.1} s: {:.2} times as long ({method}), \
+             a file of {} MB, {} MB resident",
+            rounds[0].2.name(),
+            own / limit,
+            file.path().metadata().unwrap().len() / 1_000_000,
             peak_mb()
         )
     }
