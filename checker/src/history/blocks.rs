@@ -89,7 +89,7 @@ impl Block {
 
     /// Writes the block and empties it.
     pub(crate) fn flush(&mut self, output: &mut dyn io::Write) -> io::Result<()> {
-        let mut plain = Vec::new();
+        let mut plain = Vec::with_capacity(self.bytes() + self.columns.len() * size_of::<u64>());
         for column in &mut self.columns {
             put_bytes(&mut plain, column);
             column.clear();
@@ -165,6 +165,7 @@ pub(crate) fn read(input: &mut dyn Read, history: &mut History) -> Result<bool, 
 
 fn decode(frame: &[u8], history: &mut History) -> Option<()> {
     const OPS_MAX: usize = 1 << 20;
+    const PROCESS_SLOTS: usize = 256;
     let size = zstd::zstd_safe::get_frame_content_size(frame).ok()??;
     let plain = zstd::bulk::decompress(frame, BYTES_MAX.min(size as usize)).ok()?;
     let mut rest = Column(&plain);
@@ -188,12 +189,25 @@ fn decode(frame: &[u8], history: &mut History) -> Option<()> {
         return None;
     }
     let (mut index, mut time) = (0_u64, 0_u64);
+    // A completion repeats much of its invocation, and comparing is faster than interning.
+    let mut recent = vec![[Decoded::default(); 4]; PROCESS_SLOTS];
     for &bits in flags.0 {
         index = index.wrapping_add(indexes.number()?);
         time = time.wrapping_add(times.number()?);
         let process = u32::try_from(process.number()?).ok()?;
-        let f = history.function(str::from_utf8(f.bytes()?).ok()?)?;
-        let (key, value) = (key.value(history)?, value.value(history)?);
+        let name = f.bytes()?;
+        let known = history
+            .functions()
+            .iter()
+            .position(|it| it.as_bytes() == name);
+        let f = match known {
+            Some(number) => number as u16,
+            None => history.function(str::from_utf8(name).ok()?)?,
+        };
+        let [last_key, last_value, last_error, last_node] =
+            &mut recent[process as usize % PROCESS_SLOTS];
+        let key = key.value(history, last_key)?;
+        let value = value.value(history, last_value)?;
         let row = history.push_row(
             time,
             process,
@@ -204,11 +218,11 @@ fn decode(frame: &[u8], history: &mut History) -> Option<()> {
         );
         history.set_index(row, index);
         if bits & HAS_ERROR != 0 {
-            let error = error.value(history)?;
+            let error = error.value(history, last_error)?;
             history.set_error(row, error);
         }
         if bits & HAS_NODE != 0 {
-            let node = node.value(history)?;
+            let node = node.value(history, last_node)?;
             history.set_node(row, node);
         }
         if bits & HAS_REVISION != 0 {
@@ -219,6 +233,13 @@ fn decode(frame: &[u8], history: &mut History) -> Option<()> {
         }
     }
     Some(())
+}
+
+/// A value that was already interned.
+#[derive(Clone, Copy, Default)]
+struct Decoded<'a> {
+    json: &'a [u8],
+    id: ValueId,
 }
 
 /// The unread rest of a column.
@@ -243,16 +264,20 @@ impl<'a> Column<'a> {
         self.0.split_off(..length)
     }
 
-    fn value(&mut self, history: &mut History) -> Option<ValueId> {
+    fn value(&mut self, history: &mut History, last: &mut Decoded<'a>) -> Option<ValueId> {
         let values = history.values_mut();
         let json = match self.number()? {
             0 => return Some(ValueId::NULL),
             odd if odd % 2 == 1 => return Some(values.integer((odd / 2).cast_signed())),
             even => self.0.split_off(..even as usize / 2)?,
         };
-        let mut scanner = Scanner::new(json);
-        let id = scanner.value(values, &mut Vec::new());
-        let id = id.filter(|_| scanner.at_end().is_some());
-        id.or_else(|| Some(values.intern(&serde_json::from_slice(json).ok()?)))
+        if json != last.json {
+            let mut scanner = Scanner::new(json);
+            let id = scanner.value(values, &mut Vec::new());
+            let id = id.filter(|_| scanner.at_end().is_some());
+            let id = id.or_else(|| Some(values.intern(&serde_json::from_slice(json).ok()?)))?;
+            *last = Decoded { json, id };
+        }
+        Some(last.id)
     }
 }
