@@ -4,11 +4,17 @@
 //! is distributed over [`buckets`] on disk by the hash of each key. Keys are independent objects, so
 //! the history is valid if and only if each bucket is. A bucket that is still too large is
 //! distributed again. All operations on one key must fit in memory.
+//!
+//! One thread reads and routes the ops while another writes them. Then buckets are loaded in
+//! parallel, as many as fit in a quarter of the budget, and checked one after another.
 
 mod buckets;
+mod router;
+mod writer;
 
 use std::io::Read;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Instant;
 
 use serde_json::{Map, Value};
@@ -17,6 +23,8 @@ use crate::history::{History, Process, ReadError, ReadOptions, read_parts};
 use crate::options::Options;
 use crate::report::{Report, Verdict};
 use buckets::Buckets;
+use router::Router;
+use writer::Writer;
 
 /// A file to check.
 pub struct Source<'a> {
@@ -90,24 +98,42 @@ pub fn check_source(source: Source<'_>, tasks: &[Task<'_>]) -> Result<Vec<Report
         .map(Task::bytes_max)
         .max()
         .unwrap_or(usize::MAX);
-    let (mut all, mut notes) = (Vec::new(), Vec::new());
-    let mut dropped_field = None;
-    let input = source.input;
-    let whole = read_parts(input, source.options, bytes_max, &mut |mut part| {
-        while all.len() < tasks.len() {
-            all.push(Buckets::new(source.folder, bytes_max / tasks.len())?);
-        }
-        part.rename_functions(source.renames);
-        notes.extend_from_slice(part.notes());
-        if let Some(name) = part.ignored_fields().next() {
-            dropped_field = Some(name.to_owned());
-        }
-        let mut all = all.iter_mut().zip(tasks);
-        all.try_for_each(|(buckets, task)| buckets.add(&part, &|it| task.selects(it)))
-    })?;
-    let deadline = source.options.deadline;
-    if let Some(mut history) = whole {
-        history.rename_functions(source.renames);
+    let mut routers: Vec<Router> = tasks.iter().map(|_| Router::default()).collect();
+    let mut notes: Vec<String> = Vec::new();
+    let mut dropped_field: Option<String> = None;
+    let Source {
+        input,
+        options,
+        renames,
+        folder,
+    } = source;
+    let (all, whole) = std::thread::scope(|scope| {
+        let mut writer: Option<Writer<'_>> = None;
+        let whole = read_parts(input, options, bytes_max, &mut |mut part| {
+            let writer =
+                writer.get_or_insert_with(|| Writer::start(scope, folder, tasks.len(), bytes_max));
+            part.rename_functions(renames);
+            notes.extend_from_slice(part.notes());
+            if let Some(name) = part.ignored_fields().next() {
+                dropped_field = Some(name.to_owned());
+            }
+            let part = Arc::new(part);
+            for (number, router) in routers.iter_mut().enumerate() {
+                let rows = (0..part.len()).filter(|&row| {
+                    let process = part.row(row).process;
+                    process != Process::Nemesis && tasks[number].selects(process)
+                });
+                writer.add(number, &part, rows.map(|row| router.route(&part, row)))?;
+            }
+            Ok(())
+        });
+        (writer.map(Writer::finish), whole)
+    });
+    // An error of the writer comes first, because it also stops the reader.
+    let all = all.transpose()?.unwrap_or_default();
+    let deadline = options.deadline;
+    if let Some(mut history) = whole? {
+        history.rename_functions(renames);
         let check = |task: &Task| match task.processes {
             None => task.check(&history, deadline),
             Some(_) => task.check(&history.filtered(|op| task.selects(op.process)), deadline),
@@ -116,8 +142,8 @@ pub fn check_source(source: Source<'_>, tasks: &[Task<'_>]) -> Result<Vec<Report
     }
     notes.push("the history is large: it was checked key by key from disk".into());
     let mut reports = Vec::new();
-    for (buckets, task) in all.into_iter().zip(tasks) {
-        let mut report = check_buckets(buckets, task, deadline)?;
+    for ((buckets, router), task) in all.into_iter().zip(&routers).zip(tasks) {
+        let mut report = check_buckets(buckets, router, task, deadline)?;
         // The field may have the real key or answer, which a check in memory would notice.
         if let Some(name) = dropped_field
             .as_ref()
@@ -137,12 +163,13 @@ pub fn check_source(source: Source<'_>, tasks: &[Task<'_>]) -> Result<Vec<Report
 
 fn check_buckets(
     buckets: Buckets,
+    router: &Router,
     task: &Task,
     deadline: Option<Instant>,
 ) -> Result<Report, ReadError> {
     const OPS_PER_BUDGET: usize = 10_000_000;
     let Options { model, budget, .. } = task.options;
-    if let Some(problem) = buckets.problem() {
+    if let Some(problem) = router.problem() {
         let reason = format!(
             "the history is too large for the memory budget, and cannot be split by key: {problem}"
         );
@@ -159,9 +186,8 @@ fn check_buckets(
     };
     buckets.visit(budget.memory_bytes as usize, deadline, &mut |bucket| {
         let report = match bucket {
-            Ok(history) => {
-                let held = history.memory_bytes() as u64;
-                task.options.budget.memory_bytes = budget.memory_bytes.saturating_sub(held);
+            Ok((history, held)) => {
+                task.options.budget.memory_bytes = budget.memory_bytes.saturating_sub(held as u64);
                 task.check(&history, deadline)
             }
             Err(reason) => Report::unknown(model.name, reason),
