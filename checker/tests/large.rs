@@ -98,6 +98,10 @@ fn problems_across_buckets_are_detected() {
         (Verdict::Invalid, 2)
     );
     assert_unknown("add [1 1], move [2 1], read [1 nil]", |op| op, "move");
+    // Without an argument, an unknown operation affects only its own key.
+    let elsewhere = report("add [1 1], clear [2 nil], read [1 nil]", |op| op);
+    assert_eq!(elsewhere.verdict, Verdict::Invalid);
+    assert_unknown("add [1 1], clear [1 nil], read [1 nil]", |op| op, "clear");
     assert_unknown("add [1 1], clear, read [1 nil]", |op| op, "no key");
     assert_unknown(":invoke add [1 1], add [2 1]", |op| op, "still open");
     assert_unknown(&["add [1 1]"; 200].join(", "), |op| op, "key 1 exceed");
@@ -138,4 +142,25 @@ fn an_answer_in_an_unknown_field_is_not_a_violation() {
     let report = from_disk(&mut text.as_bytes(), Options::default(), 20_000);
     assert_eq!(report.verdict, Verdict::Unknown);
     assert!(report.reason.unwrap().contains("`result`"));
+}
+
+#[test]
+fn a_stray_field_does_not_hide_a_violation() {
+    let lines = (0..200).flat_map(|key| {
+        let ops = [
+            ("invoke", "write", Some(1)),
+            ("ok", "write", Some(1)),
+            ("invoke", "read", None),
+            ("ok", "read", Some(2)),
+        ];
+        ops.map(|(type_, f, value)| {
+            let op = serde_json::json!({
+                "process": 0, "type": type_, "f": f, "key": key, "value": value, "rack": 1
+            });
+            op.to_string() + "\n"
+        })
+    });
+    let text: String = lines.collect();
+    let report = from_disk(&mut text.as_bytes(), Options::default(), 20_000);
+    assert_eq!(report.verdict, Verdict::Invalid);
 }

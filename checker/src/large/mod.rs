@@ -19,8 +19,8 @@ use std::time::Instant;
 
 use serde_json::{Map, Value};
 
-use crate::history::{History, Process, ReadError, ReadOptions, read_parts};
-use crate::options::Options;
+use crate::history::{History, Process, ReadError, ReadOptions, Type, read_parts};
+use crate::options::{Model, Options};
 use crate::report::{Report, Verdict};
 use buckets::Buckets;
 use router::Router;
@@ -143,17 +143,7 @@ pub fn check_source(source: Source<'_>, tasks: &[Task<'_>]) -> Result<Vec<Report
     notes.push("the history is large: it was checked key by key from disk".into());
     let mut reports = Vec::new();
     for ((buckets, router), task) in all.into_iter().zip(&routers).zip(tasks) {
-        let mut report = check_buckets(buckets, router, task, deadline)?;
-        // The field may have the real key or answer, which a check in memory would notice.
-        if let Some(name) = dropped_field
-            .as_ref()
-            .filter(|_| report.verdict == Verdict::Invalid)
-        {
-            report = report.without_verdict(format!(
-                "the history is invalid if its field `{name}` does not matter, which a check from disk \
-                 cannot tell; remove the field, or raise the memory budget"
-            ));
-        }
+        let mut report = check_buckets(buckets, router, task, deadline, dropped_field.as_deref())?;
         report.notes.extend_from_slice(&notes);
         report.figures.elapsed_ms = started.elapsed().as_secs_f64() * 1e3;
         reports.push(report);
@@ -166,6 +156,7 @@ fn check_buckets(
     router: &Router,
     task: &Task,
     deadline: Option<Instant>,
+    dropped_field: Option<&str>,
 ) -> Result<Report, ReadError> {
     const OPS_PER_BUDGET: usize = 10_000_000;
     let Options { model, budget, .. } = task.options;
@@ -184,11 +175,18 @@ fn check_buckets(
         options: task.options.clone(),
         processes: None,
     };
+    let mut crosses_keys: Option<String> = None;
+    let mut doubtful_field = dropped_field;
     buckets.visit(budget.memory_bytes as usize, deadline, &mut |bucket| {
         let report = match bucket {
             Ok((history, held)) => {
                 task.options.budget.memory_bytes = budget.memory_bytes.saturating_sub(held as u64);
-                task.check(&history, deadline)
+                let report = task.check(&history, deadline);
+                if crosses_keys.is_none() {
+                    crosses_keys = unknown_with_argument(&model, &history, &report);
+                }
+                doubtful_field = doubtful_field.filter(|_| !has_key_and_answer(&model, &history));
+                report
             }
             Err(reason) => Report::unknown(model.name, reason),
         };
@@ -196,16 +194,47 @@ fn check_buckets(
         task.options.explain &= report.verdict != Verdict::Invalid;
         merge(&mut total, report);
     })?;
-    // An unknown operation may have changed a key in another bucket.
     if let Some(unknown) = total
         .not_understood
         .iter()
-        .find(|it| !model.understands(&it.f))
+        .find(|it| Some(&it.f) == crosses_keys.as_ref())
     {
         let reason = format!("the model {model} does not understand {unknown}");
         return Ok(total.without_verdict(reason));
     }
+    if let Some(name) = doubtful_field.filter(|_| total.verdict == Verdict::Invalid) {
+        return Ok(total.without_verdict(format!(
+            "the history is invalid if its field `{name}` does not matter, which a check from disk \
+             cannot tell; remove the field, or raise the memory budget"
+        )));
+    }
     Ok(total)
+}
+
+/// The name of an unknown operation with an argument, which may name a key in another bucket.
+fn unknown_with_argument(model: &Model, history: &History, report: &Report) -> Option<String> {
+    let has_argument = |f: &str| {
+        let mut ops = history.rows();
+        ops.any(|op| op.type_ == Type::Invoke && op.f == f && !op.value.is_null())
+    };
+    let mut others = report.not_understood.iter();
+    let found = others.find(|it| !model.understands(&it.f) && has_argument(&it.f));
+    found.map(|it| it.f.clone())
+}
+
+/// True if an operation has read a value from a key. Otherwise the real keys or answers may be in
+/// an unknown field, which buckets do not keep.
+fn has_key_and_answer(model: &Model, history: &History) -> bool {
+    let mut completions = history.rows().filter(|op| op.type_ == Type::Ok);
+    history.rows().any(|op| !op.key.is_null())
+        && completions.any(|op| {
+            let Some(operation) = model.operation(op.f).filter(|it| it.answer.has_data()) else {
+                return false;
+            };
+            let answer = history.values().value(op.value);
+            let data = operation.answer.read(&answer);
+            data.iter().any(|datum| !datum.is_null())
+        })
 }
 
 /// Adds the report on other keys. The first one with the worst verdict gives the explanation.
