@@ -36,6 +36,7 @@ mod integer;
 mod large;
 mod linearizability;
 pub mod models;
+mod narrowing;
 mod objects;
 mod options;
 mod parallel;
@@ -49,7 +50,7 @@ pub mod transactions;
 pub use budget::Budget;
 pub use large::{Source, Task, check_source};
 pub use objects::{Effect, Observed, Specification};
-pub use options::{Model, Options};
+pub use options::{Model, Options, Uncertainty};
 pub use report::{Anomaly, Figures, KeyReport, NotUnderstood, Report, Verdict};
 
 use history::History;
@@ -67,12 +68,12 @@ use history::History;
 /// ```
 pub fn check(history: &History, options: &Options) -> Report {
     timed(history, options.threads, || {
-        options.model.check(history, options)
+        narrowing::check(history, options)
     })
 }
 
-/// Checks that a history is linearizable with respect to a specification of your own. The model and
-/// the initial value in the options are ignored.
+/// Checks that a history is linearizable with respect to a specification of your own. The model,
+/// the initial value and the uncertainty in the options are ignored.
 pub fn check_with<M: Specification>(model: &M, history: &History, options: &Options) -> Report {
     timed(history, options.threads, || {
         let report = linearizability::check_objects(model, history, options);

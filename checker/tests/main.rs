@@ -7,6 +7,7 @@ mod foreign_operations;
 mod formats;
 mod generated_transactions;
 mod large;
+mod narrowing;
 mod objects;
 mod prefixes;
 mod random;

@@ -39,6 +39,18 @@ pub struct Options {
     pub transactions: Expect,
     /// The rules for bank accounts.
     pub bank: Bank,
+    /// The uncertainty of the recorded times. By default, the order of the ops is exact.
+    pub uncertainty: Option<Uncertainty>,
+}
+
+/// How much later than recorded an invocation may have been, and how much earlier a completion.
+/// The verdict is unknown if this may hide a violation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Uncertainty {
+    /// The bound for the ops of each second of recorded time, from 0 on.
+    pub by_second_ns: Vec<u64>,
+    /// How to get a tighter bound. Appended to the reason of such an unknown verdict.
+    pub advice: &'static str,
 }
 
 /// The requirements for transactions.
@@ -95,6 +107,7 @@ impl Options {
             certify: false,
             transactions: Expect::default(),
             bank: Bank::default(),
+            uncertainty: None,
         }
     }
 }
