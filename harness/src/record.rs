@@ -70,6 +70,10 @@ pub struct Part {
     /// The reason why its history proves nothing about the system, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unreliable: Option<String>,
+    /// The clock uncertainty in each second of the history; empty until the run has ended. None if
+    /// the recorded order alone decides.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uncertainty_ns: Option<Vec<u64>>,
 }
 
 impl Part {

@@ -73,8 +73,8 @@ pub struct Counts {
     recovered_ns: Vec<Option<u64>>,
     /// How often a client program ended and had to be restarted.
     pub client_ends: u64,
-    /// The largest uncertainty of a time that a client host has recorded.
-    pub clock_uncertainty: Option<Duration>,
+    /// The largest uncertainty of a time that a client host has recorded, for each second.
+    pub clock_uncertainty_ns: Vec<u64>,
     /// Outcomes by period, index of the workload, and function.
     outcomes: BTreeMap<(Period, usize, String), Outcomes>,
     /// For each workload and key with a final read: true if one succeeded.
@@ -193,9 +193,13 @@ impl Tally {
         ends > CLIENT_ENDS_MAX && ends * OPERATIONS_PER_CLIENT_END > counts.total().total()
     }
 
-    pub fn note_clock_uncertainty(&self, uncertainty: Duration) {
-        let largest = &mut self.lock().clock_uncertainty;
-        *largest = Some(uncertainty).max(*largest);
+    pub fn note_clock_uncertainty(&self, time_ns: u64, uncertainty_ns: u64) {
+        let second = (time_ns / 1_000_000_000) as usize;
+        let bounds = &mut self.lock().clock_uncertainty_ns;
+        if bounds.len() <= second {
+            bounds.resize(second + 1, 0);
+        }
+        bounds[second] = bounds[second].max(uncertainty_ns);
     }
 
     /// Ends the measurement of outages: one may last until now.

@@ -178,7 +178,8 @@ impl Check {
             .map(|part| judge::task(part, recorded));
         let mut tasks = tasks.collect::<Result<Vec<_>, _>>()?;
         if tasks.is_empty() {
-            let options = Options::new(self.model.unwrap_or(models::register::MODEL));
+            let mut options = Options::new(self.model.unwrap_or(models::register::MODEL));
+            options.uncertainty = recorded.first().and_then(judge::uncertainty);
             tasks.push(Task {
                 options,
                 processes: None,

@@ -29,7 +29,8 @@ pub struct Expect {
     /// The maximum share of operations that end as `fail`, as `info`, or with a named error.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub errors: BTreeMap<String, Share>,
-    /// The maximum uncertainty of the times that `client_hosts` record. Defaults to 10 ms.
+    /// Accepts this much uncertainty in the times that `client_hosts` record, although it may hide
+    /// a violation. By default, the verdict is unknown if it may.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub clock_uncertainty: Option<Span>,
     /// If a node crashes, the run is invalid.
@@ -44,7 +45,7 @@ impl Expect {
         Expect {
             available: self.available.clone(),
             crashes: self.crashes.clone(),
-            // The default may be stricter.
+            // The default is stricter.
             clock_uncertainty: self.clock_uncertainty,
             ..Expect::default()
         }

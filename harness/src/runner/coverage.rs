@@ -11,8 +11,6 @@ use crate::playbook::Loaded;
 use crate::tally::{Counts, Outcomes, Period, Tally};
 use crate::verdict::{Coverage, FaultRecord};
 
-const CLOCK_UNCERTAINTY_MAX: Span = Span(Duration::from_millis(10));
-
 /// The outcome of every goal. Some goals need not be in the playbook: every kind of operation must
 /// succeed once, and every entry under `faults` must be installed once.
 pub(super) fn measure(loaded: &Loaded, tally: &Tally, faults: &[FaultRecord]) -> Vec<Coverage> {
@@ -84,8 +82,10 @@ pub(super) fn measure(loaded: &Loaded, tally: &Tally, faults: &[FaultRecord]) ->
         let got = Some(counts.longest_outage());
         all.push(within("longest time without success", wanted, got, line));
     }
-    if let Some(got) = counts.clock_uncertainty {
-        let wanted = expect.clock_uncertainty.unwrap_or(CLOCK_UNCERTAINTY_MAX);
+    if let Some(wanted) = expect.clock_uncertainty
+        && let Some(&got) = counts.clock_uncertainty_ns.iter().max()
+    {
+        let got = Duration::from_nanos(got);
         let line = line(&["clock_uncertainty".into()]);
         all.push(Coverage {
             got: json!(format!("{got:.1?}")),

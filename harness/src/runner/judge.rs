@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 use ordeal_checker::history::{self, ReadOptions};
-use ordeal_checker::{Options, Report, Source, Task, Verdict, check_source};
+use ordeal_checker::{Options, Report, Source, Task, Uncertainty, Verdict, check_source};
 
 use crate::record::Part;
 use crate::verdict::Property;
@@ -80,12 +80,22 @@ fn doubt_durability(mut report: Report) -> Report {
     report
 }
 
+/// The clock uncertainty that a valid verdict must allow for.
+pub(crate) fn uncertainty(part: &Part) -> Option<Uncertainty> {
+    Some(Uncertainty {
+        by_second_ns: part.uncertainty_ns.clone()?,
+        advice: "a tighter bound needs faster round trips: run `ordeal` closer to the client hosts, \
+                 or use only one; to accept the uncertainty, set `expect.clock_uncertainty`",
+    })
+}
+
 /// The check of one of the workloads of a run.
 pub(crate) fn task<'a>(part: &'a Part, all: &[Part]) -> Result<Task<'a>, String> {
     let mut task = Task {
         options: options(part)?,
         processes: None,
     };
+    task.options.uncertainty = uncertainty(part);
     if all.len() > 1 {
         task.processes = Some(Box::new(|process| part.has(process)));
     }
@@ -106,6 +116,31 @@ mod tests {
         });
         let properties = judge(run.path(), &[serde_json::from_value(part).unwrap()]).unwrap();
         properties[0].verdict
+    }
+
+    #[test]
+    fn a_read_that_may_be_stale_does_not_pass_unless_the_uncertainty_is_accepted() {
+        let text = r#"{"time":100,"process":0,"type":"invoke","f":"write","value":1}
+{"time":190,"process":1,"type":"invoke","f":"read","value":null}
+{"time":200,"process":0,"type":"ok","f":"write","value":1}
+{"time":300,"process":1,"type":"ok","f":"read","value":null}
+"#;
+        let run = tempfile::tempdir().unwrap();
+        std::fs::write(run.path().join("history.jsonl"), text).unwrap();
+        for (bounds, expected) in [
+            (json!(null), Verdict::Valid),
+            (json!([4]), Verdict::Valid),
+            (json!([6]), Verdict::Unknown),
+        ] {
+            let part = json!({
+                "kind": "register", "model": "register", "uncertainty_ns": bounds,
+                "first": 0, "clients": 2, "all": 2,
+            });
+            let properties = judge(run.path(), &[serde_json::from_value(part).unwrap()]).unwrap();
+            assert_eq!(properties[0].verdict, expected, "{bounds}");
+            let has_advice = properties[0].reason.contains("expect.clock_uncertainty");
+            assert_eq!(has_advice, expected == Verdict::Unknown);
+        }
     }
 
     #[test]

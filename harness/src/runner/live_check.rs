@@ -159,6 +159,7 @@ mod tests {
             clients: 2,
             all: 2,
             unreliable: None,
+            uncertainty_ns: None,
         };
         let ending = Ending::default();
         let _live_check = LiveCheck::start(path, vec![part], ending.clone()).unwrap();

@@ -157,13 +157,16 @@ pub async fn run(context: RunContext<'_>) -> Result<(RunRecord, Results)> {
     };
     for part in &mut record.parts {
         part.unreliable = unreliable.map(str::to_owned);
+        if let Some(bounds) = &mut part.uncertainty_ns {
+            *bounds = tally.counts().clock_uncertainty_ns;
+        }
     }
     outcome.collect(folder.write_json("run.json", &record));
 
     let path = folder.path().to_owned();
     let properties = if segments::exists(&path) && unreliable.is_none() {
         context.progress.phase("check");
-        let parts = plan.parts();
+        let parts = record.parts.clone();
         let judging = tokio::task::spawn_blocking(move || judge::judge(&path, &parts));
         let judged = judging.await.context("the check panicked");
         let mut properties = outcome.collect(judged.flatten()).unwrap_or_default();

@@ -51,6 +51,32 @@ fn clients_on_several_hosts_pass_a_sound_cluster_and_catch_a_broken_one() {
 }
 
 #[test]
+fn without_a_tolerance_only_several_hosts_can_leave_the_verdict_open() {
+    let Some(scene) = Scene::new("narrowed", 5) else {
+        return;
+    };
+    let file = playbook(&scene);
+    let text = std::fs::read_to_string(&file).expect("read");
+    let text = text.replace("expect: {clock_uncertainty: 1s}\n", "");
+    std::fs::write(&file, &text).expect("written");
+    let code = scene.run(&file, &[]).status.code();
+    let reason = scene.results()["properties"][0]["reason"].to_string();
+    let is_open = reason.contains("expect.clock_uncertainty");
+    assert_eq!(code, Some(if is_open { 2 } else { 0 }), "{reason}");
+    assert!(
+        reason.contains("narrowed") || reason.contains("shorter") || !is_open,
+        "{reason}"
+    );
+    for verb in ["check", "recheck"] {
+        let again = scene.command(&[verb, "latest"]).output().expect("it runs");
+        assert_eq!(again.status.code(), code, "{verb}");
+    }
+
+    std::fs::write(&file, text.replace("[c1, c2]", "[c1]")).expect("written");
+    assert_eq!(scene.run(&file, &[]).status.code(), Some(0));
+}
+
+#[test]
 fn a_lost_client_host_leaves_a_consistent_history() {
     let Some(scene) = Scene::new("lost-client-host", 5) else {
         return;

@@ -16,7 +16,11 @@
 //! contains the real one, and the intervals of a process do not overlap. A client with an exact clock
 //! and a slower network could have recorded the same history. Hence a violation in it is real, under
 //! any model. Conversely, if one operation ended at least twice the uncertainty before another began,
-//! the history has them in that order.
+//! the history has them in that order. To rule out violations among closer operations, the checker
+//! is given the [`Uncertainty`](ordeal_checker::Uncertainty), and narrows the intervals by it.
+//!
+//! A single host can record completions at `earliest` too, without a wait. That bound never
+//! decreases, so the history has the exact order.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! The clients of a run. They run in this process, or on the playbook's `client_hosts`.
 //!
 //! Client hosts send their operations over SSH, and the recorder merges them by time. [`clock`] explains
-//! why the result can be checked like a history that one machine has recorded.
+//! what the result proves, although their clocks differ.
 
 mod clock;
 pub(super) mod local;

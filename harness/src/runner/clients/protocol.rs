@@ -4,8 +4,6 @@
 //! workloads and the final reads. In each, the host asks for the time again and again, reports its
 //! operations, and ends with [`Event::Done`]. The host exits when its input is closed.
 
-use std::time::Duration;
-
 use ordeal_system::{ClientFailure, Node};
 use serde::{Deserialize, Serialize};
 
@@ -32,13 +30,18 @@ pub(super) enum Event<L> {
     AskTime {
         watermark_ns: u64,
     },
-    /// Has the earliest possible time of the invocation, in nanoseconds.
-    Invoked(u64, L),
-    /// Has the latest possible time of the completion.
-    Completed(u64, L, Measurement),
+    /// Has the earliest possible time of the invocation.
+    Invoked(Timestamp, L),
+    /// Has the latest possible time of the completion, if intervals are widened.
+    Completed(Timestamp, L, Measurement),
     Failed(ClientFailure),
-    /// Has the largest uncertainty of any line's time.
-    Done(Duration),
+    Done,
+}
+
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(super) struct Timestamp {
+    pub(super) time_ns: u64,
+    pub(super) uncertainty_ns: u64,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

@@ -13,7 +13,7 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::protocol::{Assignment, Event, FOLDER, Tick};
+use super::protocol::{Assignment, Event, FOLDER, Tick, Timestamp};
 use crate::interpreter::{Recording, Sink};
 use crate::playbook::bundle::Bundle;
 use crate::recorder::Line;
@@ -101,6 +101,12 @@ impl ClientHost {
 
     async fn record(&mut self, recording: &Recording, stop: &watch::Receiver<bool>) -> Result<()> {
         let recorder = &recording.recorder;
+        let insert = |at: Timestamp, op: &Op| {
+            recording
+                .tally
+                .note_clock_uncertainty(at.time_ns, at.uncertainty_ns);
+            recorder.insert(at.time_ns, Line::from(op));
+        };
         loop {
             match self.receive(SILENCE_MAX).await? {
                 Event::Ready => {}
@@ -113,18 +119,15 @@ impl ClientHost {
                     .await;
                     recorder.advance(self.index, watermark_ns);
                 }
-                Event::Invoked(time_ns, op) => recorder.insert(time_ns, Line::from(&op)),
-                Event::Completed(time_ns, op, measurement) => {
-                    recorder.insert(time_ns, Line::from(&op));
-                    recording.count(time_ns, Line::from(&op), measurement);
+                Event::Invoked(at, op) => insert(at, &op),
+                Event::Completed(at, op, measurement) => {
+                    insert(at, &op);
+                    recording.count(at.time_ns, Line::from(&op), measurement);
                 }
                 Event::Failed(failure) => {
                     recording.fail(failure.map(|why| format!("client host {}: {why}", self.name)));
                 }
-                Event::Done(uncertainty) => {
-                    recording.tally.note_clock_uncertainty(uncertainty);
-                    return Ok(());
-                }
+                Event::Done => return Ok(()),
             }
         }
     }

@@ -14,7 +14,7 @@ use tokio::sync::watch;
 
 use super::clock::{Clock, RoundTrip};
 use super::local;
-use super::protocol::{Assignment, Event, FOLDER, Tick};
+use super::protocol::{Assignment, Event, FOLDER, Tick, Timestamp};
 use crate::interpreter::{Measurement, Sink, run_workers};
 use crate::playbook;
 use crate::recorder::Line;
@@ -38,7 +38,7 @@ pub fn serve_as_worker(runtime: &Runtime) -> Result<()> {
     plan.system.prepare_clients(&|_| ())?;
     let workers = runtime.block_on(local::start(&plan, assignment.host, &folder.join("logs")))?;
 
-    let link = Arc::new(Link::new());
+    let link = Arc::new(Link::new(plan.widens_intervals()));
     link.lock().send(&Event::Ready);
     let workers = link.round(
         runtime,
@@ -61,6 +61,7 @@ struct Link {
     /// Times are read under this lock, so that no line is sent after a later watermark.
     state: Mutex<State>,
     stop: watch::Sender<bool>,
+    widens_intervals: bool,
 }
 
 #[derive(Debug)]
@@ -69,20 +70,19 @@ struct State {
     output: BufWriter<Stdout>,
     /// None before the first round trip.
     clock: Option<Clock>,
-    uncertainty_max: Duration,
 }
 
 impl Link {
-    fn new() -> Link {
+    fn new(widens_intervals: bool) -> Link {
         let state = State {
             start: Instant::now(),
             output: BufWriter::with_capacity(64 << 10, io::stdout()),
             clock: None,
-            uncertainty_max: Duration::ZERO,
         };
         Link {
             state: Mutex::new(state),
             stop: watch::Sender::new(false),
+            widens_intervals,
         }
     }
 
@@ -108,8 +108,7 @@ impl Link {
         // Notices a jump of the clock during the last operations.
         self.tick()?;
         let mut state = self.lock();
-        let done = Event::Done(state.uncertainty_max);
-        state.send(&done);
+        state.send(&Event::Done);
         state.output.flush()?;
         Ok(result)
     }
@@ -148,15 +147,18 @@ impl State {
         Ok(sent)
     }
 
-    /// The clock and the local time, for a line of the history.
-    fn read_clock(&mut self) -> (&Clock, u64) {
+    /// The earliest possible time, and the wait until the latest has passed.
+    fn read_clock(&self) -> (Timestamp, Duration) {
         let now = self.now();
         let clock = self
             .clock
             .as_ref()
             .expect("a round begins with round trips");
-        self.uncertainty_max = self.uncertainty_max.max(clock.uncertainty(now));
-        (clock, now)
+        let at = Timestamp {
+            time_ns: clock.earliest(now),
+            uncertainty_ns: clock.uncertainty(now).as_nanos() as u64,
+        };
+        (at, clock.wait(now))
     }
 
     fn send(&mut self, event: &Event<Line<'_>>) {
@@ -169,17 +171,20 @@ impl State {
 impl Sink for Link {
     fn invoke(&self, line: Line<'_>) -> u64 {
         let mut state = self.lock();
-        let (clock, now) = state.read_clock();
-        let time_ns = clock.earliest(now);
-        state.send(&Event::Invoked(time_ns, line));
-        time_ns
+        let (at, _) = state.read_clock();
+        state.send(&Event::Invoked(at, line));
+        at.time_ns
     }
 
     fn complete(&self, line: Line<'_>, measurement: Measurement) -> Duration {
         let mut state = self.lock();
-        let (clock, now) = state.read_clock();
-        let (time_ns, wait) = (clock.latest(now), clock.wait(now));
-        state.send(&Event::Completed(time_ns, line, measurement));
+        let (mut at, mut wait) = state.read_clock();
+        if self.widens_intervals {
+            at.time_ns += at.uncertainty_ns;
+        } else {
+            wait = Duration::ZERO;
+        }
+        state.send(&Event::Completed(at, line, measurement));
         wait
     }
 

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
+use ordeal_checker::models::fenced_lock;
 use ordeal_control::cluster::{Cluster, Kind};
 use ordeal_control::digest::sha256;
 use ordeal_control::secrets;
@@ -373,6 +374,8 @@ impl Plan {
     /// How to check the history, workload by workload.
     pub(super) fn parts(&self) -> Vec<Part> {
         let level = |name: &str| name.parse().expect("checked when loaded");
+        let is_tolerated = self.loaded.playbook.expect.clock_uncertainty.is_some();
+        let must_narrow = self.widens_intervals() && !is_tolerated;
         let planned = self.loads().into_iter().map(|planned| Part {
             kind: planned.load.kind.name().into(),
             model: planned.load.model().parse().expect("checked when loaded"),
@@ -381,8 +384,21 @@ impl Plan {
             clients: planned.clients,
             all: planned.all_clients,
             unreliable: None,
+            uncertainty_ns: must_narrow.then(Vec::new),
         });
         planned.collect()
+    }
+
+    /// True if the recorded intervals include the clock uncertainty. A single client host knows the
+    /// exact order of its operations, which is enough unless the durations of leases are checked.
+    pub(super) fn widens_intervals(&self) -> bool {
+        let playbook = &self.loaded.playbook;
+        let has_leases = |load: &Load| load.model() == fenced_lock::MODEL.name;
+        match playbook.client_hosts.len() {
+            0 => false,
+            1 => playbook.workloads.iter().any(has_leases),
+            _ => true,
+        }
     }
 }
 
