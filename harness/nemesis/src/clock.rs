@@ -13,7 +13,7 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Action, FaultKind, NemesisError, Plan, Target, View};
+use super::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
 
 const COMMAND: &str = "clock";
 
@@ -57,6 +57,18 @@ impl Clock {
 }
 
 impl FaultKind for Clock {
+    fn excuse() -> Excuse {
+        Excuse::ExitWhileActive
+    }
+
+    fn keeps_synced_data(&self) -> bool {
+        true
+    }
+
+    fn escapes_containers(&self) -> bool {
+        true
+    }
+
     fn target(&self) -> Option<&Target> {
         Some(&self.on)
     }

@@ -12,7 +12,7 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{self, Deserializer, MapAccess, Visitor};
 use serde::{Deserialize, Serialize};
 
-use super::{Action, FaultKind, NemesisError, Plan, Target, View};
+use super::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
 
 /// Runs a command as root, and another one to undo it. Either the name of a fault of the system
 /// file, or a map.
@@ -68,6 +68,10 @@ impl Command {
 }
 
 impl FaultKind for Command {
+    fn excuse() -> Excuse {
+        Excuse::CrashWhileActive
+    }
+
     fn target(&self) -> Option<&Target> {
         self.0.on.as_ref()
     }

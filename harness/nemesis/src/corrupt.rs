@@ -7,7 +7,7 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{FaultKind, NemesisError, Plan, Target, View, netem};
+use super::{Excuse, FaultKind, NemesisError, Plan, Target, View, netem};
 
 /// Flips a bit in some packets from a node to the other nodes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -21,6 +21,10 @@ pub struct Corrupt {
 }
 
 impl FaultKind for Corrupt {
+    fn excuse() -> Excuse {
+        Excuse::Nothing
+    }
+
     fn target(&self) -> Option<&Target> {
         Some(&self.on)
     }

@@ -13,7 +13,7 @@ use rand::{Rng, RngExt};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Action, FaultKind, NemesisError, Plan, Target, View};
+use super::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
 
 /// Kills the daemon and damages one of its files, as a failing disk does.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -59,11 +59,6 @@ fn default_age() -> Span {
 }
 
 impl Damage {
-    /// True if the daemon keeps running for a while as the fault is installed.
-    pub fn rolls_back(&self) -> bool {
-        self.how == DamageKind::Rollback
-    }
-
     /// Damage is never repaired, so the files must be in one of the system's data folders.
     fn check_confined(&self, data: &[String]) -> Result<(), String> {
         let files = Path::new(&self.files);
@@ -80,6 +75,14 @@ impl Damage {
 }
 
 impl FaultKind for Damage {
+    fn excuse() -> Excuse {
+        Excuse::Crash
+    }
+
+    fn works_when_frozen(&self) -> bool {
+        self.how != DamageKind::Rollback
+    }
+
     fn target(&self) -> Option<&Target> {
         Some(&self.on)
     }

@@ -10,7 +10,7 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Action, FaultKind, NemesisError, Plan, Target, View};
+use super::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
 
 /// Makes the disk of a node slow, or makes its calls fail. At least one option is needed besides
 /// `on`.
@@ -64,6 +64,10 @@ impl Disk {
 }
 
 impl FaultKind for Disk {
+    fn excuse() -> Excuse {
+        Excuse::Crash
+    }
+
     fn target(&self) -> Option<&Target> {
         Some(&self.on)
     }

@@ -5,7 +5,7 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{FaultKind, NemesisError, Plan, Target, View, netem};
+use super::{Excuse, FaultKind, NemesisError, Plan, Target, View, netem};
 
 /// Sends some packets from a node to the other nodes twice.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -19,6 +19,10 @@ pub struct Duplicate {
 }
 
 impl FaultKind for Duplicate {
+    fn excuse() -> Excuse {
+        Excuse::Nothing
+    }
+
     fn target(&self) -> Option<&Target> {
         Some(&self.on)
     }

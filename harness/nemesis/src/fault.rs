@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::kill::Kill;
 use super::partition::{Partition, Shape};
 use super::pause::Pause;
-use super::{FaultKind, Target};
+use super::{Excuse, FaultKind, Target};
 
 macro_rules! faults {
     ($($name:tt => $module:ident::$Kind:ident,)*) => {
@@ -25,6 +25,22 @@ macro_rules! faults {
             /// One of [`Self::KINDS`].
             pub fn kind(&self) -> &'static str {
                 match self { $(Self::$Kind(_) => $name,)* }
+            }
+
+            /// What a kind of fault excuses. Any other name stands for an operator's action.
+            pub fn excuse(kind: &str) -> Excuse {
+                match kind {
+                    $($name => super::$module::$Kind::excuse(),)*
+                    _ => Excuse::Crash,
+                }
+            }
+
+            /// True if a kind of fault only works in a run.
+            pub fn needs_run(kind: &str) -> bool {
+                match kind {
+                    $($name => super::$module::$Kind::needs_run(),)*
+                    _ => false,
+                }
             }
 
             pub(super) fn as_kind(&self) -> &dyn FaultKind {
@@ -81,37 +97,24 @@ impl Fault {
         ]
     }
 
-    /// True if a correct daemon may end because of a fault of this kind, now or later: because it
-    /// cannot write, because its data are damaged, or because it is no longer a member. Also true for
-    /// whatever an operator does.
-    pub fn may_end_daemon(kind: &str) -> bool {
-        let survivable = [
-            "kill",
-            "stop",
-            "pause",
-            "restart",
-            "upgrade",
-            "slow",
-            "busy",
-            "partition",
-            "loss",
-            "delay",
-            "reorder",
-            "duplicate",
-            "rate",
-            "corrupt",
-            "message",
-        ];
-        !survivable.contains(&kind)
-    }
-
     /// True if the fault certainly leaves intact what a node has synced to its disk.
     pub fn keeps_synced_data(&self) -> bool {
-        !Self::may_end_daemon(self.kind())
-            || matches!(
-                self.kind(),
-                "power-cut" | "full-disk" | "membership" | "memory" | "clock"
-            )
+        Self::excuse(self.kind()) == Excuse::Nothing || self.as_kind().keeps_synced_data()
+    }
+
+    /// True if the fault has no lasting effect that could be healed.
+    pub fn is_instant(&self) -> bool {
+        self.as_kind().is_instant()
+    }
+
+    /// True if other faults may start and end while this one is being installed.
+    pub fn installs_in_background(&self) -> bool {
+        self.as_kind().installs_in_background()
+    }
+
+    /// True if the fault may add or remove members.
+    pub fn changes_members(&self) -> bool {
+        self.as_kind().changes_members()
     }
 
     /// Fills in omitted options from a system's file.
@@ -159,12 +162,7 @@ impl Fault {
                 "the system `{name}` does not define how to find the leader; add `leader:` to its file"
             ));
         }
-        if let Self::Upgrade(upgrade) = self
-            && let Err(why) = system.with(&upgrade.with)
-        {
-            return Some(why);
-        }
-        let needs_members = kind.needs_members() && !matches!(self, Self::Membership(_));
+        let needs_members = kind.target() == Some(&Target::Learners);
         (needs_members && system.definition.members.is_none()).then(|| {
             format!("the system `{name}` does not define its members; add `members:` to its file")
         })
@@ -193,12 +191,7 @@ impl Fault {
     /// True if the daemon stays frozen from its `after` event until the fault is installed. Other
     /// faults need a daemon that responds.
     pub fn freezes_at_event(&self) -> bool {
-        let works_when_frozen = match self {
-            Self::Damage(damage) => !damage.rolls_back(),
-            Self::Kill(_) | Self::Pause(_) | Self::Partition(_) => true,
-            other => other.layer().is_some(),
-        };
-        works_when_frozen && self.targets_there()
+        self.as_kind().works_when_frozen() && self.targets_there()
     }
 }
 

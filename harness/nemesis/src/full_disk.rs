@@ -10,7 +10,7 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Action, FaultKind, NemesisError, Plan, Target, View};
+use super::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
 
 /// Fills the disk that contains the data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -32,6 +32,18 @@ fn two_gigabytes() -> u32 {
 }
 
 impl FaultKind for FullDisk {
+    fn excuse() -> Excuse {
+        Excuse::CrashWhileActive
+    }
+
+    fn keeps_synced_data(&self) -> bool {
+        true
+    }
+
+    fn escapes_containers(&self) -> bool {
+        true
+    }
+
     fn target(&self) -> Option<&Target> {
         Some(&self.on)
     }

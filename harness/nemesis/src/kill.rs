@@ -7,7 +7,7 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Action, FaultKind, NemesisError, Plan, Target, View};
+use super::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
 
 /// Kills the daemon. Healing starts it again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -15,6 +15,14 @@ use super::{Action, FaultKind, NemesisError, Plan, Target, View};
 pub struct Kill(pub(super) Target);
 
 impl FaultKind for Kill {
+    fn excuse() -> Excuse {
+        Excuse::Nothing
+    }
+
+    fn works_when_frozen(&self) -> bool {
+        true
+    }
+
     fn target(&self) -> Option<&Target> {
         Some(&self.0)
     }

@@ -6,8 +6,26 @@ use rand::Rng;
 
 use super::{NemesisError, Plan, Target, View};
 
+/// What a fault excuses if a daemon on one of its nodes ends by itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Excuse {
+    /// A correct daemon survives the fault.
+    Nothing,
+    /// An orderly exit while the fault is active.
+    ExitWhileActive,
+    /// A crash while the fault is active, and an orderly exit then or later.
+    CrashWhileActive,
+    /// A crash or an orderly exit, even after the fault is healed.
+    Crash,
+}
+
 /// A kind of fault with its options.
 pub(super) trait FaultKind {
+    /// Whether a correct daemon may end because of this fault. Verdicts depend on it.
+    fn excuse() -> Excuse
+    where
+        Self: Sized;
+
     /// Chooses the nodes and the actions on them.
     ///
     /// All random choices are made here, and the fault stores them in itself: planned again, it
@@ -74,6 +92,39 @@ pub(super) trait FaultKind {
 
     /// True if the fault has no lasting effect that could be healed.
     fn is_instant(&self) -> bool {
+        false
+    }
+
+    /// True if other faults may start and end while this one is being installed.
+    fn installs_in_background(&self) -> bool {
+        false
+    }
+
+    /// True if synced data stays intact. [`Excuse::Nothing`] implies this.
+    fn keeps_synced_data(&self) -> bool {
+        false
+    }
+
+    /// True if the fault may add or remove members.
+    fn changes_members(&self) -> bool {
+        false
+    }
+
+    /// True if, in a container, the fault would affect the machine that runs it.
+    fn escapes_containers(&self) -> bool {
+        false
+    }
+
+    /// True if the fault can be installed while a trigger has frozen the daemon.
+    fn works_when_frozen(&self) -> bool {
+        self.layer().is_some()
+    }
+
+    /// True if the fault only works in a run, so that `ordeal fault` does not offer it.
+    fn needs_run() -> bool
+    where
+        Self: Sized,
+    {
         false
     }
 }

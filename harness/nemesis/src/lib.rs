@@ -70,6 +70,7 @@ pub use aftermath::{Aftermath, heal_outstanding, heal_tag};
 use agent::{Agent, Watchdogs};
 pub use error::NemesisError;
 pub use fault::Fault;
+pub use kind::Excuse;
 use kind::FaultKind;
 pub use plan::Grudge;
 use plan::{Action, Plan, View};
@@ -198,11 +199,7 @@ impl Nemesis {
 
     /// Refuses faults that would reach beyond a container: its clock and its volumes are the machine's.
     fn check_contained(&self, fault: &Fault) -> Result<(), NemesisError> {
-        let escapes = matches!(
-            fault,
-            Fault::Clock(_) | Fault::PowerCut(_) | Fault::FullDisk(_)
-        );
-        if escapes && self.control.kind() == Kind::Containers {
+        if fault.as_kind().escapes_containers() && self.control.kind() == Kind::Containers {
             return Err(NemesisError::NotInContainers(fault.kind()));
         }
         Ok(())

@@ -6,7 +6,7 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{FaultKind, NemesisError, Plan, View};
+use super::{Excuse, FaultKind, NemesisError, Plan, View};
 
 /// Asks a person to do something, such as `replace the disk of n2`, and waits until it is done.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -14,6 +14,18 @@ use super::{FaultKind, NemesisError, Plan, View};
 pub struct Manual(pub String);
 
 impl FaultKind for Manual {
+    fn excuse() -> Excuse {
+        Excuse::Crash
+    }
+
+    fn changes_members(&self) -> bool {
+        true
+    }
+
+    fn needs_run() -> bool {
+        true
+    }
+
     fn is_instant(&self) -> bool {
         true
     }

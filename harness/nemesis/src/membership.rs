@@ -15,7 +15,7 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{self, Deserializer, MapAccess, Visitor};
 use serde::{Deserialize, Serialize};
 
-use super::{FaultKind, NemesisError, Plan, Target, View};
+use super::{Excuse, FaultKind, NemesisError, Plan, Target, View};
 
 /// A membership change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -187,6 +187,26 @@ impl Membership {
 }
 
 impl FaultKind for Membership {
+    fn excuse() -> Excuse {
+        Excuse::Crash
+    }
+
+    fn keeps_synced_data(&self) -> bool {
+        true
+    }
+
+    fn installs_in_background(&self) -> bool {
+        true
+    }
+
+    fn changes_members(&self) -> bool {
+        true
+    }
+
+    fn needs_run() -> bool {
+        true
+    }
+
     fn names(&self) -> Vec<String> {
         let on = match &self.on {
             Some(Target::Names(names)) => names.clone(),

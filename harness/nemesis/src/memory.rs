@@ -7,7 +7,7 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Action, FaultKind, NemesisError, Plan, Target, View};
+use super::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
 
 /// Uses some of the host's memory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -22,6 +22,14 @@ pub struct Memory {
 }
 
 impl FaultKind for Memory {
+    fn excuse() -> Excuse {
+        Excuse::CrashWhileActive
+    }
+
+    fn keeps_synced_data(&self) -> bool {
+        true
+    }
+
     fn target(&self) -> Option<&Target> {
         Some(&self.on)
     }

@@ -11,7 +11,7 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Action, FaultKind, NemesisError, Plan, Target, View};
+use super::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
 
 /// Disturbs messages between nodes. The system file must have `messages`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -82,6 +82,14 @@ impl Message {
 }
 
 impl FaultKind for Message {
+    fn excuse() -> Excuse {
+        Excuse::Nothing
+    }
+
+    fn needs_run() -> bool {
+        true
+    }
+
     fn target(&self) -> Option<&Target> {
         Some(&self.from)
     }

@@ -13,7 +13,7 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{self, Deserializer, IntoDeserializer, MapAccess, Visitor};
 use serde::{Deserialize, Serialize};
 
-use super::{Action, FaultKind, Grudge, NemesisError, Plan, View};
+use super::{Action, Excuse, FaultKind, Grudge, NemesisError, Plan, View};
 
 /// Drops packets between some nodes. Either a shape such as `ring`, or a map with options such as
 /// `{shape: leader, one-way: true}`.
@@ -119,6 +119,14 @@ impl Partition {
 }
 
 impl FaultKind for Partition {
+    fn excuse() -> Excuse {
+        Excuse::Nothing
+    }
+
+    fn works_when_frozen(&self) -> bool {
+        true
+    }
+
     fn names(&self) -> Vec<String> {
         self.groups.concat()
     }

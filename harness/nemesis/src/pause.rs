@@ -7,7 +7,7 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Action, FaultKind, NemesisError, Plan, Target, View};
+use super::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
 
 /// Freezes the daemon, as a long garbage collection does. Healing resumes it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -15,6 +15,14 @@ use super::{Action, FaultKind, NemesisError, Plan, Target, View};
 pub struct Pause(pub(super) Target);
 
 impl FaultKind for Pause {
+    fn excuse() -> Excuse {
+        Excuse::Nothing
+    }
+
+    fn works_when_frozen(&self) -> bool {
+        true
+    }
+
     fn target(&self) -> Option<&Target> {
         Some(&self.0)
     }

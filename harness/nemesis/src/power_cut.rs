@@ -12,7 +12,7 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Action, FaultKind, NemesisError, Plan, Target, View};
+use super::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
 
 /// The agent's command, which fails on a host with neither engine.
 const COMMAND: &str = "cut-power";
@@ -43,6 +43,18 @@ enum Strict {
 }
 
 impl FaultKind for PowerCut {
+    fn excuse() -> Excuse {
+        Excuse::CrashWhileActive
+    }
+
+    fn keeps_synced_data(&self) -> bool {
+        true
+    }
+
+    fn escapes_containers(&self) -> bool {
+        true
+    }
+
     fn target(&self) -> Option<&Target> {
         Some(&self.on)
     }

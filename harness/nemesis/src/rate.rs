@@ -4,7 +4,7 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{FaultKind, NemesisError, Plan, Target, View, netem};
+use super::{Excuse, FaultKind, NemesisError, Plan, Target, View, netem};
 
 /// Limits the bandwidth from a node to the other nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -19,6 +19,10 @@ pub struct Rate {
 }
 
 impl FaultKind for Rate {
+    fn excuse() -> Excuse {
+        Excuse::Nothing
+    }
+
     fn target(&self) -> Option<&Target> {
         Some(&self.on)
     }

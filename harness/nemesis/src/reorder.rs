@@ -6,7 +6,7 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{FaultKind, NemesisError, Plan, Target, View, netem};
+use super::{Excuse, FaultKind, NemesisError, Plan, Target, View, netem};
 
 /// Lets some packets from a node to the other nodes overtake the rest.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -22,6 +22,10 @@ pub struct Reorder {
 }
 
 impl FaultKind for Reorder {
+    fn excuse() -> Excuse {
+        Excuse::Nothing
+    }
+
     fn target(&self) -> Option<&Target> {
         Some(&self.on)
     }

@@ -9,7 +9,7 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Action, FaultKind, NemesisError, Plan, Target, View};
+use super::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
 
 /// Restarts the daemons one after the other, as a rolling upgrade does.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -28,6 +28,10 @@ fn two_seconds() -> Span {
 }
 
 impl FaultKind for Restart {
+    fn excuse() -> Excuse {
+        Excuse::Nothing
+    }
+
     fn target(&self) -> Option<&Target> {
         Some(&self.on)
     }

@@ -9,7 +9,7 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Action, FaultKind, NemesisError, Plan, Target, View};
+use super::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
 
 /// Pauses and resumes the daemon again and again, as on an overloaded processor.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -35,6 +35,10 @@ fn short_cycle() -> Span {
 }
 
 impl FaultKind for Slow {
+    fn excuse() -> Excuse {
+        Excuse::Nothing
+    }
+
     fn target(&self) -> Option<&Target> {
         Some(&self.on)
     }

@@ -9,13 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ordeal_control::daemon::State;
-use ordeal_system::{Deployment, Node, Probes};
+use ordeal_system::{Deployment, Node, Probes, System};
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{Action, FaultKind, Nemesis, NemesisError, Plan, Target, View};
+use super::{Action, Excuse, FaultKind, Nemesis, NemesisError, Plan, Target, View};
 
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -34,6 +34,22 @@ pub struct Upgrade {
 }
 
 impl FaultKind for Upgrade {
+    fn excuse() -> Excuse {
+        Excuse::Nothing
+    }
+
+    fn installs_in_background(&self) -> bool {
+        true
+    }
+
+    fn needs_run() -> bool {
+        true
+    }
+
+    fn check_system(&self, system: &System) -> Result<(), String> {
+        system.with(&self.with).map(drop)
+    }
+
     fn target(&self) -> Option<&Target> {
         Some(&self.on)
     }

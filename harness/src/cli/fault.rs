@@ -66,12 +66,12 @@ pub(super) struct FaultVerb {
     seed: Option<u64>,
 }
 
-/// All kinds except those with their own commands, and manual steps.
+/// The kinds of faults that work outside a run.
 fn kinds() -> impl Iterator<Item = &'static str> {
     Fault::KINDS
         .iter()
         .copied()
-        .filter(|kind| !["membership", "upgrade", "manual", "message"].contains(kind))
+        .filter(|kind| !Fault::needs_run(kind))
 }
 
 impl FaultVerb {

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use ordeal_checker::{Report, Verdict};
-use ordeal_nemesis::Fault;
+use ordeal_nemesis::{Excuse, Fault};
 use ordeal_system::{Change, Deployment};
 use serde_json::json;
 use tokio::sync::watch;
@@ -135,9 +135,9 @@ pub(super) async fn watch_logs(
     mut over: watch::Receiver<bool>,
 ) -> Vec<LogSearch> {
     let mut searches = Vec::new();
-    if !faults
+    if faults
         .iter()
-        .any(|it| Fault::may_end_daemon(it.fault.kind()))
+        .all(|it| Fault::excuse(it.fault.kind()) == Excuse::Nothing)
     {
         return searches;
     }
@@ -298,6 +298,7 @@ pub(super) fn never_back(unready: &[String], faults: &[FaultRecord]) -> Vec<Cove
 
 /// True if a correct daemon on this node may end because of the fault, at `from_ns` or later.
 fn may_end(fault: &FaultRecord, node: &String, from_ns: u64, all: &[FaultRecord]) -> bool {
+    let excuse = Fault::excuse(&fault.kind);
     let applies = match change_of(fault) {
         Some(Change::Remove | Change::Replace) => {
             let mut later = all.iter().filter(|it| it.start_ns > fault.start_ns);
@@ -305,10 +306,10 @@ fn may_end(fault: &FaultRecord, node: &String, from_ns: u64, all: &[FaultRecord]
                 && !later.any(|it| added_by(it) == Some(node) && is_over(it, from_ns))
         }
         Some(_) => false,
-        None => fault.kind != "clock" || !is_over(fault, from_ns),
+        None => excuse != Excuse::ExitWhileActive || !is_over(fault, from_ns),
     };
     applies
-        && Fault::may_end_daemon(&fault.kind)
+        && excuse != Excuse::Nothing
         && !fault.never_began()
         && (fault.targets.is_empty() || fault.targets.contains(node))
 }
@@ -316,10 +317,10 @@ fn may_end(fault: &FaultRecord, node: &String, from_ns: u64, all: &[FaultRecord]
 /// True if the fault certainly explains a crash at `from_ns` or later. An operator, a wrong clock
 /// or a fault that is long over may have caused one, but nothing says so.
 fn excuses_errors(fault: &FaultRecord, from_ns: u64) -> bool {
-    let applies = match fault.kind.as_str() {
-        "clock" => false,
-        "power-cut" | "full-disk" | "memory" | "command" => !is_over(fault, from_ns),
-        _ => true,
+    let applies = match Fault::excuse(&fault.kind) {
+        Excuse::Nothing | Excuse::ExitWhileActive => false,
+        Excuse::CrashWhileActive => !is_over(fault, from_ns),
+        Excuse::Crash => true,
     };
     applies && !fault.targets.is_empty()
 }

@@ -405,7 +405,7 @@ impl FaultScheduler {
             planned,
         };
         let nemesis = Arc::clone(&self.nemesis);
-        let is_slow = matches!(entry.fault, Fault::Membership(_) | Fault::Upgrade(_));
+        let is_slow = entry.fault.installs_in_background();
         let install = async move { nemesis.install(&entry.fault, &mut random).await };
         if is_slow {
             self.changing.push((started, tokio::spawn(install)));

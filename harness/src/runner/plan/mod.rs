@@ -277,8 +277,7 @@ impl Plan {
 
     /// True if the cluster's membership can change during the run.
     pub(super) fn members_change(&self) -> bool {
-        let changes =
-            |entry: &FaultEntry| matches!(entry.fault, Fault::Membership(_) | Fault::Manual(_));
+        let changes = |entry: &FaultEntry| entry.fault.changes_members();
         self.system.nodes.iter().any(|node| node.joins)
             || self.loaded.playbook.faults.iter().any(changes)
     }
@@ -456,13 +455,12 @@ fn plan_faults(loaded: &Loaded, seed: u64) -> Vec<PlannedFault> {
     let schedules: Vec<Schedule> = playbook
         .faults
         .iter()
-        .map(|entry| match entry.fault {
-            // These have no duration in the schedule.
-            Fault::Membership(_) | Fault::Upgrade(_) | Fault::Manual(_) => Schedule {
-                lasts: (Duration::ZERO, Duration::ZERO),
-                ..schedule(&entry.when)
-            },
-            _ => schedule(&entry.when),
+        .map(|entry| {
+            let mut schedule = schedule(&entry.when);
+            if entry.fault.is_instant() {
+                schedule.lasts = (Duration::ZERO, Duration::ZERO);
+            }
+            schedule
         })
         .collect();
     // Faults that wait for an event are planned without regard to `faults_at_once`.
