@@ -9,6 +9,23 @@ use serde_json::Value;
 use super::Kind;
 use crate::generator::Invocation;
 
+/// The answer to each operation of a workload.
+pub(super) type Answers = &'static [(&'static str, Answer)];
+
+#[derive(Clone, Copy)]
+pub(super) enum Answer {
+    /// The operation returns no value.
+    Ignored,
+    /// The operation returns a value. Holds a description of its format, and a check for it.
+    Recorded(&'static str, fn(&Invocation, &Value) -> bool),
+}
+
+impl Answer {
+    pub(super) const NUMBER: Self = Self::Recorded("a number", |_, it| it.is_i64());
+    pub(super) const NUMBER_OR_NULL: Self =
+        Self::Recorded("a number or null", |_, it| is_number_or_null(it));
+}
+
 impl Kind {
     /// The value to record for an operation that succeeded with this answer. If the operation has no
     /// result, that is the value which was sent, and the answer is ignored.
@@ -20,51 +37,20 @@ impl Kind {
         invocation: &'a Invocation,
         answer: Option<&'a Value>,
     ) -> Result<&'a Value, &'static str> {
-        let (expected, accepts): (_, fn(&Invocation, &Value) -> bool) =
-            match (self, invocation.f.as_ref()) {
-                (Kind::Append, _) => (
-                    "the transaction that was sent, with a list in each read: \
-                     [[\"append\", \"k1\", 7], [\"r\", \"k2\", [4, 9]]]",
-                    |sent, answer| is_transaction(sent, answer, is_list),
-                ),
-                (Kind::RwTransactions, _) => (
-                    "the transaction that was sent, with a number or null in each read: \
-                     [[\"w\", \"k1\", 7], [\"r\", \"k2\", 9]]",
-                    |sent, answer| is_transaction(sent, answer, is_number_or_null),
-                ),
-                (Kind::Bank, "read") => (
-                    "the balances of all accounts, as numbers: {\"k1\": -5, \"k2\": 5}",
-                    |_, answer| has_balances(answer),
-                ),
-                (Kind::Set, "read") => ("a list of numbers: [1, 7, 4]", |_, it| is_list(it)),
-                (Kind::Log, "poll") => (
-                    "a list of [offset, value]: [[0, 7], [1, 4]]",
-                    |_, answer| is_list_of(answer, is_record),
-                ),
-                (Kind::Log, "send") => ("the offset, a number", |_, it| it.is_i64()),
-                (Kind::Counter, "read") | (Kind::Monotonic, "inc") => {
-                    ("a number", |_, answer| answer.is_i64())
-                }
-                (Kind::Register | Kind::Kv | Kind::Monotonic, "read")
-                | (Kind::Queue, "dequeue") => {
-                    ("a number or null", |_, answer| is_number_or_null(answer))
-                }
-                (Kind::UniqueIds, _) => ("an id", |_, answer| !answer.is_null()),
-                (Kind::Lock, "acquire") => ("the fencing token, a number", |_, answer| {
-                    answer.get("token").unwrap_or(answer).is_i64()
-                }),
-                _ => return Ok(&invocation.value),
-            };
+        let declared = self.answers().iter().find(|(f, _)| invocation.f == *f);
+        let Some(&(_, Answer::Recorded(expected, accepts))) = declared else {
+            return Ok(&invocation.value);
+        };
         let answer = answer.filter(|answer| accepts(invocation, answer));
         answer.ok_or(expected)
     }
 }
 
-fn is_number_or_null(value: &Value) -> bool {
+pub(super) fn is_number_or_null(value: &Value) -> bool {
     value.is_i64() || value.is_null()
 }
 
-fn is_list_of(value: &Value, accepts: fn(&Value) -> bool) -> bool {
+pub(super) fn is_list_of(value: &Value, accepts: fn(&Value) -> bool) -> bool {
     match value {
         Value::Array(elements) => elements.iter().all(accepts),
         // Nothing was ever added.
@@ -72,31 +58,8 @@ fn is_list_of(value: &Value, accepts: fn(&Value) -> bool) -> bool {
     }
 }
 
-fn is_list(value: &Value) -> bool {
+pub(super) fn is_list(value: &Value) -> bool {
     is_list_of(value, Value::is_i64)
-}
-
-/// True for `[offset, value]`.
-fn is_record(value: &Value) -> bool {
-    value.as_array().is_some_and(|it| it.len() == 2) && is_list(value)
-}
-
-/// True if the answer has the same steps as the transaction that was sent, with results in its reads.
-fn is_transaction(sent: &Invocation, answer: &Value, is_result: fn(&Value) -> bool) -> bool {
-    let (Some(sent), Some(answer)) = (sent.value.as_array(), answer.as_array()) else {
-        return false;
-    };
-    let is_step = |(sent, answer): (&Value, &Value)| {
-        let same = sent[0] == answer[0] && sent[1] == answer[1];
-        same && (sent == answer || sent[0] == "r" && answer.get(2).is_some_and(is_result))
-    };
-    sent.len() == answer.len() && sent.iter().zip(answer).all(is_step)
-}
-
-/// A missing account is not a matter of format: the system may have lost it.
-fn has_balances(answer: &Value) -> bool {
-    let balances = answer.as_object();
-    balances.is_some_and(|balances| balances.values().all(Value::is_i64))
 }
 
 #[cfg(test)]
@@ -224,5 +187,15 @@ mod tests {
         let write = Invocation::new("write", 7);
         let answer = json!("OK");
         assert_eq!(Kind::Register.result(&write, Some(&answer)), Ok(&json!(7)));
+    }
+
+    #[test]
+    fn every_operation_declares_its_answer() {
+        for kind in Kind::ALL {
+            let declared: Vec<&str> = kind.answers().iter().map(|(f, _)| *f).collect();
+            for (f, _) in kind.functions() {
+                assert!(declared.contains(f), "{kind:?} lacks the answer to {f}");
+            }
+        }
     }
 }

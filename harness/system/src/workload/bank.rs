@@ -7,9 +7,27 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
 use super::GeneratorContext;
+use super::answer::{Answer, Answers};
 use crate::generator::{Generator, Invocation, Keys, Mix};
 
 const AMOUNT_MAX: u32 = 10;
+
+pub(super) const ANSWERS: Answers = &[
+    ("transfer", Answer::Ignored),
+    (
+        "read",
+        Answer::Recorded(
+            "the balances of all accounts, as numbers: {\"k1\": -5, \"k2\": 5}",
+            |_, answer| has_balances(answer),
+        ),
+    ),
+];
+
+/// A missing account is not a matter of format: the system may have lost it.
+fn has_balances(answer: &Value) -> bool {
+    let balances = answer.as_object();
+    balances.is_some_and(|balances| balances.values().all(Value::is_i64))
+}
 
 #[derive(Debug)]
 pub(super) struct Bank {

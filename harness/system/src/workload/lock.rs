@@ -5,9 +5,21 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
 use super::GeneratorContext;
+use super::answer::{Answer, Answers};
 use crate::generator::{Completion, Generator, Invocation, Keys, Mix};
 
 const TTL_MS: u64 = 2000;
+
+pub(super) const ANSWERS: Answers = &[
+    (
+        "acquire",
+        Answer::Recorded("the fencing token, a number", |_, answer| {
+            answer.get("token").unwrap_or(answer).is_i64()
+        }),
+    ),
+    ("release", Answer::Ignored),
+    ("renew", Answer::Ignored),
+];
 
 #[derive(Debug)]
 pub(super) struct Locks {

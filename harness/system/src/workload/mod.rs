@@ -198,6 +198,22 @@ impl Kind {
         self.properties().model
     }
 
+    fn answers(self) -> answer::Answers {
+        match self {
+            Kind::Register | Kind::Kv => register::ANSWERS,
+            Kind::Set => single::SET_ANSWERS,
+            Kind::Counter => single::COUNTER_ANSWERS,
+            Kind::Monotonic => single::MONOTONIC_ANSWERS,
+            Kind::Queue => single::QUEUE_ANSWERS,
+            Kind::UniqueIds => single::ID_ANSWERS,
+            Kind::Log => single::LOG_ANSWERS,
+            Kind::Lock => lock::ANSWERS,
+            Kind::Append => transaction::LIST_ANSWERS,
+            Kind::RwTransactions => transaction::REGISTER_ANSWERS,
+            Kind::Bank => bank::ANSWERS,
+        }
+    }
+
     /// Generates the operations of a process during the run.
     pub fn generator(self, context: GeneratorContext<'_>) -> Box<dyn Generator> {
         match self {

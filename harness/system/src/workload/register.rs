@@ -6,7 +6,14 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
 use super::GeneratorContext;
+use super::answer::{Answer, Answers};
 use crate::generator::{Completion, Generator, Invocation, Keys, Mix, Unique};
+
+pub(super) const ANSWERS: Answers = &[
+    ("read", Answer::NUMBER_OR_NULL),
+    ("write", Answer::Ignored),
+    ("cas", Answer::Ignored),
+];
 
 #[derive(Debug)]
 pub(super) struct Registers {

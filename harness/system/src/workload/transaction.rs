@@ -11,10 +11,41 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
 use super::GeneratorContext;
+use super::answer::{Answer, Answers, is_list, is_number_or_null};
 use crate::generator::{Generator, Invocation, Unique};
 
 /// The number of transactions, over all processes, after which a key is replaced.
 const TRANSACTIONS_PER_KEY: u64 = 100;
+
+pub(super) const LIST_ANSWERS: Answers = &[(
+    "txn",
+    Answer::Recorded(
+        "the transaction that was sent, with a list in each read: \
+         [[\"append\", \"k1\", 7], [\"r\", \"k2\", [4, 9]]]",
+        |sent, answer| is_transaction(sent, answer, is_list),
+    ),
+)];
+
+pub(super) const REGISTER_ANSWERS: Answers = &[(
+    "txn",
+    Answer::Recorded(
+        "the transaction that was sent, with a number or null in each read: \
+         [[\"w\", \"k1\", 7], [\"r\", \"k2\", 9]]",
+        |sent, answer| is_transaction(sent, answer, is_number_or_null),
+    ),
+)];
+
+/// True if the answer has the same steps as the transaction that was sent, with results in its reads.
+fn is_transaction(sent: &Invocation, answer: &Value, is_result: fn(&Value) -> bool) -> bool {
+    let (Some(sent), Some(answer)) = (sent.value.as_array(), answer.as_array()) else {
+        return false;
+    };
+    let is_step = |(sent, answer): (&Value, &Value)| {
+        let same = sent[0] == answer[0] && sent[1] == answer[1];
+        same && (sent == answer || sent[0] == "r" && answer.get(2).is_some_and(is_result))
+    };
+    sent.len() == answer.len() && sent.iter().zip(answer).all(is_step)
+}
 
 #[derive(Debug)]
 pub(super) struct Transactions {
