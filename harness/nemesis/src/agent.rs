@@ -97,6 +97,12 @@ impl<'a> Agent<'a> {
         self.call(&["note", &self.fault(id), undo]).await.map(drop)
     }
 
+    /// Starts a daemon again. Returns false if another fault keeps it down.
+    pub(super) async fn start_daemon(&self, id: u64, pidfile: &str) -> Result<bool, ControlError> {
+        let said = self.call(&["start", &self.fault(id), pidfile]).await?;
+        Ok(said.trim() != "held")
+    }
+
     /// Records that a fault is active, and that there is nothing to undo.
     pub(super) async fn clear_undo_steps(&self, id: u64) -> Result<(), ControlError> {
         self.call(&["clear", &self.fault(id)]).await.map(drop)
@@ -241,5 +247,45 @@ mod tests {
         let mut shell = std::process::Command::new("sh");
         let output = shell.arg("-c").arg(script).output().unwrap();
         assert_eq!(String::from_utf8_lossy(&output.stdout), "unmounted\n");
+    }
+
+    /// Runs a script in which `agent` manages a fake daemon. Returns the daemon's commands.
+    fn daemon_commands(script: &str) -> String {
+        let script = format!(
+            r#"home=$(mktemp -d) && cd "$home" || exit
+            printf %s "$0" | sed "s|^home=.*|home=$home|; s|/var/tmp|$home|" >agent
+            echo 'printf "%s " "$1" >>calls; echo running' >daemon
+            touch lease.t
+            agent() {{ sh "$home/agent" "$@" >/dev/null; }}
+            {script}
+            cat calls; rm -r "$home""#
+        );
+        let mut shell = std::process::Command::new("sh");
+        let output = shell.arg("-c").arg(script).arg(SCRIPT).output().unwrap();
+        String::from_utf8_lossy(&output.stdout).trim().to_owned()
+    }
+
+    #[test]
+    fn a_daemon_is_not_started_while_another_fault_keeps_it_down() {
+        let held = "agent note t-1 'down p'; agent start t-2 p";
+        assert_eq!(daemon_commands(held), "");
+        let free = "agent note t-1 'start p'; agent start t-2 p";
+        assert_eq!(daemon_commands(free), "again");
+    }
+
+    #[test]
+    fn a_daemon_is_not_resumed_while_another_fault_keeps_it_paused() {
+        let held = "agent note t-1 'resume p'; agent wake t-2 p";
+        assert_eq!(daemon_commands(held), "");
+        let free = "agent note t-1 'wake p'; agent wake t-2 p";
+        assert_eq!(daemon_commands(free), "resume");
+    }
+
+    #[test]
+    fn a_rollback_does_not_end_a_pause() {
+        let free = "touch data; agent rollback t-2 p $home/data 0 $home";
+        assert_eq!(daemon_commands(free), "status pause resume kill");
+        let held = format!("agent note t-1 'resume p'; {free}");
+        assert_eq!(daemon_commands(&held), "status pause kill");
     }
 }

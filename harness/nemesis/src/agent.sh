@@ -2,9 +2,10 @@
 #
 # Before a fault changes anything, it writes how to undo the change to $home/undo/ID, one per line:
 #     chain FAMILY        remove the fault's chain of iptables rules
-#     resume PIDFILE      resume a paused daemon
+#     wake PIDFILE        resume a paused daemon
+#     resume PIDFILE      the same; until then, no other fault resumes it
 #     start PIDFILE       start a daemon again with its previous command
-#     down PIDFILE        the same; until then, healing another fault does not start it
+#     down PIDFILE        the same; until then, no other fault starts it
 #     end PIDFILE         stop a helper process of the agent
 #     qdisc DEVICE        remove the traffic shaping of a device
 #     queue PIDFILE       stop the packet engine and remove its rules
@@ -98,6 +99,8 @@ is_held() { # LINE
     done
     return 1
 }
+
+undo_wake() { undo_resume "$1"; }
 
 undo_resume() { # PIDFILE
     ! is_held "resume $1" || return 0
@@ -289,7 +292,7 @@ heal() {
     healed=0
     while read -r what rest; do
         case $what in
-        chain | resume | start | down | end | qdisc | queue | remove | mount | rule | thaw | command | clock) "undo_$what" "$rest" || healed=1 ;;
+        chain | wake | resume | start | down | end | qdisc | queue | remove | mount | rule | thaw | command | clock) "undo_$what" "$rest" || healed=1 ;;
         *) echo "unknown undo step: $what" >&2; healed=1 ;;
         esac
     done <"$home/undo/$id"
@@ -461,6 +464,11 @@ is_own_disk() { # FOLDER
     [ "$(findmnt -no FSROOT -T "$1" | tail -n 1)" = / ] && [ "$(stat -c %d -- "$1")" != "$(stat -c %d /)" ]
 }
 
+# Starts the daemon again, unless another fault keeps it down. Healing that fault starts it then.
+start() { # PIDFILE
+    if is_held "down $1"; then echo held; else sh "$home/daemon" again "$1" >/dev/null; fi
+}
+
 # Discards unsynced writes, as a power cut does: kills the daemon, shuts down the file system
 # without flushing its journal, and mounts it again. The injector's file system, if it is
 # mounted, undoes the writes itself. The lock waits for a heal that is about to start the daemon.
@@ -493,7 +501,8 @@ rollback() { # PIDFILE FILES SECONDS DATA-FOLDER...
     IFS=
     check_confined "$@"
     (umask 077 && set -C && tar --sparse -cP -- $2 >"$copy") || fail "cannot copy $2"
-    sh "$home/daemon" resume "$1" >/dev/null && sleep "$3" && locked restore "$@"
+    sed -i 's/^resume /wake /' "$home/undo/$id" || exit 1
+    undo_resume "$1" && sleep "$3" && locked restore "$@"
 }
 
 # Fails unless a path is in a data folder. Links, and patterns that match `..`, can lead outside.
@@ -561,9 +570,17 @@ damage() { # PIDFILE FILES truncate|flip PER_MILLE BYTES DATA-FOLDER...
 
 [ -d "$home/helpers" ] || mkdir -p "$home/undo" "$home/helpers" || exit 1
 case $verb in
-note) # ID LINE
+note) # ID LINE: the lock waits for a command that is about to start the daemon
     id=$1
-    note "$2"
+    locked note "$2"
+    ;;
+start) # ID PIDFILE
+    id=$1
+    locked start "$2"
+    ;;
+wake) # ID PIDFILE: without the lock, whose holder may be waiting for the daemon to respond
+    id=$1
+    undo_wake "$2"
     ;;
 clear) # ID
     : >"$home/undo/$1"
@@ -587,10 +604,10 @@ pulse) # ID PIDFILE PAUSED RUNNING: pauses the daemon again and again (both in s
     sh "$home/daemon" status "$2" | grep -q '^running' || fail "busy: its daemon is not running"
     helper sh -c 'while :; do
         sh "$1" pause "$2" && sleep "$3"
-        sh "$1" resume "$2"
+        sh "$5" wake "$6" "$2"
         sleep "$4"
-    done' pulse "$home/daemon" "$2" "$3" "$4" || exit 1
-    note "resume $2"
+    done' pulse "$home/daemon" "$2" "$3" "$4" "$0" "$id" || exit 1
+    note "wake $2"
     ;;
 burn) # ID THREADS (0: one per processor)
     id=$1

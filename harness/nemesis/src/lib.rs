@@ -269,19 +269,14 @@ impl Nemesis {
             *next += 1;
             *next - 1
         };
-        self.journal.lock().install(Entry {
-            id,
-            description: plan.description.clone(),
-            hosts: plan.hosts(),
-        })?;
-        self.active.lock().insert(id, plan.clone());
+        self.activate(id, plan)?;
         let actions = plan
             .actions
             .iter()
             .map(|(host, action)| self.act(id, host, action));
         let mut done: Result<Vec<_>, _> = join_all(actions).await.into_iter().collect();
         if let (Ok(notes), Some(members)) = (&mut done, &self.members) {
-            match change_members(members, &plan.steps).await {
+            match self.change_members(id, members, &plan.steps).await {
                 Ok(note) => notes.push(note),
                 Err(error) => done = Err(error),
             }
@@ -296,6 +291,52 @@ impl Nemesis {
                 }),
             },
         }
+    }
+
+    /// Journals a plan and marks it as active, unless it conflicts with an active one.
+    fn activate(&self, id: u64, plan: &Plan) -> Result<(), NemesisError> {
+        let mut active = self.active.lock();
+        // Such a system's new member is wiped and started. A kill or a heal must not interfere.
+        if self
+            .system
+            .as_deref()
+            .is_some_and(System::starts_when_added)
+            && let Some(host) = active.values().find_map(|other| plan.conflict(other))
+        {
+            let said = "a node cannot be added and stopped at the same time".into();
+            return Err(NemesisError::Busy { host, said });
+        }
+        self.journal.lock().install(Entry {
+            id,
+            description: plan.description.clone(),
+            hosts: plan.hosts(),
+        })?;
+        active.insert(id, plan.clone());
+        Ok(())
+    }
+
+    /// Carries out a membership change. Returns notes for the fault's description.
+    async fn change_members(
+        &self,
+        id: u64,
+        members: &Members,
+        steps: &[ChangeStep],
+    ) -> Result<Vec<String>, NemesisError> {
+        if steps.is_empty() {
+            return Ok(Vec::new());
+        }
+        let begin = Instant::now();
+        for step in steps {
+            let taken = members.take(step, None, |_| ()).await;
+            taken.map_err(NemesisError::Members)?;
+            if let Some(plan) = self.active.lock().get_mut(&id) {
+                plan.steps.remove(0);
+            }
+        }
+        let after = members.configuration().await;
+        let after = after.map_or_else(|| "unknown".into(), |after| after.to_string());
+        let took = begin.elapsed().as_secs_f64();
+        Ok(vec![format!("after: {after}; took {took:.2} s")])
     }
 
     /// Heals a fault and verifies that it is gone. Returns an error if it was gone before, because
@@ -481,8 +522,10 @@ impl Nemesis {
             Action::Upgrade(with) => return self.upgrade(id, host, with).await,
             Action::Restart { after } => {
                 sleep(*after).await;
-                let notes = self.stop(id, host, "start").await?;
-                self.daemon(host)?.start_again(session).await?;
+                let mut notes = self.stop(id, host, "start").await?;
+                if !agent.start_daemon(id, &self.daemon(host)?.pidfile).await? {
+                    notes.push(format!("another fault keeps {host} down"));
+                }
                 return Ok(notes);
             }
             Action::Pause => {
@@ -521,25 +564,6 @@ impl Nemesis {
             }
         }
     }
-}
-
-/// Carries out a membership change. Returns notes for the fault's description.
-async fn change_members(
-    members: &Members,
-    steps: &[ChangeStep],
-) -> Result<Vec<String>, NemesisError> {
-    if steps.is_empty() {
-        return Ok(Vec::new());
-    }
-    let begin = Instant::now();
-    for step in steps {
-        let taken = members.take(step, None, |_| ()).await;
-        taken.map_err(NemesisError::Members)?;
-    }
-    let after = members.configuration().await;
-    let after = after.map_or_else(|| "unknown".into(), |after| after.to_string());
-    let took = begin.elapsed().as_secs_f64();
-    Ok(vec![format!("after: {after}; took {took:.2} s")])
 }
 
 /// The result of undoing a fault on one host.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ordeal_injector::{Pattern, Rule};
-use ordeal_system::{ChangeStep, Configuration, System};
+use ordeal_system::{Change, ChangeStep, Configuration, System};
 
 use super::NemesisError;
 
@@ -142,7 +142,7 @@ pub(crate) struct Plan {
     pub(crate) description: String,
     /// Pairs of a host and an action.
     pub(crate) actions: Vec<(String, Action)>,
-    /// Membership changes to request from the system, in order.
+    /// Membership changes to request from the system, in order. Each is removed when it is done.
     pub(crate) steps: Vec<ChangeStep>,
 }
 
@@ -151,6 +151,21 @@ impl Plan {
     pub(crate) fn hosts(&self) -> Vec<String> {
         let hosts: BTreeSet<&String> = self.actions.iter().map(|(host, _)| host).collect();
         hosts.into_iter().cloned().collect()
+    }
+
+    /// A node that one of two plans has yet to add to the cluster, and that the other one stops.
+    pub(crate) fn conflict(&self, other: &Self) -> Option<String> {
+        let find = |adding: &Self, stopping: &Self| {
+            let mut actions = stopping.actions.iter();
+            let found = actions.find(|(host, action)| action.stops_daemon() && adding.adds(host));
+            found.map(|(host, _)| host.clone())
+        };
+        find(self, other).or_else(|| find(other, self))
+    }
+
+    fn adds(&self, node: &str) -> bool {
+        let requests = |change| self.steps.contains(&ChangeStep::request(change, node));
+        requests(Change::Add) || requests(Change::AddLearner)
     }
 
     /// One action on each target, with a description such as `n1 n2 paused`.
@@ -202,5 +217,27 @@ impl Action {
             self,
             Self::Kill | Self::Stop | Self::Pause | Self::AgentKill(..)
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn adding_a_node_conflicts_with_stopping_it() {
+        let kill = Plan::on_each(vec!["n4".into()], "killed", |_| Ok(Action::Kill)).unwrap();
+        for (step, expected) in [
+            (ChangeStep::request(Change::AddLearner, "n4"), Some("n4")),
+            (ChangeStep::request(Change::Add, "n5"), None),
+            (ChangeStep::CatchUp("n4".into()), None),
+        ] {
+            let change = Plan {
+                steps: vec![step],
+                ..Plan::default()
+            };
+            assert_eq!(change.conflict(&kill).as_deref(), expected);
+            assert_eq!(kill.conflict(&change).as_deref(), expected);
+        }
     }
 }

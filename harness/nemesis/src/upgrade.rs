@@ -128,29 +128,31 @@ impl Nemesis {
             return Ok(vec![format!("{host} was not running")]);
         }
         let mut notes = self.stop(id, host, "start").await?;
-        if let Some(problem) = self.start_upgraded(node, probes).await? {
-            *halted = Some(id);
-            notes.push(problem);
+        let (agent, daemon) = (self.agent(host), self.daemon(host)?);
+        match agent.start_daemon(id, &daemon.pidfile).await {
+            Ok(false) => notes.push(format!("another fault keeps {host} down")),
+            Err(error) if error.is_connection() => return Err(error.into()),
+            // Any other error means that the daemon has ended at once.
+            _ => {
+                if let Some(problem) = self.wait_upgraded(node, probes).await? {
+                    *halted = Some(id);
+                    notes.push(problem);
+                }
+            }
         }
         // Healing must not start a daemon that has crashed, or that another fault has killed since.
         self.agent(host).clear_undo_steps(id).await?;
         Ok(notes)
     }
 
-    /// Starts a node and waits until it is ready. Returns the problem if it does not become ready.
-    async fn start_upgraded(
+    /// Waits until a node is ready. Returns the problem if it does not become ready.
+    async fn wait_upgraded(
         &self,
         node: &Node,
         probes: &Probes,
     ) -> Result<Option<String>, NemesisError> {
         let name = &node.name;
         let (daemon, session) = (self.daemon(name)?, self.session(name));
-        // Any other error means that the daemon has ended at once.
-        if let Err(error) = daemon.start_again(session).await
-            && error.is_connection()
-        {
-            return Err(error.into());
-        }
         let ended = async {
             while daemon.status(session).await? != State::Stopped {
                 tokio::time::sleep(STATUS_INTERVAL).await;

@@ -13,9 +13,6 @@ use super::{Call, ControlError, Session};
 
 pub const SCRIPT: &str = include_str!("daemon.sh");
 
-/// The `again` command of the script, which needs a script file. Here `$1` is the script's text.
-const AGAIN: &str = "xargs -0 -a \"$2.start\" sh -c \"$1\" ordeal start \"$2\"";
-
 /// Added to the time that a command waits for a daemon to end, for slow hosts.
 const EXIT_GRACE: Duration = Duration::from_secs(10);
 
@@ -106,7 +103,7 @@ impl Daemon {
         words
     }
 
-    /// Makes this the command with which the daemon starts [again](Self::start_again), also after a
+    /// Makes this the command with which the daemon starts again, also after a
     /// reboot. A running daemon is not affected.
     pub async fn register(&self, session: &Session) -> Result<(), ControlError> {
         let script = "set -e; mkdir -p -- \"${1%/*}\" \"${2%/*}\"; umask 077
@@ -138,13 +135,6 @@ impl Daemon {
             format!("{}.start", self.pidfile),
             format!("{KEPT_FOLDER}/{}.start", self.name),
         ]
-    }
-
-    /// Starts the daemon with the same command as before, if it is not running.
-    pub async fn start_again(&self, session: &Session) -> Result<State, ControlError> {
-        let call = Call::script(AGAIN, [SCRIPT, &self.pidfile]);
-        session.run_with(call).await?;
-        self.status(session).await
     }
 
     /// Sends SIGKILL and waits until all its processes are gone. Returns false if the daemon was not
@@ -194,7 +184,7 @@ impl Daemon {
         Ok(())
     }
 
-    /// Prevents [restarts](Self::start_again) until the daemon is redeployed.
+    /// Prevents restarts until the daemon is redeployed.
     pub async fn set_aside(&self, session: &Session) -> Result<(), ControlError> {
         let [record, copy] = self.records();
         session.run(["rm", "-f", "--", &record, &copy]).await?;
