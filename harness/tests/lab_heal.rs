@@ -227,3 +227,16 @@ fn heal_runs_the_commands_of_a_foreign_journal_only_with_trust() {
     let trusted = ordeal(&["heal", run, "--trust"]);
     assert!(proof.exists(), "{trusted:?}");
 }
+
+#[test]
+fn heal_says_that_it_skips_a_foreign_killed_run_without_faults() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let host = json!({"name": "n1", "id": 1, "address": "10.0.0.1", "exec": ["false"]});
+    let cluster = json!({"name": "x", "selector": "x", "kind": "containers", "hosts": [host]});
+    let begin = json!({"event": "begin", "tag": "abc123", "cluster": cluster});
+    std::fs::write(folder.path().join("journal.jsonl"), format!("{begin}\n")).expect("written");
+    std::fs::write(folder.path().join("run.json"), "{}").expect("written");
+    let output = ordeal(&["heal", folder.path().to_str().expect("text")]);
+    assert!(output.status.success(), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("skipped the untrusted journal"));
+}

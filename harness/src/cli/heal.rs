@@ -148,11 +148,18 @@ impl Heal {
 /// Heals the run whose journal is at `path`. Returns `None` if there is nothing to report.
 fn heal_run(context: &Context, path: &Path, trust: bool) -> anyhow::Result<Option<Healed>> {
     let (journal, outstanding) = Journal::resume(path)?;
-    let is_trusted = trust || outstanding.is_trusted();
-    if outstanding.faults.is_empty() && !(is_trusted && was_killed(path)) {
+    if outstanding.faults.is_empty() && !was_killed(path) {
         return Ok(None);
     }
-    if !is_trusted {
+    if !trust && !outstanding.is_trusted() {
+        if outstanding.faults.is_empty() {
+            note(format!(
+                "skipped the untrusted journal {}: it has no faults, but its run may have left \
+                 daemons running; if you know where it comes from, use --trust",
+                path.display()
+            ));
+            return Ok(None);
+        }
         bail!(
             "untrusted journal: you have not used its cluster from this account, and it can run \
              any command here; if you know where it comes from, use --trust"
