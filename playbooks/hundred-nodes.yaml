@@ -7,7 +7,7 @@ parameters: {nodes: 100}
 
 system: {use: example}
 nodes: ${nodes}
-time: {before: 5s, during: 100s, after: 5s}
+time: {before: 5s, during: 116s, after: 5s}
 
 workloads:
   - {kind: register, clients: 1n, keys: 3, mix: {read: 1, write: 1}, rate: 30/s}
@@ -24,10 +24,12 @@ faults:
   - {partition: bridge, at: 64s, for: 3s}
   - {partition: ring, at: 72s, for: 3s}
   - {partition: random, at: 80s, for: 3s}
-  - {kill: leader, at: 88s, for: 3s}
+  - {partition: {shape: groups, groups: [[n1], [n2], [n3, n4]]}, at: 88s, for: 3s}
+  - {partition: there, after: {ok: write}, at: 96s, for: 3s}
+  - {kill: leader, at: 104s, for: 3s}
 
 expect:
   ok:
     during: {read: 20, write: 20}
     after: {read: 10, write: 10}
-  faults: {kill: 2, partition: 10}
+  faults: {kill: 2, partition: 12}

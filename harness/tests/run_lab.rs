@@ -143,6 +143,29 @@ fn a_correct_cluster_is_valid() {
     assert!(scene.store.path().join("latest/report.html").is_file());
 }
 
+/// A short version of the playbook `hundred-nodes`.
+const HUNDRED: &str = "\
+name: hundred
+system: {use: example}
+nodes: 100
+time: {before: 2s, during: 16s, after: 5s}
+workloads: [{kind: register, clients: 1n, keys: 3, mix: {read: 1, write: 1}, rate: 30/s}]
+faults:
+  - {kill: one, at: 0s, for: 1s}
+  - {partition: halves, at: 4s, for: 3s}
+expect: {faults: {kill: 1, partition: 1}}
+";
+
+#[test]
+fn a_run_with_a_kill_and_a_partition_works_on_a_hundred_nodes() {
+    let Some(scene) = Scene::new("hundred", 100) else {
+        return;
+    };
+    let file = scene.store.path().join("hundred.yaml");
+    std::fs::write(&file, HUNDRED).expect("written");
+    assert_eq!(scene.run(&file, &[]).status.code(), Some(0));
+}
+
 #[test]
 fn nodes_of_an_earlier_cluster_do_not_join_the_one_under_test() {
     let Some(scene) = Scene::new("earlier", 5) else {
