@@ -35,7 +35,7 @@ pub(super) const REGISTER_ANSWERS: Answers = &[(
     ),
 )];
 
-/// True if the answer has the same steps as the transaction that was sent, with results in its reads.
+/// True if the answer has the steps of the transaction that was sent, with results in its reads.
 fn is_transaction(sent: &Invocation, answer: &Value, is_result: fn(&Value) -> bool) -> bool {
     let (Some(sent), Some(answer)) = (sent.value.as_array(), answer.as_array()) else {
         return false;
