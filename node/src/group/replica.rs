@@ -40,6 +40,10 @@ pub(super) struct Replica {
     queued_reads: [Vec<Reply<()>>; 2],
     started_reads: HashMap<ReadId, Vec<Reply<()>>>,
     last_read: ReadId,
+    /// The node's latest read of its own; see [`Replica::catch_up`].
+    catch_up_read: Option<ReadId>,
+    /// The state has everything that was committed when this node learned of the current leader.
+    pub(super) caught_up: bool,
     /// Membership changes by the position of their first entry.
     pub(super) changes: Vec<(Position, Waiter<u64>)>,
     pub(super) transfer: Option<(NodeId, Waiter<u64>)>,
@@ -64,6 +68,8 @@ impl Replica {
             queued_reads: Default::default(),
             started_reads: HashMap::new(),
             last_read: 0,
+            catch_up_read: None,
+            caught_up: false,
             changes: Vec::new(),
             transfer: None,
             wiped,
@@ -124,14 +130,28 @@ impl Replica {
         }
     }
 
+    /// Starts a linearizable read, if a leader is known, to learn when the state has caught up. The
+    /// local commit index cannot tell: it is too low after a restart, and keeps moving under load.
+    fn catch_up(&mut self) {
+        self.last_read += 1;
+        let started = self.raft.read(self.last_read, raft::ReadMode::Index);
+        self.catch_up_read = started.is_ok().then_some(self.last_read);
+        self.caught_up = false;
+    }
+
     /// The applied state is now recent enough for these reads.
     pub(super) fn complete_read(&mut self, id: ReadId) {
+        self.caught_up |= self.catch_up_read == Some(id);
         for reply in self.started_reads.remove(&id).into_iter().flatten() {
             let _ = reply.send(Ok(()));
         }
     }
 
     pub(super) fn fail_read(&mut self, id: ReadId, refused: Refused) {
+        // Losing and finding the leader within one iteration is not reported as a role change.
+        if self.catch_up_read == Some(id) {
+            self.catch_up();
+        }
         fail_reads(self.started_reads.remove(&id).unwrap_or_default(), refused);
     }
 
@@ -221,6 +241,7 @@ impl Replica {
         }
         self.leads = leads;
         self.leader = change.leader;
+        self.catch_up();
         let complete = |transfer: &mut (NodeId, _)| change.leader == Some(transfer.0);
         self.transfer.take_if(complete).map(|(_, waiter)| waiter)
     }
@@ -258,7 +279,7 @@ fn fail_reads(replies: Vec<Reply<()>>, refused: Refused) {
 
 #[cfg(test)]
 mod tests {
-    use raft::{Config, Configuration, Restored};
+    use raft::{Body, Config, Configuration, Message, Restored};
     use tokio::sync::oneshot;
 
     use super::*;
@@ -266,6 +287,67 @@ mod tests {
     fn replica() -> Replica {
         let config = Config::new(1, Configuration::default());
         Replica::new(0, Raft::new(config, Restored::default()).unwrap(), 0)
+    }
+
+    /// Processes the output like the engine. Returns the ID of a read request to the leader.
+    fn flush(replica: &mut Replica) -> Option<u64> {
+        let mut request = None;
+        loop {
+            let ready = replica.raft.ready();
+            if ready.is_empty() {
+                return request;
+            }
+            if let Some(change) = ready.role_change {
+                replica.role_changed(change);
+            }
+            if let Some(write) = ready.write {
+                replica.raft.persisted(write.tag);
+            }
+            for read in ready.reads {
+                replica.complete_read(read.id);
+            }
+            for envelope in ready.messages {
+                if let Body::ReadRequest { request_id } = envelope.message.body {
+                    request = Some(request_id);
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_restarted_follower_has_caught_up_once_it_has_applied_the_leaders_read_index() {
+        let entries = (1..=3).map(|index| Entry {
+            index,
+            term: 1,
+            payload: Payload::Empty,
+        });
+        let restored = Restored {
+            entries: entries.collect(),
+            ..Restored::default()
+        };
+        let config = Config::new(1, Configuration::default());
+        let mut replica = Replica::new(0, Raft::new(config, restored).unwrap(), 0);
+        let body = Body::Heartbeat {
+            commit: 0,
+            round: 1,
+            sleep: false,
+        };
+        replica.raft.step(2, Message { term: 2, body }).unwrap();
+        let request_id = flush(&mut replica).unwrap();
+        assert!(!replica.caught_up, "nothing is known to be committed yet");
+
+        let body = Body::ReadReply {
+            request_id,
+            index: 2,
+            commit: 3,
+        };
+        replica.raft.step(2, Message { term: 2, body }).unwrap();
+        flush(&mut replica);
+        assert!(!replica.caught_up, "the log is not applied yet");
+
+        replica.applied(2, 0);
+        flush(&mut replica);
+        assert!(replica.caught_up, "later commits do not count");
     }
 
     #[test]

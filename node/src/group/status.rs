@@ -70,6 +70,8 @@ pub(crate) struct GroupStatus {
     pub(crate) asleep: bool,
     /// True if this node lost its disk and has no vote until it is readmitted.
     pub(crate) wiped: bool,
+    /// True if this node has caught up with the current leader, and is not installing a snapshot.
+    pub(crate) ready: bool,
 }
 
 /// The state on stable storage.
@@ -109,7 +111,12 @@ pub(crate) struct PeerProgress {
 }
 
 impl GroupStatus {
-    pub(super) fn new(group: GroupId, status: Status, synced_index: Index) -> GroupStatus {
+    pub(super) fn new(
+        group: GroupId,
+        status: Status,
+        synced_index: Index,
+        caught_up: bool,
+    ) -> GroupStatus {
         let configuration = ConfigurationStatus {
             voters: status.configuration.voters,
             outgoing: status.configuration.outgoing,
@@ -154,6 +161,7 @@ impl GroupStatus {
             snapshot_index: status.snapshot,
             asleep: status.asleep,
             wiped: status.wiped,
+            ready: caught_up && status.applied + 1 >= status.first,
         }
     }
 }

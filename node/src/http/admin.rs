@@ -9,7 +9,7 @@ use super::request::Request;
 use super::{Api, Response, index_response, json_response};
 use crate::config::{Addresses, is_address};
 use crate::disk_loss;
-use crate::group::{AdminCommand, Forward, GroupId, GroupStatus};
+use crate::group::{AdminCommand, Forward, GroupId};
 use raft::{Change, MembershipChange, NodeId, Transition};
 
 #[derive(Deserialize)]
@@ -146,9 +146,7 @@ impl Api {
 
     pub(super) async fn ready(&self) -> Result<Response, Error> {
         let status = self.node_status().await?;
-        let not_ready =
-            |group: &&GroupStatus| group.leader.is_none() || group.applied < group.commit;
-        match status.groups.iter().find(not_ready) {
+        match status.groups.iter().find(|group| !group.ready) {
             None => Ok(json_response(StatusCode::OK, "{\"ready\":true}")),
             Some(group) => Err(Error::new(
                 StatusCode::SERVICE_UNAVAILABLE,
@@ -156,8 +154,8 @@ impl Api {
                 match group.leader {
                     None => format!("group {} has no known leader", group.group),
                     Some(_) => format!(
-                        "group {} has applied {} of {} committed entries",
-                        group.group, group.applied, group.commit
+                        "group {} is catching up with its leader: {} entries applied",
+                        group.group, group.applied
                     ),
                 },
             )),

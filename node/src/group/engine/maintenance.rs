@@ -208,7 +208,12 @@ impl Engine {
             .iter()
             .map(|replica| {
                 let synced_index = replica.synced_index.load(Ordering::Acquire);
-                GroupStatus::new(replica.id, replica.raft.status(), synced_index)
+                GroupStatus::new(
+                    replica.id,
+                    replica.raft.status(),
+                    synced_index,
+                    replica.caught_up,
+                )
             })
             .collect();
         let first = &groups[0];
