@@ -5,7 +5,6 @@
 //! A transfer first asks the follower for its offset, so that an interrupted one is resumed.
 
 use std::collections::HashMap;
-use std::io::{BufReader, BufWriter};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -42,8 +41,8 @@ struct GroupSnapshots {
     writing: bool,
     /// Clients that requested the snapshot being written.
     waiters: Vec<Waiter<u64>>,
-    /// After a failure, no snapshot is due until this index is applied.
-    retry_index: Index,
+    /// No snapshot is due up to this index: while the log is replayed, or after a failure.
+    postponed_to: Index,
     /// Followers that need the snapshot being written.
     requests: Vec<SnapshotRequest>,
 }
@@ -76,6 +75,7 @@ impl Snapshotter {
     ) -> Snapshotter {
         let group = |replica: &Replica| GroupSnapshots {
             index: replica.raft.status().snapshot,
+            postponed_to: replica.raft.status().last,
             ..GroupSnapshots::default()
         };
         Snapshotter {
@@ -97,7 +97,7 @@ impl Snapshotter {
     /// Writes a snapshot if one is due now that the group has applied `index`.
     pub(super) fn applied(&mut self, replica: &Replica, index: Index, shared: &SharedGroup) {
         let group = &self.groups[replica.id as usize];
-        if group.writing || index <= group.index.max(group.retry_index) {
+        if group.writing || index <= group.index.max(group.postponed_to) {
             return;
         }
         let log_bytes = replica.raft.log_bytes();
@@ -135,13 +135,10 @@ impl Snapshotter {
         let writing = async move {
             let _permit = writers.acquire_owned().await;
             let written = spawn_blocking(move || {
-                let mut out = BufWriter::with_capacity(1 << 20, files.create(group, &meta)?);
+                let mut out = files.create(group, &meta)?;
                 Failpoint::SnapshotWrite.pass_blocking();
                 state.write_to(&mut out)?;
-                let file = out
-                    .into_inner()
-                    .map_err(std::io::IntoInnerError::into_error)?;
-                file.finish()?;
+                out.finish()?;
                 anyhow::Ok(meta)
             })
             .await;
@@ -173,7 +170,7 @@ impl Snapshotter {
         }
         let Some(meta) = meta else {
             // Do not retry at once: the disk may be full.
-            group.retry_index = replica.raft.status().applied + self.interval / 4;
+            group.postponed_to = replica.raft.status().applied + self.interval / 4;
             for request in requests {
                 replica.raft.snapshot_sent(request.to, None);
             }
@@ -353,10 +350,7 @@ pub(crate) fn load(
     let found = files.find(group, meta.index, meta.term)?;
     let snapshot = found
         .ok_or_else(|| anyhow::anyhow!("snapshot {} of group {group} is missing", meta.index))?;
-    Ok(State::read_from(&mut BufReader::with_capacity(
-        1 << 20,
-        snapshot.read()?,
-    ))?)
+    Ok(State::read_from(&mut snapshot.read()?)?)
 }
 
 /// Sends the latest snapshot piece by piece, starting where the follower left off. Pauses after

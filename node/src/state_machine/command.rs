@@ -252,6 +252,11 @@ impl Command {
 
     /// The member and its incarnation, if an encoded command registers one.
     pub(crate) fn registration(bytes: &[u8]) -> Option<(NodeId, u64)> {
+        /// No registration is longer. Decoding other commands would copy their values.
+        const LEN_MAX: usize = 64;
+        if bytes.len() > LEN_MAX {
+            return None;
+        }
         match Command::decode(bytes).ok()?.1.operation {
             Operation::Register {
                 node, incarnation, ..

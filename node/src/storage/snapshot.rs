@@ -16,7 +16,7 @@ use crate::encoding::{self, GroupId, Reader};
 use bytes::Bytes;
 use raft::{Index, SnapshotMeta, Term};
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, BufReader, Read, Seek, SeekFrom, Write};
+use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
@@ -256,7 +256,7 @@ impl Snapshot {
             .map_err(|e| StorageError::io("read", &self.path, e))?;
         Ok(SnapshotReader {
             path: self.path.clone(),
-            file: BufReader::with_capacity(CHUNK_LEN, file),
+            file,
             at,
             chunk: Vec::new(),
             position: 0,
@@ -412,7 +412,7 @@ impl Drop for SnapshotWriter {
 #[derive(Debug)]
 pub(crate) struct SnapshotReader {
     path: PathBuf,
-    file: BufReader<File>,
+    file: File,
     at: u64,
     chunk: Vec<u8>,
     /// Position in `chunk`.
@@ -501,6 +501,10 @@ impl IncomingSnapshot {
             let written = self.file.write_all(bytes);
             written.map_err(|e| StorageError::io("write", &self.path, e))?;
             self.offset += bytes.len() as u64;
+            if self.offset / SYNC_LEN > offset / SYNC_LEN {
+                let synced = self.file.sync_data();
+                synced.map_err(|e| StorageError::io("sync", &self.path, e))?;
+            }
         }
         Ok(())
     }
