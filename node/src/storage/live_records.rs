@@ -78,6 +78,12 @@ impl LiveRecords {
         groups.flat_map(GroupRecords::segments).min()
     }
 
+    /// The oldest segment that contains a live entry.
+    pub(crate) fn oldest_entry_segment(&self) -> Option<u64> {
+        let entries = self.groups.values().flat_map(|log| &log.entries);
+        entries.map(|entry| entry.segment).min()
+    }
+
     /// True if the segment contains a live record.
     pub(crate) fn uses(&self, segment: u64) -> bool {
         let mut segments = self.groups.values().flat_map(GroupRecords::segments);

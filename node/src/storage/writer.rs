@@ -29,6 +29,8 @@ const SPARES_MAX: usize = 2;
 const CLEAN_SEGMENTS_MIN: usize = 4;
 /// Bytes copied at a time, since other writes have to wait.
 const COPY_LEN_MAX: u64 = 1 << 20;
+/// Segments removed at a time, since other writes have to wait.
+const RECYCLE_SEGMENTS_MAX: u64 = 8;
 /// How long to wait before retrying on a full disk.
 const FULL_RETRY: Duration = Duration::from_millis(100);
 /// Larger buffers are freed after use.
@@ -78,7 +80,7 @@ pub(crate) struct Writer {
     synced: SyncedMark,
     records: LiveRecords,
     buffer: Vec<u8>,
-    /// The oldest segment, while its live records are being copied so that it can be recycled.
+    /// Live records up to this segment are being copied, so that their segments can be recycled.
     cleaning: Option<u64>,
 }
 
@@ -176,12 +178,25 @@ impl Writer {
                 encoder = self.encoder();
             }
             encoder.push(group, &record);
-            self.records.add(group, &record, self.active.sequence);
+            self.track(group, &record);
         }
         if encoder.is_empty() {
             return Ok(());
         }
         self.flush(encoder, observer)
+    }
+
+    /// Updates the live records. If a snapshot replaces many segments, starts to clean them: one
+    /// old vote would keep them all, and a restart would have to read them.
+    fn track(&mut self, group: GroupId, record: &Record) {
+        let before = matches!(record, Record::Snapshot(_)).then(|| self.records.len());
+        self.records.add(group, record, self.active.sequence);
+        let freed = before.map_or(0, |len| len.saturating_sub(self.records.len()));
+        if freed >= CLEAN_SEGMENTS_MIN as u64 * self.segment_len {
+            let needed = self.records.oldest_entry_segment();
+            let last = needed.unwrap_or(self.active.sequence) - 1;
+            self.cleaning = self.cleaning.max(Some(last));
+        }
     }
 
     /// Does some of the work that keeps the log short: copies live records from the oldest segment
@@ -193,9 +208,10 @@ impl Writer {
         };
         let records = self.records.copies(last, COPY_LEN_MAX);
         if records.is_empty() {
-            self.cleaning = None;
             self.recycle()?;
-            return Ok(false);
+            let more = self.sealed.front().is_some_and(|&first| first <= last);
+            self.cleaning = more.then_some(last);
+            return Ok(more);
         }
         self.write(split(records, self.record_len_max()), observer)?;
         Ok(true)
@@ -296,7 +312,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Removes the oldest segments from the log while they contain no live records.
+    /// Removes a few of the oldest segments from the log, if they contain no live records.
     fn recycle(&mut self) -> Result<(), WriteError> {
         // The usual case needs no pass over all entries.
         let first = self.sealed.front();
@@ -307,8 +323,9 @@ impl Writer {
             .records
             .oldest_segment()
             .unwrap_or(self.active.sequence);
+        let end = oldest.min(self.sealed[0] + RECYCLE_SEGMENTS_MAX);
         let mut changed = false;
-        while let Some(&sequence) = self.sealed.front().filter(|&&sequence| sequence < oldest) {
+        while let Some(&sequence) = self.sealed.front().filter(|&&sequence| sequence < end) {
             let path = segment::path(&self.dir, sequence);
             if self.spares.len() < SPARES_MAX {
                 let spare = segment::spare_path(&self.dir, sequence);

@@ -87,3 +87,28 @@ fn a_thousand_idle_groups_do_not_prevent_recycling() {
     // The records of the idle groups need about ten segments.
     assert!(segments_max <= 36, "{segments_max} segments");
 }
+
+#[test]
+fn the_segments_that_a_snapshot_replaces_are_removed_in_steps_without_further_writes() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let mut log = writer(dir.path(), SEGMENT_LEN, Arc::new(SkipSync));
+    let hard_state = HardState {
+        term: 1,
+        vote: Some(1),
+    };
+    let mut records = vec![(0, Record::HardState(hard_state))];
+    // Each entry needs a segment of its own.
+    records.extend((1..=50).map(|index| (0, Record::Entries(vec![entry(index, 1, 11_000)]))));
+    records.push((0, Record::Snapshot(meta(20, 1))));
+    log.write(records, &NoObserver).expect("written");
+    let mut segments = Vec::new();
+    while log.clean(&NoObserver).expect("cleaned") {
+        segments.push(log.segments());
+    }
+    assert_eq!(segments, [50, 42, 34]);
+    assert_eq!(log.segments(), 30);
+    drop(log);
+    let restored = recover(dir.path()).expect("valid").restored;
+    assert_eq!(restored[&0].hard_state, hard_state);
+    assert_eq!(restored[&0].entries.len(), 30);
+}
