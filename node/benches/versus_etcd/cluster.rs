@@ -119,6 +119,17 @@ impl Cluster {
         Ok(())
     }
 
+    /// Fails with the node's log if it has exited.
+    pub(crate) fn check_running(&mut self, id: usize) -> Result<()> {
+        if let Some(child) = &mut self.nodes[id - 1].child
+            && let Some(status) = child.try_wait()?
+        {
+            let log = std::fs::read_to_string(self.log(id))?;
+            bail!("node {id} ended with {status}\n{log}");
+        }
+        Ok(())
+    }
+
     /// The address for clients.
     pub(crate) fn address(&self, id: usize) -> SocketAddr {
         self.nodes[id - 1].client

@@ -14,6 +14,7 @@ mod http;
 mod http2;
 mod load;
 mod measure;
+mod restart;
 mod scaling;
 mod scenarios;
 
@@ -208,7 +209,7 @@ async fn measure(common: &Common, verb: Verb) -> Result<()> {
         Verb::Groups { count } => scenarios::groups(common, count).await,
         Verb::Scaling { groups } => scaling::run(common, &groups).await,
         Verb::Failover => scenarios::failover(common).await,
-        Verb::Restart { bytes, nodes } => scenarios::restart(common, bytes, nodes).await,
+        Verb::Restart { bytes, nodes } => restart::run(common, bytes, nodes).await,
         Verb::Soak { rate } => scenarios::soak(common, rate).await,
         Verb::Baseline {
             listen,

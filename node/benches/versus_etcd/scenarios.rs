@@ -1,4 +1,4 @@
-//! Measurements of single scenarios: fixed rates, many groups, failover, restart.
+//! Measurements of single scenarios: fixed rates, many groups, failover.
 
 use crate::Common;
 use crate::cluster::{Cluster, System};
@@ -6,15 +6,12 @@ use crate::http::Http;
 use crate::load::{Client, Operation, Outcome, Plan};
 use crate::measure::figure;
 use anyhow::{Context, Result, bail};
-use std::ops::Range;
 use std::path::Path;
 use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
 
 /// Number of clients of an open loop.
 const OPEN_CLIENTS: usize = 256;
-/// Number of clients that write a large state.
-const WRITERS: u64 = 32;
 
 /// Measures latencies at a fixed rate.
 pub(crate) async fn open(common: &Common, rate: f64) -> Result<()> {
@@ -123,76 +120,6 @@ pub(crate) async fn failover(common: &Common) -> Result<()> {
     Ok(())
 }
 
-/// Writes a large state, kills a node, and measures the time until it serves a linearizable read.
-pub(crate) async fn restart(common: &Common, bytes: u64, nodes: usize) -> Result<()> {
-    let value = vec![7; 16 << 10];
-    let keys = (bytes / value.len() as u64).max(1);
-    let mut recipe = common.recipe(System::Ordeal);
-    recipe.nodes = nodes;
-    let mut cluster = Cluster::start(&recipe)?;
-    let leader = cluster.leader().await?;
-    let started = Instant::now();
-    let writers = (0..WRITERS).map(|first| write_keys(&cluster, leader, first..keys, &value));
-    futures::future::try_join_all(writers).await?;
-    println!(
-        "wrote {} MiB of values in {:.1} s: {}",
-        bytes >> 20,
-        started.elapsed().as_secs_f64(),
-        usage(&cluster, leader)
-    );
-    // Enough for a disk that reads 20 MB/s.
-    let limit = Duration::from_secs(120 + bytes / 20_000_000);
-    // `/ready` can succeed before the node knows that its log is committed.
-    let last_key = format!("/kv/key{:08}?read=follower", keys - 1);
-    for id in [leader % nodes + 1, leader] {
-        cluster.kill(id)?;
-        let started = Instant::now();
-        cluster.start_node(id)?;
-        loop {
-            let read = async {
-                let mut node = Http::connect(cluster.address(id), "follower").await?;
-                node.json(&last_key).await
-            };
-            let Err(error) = read.await else { break };
-            if started.elapsed() > limit {
-                bail!("node {id} timed out after {limit:?} of recovery: {error}");
-            }
-            sleep(Duration::from_millis(20)).await;
-        }
-        println!(
-            "node {id} recovered in {:.2} s: {}",
-            started.elapsed().as_secs_f64(),
-            usage(&cluster, id)
-        );
-    }
-    Ok(())
-}
-
-/// Writes one client's share of the keys, and shows the progress.
-async fn write_keys(cluster: &Cluster, id: usize, keys: Range<u64>, value: &[u8]) -> Result<()> {
-    let mut client = Http::connect(cluster.address(id), "index").await?;
-    let (total, started) = (keys.end, Instant::now());
-    for key in keys.step_by(WRITERS as usize) {
-        let sent = Instant::now();
-        while let Outcome::Refused(reason) = client.put(key, value).await? {
-            if sent.elapsed() > Duration::from_secs(90) {
-                bail!("a put was refused for 90 s: {reason}");
-            }
-            sleep(Duration::from_millis(10)).await;
-        }
-        if key.is_multiple_of(20_000) {
-            let seconds = started.elapsed().as_secs();
-            eprintln!("{seconds} s, {key} of {total} keys: {}", usage(cluster, id));
-        }
-    }
-    Ok(())
-}
-
-fn usage(cluster: &Cluster, id: usize) -> String {
-    let disk = disk_usage(&cluster.data(id)) >> 20;
-    format!("{}, {disk} MiB on disk", cluster.describe_memory(id))
-}
-
 /// Runs a long load at a fixed rate. Memory and disk usage rise until the next snapshot and fall
 /// with it, so their minimum and maximum in each part of the time are reported.
 pub(crate) async fn soak(common: &Common, rate: f64) -> Result<()> {
@@ -262,7 +189,7 @@ async fn watch(cluster: &Cluster, used: &mut [Span; 3]) {
     }
 }
 
-fn disk_usage(dir: &Path) -> u64 {
+pub(crate) fn disk_usage(dir: &Path) -> u64 {
     let Ok(entries) = std::fs::read_dir(dir) else {
         return 0;
     };
