@@ -23,6 +23,14 @@ struct Proposal {
     waiter: Waiter<Answer>,
 }
 
+/// Progress in applying everything that was committed when this node learned of its leader.
+#[derive(Debug, PartialEq, Eq)]
+enum CatchUp {
+    NoLeader,
+    Reading(ReadId),
+    Done,
+}
+
 #[derive(Debug)]
 pub(super) struct Replica {
     pub(super) id: GroupId,
@@ -40,10 +48,7 @@ pub(super) struct Replica {
     queued_reads: [Vec<Reply<()>>; 2],
     started_reads: HashMap<ReadId, Vec<Reply<()>>>,
     last_read: ReadId,
-    /// The node's latest read of its own; see [`Replica::catch_up`].
-    catch_up_read: Option<ReadId>,
-    /// The state has everything that was committed when this node learned of the current leader.
-    pub(super) caught_up: bool,
+    catch_up: CatchUp,
     /// Membership changes by the position of their first entry.
     pub(super) changes: Vec<(Position, Waiter<u64>)>,
     pub(super) transfer: Option<(NodeId, Waiter<u64>)>,
@@ -68,8 +73,7 @@ impl Replica {
             queued_reads: Default::default(),
             started_reads: HashMap::new(),
             last_read: 0,
-            catch_up_read: None,
-            caught_up: false,
+            catch_up: CatchUp::NoLeader,
             changes: Vec::new(),
             transfer: None,
             wiped,
@@ -132,16 +136,23 @@ impl Replica {
 
     /// Starts a linearizable read, if a leader is known, to learn when the state has caught up. The
     /// local commit index cannot tell: it is too low after a restart, and keeps moving under load.
-    fn catch_up(&mut self) {
+    fn start_catch_up(&mut self) {
         self.last_read += 1;
-        let started = self.raft.read(self.last_read, raft::ReadMode::Index);
-        self.catch_up_read = started.is_ok().then_some(self.last_read);
-        self.caught_up = false;
+        self.catch_up = match self.raft.read(self.last_read, raft::ReadMode::Index) {
+            Ok(()) => CatchUp::Reading(self.last_read),
+            Err(_) => CatchUp::NoLeader,
+        };
+    }
+
+    pub(super) fn has_caught_up(&self) -> bool {
+        self.catch_up == CatchUp::Done && self.raft.leader().is_some()
     }
 
     /// The applied state is now recent enough for these reads.
     pub(super) fn complete_read(&mut self, id: ReadId) {
-        self.caught_up |= self.catch_up_read == Some(id);
+        if self.catch_up == CatchUp::Reading(id) {
+            self.catch_up = CatchUp::Done;
+        }
         for reply in self.started_reads.remove(&id).into_iter().flatten() {
             let _ = reply.send(Ok(()));
         }
@@ -149,8 +160,8 @@ impl Replica {
 
     pub(super) fn fail_read(&mut self, id: ReadId, refused: Refused) {
         // Losing and finding the leader within one iteration is not reported as a role change.
-        if self.catch_up_read == Some(id) {
-            self.catch_up();
+        if self.catch_up == CatchUp::Reading(id) {
+            self.start_catch_up();
         }
         fail_reads(self.started_reads.remove(&id).unwrap_or_default(), refused);
     }
@@ -241,7 +252,7 @@ impl Replica {
         }
         self.leads = leads;
         self.leader = change.leader;
-        self.catch_up();
+        self.start_catch_up();
         let complete = |transfer: &mut (NodeId, _)| change.leader == Some(transfer.0);
         self.transfer.take_if(complete).map(|(_, waiter)| waiter)
     }
@@ -334,7 +345,10 @@ mod tests {
         };
         replica.raft.step(2, Message { term: 2, body }).unwrap();
         let request_id = flush(&mut replica).unwrap();
-        assert!(!replica.caught_up, "nothing is known to be committed yet");
+        assert!(
+            !replica.has_caught_up(),
+            "nothing is known to be committed yet"
+        );
 
         let body = Body::ReadReply {
             request_id,
@@ -343,11 +357,11 @@ mod tests {
         };
         replica.raft.step(2, Message { term: 2, body }).unwrap();
         flush(&mut replica);
-        assert!(!replica.caught_up, "the log is not applied yet");
+        assert!(!replica.has_caught_up(), "the log is not applied yet");
 
         replica.applied(2, 0);
         flush(&mut replica);
-        assert!(replica.caught_up, "later commits do not count");
+        assert!(replica.has_caught_up(), "later commits do not count");
     }
 
     #[test]

@@ -212,7 +212,7 @@ impl Engine {
                     replica.id,
                     replica.raft.status(),
                     synced_index,
-                    replica.caught_up,
+                    replica.has_caught_up(),
                 )
             })
             .collect();
