@@ -138,7 +138,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// A list of two small integers or nulls.
-    pub(super) fn small_pair(&mut self) -> Option<[ValueId; 2]> {
+    fn small_pair(&mut self) -> Option<[ValueId; 2]> {
         self.expect(b'[')?;
         let first = self.small()?;
         self.expect(b',')?;
@@ -243,5 +243,13 @@ impl<'a> Scanner<'a> {
         }
         out.extend_from_slice(&self.text[from..self.at]);
         Some(())
+    }
+}
+
+impl Values {
+    /// The elements of a list of two if both are small integers or null. Faster than
+    /// [`Values::pair`].
+    pub(crate) fn small_pair(&self, id: ValueId) -> Option<[ValueId; 2]> {
+        Scanner::new(self.json_bytes(id)?).small_pair()
     }
 }

@@ -11,8 +11,6 @@ use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 use serde_json::Value;
 
-use super::scan::Scanner;
-
 /// The id of a value of a history.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ValueId(u32);
@@ -165,12 +163,6 @@ impl Values {
             .json_bytes(id)
             .filter(|text| text.first() == Some(&b'['))?;
         serde_json::from_slice(text).ok()
-    }
-
-    /// The elements of a list of two if both are small integers or null. Faster than
-    /// [`Values::pair`].
-    pub(crate) fn small_pair(&self, id: ValueId) -> Option<[ValueId; 2]> {
-        Scanner::new(self.json_bytes(id)?).small_pair()
     }
 
     /// The value whose id has this number. Null if there is none.
