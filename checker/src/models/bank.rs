@@ -4,7 +4,8 @@
 
 use serde_json::{Value, json};
 
-use super::one_pass::{Entry, Tally, check_keys};
+use super::entry::Entry;
+use super::one_pass::{Tally, check_keys};
 use super::{Finding, Model, Operation, Setting, Weight};
 use crate::integer;
 pub use crate::options::Bank;

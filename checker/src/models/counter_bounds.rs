@@ -6,7 +6,8 @@
 
 use serde_json::json;
 
-use super::one_pass::{Entry, Tally, check_keys};
+use super::entry::Entry;
+use super::one_pass::{Tally, check_keys};
 use super::{Finding, Model, Operation, Setting, Weight, counter};
 use crate::history::Call;
 use crate::integer;

@@ -11,7 +11,8 @@ use std::collections::BTreeMap;
 use hashbrown::{HashMap, HashSet};
 use serde_json::{Value, json};
 
-use super::one_pass::{Entry, Tally, after_greatest, check_keys};
+use super::entry::Entry;
+use super::one_pass::{Tally, after_greatest, check_keys};
 use super::{Finding, Model, Operation, Weight};
 use crate::budget::BudgetTracker;
 use crate::options::operation::Format;

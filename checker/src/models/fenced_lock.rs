@@ -12,7 +12,8 @@
 use hashbrown::HashMap;
 use serde_json::{Value, json};
 
-use super::one_pass::{Entry, Tally, after_greatest, check_keys};
+use super::entry::Entry;
+use super::one_pass::{Tally, after_greatest, check_keys};
 use super::{Finding, Model, Operation, Weight};
 use crate::history::{Call, History, Row, ValueId};
 use crate::options::operation::Format;

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use hashbrown::HashMap;
 use serde_json::Value;
 
-use super::one_pass::entries;
+use super::entry::entries;
 use super::{Model, Setting, multi_register, register};
 use crate::history::{Call, History};
 use crate::options::Options;

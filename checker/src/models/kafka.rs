@@ -13,8 +13,9 @@ use std::collections::BTreeMap;
 use hashbrown::HashMap;
 use serde_json::{Value, json};
 
+use super::entry::Entry;
 use super::log::{ABORTED_READ, DUPLICATE, GARBAGE_READ, INCONSISTENT_OFFSET, LOST, Log, RECORDS};
-use super::one_pass::{Entry, Tally, check_keys};
+use super::one_pass::{Tally, check_keys};
 use super::{Finding, Model, Operation, Weight};
 use crate::history::name;
 use crate::options::operation::Format;

@@ -15,7 +15,8 @@ use std::collections::BTreeMap;
 use hashbrown::HashMap;
 use serde_json::{Value, json};
 
-use super::one_pass::{Entry, Tally, after_greatest, check_keys};
+use super::entry::Entry;
+use super::one_pass::{Tally, after_greatest, check_keys};
 use super::{Finding, Model, Operation, Weight};
 use crate::history::Outcome;
 use crate::options::operation::{ANY, Format};

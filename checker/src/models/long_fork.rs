@@ -7,8 +7,9 @@
 use hashbrown::HashMap;
 use serde_json::{Value, json};
 
+use super::entry::Entry;
 use super::list_append::is_transaction_of;
-use super::one_pass::{Entry, Tally, check_keys};
+use super::one_pass::{Tally, check_keys};
 use super::{Finding, Model, Operation, Weight};
 use crate::options::operation::Format;
 

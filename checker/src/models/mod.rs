@@ -5,6 +5,7 @@
 //! itself. To add a model, write such a file, and name it in the two lists below.
 
 mod conventions;
+mod entry;
 mod initial;
 mod key_field;
 mod misread;

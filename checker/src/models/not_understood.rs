@@ -7,7 +7,7 @@
 use hashbrown::HashMap;
 use serde_json::Value;
 
-use super::one_pass::{Entry, entries};
+use super::entry::{Entry, entries};
 use super::{Model, misread};
 use crate::history::{Extent, History, Outcome, Type, ValueId};
 use crate::options::Options;

@@ -9,7 +9,8 @@
 use hashbrown::HashMap;
 use serde_json::{Value, json};
 
-use super::one_pass::{Entry, Tally, check_keys};
+use super::entry::Entry;
+use super::one_pass::{Tally, check_keys};
 use super::{Finding, Model, Operation, Weight};
 use crate::history::{Call, ValueId};
 use crate::options::operation::{ANY, LIST_OR_NULL};

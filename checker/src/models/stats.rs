@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 
 use serde_json::json;
 
-use super::one_pass::{Entry, Tally, check_keys};
+use super::entry::Entry;
+use super::one_pass::{Tally, check_keys};
 use super::{Finding, Model, Weight};
 use crate::history::Outcome;
 

@@ -6,7 +6,8 @@
 use hashbrown::HashMap;
 use serde_json::{Value, json};
 
-use super::one_pass::{Entry, Tally, check_keys};
+use super::entry::Entry;
+use super::one_pass::{Tally, check_keys};
 use super::{Finding, Model, Operation, Weight};
 use crate::history::ValueId;
 use crate::options::operation::{ANY, LIST};

@@ -6,7 +6,8 @@
 
 use serde_json::{Value, json};
 
-use super::one_pass::{Entry, after_greatest, entries};
+use super::entry::{Entry, entries};
+use super::one_pass::after_greatest;
 use crate::history::{History, Process, Type, ValueId};
 use crate::report::{Report, Verdict};
 use crate::sort::Sort;
