@@ -1,12 +1,11 @@
 //! From a table of transactions to anomalies and isolation levels.
 
-use super::anomaly::{AnomalyKind, Findings};
-use super::certificate::Event;
-use super::evaluate::Evaluator;
+use super::anomaly::Findings;
+use super::evaluate::{Evaluator, Goal};
 use super::graph::components::{COMPONENT_BYTES, Components};
 use super::graph::{EdgeKinds, Graph};
 use super::level::Level;
-use super::level_status::{Facts, LevelStatus};
+use super::level_status::{Analysis, Facts};
 use super::list_append;
 use super::order_search::{SearchResult, search};
 use super::rw_register;
@@ -15,86 +14,6 @@ use super::table::{Data, Table};
 use super::version_order::{ListOrder, VersionOrder, VersionedHistory};
 use super::writers::Writers;
 use crate::budget::{BudgetTracker, Exhausted};
-use crate::options::Assume;
-
-/// The target level of an analysis, and its limits.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Goal {
-    /// Once this level is known to hold, stronger ones are not searched for.
-    pub(crate) level: Level,
-    pub(crate) assume: Assume,
-    /// The limit of each search for a cycle or an order, in edges followed.
-    pub(crate) search_steps: u64,
-}
-
-impl Default for Goal {
-    fn default() -> Self {
-        Self {
-            level: Level::StrictSerializable,
-            assume: Assume::default(),
-            search_steps: 20_000_000,
-        }
-    }
-}
-
-#[derive(Debug, Default)]
-pub(crate) struct Analysis {
-    pub(crate) findings: Findings,
-    pub(crate) statuses: Vec<(Level, LevelStatus)>,
-    /// The strongest level that was proven by an order, and the order.
-    pub(crate) certificate: Option<(Level, Vec<Event>)>,
-    /// Levels that no order satisfies, as a search showed. There may be no anomaly for them.
-    pub(crate) refuted: Vec<Level>,
-    /// Levels that were not decided, and the reasons.
-    pub(crate) undecided: Vec<(Level, String)>,
-    /// Kinds of cycles whose search ran out of steps. There may be some.
-    pub(crate) unfinished_searches: Vec<AnomalyKind>,
-    /// The reason if the analysis ended early. The findings are valid, but no level is said to
-    /// hold.
-    pub(crate) interrupted: Option<String>,
-}
-
-impl Analysis {
-    pub(crate) fn status(&self, level: Level) -> LevelStatus {
-        let found = self.statuses.iter().find(|(other, _)| *other == level);
-        found.map_or(LevelStatus::Undecided, |(_, status)| *status)
-    }
-
-    fn set_strict_serializable(&mut self, proof: Vec<Event>) {
-        self.statuses = Level::ALL.map(|level| (level, LevelStatus::Holds)).to_vec();
-        self.certificate = Some((Level::StrictSerializable, proof));
-    }
-
-    /// The violated levels that imply no other violated level.
-    pub(crate) fn weakest_violated(&self) -> Vec<Level> {
-        let violated = self.levels(|status| status == LevelStatus::Violated);
-        let implies_other = |level: Level| {
-            let mut others = violated.iter().filter(|&&other| other != level);
-            others.any(|&other| level.implies(other))
-        };
-        let mut weakest = violated.clone();
-        weakest.retain(|&level| !implies_other(level));
-        weakest
-    }
-
-    /// The levels that may hold and are not implied by another such level.
-    pub(crate) fn strongest_possible(&self) -> Vec<Level> {
-        let possible = self.levels(|status| status != LevelStatus::Violated);
-        let is_implied = |level: Level| {
-            let mut others = possible.iter().filter(|&&other| other != level);
-            others.any(|&other| other.implies(level))
-        };
-        let mut strongest = possible.clone();
-        strongest.retain(|&level| !is_implied(level));
-        strongest
-    }
-
-    fn levels(&self, has: impl Fn(LevelStatus) -> bool) -> Vec<Level> {
-        let mut levels = Level::ALL.to_vec();
-        levels.retain(|&level| has(self.status(level)));
-        levels
-    }
-}
 
 pub(crate) fn analyze(table: &Table, goal: &Goal, budget: &BudgetTracker) -> Analysis {
     let mut analysis = Analysis::default();

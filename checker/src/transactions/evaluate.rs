@@ -3,22 +3,42 @@
 
 use hashbrown::HashSet;
 
-use super::analysis::{Analysis, Goal};
 use super::anomaly::{Anomaly, AnomalyKind, Evidence, ExtraOrder, Shape};
 use super::certificate::{Event, replays, serial};
 use super::graph::components::Components;
 use super::graph::cycle_search::{CycleSearch, Pattern};
 use super::graph::{EdgeKinds, Graph};
 use super::level::Level;
-use super::level_status::{Facts, LevelStatus, violated_by_cycles};
+use super::level_status::{Analysis, Facts, LevelStatus, violated_by_cycles};
 use super::order_search::{ListGraph, REPLAY_FAILED, SEARCHABLE, SearchResult, search};
 use super::table::Data;
 use super::version_order::VersionedHistory;
 use super::visibility::Visibility;
 use crate::budget::{BudgetTracker, Exhausted, Meter};
+use crate::options::Assume;
 
 /// How many cycles of each kind to search for, each in a component of its own.
 const CYCLES_MAX: usize = 8;
+
+/// The target level of an analysis, and its limits.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Goal {
+    /// Once this level is known to hold, stronger ones are not searched for.
+    pub(crate) level: Level,
+    pub(crate) assume: Assume,
+    /// The limit of each search for a cycle or an order, in edges followed.
+    pub(crate) search_steps: u64,
+}
+
+impl Default for Goal {
+    fn default() -> Self {
+        Self {
+            level: Level::StrictSerializable,
+            assume: Assume::default(),
+            search_steps: 20_000_000,
+        }
+    }
+}
 
 pub(crate) struct Evaluator<'a> {
     pub(crate) history: VersionedHistory<'a>,

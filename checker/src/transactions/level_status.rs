@@ -1,7 +1,7 @@
 //! The status of each isolation level, derived from anomalies, cycles and proofs.
 
-use super::analysis::Analysis;
-use super::anomaly::{AnomalyKind, ExtraOrder, Shape};
+use super::anomaly::{AnomalyKind, ExtraOrder, Findings, Shape};
+use super::certificate::Event;
 use super::graph::components::{Components, has_cycle_without_adjacent_rw};
 use super::graph::{EdgeKinds, Graph};
 use super::level::{Level, weakest_violated};
@@ -25,6 +25,65 @@ impl LevelStatus {
             Self::Violated => "violated",
             Self::Undecided => "open",
         }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Analysis {
+    pub(crate) findings: Findings,
+    pub(crate) statuses: Vec<(Level, LevelStatus)>,
+    /// The strongest level that was proven by an order, and the order.
+    pub(crate) certificate: Option<(Level, Vec<Event>)>,
+    /// Levels that no order satisfies, as a search showed. There may be no anomaly for them.
+    pub(crate) refuted: Vec<Level>,
+    /// Levels that were not decided, and the reasons.
+    pub(crate) undecided: Vec<(Level, String)>,
+    /// Kinds of cycles whose search ran out of steps. There may be some.
+    pub(crate) unfinished_searches: Vec<AnomalyKind>,
+    /// The reason if the analysis ended early. The findings are valid, but no level is said to
+    /// hold.
+    pub(crate) interrupted: Option<String>,
+}
+
+impl Analysis {
+    pub(crate) fn status(&self, level: Level) -> LevelStatus {
+        let found = self.statuses.iter().find(|(other, _)| *other == level);
+        found.map_or(LevelStatus::Undecided, |(_, status)| *status)
+    }
+
+    pub(super) fn set_strict_serializable(&mut self, proof: Vec<Event>) {
+        self.statuses = Level::ALL.map(|level| (level, LevelStatus::Holds)).to_vec();
+        self.certificate = Some((Level::StrictSerializable, proof));
+    }
+
+    /// The violated levels that imply no other violated level.
+    pub(crate) fn weakest_violated(&self) -> Vec<Level> {
+        let violated = self.levels(|status| status == LevelStatus::Violated);
+        let implies_other = |level: Level| {
+            let mut others = violated.iter().filter(|&&other| other != level);
+            others.any(|&other| level.implies(other))
+        };
+        let mut weakest = violated.clone();
+        weakest.retain(|&level| !implies_other(level));
+        weakest
+    }
+
+    /// The levels that may hold and are not implied by another such level.
+    pub(crate) fn strongest_possible(&self) -> Vec<Level> {
+        let possible = self.levels(|status| status != LevelStatus::Violated);
+        let is_implied = |level: Level| {
+            let mut others = possible.iter().filter(|&&other| other != level);
+            others.any(|&other| other.implies(level))
+        };
+        let mut strongest = possible.clone();
+        strongest.retain(|&level| !is_implied(level));
+        strongest
+    }
+
+    fn levels(&self, has: impl Fn(LevelStatus) -> bool) -> Vec<Level> {
+        let mut levels = Level::ALL.to_vec();
+        levels.retain(|&level| has(self.status(level)));
+        levels
     }
 }
 

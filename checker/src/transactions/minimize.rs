@@ -9,9 +9,10 @@ use std::time::Duration;
 
 use hashbrown::{HashMap, HashSet};
 
-use super::analysis::{Goal, analyze};
+use super::analysis::analyze;
 use super::anomaly::{Dependency, Step};
 use super::certificate::any_order_replays;
+use super::evaluate::Goal;
 use super::level::Level;
 use super::level_status::LevelStatus;
 use super::order_search::{SEARCHABLE, SearchResult, search};

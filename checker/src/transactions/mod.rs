@@ -50,7 +50,8 @@ mod visibility;
 mod writers;
 
 pub use crate::options::{Assume, Expect, Level};
-pub(crate) use analysis::{Goal, analyze};
+pub(crate) use analysis::analyze;
+pub(crate) use evaluate::Goal;
 pub(crate) use level_status::LevelStatus;
 pub(crate) use report::{check, violates};
 pub(crate) use table::{Data, Header, OpKind, ParsedOp, Status, Table, Token};

@@ -3,13 +3,14 @@
 use hashbrown::HashMap;
 use serde_json::{Value, json};
 
-use super::analysis::{Analysis, Goal, analyze};
+use super::analysis::analyze;
 use super::anomaly::{Anomaly, AnomalyKind, Dependency, Evidence, ExtraOrder, Step};
 use super::certificate::Event;
+use super::evaluate::Goal;
 use super::explain::{explain, explain_core, explain_lost};
 use super::level::{Level, weakest_violated};
-use super::level_status::{LevelStatus, weakest_violated_in};
 use super::lost_writes;
+use super::level_status::{Analysis, LevelStatus, weakest_violated_in};
 use super::minimize::{Core, minimize};
 use super::table::load::load;
 use super::table::{Data, NEVER, Table};

@@ -5,10 +5,9 @@ use rand::SeedableRng;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 
-use super::super::analysis::Analysis;
 use super::super::certificate::{Event, replays};
 use super::super::level::Level;
-use super::super::level_status::LevelStatus;
+use super::super::level_status::{Analysis, LevelStatus};
 use super::super::serial_order::{self, Sorted};
 use super::super::table::{Data, Table};
 use super::super::version_order::ListOrder;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::super::analysis::Analysis;
 use super::super::anomaly::{AnomalyKind, Dependency, Evidence, ExtraOrder, Shape};
+use super::super::level_status::Analysis;
 use super::super::table::Status;
 use super::random::{KEYS, Op, Txn, show};
 

@@ -13,10 +13,11 @@ mod random;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
-use super::analysis::{Analysis, Goal, analyze};
+use super::analysis::analyze;
 use super::anomaly::{AnomalyKind, Evidence};
+use super::evaluate::Goal;
 use super::level::Level;
-use super::level_status::LevelStatus;
+use super::level_status::{Analysis, LevelStatus};
 use super::table::Data;
 use crate::budget::BudgetTracker;
 use crate::random::{rounds, seed};
