@@ -2,8 +2,8 @@
 
 use super::anomaly::{AnomalyKind, Evidence, Findings};
 use super::graph::components::Components;
-use super::graph::rows::{Pairs, Rows};
 use super::graph::{EdgeKinds, Graph};
+use super::rows::{Pairs, Rows};
 use super::table::{OpKind, Table};
 use super::version_order::VersionedHistory;
 use super::writers::NO_WRITER;

@@ -41,6 +41,7 @@ mod order_search;
 #[cfg(test)]
 mod reference;
 mod report;
+mod rows;
 mod rw_register;
 mod serial_order;
 mod table;

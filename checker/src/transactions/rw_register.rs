@@ -12,7 +12,7 @@ use rayon::slice::ParallelSliceMut;
 
 use super::anomaly::{AnomalyKind, Evidence, Findings};
 use super::graph::components::{COMPONENT_BYTES, Components};
-use super::graph::rows::{Pairs, Rows};
+use super::rows::{Pairs, Rows};
 use super::table::{MicroOp, NEVER, OpKind, Status, Table};
 use super::writers::Writers;
 use crate::budget::{BudgetTracker, Exhausted};

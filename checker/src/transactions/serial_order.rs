@@ -19,8 +19,8 @@ use hashbrown::HashMap;
 
 use super::certificate::{Event, Replay, serial};
 use super::graph::components::{Components, DepthFirstSearch, Edges};
-use super::graph::rows::{Pairs, Rows};
 use super::level::Level;
+use super::rows::{Pairs, Rows};
 use super::table::{NEVER, Status, Table};
 use super::version_order::ListOrder;
 use super::writers::Writers;

@@ -20,8 +20,8 @@ use smallvec::{SmallVec, smallvec};
 
 use super::anomaly::{AnomalyKind, Dependency, Evidence, Findings, Step};
 use super::graph::components::{COMPONENT_BYTES, Components};
-use super::graph::rows::{Pairs, Rows};
 use super::graph::{EdgeKind, EdgeKinds, Graph};
+use super::rows::{Pairs, Rows};
 use super::table::{Data, Table};
 use super::vector_clock::{Clocks, Position};
 use super::version_order::VersionedHistory;

@@ -1,8 +1,8 @@
 //! Strongly connected components (Tarjan 1972), without recursion. Every cycle lies within one.
 
-use super::rows::Rows;
 use super::{EdgeKind, EdgeKinds, Graph};
 use crate::budget::{BudgetTracker, Exhausted};
+use crate::transactions::rows::Rows;
 
 /// The strongly connected components with more than one node.
 #[derive(Debug)]

@@ -9,18 +9,18 @@
 //! - A *barrier* represents all transactions that ended by some moment. So real time costs three
 //!   edges per transaction instead of one per pair.
 
+mod causes;
 pub(crate) mod components;
 pub(crate) mod cycle_search;
 pub(crate) mod polygraph;
-pub(crate) mod rows;
 
 use hashbrown::HashMap;
 
 use crate::budget::{BudgetTracker, Exhausted};
+use crate::transactions::rows::Rows;
 use crate::transactions::table::{NEVER, Status};
 use crate::transactions::version_order::VersionedHistory;
 use components::Components;
-use rows::Rows;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum EdgeKind {

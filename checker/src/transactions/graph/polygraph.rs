@@ -10,8 +10,8 @@
 //! instead of the previous one.
 
 use super::components::Components;
-use super::rows::{Pairs, Rows};
 use crate::budget::{Exhausted, Meter};
+use crate::transactions::rows::{Pairs, Rows};
 
 pub(crate) type Edge = (u32, u32);
 
