@@ -4,7 +4,6 @@
 //! machine from a virtual machine or a remote host. This module handles the differences: how hosts
 //! are found, and that a lab's network must be entered before it can be reached.
 
-mod ansible;
 mod compose;
 mod containers;
 mod error;

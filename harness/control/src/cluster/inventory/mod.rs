@@ -1,4 +1,4 @@
-//! Inventories: hosts from a YAML file, or from an inventory of [Ansible](super::ansible).
+//! Inventories: hosts from a YAML file, or from an inventory of [Ansible](ansible).
 //!
 //! ```yaml
 //! name: staging            # default: the file name
@@ -15,6 +15,8 @@
 //!
 //! Paths are relative to the inventory's folder. `~` is the user's home directory.
 
+mod ansible;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::fs;
@@ -26,7 +28,7 @@ use serde::Deserialize;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{self, Deserializer, MapAccess, Visitor};
 
-use super::{Access, Cluster, ClusterError, Host, Kind, Ssh, ansible};
+use super::{Access, Cluster, ClusterError, Host, Kind, Ssh};
 use crate::yaml::source::Source;
 
 /// An inventory file. The connection options are defaults for all hosts.
@@ -83,17 +85,17 @@ impl<'de> Deserialize<'de> for Line {
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Entry {
-    pub(super) name: String,
-    pub(super) address: Option<String>,
-    pub(super) ssh: Option<String>,
-    pub(super) user: Option<String>,
-    pub(super) port: Option<u16>,
-    pub(super) identity: Option<PathBuf>,
-    pub(super) known_hosts: Option<PathBuf>,
-    pub(super) jump: Option<String>,
+struct Entry {
+    name: String,
+    address: Option<String>,
+    ssh: Option<String>,
+    user: Option<String>,
+    port: Option<u16>,
+    identity: Option<PathBuf>,
+    known_hosts: Option<PathBuf>,
+    jump: Option<String>,
     #[serde(skip)]
-    pub(super) options: Vec<(String, String)>,
+    options: Vec<(String, String)>,
 }
 
 /// Opens the cluster of an inventory file.

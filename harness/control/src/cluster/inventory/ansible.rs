@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::inventory::Entry;
+use super::Entry;
 
 type Variables = BTreeMap<String, String>;
 
