@@ -29,8 +29,8 @@ pub enum ClusterError {
     MissingTool(&'static str),
     #[error("invalid lab name {0:?}: expected 1 to 24 characters from a-z, 0-9 and '-'")]
     BadName(String),
-    #[error("invalid number of nodes {0}: expected 1 to {max}", max = super::lab::NODES_MAX)]
-    BadSize(u16),
+    #[error("invalid number of nodes {nodes}: expected 1 to {max}")]
+    BadSize { nodes: u16, max: u16 },
     #[error("invalid disk size: expected 16 to 65536 megabytes")]
     BadDisk,
     /// The lab is running with another number of nodes.

@@ -240,7 +240,10 @@ fn hosts(nodes: u16) -> String {
 pub fn up(name: &str, nodes: u16, disk_mb: Option<u32>) -> Result<bool, ClusterError> {
     let lab = Lab::named(name)?;
     if !(1..=NODES_MAX).contains(&nodes) {
-        return Err(ClusterError::BadSize(nodes));
+        return Err(ClusterError::BadSize {
+            nodes,
+            max: NODES_MAX,
+        });
     }
     if disk_mb.is_some_and(|size| !(16..=65_536).contains(&size)) {
         return Err(ClusterError::BadDisk);
