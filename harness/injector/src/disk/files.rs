@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::io::Error;
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -21,6 +21,7 @@ use rustix::fs::{AtFlags, Mode, OFlags, Stat, Timespec, UTIME_NOW, UTIME_OMIT};
 
 use super::gate::{Execute, Gate};
 use super::names::{Change, Entry, NameLog};
+use super::path;
 use super::undo::UndoLog;
 
 /// How long the kernel may remember names and attributes. Only power cuts bypass it.
@@ -250,10 +251,6 @@ pub(super) fn stat_at(folder: &OwnedFd, name: &OsStr) -> Option<Stat> {
 
 pub(super) fn errno(error: rustix::io::Errno) -> Errno {
     Errno::from_i32(error.raw_os_error())
-}
-
-pub(super) fn path(file: &impl AsRawFd) -> String {
-    format!("/proc/self/fd/{}", file.as_raw_fd())
 }
 
 pub(super) fn ids(

@@ -17,11 +17,12 @@ use ordeal_injector::Call;
 use rustix::fs::{AtFlags, CWD, Dir, FallocateFlags, Mode, OFlags, RenameFlags, Timestamps};
 
 use super::files::{
-    CACHE_TIMEOUT, Disk, Handle, Result, TOP, answer, errno, flags_below, ids, kind, path, stat_at,
+    CACHE_TIMEOUT, Disk, Handle, Result, TOP, answer, errno, flags_below, ids, kind, stat_at,
     timespec,
 };
 use super::gate::Execute;
 use super::names::Change;
+use super::path;
 
 fn answer_entry(reply: ReplyEntry, found: Result<FileAttr>) {
     match found {

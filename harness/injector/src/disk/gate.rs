@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use fuser::{Errno, Request};
 use ordeal_injector::{Call, DiskRule, Source};
 
-use super::files::{Result, path};
+use super::path;
 use crate::processes;
 use crate::rules::Rules;
 use crate::triggers::Triggers;
@@ -47,7 +47,7 @@ impl Gate {
         request: &Request,
         call: Call,
         file: Arc<File>,
-        execute: impl FnOnce(&File, Result<Execute>) + Send + 'static,
+        execute: impl FnOnce(&File, Result<Execute, Errno>) + Send + 'static,
     ) {
         let holder = match call {
             Call::Fsync => self.triggers.observe(Source::Fsync, || name(&file)),
@@ -63,7 +63,13 @@ impl Gate {
         });
     }
 
-    fn hold(&self, caller: i32, trigger: Option<String>, call: Call, file: &File) -> Result<()> {
+    fn hold(
+        &self,
+        caller: i32,
+        trigger: Option<String>,
+        call: Call,
+        file: &File,
+    ) -> Result<(), Errno> {
         if let Some(id) = trigger {
             wait(caller, Duration::MAX, || self.triggers.contains(&id))?;
         }
@@ -73,7 +79,7 @@ impl Gate {
         }
     }
 
-    fn decide(&self, call: Call, file: &File) -> Result<Execute> {
+    fn decide(&self, call: Call, file: &File) -> Result<Execute, Errno> {
         let effect = self.rules.apply(|rule| match call {
             _ if !covers(rule, file) => None,
             _ if rule.fail == Some(call) => Some(Err(Errno::EIO)),
@@ -106,7 +112,7 @@ fn delay(rule: &DiskRule, call: Call, file: &File) -> Option<Duration> {
 }
 
 /// Waits while a fault is active, up to a limit. Fails if the caller is killed.
-fn wait(caller: i32, limit: Duration, is_active: impl Fn() -> bool) -> Result<()> {
+fn wait(caller: i32, limit: Duration, is_active: impl Fn() -> bool) -> Result<(), Errno> {
     let start = Instant::now();
     let mut was_stopping = false;
     while let Some(left) = limit.checked_sub(start.elapsed()).filter(|_| is_active()) {

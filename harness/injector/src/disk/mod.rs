@@ -11,6 +11,7 @@ mod names;
 mod undo;
 
 use std::io::ErrorKind;
+use std::os::fd::AsRawFd;
 use std::path::Path;
 use std::sync::Arc;
 use std::thread::spawn;
@@ -24,6 +25,11 @@ use rand::rngs::StdRng;
 use crate::triggers::Triggers;
 use files::Disk;
 use gate::Gate;
+
+/// A path that leads to an open file, even after it is renamed.
+fn path(file: &impl AsRawFd) -> String {
+    format!("/proc/self/fd/{}", file.as_raw_fd())
+}
 
 pub(crate) struct Disks {
     pub(crate) gate: Arc<Gate>,

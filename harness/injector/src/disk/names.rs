@@ -12,7 +12,7 @@ use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::files::path;
+use super::path;
 
 /// All changes are kept when the log reaches this length.
 const CHANGES_MAX: usize = 1024;

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use ordeal_injector::Unsynced;
 use rand::{Rng, RngExt};
 
-use super::files::path;
+use super::path;
 
 const SECTOR: u64 = 512;
 /// Linux writes dirty pages back after this time.
