@@ -30,7 +30,7 @@ use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::client::{Answer, ClientFailure, Exchange, NOT_LEADER, Outcome};
+use super::answer::{Answer, ClientFailure, Exchange, NOT_LEADER, Outcome};
 use super::definition::ExecDefinition;
 use super::lint::without_node;
 use super::{Node, System, argument, preparation};

@@ -10,7 +10,7 @@ use http_body_util::BodyExt;
 use minijinja::value::{Serde, Value};
 use serde_json::Value as Json;
 
-use super::client::{Answer, ClientFailure, Exchange, Outcome};
+use super::answer::{Answer, ClientFailure, Exchange, Outcome};
 use super::definition::{Condition, Operation, Request};
 use super::outcome::Rules;
 use super::scope::Scope;

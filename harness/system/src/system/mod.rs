@@ -5,6 +5,7 @@
 //! and responses into outcomes. [`Definition`] is the parsed file, [`System`] is the file compiled
 //! for a cluster, and [`Client`] sends the operations.
 
+mod answer;
 mod argument;
 mod client;
 mod configuration;
@@ -38,9 +39,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::http::Address;
 
-pub use client::{
-    Answer, Client, ClientFailure, Connection, Exchange, Outcome, Refusal, UNREADABLE_VALUE,
-};
+pub use answer::{Answer, ClientFailure, Exchange, Outcome, Refusal, UNREADABLE_VALUE};
+pub use client::{Client, Connection};
 pub use configuration::{Change, ChangeStep, Configuration, Join, quorum};
 pub use definition::Definition;
 use definition::Starts;

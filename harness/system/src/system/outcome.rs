@@ -4,7 +4,7 @@ use minijinja::value::Value;
 use serde_json::Value as Json;
 
 use super::System;
-use super::client::{Answer, NOT_LEADER, Outcome, UNREADABLE_VALUE};
+use super::answer::{Answer, NOT_LEADER, Outcome, UNREADABLE_VALUE};
 use super::definition::Rule;
 use super::template::{Engine, Expr, Text, to_json};
 

@@ -1,0 +1,88 @@
+//! The result of an operation, for every kind of client.
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Outcome {
+    /// The operation took effect.
+    Ok,
+    /// The operation did not take effect.
+    Fail,
+    /// Unknown: the operation may have taken effect, or may still do so.
+    Info,
+}
+
+/// The result of an operation.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Answer {
+    pub outcome: Outcome,
+    /// The returned value. `None` means the value of the invocation.
+    pub value: Option<Json>,
+    pub error: Option<String>,
+    /// The revision reported by the system, as a hint for the checker.
+    pub revision: Option<u64>,
+    /// The node was unavailable. The client pauses before its next operation.
+    pub unavailable: bool,
+    /// The node refused the operation, because it is not the leader.
+    pub refusal: Option<Refusal>,
+    /// A failure of the client program, for which the system is not to blame.
+    pub client_failure: Option<ClientFailure>,
+}
+
+/// The error of a refused operation, unless the system file names another.
+pub(super) const NOT_LEADER: &str = "not-leader";
+
+/// The start of the error of a response from which the rules cannot extract a value.
+pub const UNREADABLE_VALUE: &str = "unreadable value";
+
+/// The answer of a node that is not the leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Refusal {
+    /// Index of the leader, if the node knows it.
+    pub leader: Option<usize>,
+}
+
+/// A failure of a client, rather than of the system.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ClientFailure {
+    /// It ended or could not be started.
+    Ended(String),
+    /// It wrote a line that is not an answer, or cannot build a request.
+    Invalid(String),
+}
+
+impl ClientFailure {
+    /// The same kind of failure with another description.
+    #[must_use]
+    pub fn map(mut self, describe: impl FnOnce(&str) -> String) -> ClientFailure {
+        let (ClientFailure::Ended(why) | ClientFailure::Invalid(why)) = &mut self;
+        *why = describe(why);
+        self
+    }
+}
+
+impl Answer {
+    pub(super) fn info(error: impl Into<String>) -> Answer {
+        Answer::of(Outcome::Info, error)
+    }
+
+    pub(super) fn of(outcome: Outcome, error: impl Into<String>) -> Answer {
+        Answer {
+            outcome,
+            value: None,
+            error: Some(error.into()),
+            revision: None,
+            unavailable: true,
+            refusal: None,
+            client_failure: None,
+        }
+    }
+}
+
+/// What was sent for an operation, and what came back.
+#[derive(Debug, Clone, Default, Serialize)]
+pub struct Exchange {
+    pub sent: String,
+    pub received: String,
+}
