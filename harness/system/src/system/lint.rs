@@ -12,12 +12,12 @@ use ordeal_control::{memory, secrets};
 
 use super::argument::render;
 use super::definition::{Argument, Definition, MembersDefinition, Probe, Query, Request};
-use super::http::{self, CompiledRequest};
 use super::outcome::Rules;
 use super::raft_probe::Expressions;
+use super::request::CompiledRequest;
 use super::session::{self, Sessions};
 use super::template::Engine;
-use super::{Node, System};
+use super::{Node, System, http};
 
 /// The variables available in templates about a node.
 pub(super) const NODE: [&str; 4] = ["node", "nodes", "founders", "members"];

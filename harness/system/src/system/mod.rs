@@ -25,6 +25,7 @@ mod preparation;
 mod probe;
 mod query;
 mod raft_probe;
+mod request;
 mod scope;
 mod session;
 mod status;

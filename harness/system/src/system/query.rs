@@ -7,7 +7,7 @@ use minijinja::value::Value;
 use ordeal_control::{Call, Control};
 
 use super::definition::{Argument, Query};
-use super::http::{self, CompiledRequest, address_of};
+use super::request::{self, CompiledRequest, address_of};
 use super::{Node, System, argument};
 use crate::http::Address;
 
@@ -62,7 +62,8 @@ impl CompiledQuery {
         match self {
             Self::Http(request, addresses) => {
                 let address = &addresses[&node.name];
-                let (status, body) = http::probe(request, address, context, timeouts.http).await?;
+                let (status, body) =
+                    request::probe(request, address, context, timeouts.http).await?;
                 Ok(Response {
                     status,
                     is_success: (200..300).contains(&status),

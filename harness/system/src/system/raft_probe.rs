@@ -8,8 +8,8 @@ use serde::Deserialize;
 use serde_json::Value as Json;
 
 use super::definition::RaftDefinition;
-use super::http::{CompiledRequest, address_of};
 use super::lint::NODE;
+use super::request::{CompiledRequest, address_of};
 use super::template::{Engine, Expr, to_json};
 use super::{Node, System};
 use crate::http::{Address, Connection};

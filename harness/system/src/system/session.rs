@@ -7,7 +7,7 @@ use std::time::Duration;
 use minijinja::value::Value;
 
 use super::definition::SessionDefinition;
-use super::http::{CompiledRequest, with_headers};
+use super::request::{CompiledRequest, with_headers};
 use super::scope::Scope;
 use super::template::{Engine, Expr};
 use crate::http::{Address, Connection};

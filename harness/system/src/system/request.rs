@@ -1,0 +1,101 @@
+//! HTTP requests from the templates of a system file, for operations, sessions and probes.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use http::Method;
+use http::header::{HeaderName, HeaderValue};
+use minijinja::value::Value;
+
+use super::definition::Request;
+use super::template::{Engine, Text};
+use super::{Node, System};
+use crate::http::{Address, Request as HttpRequest, ask};
+
+#[derive(Debug)]
+pub(super) struct CompiledRequest {
+    method: Method,
+    path: Text,
+    headers: Vec<(HeaderName, Text)>,
+    body: Option<Text>,
+}
+
+impl CompiledRequest {
+    pub(super) fn compile(
+        engine: &Engine,
+        request: &Request,
+        names: &[&str],
+    ) -> Result<CompiledRequest, String> {
+        let method = Method::from_bytes(request.method.to_ascii_uppercase().as_bytes())
+            .map_err(|_| format!("invalid HTTP method `{}`", request.method))?;
+        let mut headers = Vec::new();
+        for (name, value) in &request.headers {
+            let header = HeaderName::from_bytes(name.as_bytes())
+                .map_err(|_| format!("invalid header name `{name}`"))?;
+            headers.push((header, engine.text(value, names)?));
+        }
+        Ok(CompiledRequest {
+            method,
+            path: engine.text(&request.path, names)?,
+            headers,
+            body: request
+                .body
+                .as_ref()
+                .map(|body| engine.text(body, names))
+                .transpose()?,
+        })
+    }
+
+    pub(super) fn render(&self, address: &Address, context: &Value) -> Result<HttpRequest, String> {
+        let mut request = address.request(&self.path.render(context)?)?;
+        *request.method_mut() = self.method.clone();
+        for (name, value) in &self.headers {
+            let value = HeaderValue::from_str(&value.render(context)?)
+                .map_err(|_| format!("invalid value for header `{name}`"))?;
+            request.headers_mut().insert(name, value);
+        }
+        if let Some(body) = &self.body {
+            *request.body_mut() = body.render(context)?.into_owned().into();
+        }
+        Ok(request)
+    }
+}
+
+/// Adds default headers to a request.
+pub(super) fn with_headers(request: &Request, headers: &BTreeMap<String, String>) -> Request {
+    let mut request = request.clone();
+    for (name, value) in headers {
+        let own = request.headers.entry(name.clone());
+        own.or_insert_with(|| value.clone());
+    }
+    request
+}
+
+/// Sends a probe. Returns the status and the body of the response.
+pub(super) async fn probe(
+    request: &CompiledRequest,
+    address: &Address,
+    context: &Value,
+    limit: Duration,
+) -> Result<(u16, Vec<u8>), String> {
+    let answer = ask(address, request.render(address, context)?, limit).await;
+    let answer = answer.map_err(|failure| format!("{address}: {failure}"))?;
+    Ok((answer.status, answer.body))
+}
+
+/// The address for a probe. The default is the client's address.
+pub(super) fn address_of(
+    system: &System,
+    request: &Request,
+    node: &Node,
+) -> Result<Address, String> {
+    let http = system.definition.client.http.as_ref();
+    let template = request
+        .address
+        .as_ref()
+        .or(http.map(|http| &http.address))
+        .ok_or("a probe needs an `address`, because the client is not HTTP")?;
+    let context = system.node_context(node);
+    let template = system.engine.text(template, &["node", "nodes"])?;
+    Address::parse(&template.render(&context)?)
+}
