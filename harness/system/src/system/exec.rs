@@ -32,7 +32,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::answer::{Answer, ClientFailure, Exchange, NOT_LEADER, Outcome};
 use super::definition::ExecDefinition;
-use super::lint::without_node;
+use super::variables::without_node;
 use super::{Node, System, argument, preparation};
 use crate::generator::Invocation;
 use crate::http::BODY_MEBIBYTES_MAX;

@@ -17,20 +17,8 @@ use super::raft_probe::Expressions;
 use super::request::CompiledRequest;
 use super::session::{self, Sessions};
 use super::template::Engine;
+use super::variables::{MEMBER, NODE, PROBE, without_node};
 use super::{Node, System, http};
-
-/// The variables available in templates about a node.
-pub(super) const NODE: [&str; 4] = ["node", "nodes", "founders", "members"];
-
-/// The variables available in membership changes.
-pub(super) const MEMBER: [&str; 7] = [
-    "node", "nodes", "founders", "members", "target", "other", "json",
-];
-
-/// The variables available for the response to a probe.
-pub(super) const PROBE: [&str; 7] = [
-    "node", "nodes", "founders", "members", "status", "json", "text",
-];
 
 /// Checks that the system has these parameters. Returns the name of the first unknown one and an
 /// error message.
@@ -481,11 +469,6 @@ impl Check<'_> {
         }
         Ok(())
     }
-}
-
-/// The variables for a program that serves the clients of all nodes.
-pub(super) fn without_node(context: &Value) -> Value {
-    minijinja::context! { node => Value::UNDEFINED, ..context.clone() }
 }
 
 impl System {

@@ -9,10 +9,10 @@ use minijinja::value::{Serde, Value};
 
 use super::configuration::{Change, ChangeStep, Configuration, Join};
 use super::definition::{MembersDefinition, Query};
-use super::lint::{MEMBER, NODE, PROBE};
 use super::probe::{leaders, likeliest_leader};
 use super::query::{CompiledQuery, Timeouts};
 use super::template::Expr;
+use super::variables::{MEMBER, NODE, PROBE};
 use super::{Deployment, Node, Probes, System};
 
 /// Timeout of a request that changes the members.

@@ -30,6 +30,7 @@ mod scope;
 mod session;
 mod status;
 mod template;
+mod variables;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

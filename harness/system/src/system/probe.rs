@@ -8,9 +8,9 @@ use minijinja::value::{Value, ValueKind};
 use ordeal_control::Control;
 
 use super::definition::{Gauges, Probe, Query};
-use super::lint::{NODE, PROBE};
 use super::query::{CompiledQuery, Response, Timeouts};
 use super::template::Expr;
+use super::variables::{NODE, PROBE};
 use super::{Node, System};
 
 const TIMEOUTS: Timeouts = Timeouts {

@@ -8,9 +8,9 @@ use serde::Deserialize;
 use serde_json::Value as Json;
 
 use super::definition::RaftDefinition;
-use super::lint::NODE;
 use super::request::{CompiledRequest, address_of};
 use super::template::{Engine, Expr, to_json};
+use super::variables::NODE;
 use super::{Node, System};
 use crate::http::{Address, Connection};
 

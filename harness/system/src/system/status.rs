@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use minijinja::value::{Serde, Value};
 
-use super::lint::PROBE;
 use super::template::Expr;
+use super::variables::PROBE;
 use super::{Node, Probes, System};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(25);

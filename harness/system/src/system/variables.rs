@@ -1,0 +1,21 @@
+//! The variables of the templates about nodes.
+
+use minijinja::value::Value;
+
+/// The variables available in templates about a node.
+pub(super) const NODE: [&str; 4] = ["node", "nodes", "founders", "members"];
+
+/// The variables available in membership changes.
+pub(super) const MEMBER: [&str; 7] = [
+    "node", "nodes", "founders", "members", "target", "other", "json",
+];
+
+/// The variables available for the response to a probe.
+pub(super) const PROBE: [&str; 7] = [
+    "node", "nodes", "founders", "members", "status", "json", "text",
+];
+
+/// The variables for a program that serves the clients of all nodes.
+pub(super) fn without_node(context: &Value) -> Value {
+    minijinja::context! { node => Value::UNDEFINED, ..context.clone() }
+}
