@@ -1,7 +1,10 @@
 //! Rules of architecture and style, checked for the whole workspace.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+mod imports;
+
 use std::path::{Path, PathBuf};
+
+use imports::Imports;
 
 /// A text file and its path in the repository.
 struct Source {
@@ -271,144 +274,74 @@ fn crates() -> Vec<String> {
         .collect()
 }
 
-/// For each top-level module of a crate, the top-level modules that it imports, each with a file
-/// that does so. Tests do not count.
-type Imports = BTreeMap<String, BTreeMap<String, String>>;
-
-fn imports(crate_folder: &str) -> Imports {
-    let top = format!("{crate_folder}/src/");
-    let mut files = rust();
-    files.retain(|source| source.path.starts_with(&top) && !source.path.contains("/tests"));
-    let module_path = |source: &Source| -> Vec<String> {
-        let inner = source.path[top.len()..].trim_end_matches(".rs");
-        let inner = inner.trim_end_matches("/mod").split('/');
-        inner.map(str::to_owned).collect()
-    };
-    let modules: BTreeSet<String> = files
+fn imports_of(crate_folder: &str) -> Imports {
+    let (top, sources) = (format!("{crate_folder}/src/"), rust());
+    let files = sources
         .iter()
-        .map(|source| module_path(source).swap_remove(0))
-        .filter(|name| !["lib", "main", "bin"].contains(&name.as_str()))
-        .collect();
-
-    // `crate::Item` imports the module that `lib.rs` takes the item from.
-    let mut home_of_item = BTreeMap::new();
-    let root_file = files.iter().find(|file| file.path.ends_with("src/lib.rs"));
-    for statement in root_file
-        .map_or_else(String::new, code)
-        .split("use ")
-        .skip(1)
-    {
-        let statement = statement.split(';').next().unwrap_or_default();
-        let module = identifier(statement);
-        if modules.contains(module) {
-            let items = statement.split(|c: char| !is_in_identifier(c));
-            home_of_item.extend(items.map(|item| (item.to_owned(), module.to_owned())));
-        }
-    }
-
-    let mut imports = Imports::new();
-    for file in &files {
-        let path = module_path(file);
-        if !modules.contains(&path[0]) {
-            continue;
-        }
-        let imported = imports.entry(path[0].clone()).or_default();
-        let code = code(file);
-        for prefix in ["crate::", &"super::".repeat(path.len())] {
-            for name in code.split(prefix).skip(1).flat_map(first_names) {
-                let module = modules.get(name).or_else(|| home_of_item.get(name));
-                if let Some(module) = module.filter(|module| **module != path[0]) {
-                    imported.insert(module.clone(), file.path.clone());
-                }
-            }
-        }
-    }
-    imports
-}
-
-/// A file's text without its comments and its tests.
-fn code(source: &Source) -> String {
-    let text = source.text.split("#[cfg(test)]\nmod tests {").next();
-    let lines = text.unwrap_or_default().lines();
-    let code = lines.map(|line| line.split("//").next().unwrap_or_default());
-    code.collect::<Vec<_>>().join("\n")
-}
-
-fn is_in_identifier(c: char) -> bool {
-    c.is_alphanumeric() || c == '_'
-}
-
-/// The identifier that a text begins with.
-fn identifier(text: &str) -> &str {
-    let text = text.trim_start();
-    text.split(|c| !is_in_identifier(c)).next().unwrap_or("")
-}
-
-/// The first names of a path or `use` tree: `a` for `a::b`, `a` and `b` for `{a, b::{c, d}}`.
-fn first_names(path: &str) -> Vec<&str> {
-    let Some(tree) = path.strip_prefix('{') else {
-        return vec![identifier(path)];
-    };
-    let mut depth = 1;
-    let mut is_outside = |c: char| {
-        depth += i32::from(c == '{') - i32::from(c == '}');
-        depth == 0
-    };
-    let tree = tree.split(&mut is_outside).next().unwrap_or_default();
-    let mut depth = 0;
-    let branches = tree.split(|c| {
-        depth += i32::from(c == '{') - i32::from(c == '}');
-        c == ',' && depth == 0
-    });
-    branches.map(identifier).collect()
-}
-
-/// The shortest path from a module back to itself, if there is one.
-fn cycle(imports: &Imports, start: &str) -> Option<Vec<String>> {
-    let mut ways = VecDeque::from([vec![start.to_owned()]]);
-    let mut seen = BTreeSet::new();
-    while let Some(way) = ways.pop_front() {
-        for next in imports
-            .get(way.last()?)
-            .into_iter()
-            .flat_map(|to| to.keys())
-        {
-            let longer = [way.as_slice(), std::slice::from_ref(next)].concat();
-            if next == start {
-                return Some(longer);
-            }
-            if seen.insert(next) {
-                ways.push_back(longer);
-            }
-        }
-    }
-    None
+        .filter_map(|source| Some((source.path.strip_prefix(&top)?, source.text.as_str())));
+    imports::read(&files.collect::<Vec<_>>())
 }
 
 #[test]
 fn modules_have_no_import_cycles() {
-    let mut cycles = BTreeMap::new();
-    for folder in crates() {
-        let imports = imports(&folder);
-        for module in imports.keys() {
-            let Some(way) = cycle(&imports, module) else {
-                continue;
-            };
-            let mut members = way.clone();
-            members.sort();
-            members.dedup();
-            let steps = way.windows(2).map(|step| {
-                let file = &imports[&step[0]][&step[1]];
-                format!("{} imports {} in {file}", step[0], step[1])
-            });
-            let steps = steps.collect::<Vec<_>>().join(", ");
-            cycles.insert((folder.clone(), members), format!("{folder}: {steps}"));
-        }
-    }
     assert_none(
         "move what both sides need into a module below them",
-        cycles.into_values(),
+        crates().into_iter().flat_map(|folder| {
+            let cycles = imports::cycles(&imports_of(&folder)).into_iter();
+            cycles.map(move |cycle| format!("{folder}: {cycle}"))
+        }),
     );
+}
+
+/// The cycles of a crate in which `a::high` imports `a::low`, after one file is added or replaced.
+fn cycles_with(file: &str, text: &str) -> Vec<String> {
+    let mut files = vec![
+        ("lib.rs", "pub use a::High;"),
+        (
+            "a/mod.rs",
+            "pub use high::{High, Other as Alias}; struct Shared;",
+        ),
+        ("a/high.rs", "use super::low::Low;"),
+        ("a/low.rs", ""),
+        ("b.rs", "use crate::a::Shared;"),
+    ];
+    files.retain(|(other, _)| *other != file);
+    files.push((file, text));
+    imports::cycles(&imports::read(&files))
+}
+
+#[test]
+fn an_inserted_cycle_is_found_at_any_depth() {
+    for (file, text) in [
+        ("a/low.rs", "use super::high::High;"),
+        ("a/low.rs", "use crate::a::high;"),
+        (
+            "a/low.rs",
+            "use crate::{a::{low::{X, Y},\nhigh::{self},\n}};",
+        ),
+        ("a/low.rs", "use super::{Shared, High};"),
+        ("a/low.rs", "use super::Alias;"),
+        ("a/low.rs", "use crate::High;"),
+        ("a/low.rs", "fn f() { super::high::g::<u8>() }"),
+        ("a/low.rs", "use crate::a; fn f(_: a::High) {}"),
+        ("a/low/deep.rs", "use super::super::high::High;"),
+        ("a/low/deep.rs", "use crate::b::B;"),
+    ] {
+        assert_eq!(cycles_with(file, text).len(), 1, "{file}: {text}");
+    }
+}
+
+#[test]
+fn items_of_the_parent_comments_and_tests_make_no_cycle() {
+    for (file, text) in [
+        ("a/low.rs", "use super::Shared;"),
+        ("a/low.rs", "use other::high::High;"),
+        ("a/low.rs", "/// See [`super::High`]."),
+        ("a/low.rs", "#[cfg(test)]\nmod tests {\nuse crate::High;\n}"),
+        ("a/low/tests.rs", "use crate::High;"),
+    ] {
+        assert_none(text, cycles_with(file, text));
+    }
 }
 
 /// Checks that a module imports none of the others.
@@ -424,7 +357,7 @@ fn assert_independent(imports: &Imports, module: &str, others: &[&str]) {
 
 #[test]
 fn the_nodes_storage_transport_and_state_machine_are_independent() {
-    let imports = imports("node");
+    let imports = imports_of("node");
     let leaves = ["storage", "transport", "state_machine"];
     for leaf in leaves {
         let others = leaves.iter().copied().filter(|other| *other != leaf);
