@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::sleep;
 
@@ -147,7 +148,8 @@ impl Cluster {
                 }
             }
             if Instant::now() > deadline {
-                bail!("no leader; see {}", self.log(1).display());
+                let log = std::fs::read_to_string(self.log(1))?;
+                bail!("timed out waiting for a leader; node 1 logged:\n{log}");
             }
             sleep(Duration::from_millis(20)).await;
         }
@@ -168,30 +170,11 @@ impl Cluster {
             // The leader listens once it is connected to the followers.
             System::Baseline => Ok(TcpStream::connect(self.address(1)).await.ok().map(|_| 1)),
             System::Etcd => {
-                let endpoints: Vec<String> = (1..=self.nodes.len())
-                    .map(|id| format!("http://{}", self.address(id)))
-                    .collect();
-                let output = Command::new("etcdctl")
-                    .env("ETCDCTL_API", "3")
-                    .args(["endpoint", "status", "-w", "json", "--endpoints"])
-                    .arg(endpoints.join(","))
-                    .output()
-                    .context("cannot run etcdctl")?;
-                let status: serde_json::Value = serde_json::from_slice(&output.stdout)?;
-                let leads = |member: &serde_json::Value| {
-                    let status = &member["Status"];
-                    status["leader"].as_u64().is_some_and(|leader| leader > 0)
-                        && status["leader"] == status["header"]["member_id"]
-                };
-                let members = status.as_array().context("no list of members")?;
-                let leader = members.iter().find(|member| leads(member));
-                Ok(leader.and_then(|member| {
-                    let endpoint = member["Endpoint"].as_str()?;
-                    endpoints
-                        .iter()
-                        .position(|known| known == endpoint)
-                        .map(|at| at + 1)
-                }))
+                let mut stream = TcpStream::connect(self.address(id)).await?;
+                stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await?;
+                let mut metrics = String::new();
+                stream.read_to_string(&mut metrics).await?;
+                Ok(metrics.contains("\netcd_server_is_leader 1").then_some(id))
             }
         }
     }
