@@ -81,7 +81,7 @@ impl State {
             .range::<_, [u8]>((from, Bound::Unbounded))
             .take_while(|(key, _)| key.starts_with(prefix));
         Page::fill(
-            rest.map(|(key, record)| (key.clone(), record.clone())),
+            rest.map(|(key, record)| (Bytes::copy_from_slice(key), record.clone())),
             limit,
         )
     }
@@ -95,7 +95,7 @@ impl State {
     }
 
     pub(super) fn delete(&mut self, key: &Bytes) -> Outcome {
-        let existed = self.records.contains_key(key);
+        let existed = self.get(key).is_some();
         if existed {
             self.revision += 1;
             self.store(key.clone(), None);
@@ -104,7 +104,7 @@ impl State {
     }
 
     pub(super) fn cas(&mut self, key: Bytes, expect: &Expect, value: Option<Value>) -> Outcome {
-        let found = self.records.get(&key);
+        let found = self.get(&key);
         let holds = match (expect, found) {
             (Expect::Absent, None) => true,
             (Expect::Value(wanted), Some(record)) => record.value.matches(wanted),
@@ -128,7 +128,7 @@ impl State {
         let mut results = Vec::with_capacity(ops.len());
         let (mut answer_len, mut append_len) = (0, 0);
         for MicroOp { key, action } in ops {
-            let stored = || self.records.get(&key).map(|record| record.value.clone());
+            let stored = || self.get(&key).map(|record| record.value.clone());
             let result = match action {
                 Action::Read => {
                     let now = overlay.get(&key).cloned().unwrap_or_else(stored);
@@ -205,7 +205,7 @@ impl State {
     }
 
     fn mismatch(&self, key: Bytes) -> Outcome {
-        let found = self.records.get(&key);
+        let found = self.get(&key);
         let actual = found.map(|record| &record.value);
         Outcome::Refused(Refusal::Mismatch {
             actual: actual
@@ -223,8 +223,7 @@ impl State {
             Some(value) => {
                 let added = key_len + value.bytes().len() as u64;
                 (
-                    self.records.insert(
-                        key,
+                    self.records.insert(key.into(),
                         Record {
                             value,
                             revision: self.revision,
@@ -233,7 +232,7 @@ impl State {
                     added,
                 )
             }
-            None => (self.records.remove(&key), 0),
+            None => (self.records.remove(&key[..]), 0),
         };
         let removed = before.map_or(0, |record| key_len + record.value.bytes().len() as u64);
         self.size_bytes = self.size_bytes + added - removed;

@@ -8,6 +8,7 @@
 //! a clone while the original keeps changing.
 
 mod command;
+mod key;
 mod kv;
 mod lease;
 mod session;
@@ -26,6 +27,7 @@ pub(crate) use command::{
 pub(crate) use kv::Page;
 pub(crate) use value::Value;
 
+use key::Key;
 use lease::Lease;
 use session::Sessions;
 
@@ -46,7 +48,7 @@ pub(crate) struct State {
     clock_ms: u64,
     revision: u64,
     size_bytes: u64,
-    records: OrdMap<Bytes, Record>,
+    records: OrdMap<Key, Record>,
     leases: OrdMap<Bytes, Lease>,
     sessions: Sessions,
     /// The incarnation of each member's data directory, to detect members that lost their disk.

@@ -83,7 +83,7 @@ impl State {
         };
         let incarnations = read_map(input, &mut scratch)?;
         let leases = read_map(input, &mut scratch)?;
-        let records: OrdMap<bytes::Bytes, super::Record> = read_map(input, &mut scratch)?;
+        let records: OrdMap<super::Key, super::Record> = read_map(input, &mut scratch)?;
         let size_bytes = records
             .iter()
             .map(|(key, record)| (key.len() + record.value.bytes().len()) as u64)

@@ -133,6 +133,8 @@ impl GroupRecords {
     }
 
     fn truncate(&mut self, from: Index) {
+// Every append comes here, and the search would miss the cache at each step.
+if self.entries.back().is_none_or(|last| last.value.index < from) { return; }
         let count = self
             .entries
             .partition_point(|entry| entry.value.index < from);

@@ -17,7 +17,8 @@ pub(crate) const FORMAT_VERSION: u32 = 1;
 /// The header has a page to itself, which is never overwritten.
 pub(crate) const HEADER_LEN: u64 = 4096;
 const MAGIC: &[u8; 8] = b"ORDEALWL";
-const ZEROS_LEN: usize = 1 << 18;
+/// Linux caches a file in folios as large as its first writes, and each sync walks a whole folio.
+const ZEROS_LEN: usize = 1 << 14;
 
 pub(crate) fn path(dir: &Path, sequence: u64) -> PathBuf {
     dir.join(format!("{sequence:016x}.wal"))
