@@ -26,6 +26,23 @@ impl<T> Sort<T> for [T] {
     }
 }
 
+/// Sorts by insertion while items are close to their places, and else with the standard sort.
+pub(crate) fn sort_nearly_sorted<T: Copy>(items: &mut [T], key: impl Fn(&T) -> u32) {
+    let mut moves = 0;
+    for next in 1..items.len() {
+        let (item, mut at) = (items[next], next);
+        while at > 0 && key(&items[at - 1]) > key(&item) {
+            items[at] = items[at - 1];
+            at -= 1;
+        }
+        items[at] = item;
+        moves += next - at;
+        if moves > 4 * next {
+            return items.sort_unstable_by_key(key);
+        }
+    }
+}
+
 #[inline(never)]
 fn sorted_positions(len: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<usize> {
     let mut order: Vec<usize> = (0..len).collect();
@@ -58,7 +75,7 @@ fn permute(mut order: Vec<usize>, swap: &mut dyn FnMut(usize, usize)) {
 }
 
 #[test]
-fn both_sorts_agree_with_the_standard_one() {
+fn all_sorts_agree_with_the_standard_one() {
     for len in 0..100 {
         let items: Vec<u32> = (0..len).map(|it| it * 7919 % 101).collect();
         let [mut expected, mut by_key, mut by_number] = [(); 3].map(|()| items.clone());
@@ -66,5 +83,9 @@ fn both_sorts_agree_with_the_standard_one() {
         by_key.order_by(|it| it % 7);
         by_number.order_by_number(|it| it % 7);
         assert_eq!([&by_key, &by_number], [&expected; 2]);
+        let mut by_insertion = items;
+        sort_nearly_sorted(&mut by_insertion, |it| *it);
+        expected.sort_unstable();
+        assert_eq!(by_insertion, expected);
     }
 }

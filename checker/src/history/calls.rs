@@ -1,6 +1,5 @@
 //! Pairs each invocation with its completion.
 
-use std::hint::select_unpredictable;
 use std::ops::Range;
 
 use hashbrown::HashMap;
@@ -98,34 +97,33 @@ impl Calls {
 /// Rows in one part. The result of pairing them fits the cache of a core.
 const PART_ROWS: usize = 1 << 15;
 
-/// The last call of each process. Small process numbers, the usual ones, index an array.
+/// The next row of each process, or [`Call::OPEN`]. Small process numbers, the usual ones, index an
+/// array.
 #[derive(Default)]
-struct Last {
+struct NextRows {
     low: Vec<u32>,
     high: HashMap<u32, u32>,
 }
 
-impl Last {
-    const NONE: u32 = u32::MAX;
+impl NextRows {
     const LOW_MAX: u32 = 1 << 22;
 
     #[inline]
-    fn slot(&mut self, process: u32) -> &mut u32 {
-        if (process as usize) < self.low.len() {
-            return &mut self.low[process as usize];
+    fn replace(&mut self, process: u32, row: u32) -> u32 {
+        match self.low.get_mut(process as usize) {
+            Some(slot) => std::mem::replace(slot, row),
+            None => self.replace_other(process, row),
         }
-        self.other_slot(process)
     }
 
     #[cold]
-    fn other_slot(&mut self, process: u32) -> &mut u32 {
+    fn replace_other(&mut self, process: u32, row: u32) -> u32 {
         if process >= Self::LOW_MAX {
-            return self.high.entry(process).or_insert(Self::NONE);
+            return self.high.insert(process, row).unwrap_or(Call::OPEN);
         }
-        let at = process as usize;
         self.low
-            .resize((at + 1).next_power_of_two().max(64), Self::NONE);
-        &mut self.low[at]
+            .resize((process as usize + 1).next_power_of_two(), Call::OPEN);
+        self.replace(process, row)
     }
 }
 
@@ -136,8 +134,8 @@ struct Part {
     leading: Vec<u32>,
     /// The numbers of the calls that are still open at the end.
     open: Vec<u32>,
-    /// The first error in this part, whatever came before it. Later rows are not paired.
-    mismatch: Option<HistoryError>,
+    /// True if an op does not fit the previous op of its process in this part.
+    has_mismatch: bool,
 }
 
 impl History {
@@ -169,79 +167,88 @@ impl History {
         part_rows: usize,
         alive: &(dyn Fn() -> bool + Sync),
     ) -> Result<Option<Calls>, HistoryError> {
-        let parts = parallel::map_with(self.len().div_ceil(part_rows).max(1), &|last, number| {
-            let start = number * part_rows;
-            let rows = start..self.len().min(start + part_rows);
-            (start == 0 || alive()).then(|| self.pair(rows, last))
-        });
+        let parts = parallel::map_with(
+            self.len().div_ceil(part_rows).max(1),
+            &|(next, buffer), number| {
+                let start = number * part_rows;
+                let rows = start..self.len().min(start + part_rows);
+                (start == 0 || alive()).then(|| self.pair(rows, next, buffer))
+            },
+        );
         let parts: Option<Vec<Part>> = parts.into_iter().collect();
-        parts.map(|parts| self.join(parts)).transpose()
+        let join = |parts| self.join(parts).ok_or_else(|| self.first_mismatch());
+        parts.map(join).transpose()
     }
 
-    fn pair(&self, rows: Range<usize>, last: &mut Last) -> Part {
-        let (start, processes) = (rows.start, &self.process_column()[rows.clone()]);
-        let mut part = Part {
-            calls: vec![
-                Call {
-                    invoke: 0,
-                    complete: Call::OPEN
-                };
-                rows.len()
-            ],
-            leading: Vec::new(),
-            open: Vec::new(),
-            mismatch: None,
-        };
-        let mut count = 0;
-        // Nothing branches on `begins`, which the processor cannot predict.
-        for (row, &process) in rows.zip(processes) {
+    /// Pairs each invocation with the next row of its process, and then verifies the pairs.
+    fn pair(&self, rows: Range<usize>, next: &mut NextRows, buffer: &mut Vec<Call>) -> Part {
+        buffer.resize(
+            rows.len(),
+            Call {
+                invoke: 0,
+                complete: 0,
+            },
+        );
+        let buffer = buffer.as_mut_slice();
+        let (mut start, mut client_rows) = (rows.len(), rows.len());
+        let mut processes = Vec::new();
+        let columns = self.process_column()[rows.clone()]
+            .iter()
+            .zip(&self.tag_column()[rows.clone()]);
+        for (row, (&process, &tag)) in rows.zip(columns).rev() {
             if process == Process::NEMESIS {
+                client_rows -= 1;
                 continue;
             }
-            // Slots hold the part's first row plus the call's number, so entries of other parts are
-            // ignored.
-            let slot = last.slot(process);
-            let number = (*slot as usize).wrapping_sub(start);
-            let begins = self.begins(row);
-            match part.calls[..count].get_mut(number) {
-                None => part.leading.push(row as u32),
-                Some(call) => {
-                    let is_open = call.complete == Call::OPEN;
-                    if !select_unpredictable(is_open, self.completes(row, *call), begins) {
-                        part.mismatch = Some(self.mismatch(row, is_open.then_some(*call)));
-                        break;
-                    }
-                    call.complete = select_unpredictable(begins, call.complete, row as u32);
-                }
+            let invoke = row as u32;
+            let complete = next.replace(process, invoke);
+            if complete == Call::OPEN {
+                processes.push(process);
             }
-            part.calls[count].invoke = row as u32;
-            *slot = select_unpredictable(begins, (start + count) as u32, *slot);
-            count += usize::from(begins);
+            // A completion is overwritten: the processor could not predict a branch.
+            buffer[start - 1] = Call { invoke, complete };
+            start -= usize::from(tag & 3 == Type::Invoke as u16);
         }
-        part.calls = part.calls[..count].to_vec();
-        let open = part.calls.iter().zip(0..);
-        let open = open.filter(|(call, _)| call.completion().is_none());
-        part.open = open.map(|(_, number)| number).collect();
-        part
+        let calls = buffer[start..].to_vec();
+        let leading: Vec<u32> = processes
+            .iter()
+            .map(|&it| next.replace(it, Call::OPEN))
+            .collect();
+        let (mut open, mut has_mismatch) = (Vec::new(), false);
+        for (&call, number) in calls.iter().zip(0..) {
+            match call.completion() {
+                Some(row) => has_mismatch |= !self.completes(row, call),
+                None => open.push(number),
+            }
+        }
+        // Any other row is a second completion.
+        let inherited = leading.iter().filter(|&&row| !self.begins(row as usize));
+        has_mismatch |= 2 * calls.len() - open.len() + inherited.count() != client_rows;
+        Part {
+            calls,
+            leading,
+            open,
+            has_mismatch,
+        }
     }
 
-    /// Completes calls that one part begins and a later one ends.
-    fn join(&self, parts: Vec<Part>) -> Result<Calls, HistoryError> {
+    /// Completes calls that one part begins and a later one ends. None if an op does not fit.
+    fn join(&self, parts: Vec<Part>) -> Option<Calls> {
         let mut calls = Calls::default();
         // By process: the part that has it, and its number there.
         let mut open: HashMap<u32, (usize, u32)> = HashMap::new();
         for part in parts {
+            if part.has_mismatch {
+                return None;
+            }
             for row in part.leading {
                 let process = self.process_column()[row as usize];
                 let before = open.remove(&process);
                 let call = before.map(|(part, number)| &mut calls.parts[part][number as usize]);
-                self.follows(row as usize, call.as_deref().copied())?;
+                self.follows(row as usize, call.as_deref().copied()).ok()?;
                 if let Some(call) = call {
                     call.complete = row;
                 }
-            }
-            if let Some(mismatch) = part.mismatch {
-                return Err(mismatch);
             }
             for number in part.open {
                 let invoke = part.calls[number as usize].invoke;
@@ -250,7 +257,27 @@ impl History {
             }
             calls.parts.push(part.calls);
         }
-        Ok(calls)
+        Some(calls)
+    }
+
+    fn first_mismatch(&self) -> HistoryError {
+        let mut open: HashMap<u32, Call> = HashMap::new();
+        let rows = self.process_column().iter().zip(0..);
+        for (&process, row) in rows.filter(|(process, _)| **process != Process::NEMESIS) {
+            if let Err(error) = self.follows(row as usize, open.remove(&process)) {
+                return error;
+            }
+            if self.begins(row as usize) {
+                open.insert(
+                    process,
+                    Call {
+                        invoke: row,
+                        complete: Call::OPEN,
+                    },
+                );
+            }
+        }
+        unreachable!("pairing has found a mismatch")
     }
 
     fn begins(&self, row: usize) -> bool {
@@ -268,11 +295,10 @@ impl History {
 
     /// True if a row is a completion with the function of a call, and with no other key.
     #[inline]
-    #[expect(clippy::needless_bitwise_bool, reason = "avoids branches")]
     fn completes(&self, row: usize, call: Call) -> bool {
         let (invoke, tags, keys) = (call.invoke as usize, self.tag_column(), self.key_column());
-        let same_key = (keys[invoke] == keys[row]) | keys[invoke].is_null() | keys[row].is_null();
-        !self.begins(row) & (tags[invoke] >> 2 == tags[row] >> 2) & same_key
+        let same_key = keys[invoke] == keys[row] || keys[invoke].is_null() || keys[row].is_null();
+        !self.begins(row) && tags[invoke] >> 2 == tags[row] >> 2 && same_key
     }
 
     #[cold]

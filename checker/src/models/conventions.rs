@@ -91,15 +91,17 @@ fn has_blanks(history: &History, operations: &[Option<&Operation>]) -> bool {
             false,
         ]
     });
-    let needs_value: Vec<bool> = needs_value.collect();
+    let tags = (0..).zip(needs_value).filter(|(_, needs)| *needs);
+    let tags: Vec<u16> = tags.map(|(tag, _)| tag).collect();
     let parts = parallel::map(history.len().div_ceil(PART_ROWS), &|part| {
         let rows = part * PART_ROWS..history.len().min((part + 1) * PART_ROWS);
         let (mut lacks_value, mut has_key, mut lacks_key) = (false, false, false);
-        for (&tag, value) in history.tag_column()[rows.clone()]
-            .iter()
-            .zip(&history.value_column()[rows.clone()])
-        {
-            lacks_value |= needs_value[usize::from(tag)] & value.is_null();
+        // One pass for each tag, because the compiler can vectorise that.
+        for wanted in &tags {
+            let values = &history.value_column()[rows.clone()];
+            for (tag, value) in history.tag_column()[rows.clone()].iter().zip(values) {
+                lacks_value |= (tag == wanted) & value.is_null();
+            }
         }
         for (key, &process) in history.key_column()[rows.clone()]
             .iter()

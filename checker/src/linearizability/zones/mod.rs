@@ -35,9 +35,12 @@
 //! failed `cas` is linearizable.
 
 mod slots;
+#[cfg(test)]
+mod tests;
 
 use crate::budget::{Exhausted, Meter};
 use crate::objects::register::{Action, NEVER, Operation};
+use crate::sort::sort_nearly_sorted;
 use slots::Slots;
 
 #[derive(Debug, PartialEq, Eq)]
@@ -121,7 +124,8 @@ struct Zones<'a> {
     slots: Slots,
     /// By slot of the value.
     clusters: Vec<Cluster>,
-    writes: Vec<u32>,
+    /// Each write with the slot of its value.
+    writes: Vec<(u32, u32)>,
     /// The number of `cas` that happened.
     replaced: usize,
     /// True if a failed `cas` was left out.
@@ -138,7 +142,7 @@ impl<'a> Zones<'a> {
         let bytes = |slots: &Slots, clusters: usize| {
             clusters * size_of::<Cluster>()
                 + slots.memory_bytes()
-                + operations.len() / 2 * (size_of::<Zone>() + size_of::<u32>())
+                + operations.len() / 2 * (size_of::<Zone>() + size_of::<(u32, u32)>())
         };
         meter
             .hold(bytes(&slots, expected))
@@ -188,8 +192,8 @@ impl<'a> Zones<'a> {
                     cluster.latest_invoke = cluster.latest_invoke.max(operation.invoke + 1);
                 }
                 Action::Write(value) => {
-                    self.write(value, number);
-                    self.writes.push(number);
+                    let slot = self.write(value, number);
+                    self.writes.push((number, slot as u32));
                 }
                 Action::Cas(old, new) if old != new => {
                     self.write(new, number);
@@ -207,18 +211,28 @@ impl<'a> Zones<'a> {
     }
 
     #[inline]
-    fn cluster(&mut self, value: u32) -> &mut Cluster {
+    fn slot(&mut self, value: u32) -> usize {
         let slot = self.slots.insert(value);
         if slot == self.clusters.len() {
             self.clusters.push(UNSEEN);
         }
+        slot
+    }
+
+    #[inline]
+    fn cluster(&mut self, value: u32) -> &mut Cluster {
+        let slot = self.slot(value);
         &mut self.clusters[slot]
     }
 
-    fn write(&mut self, value: u32, number: u32) {
-        let cluster = self.cluster(value);
+    /// Returns the slot of the value.
+    #[inline]
+    fn write(&mut self, value: u32, number: u32) -> usize {
+        let slot = self.slot(value);
+        let cluster = &mut self.clusters[slot];
         cluster.is_rewritten |= cluster.writer != NONE;
         cluster.writer = number;
+        slot
     }
 
     fn replace(&mut self, old: u32, number: u32) -> Result<(), Outcome> {
@@ -300,10 +314,10 @@ impl<'a> Zones<'a> {
         if self.clusters[self.initial].is_observed {
             zones.push(self.zone(NONE, self.initial, &mut linked)?);
         }
-        for (round, &write) in (0..).zip(&self.writes) {
+        for (round, &(write, slot)) in (0..).zip(&self.writes) {
             check_round(round, meter)?;
             let operation = &self.operations[write as usize];
-            let slot = self.slots.of(written(operation.action));
+            let slot = slot as usize;
             if operation.ret != NEVER || self.clusters[slot].is_observed {
                 zones.push(self.zone(write, slot, &mut linked)?);
             }
@@ -311,22 +325,21 @@ impl<'a> Zones<'a> {
         if linked < self.replaced {
             return Err(self.cycle_of_cas());
         }
-        zones.sort_unstable_by_key(Zone::lower_end);
-        let mut last_forward: Option<&Zone> = None;
+        sort_nearly_sorted(&mut zones, Zone::lower_end);
+        // No block may have returned before an earlier one was invoked.
+        let mut end = 0;
         for zone in &zones {
-            if let Some(last) = last_forward
-                && last.latest_invoke > zone.earliest_return
-            {
-                return Err(self.conflict(last, zone));
+            if end > zone.earliest_return {
+                let last = zones.iter().find(|it| it.latest_invoke == end);
+                return Err(self.conflict(last.expect("it is an earlier zone's"), zone));
             }
-            if zone.earliest_return < zone.latest_invoke {
-                last_forward = Some(zone);
-            }
+            end = end.max(zone.latest_invoke);
         }
         Ok(zones)
     }
 
     /// The zone of the block that begins with this write, and the number of `cas` in it.
+    #[inline]
     fn zone(&self, write: u32, mut slot: usize, linked: &mut usize) -> Result<Zone, Outcome> {
         let (mut earliest_return, mut latest_invoke) = (0, 0);
         if write != NONE {
@@ -361,6 +374,7 @@ impl<'a> Zones<'a> {
     }
 
     /// An operation returned before one was invoked that comes earlier in its block.
+    #[cold]
     fn wrong_order(&self, latest_invoke: u32, ret: u32) -> Outcome {
         Outcome::Invalid(vec![
             self.invoked_at(latest_invoke - 1),
@@ -382,9 +396,7 @@ impl<'a> Zones<'a> {
     /// Some `cas` belong to no block: each needs the value that the next one writes.
     fn cycle_of_cas(&self) -> Outcome {
         let mut is_in_block = vec![false; self.operations.len()];
-        let first_values = self.writes.iter();
-        let first_values = first_values.map(|&it| written(self.operations[it as usize].action));
-        let first_slots = first_values.map(|value| self.slots.of(value));
+        let first_slots = self.writes.iter().map(|&(_, slot)| slot as usize);
         for mut slot in first_slots.chain([self.initial]) {
             while self.clusters[slot].replacer != NONE {
                 let cas = self.clusters[slot].replacer as usize;
@@ -474,105 +486,4 @@ fn written(action: Action) -> u32 {
 fn check_round(round: u32, meter: &Meter<'_>) -> Result<(), Outcome> {
     let tracker = meter.tracker();
     tracker.check_round(round).map_err(Outcome::Exhausted)
-}
-
-#[cfg(test)]
-mod tests {
-    use std::time::Duration;
-
-    use rand::rngs::StdRng;
-    use rand::{RngExt, SeedableRng};
-
-    use super::{Action, Meter, NEVER, Operation, Outcome};
-    use crate::budget::{Budget, BudgetTracker, Exhausted};
-
-    const MINUTE: Duration = Duration::from_secs(60);
-
-    fn decide(operations: &[Operation], time: Duration) -> Outcome {
-        let budget = Budget {
-            time,
-            ..Budget::default()
-        };
-        let tracker = BudgetTracker::new(&budget);
-        super::check(operations, 0, true, &mut Meter::new(&tracker, u64::MAX))
-    }
-
-    /// One after the other.
-    fn sequential(actions: &[Action]) -> Vec<Operation> {
-        let operation = |(action, at): (&Action, u32)| Operation {
-            invoke: at * 2,
-            ret: at * 2 + 1,
-            action: *action,
-        };
-        actions.iter().zip(0..).map(operation).collect()
-    }
-
-    #[test]
-    fn a_cas_needs_no_search() {
-        let operations = sequential(&[Action::Write(1), Action::Cas(1, 2), Action::Read(2)]);
-        assert_eq!(
-            decide(&operations, MINUTE),
-            Outcome::Valid(Some(vec![0, 1, 2]))
-        );
-    }
-
-    #[test]
-    fn a_value_that_nobody_wrote_is_a_conflict_only_if_it_was_surely_observed() {
-        let read = sequential(&[Action::Write(1), Action::Read(9)]);
-        assert_eq!(decide(&read, MINUTE), Outcome::Invalid(vec![1]));
-        let mut cas = sequential(&[Action::Write(1), Action::Cas(9, 2), Action::Read(2)]);
-        assert_eq!(decide(&cas, MINUTE), Outcome::Invalid(vec![1]));
-        cas[1].ret = NEVER;
-        assert_eq!(decide(&cas, MINUTE), Outcome::Ambiguous);
-    }
-
-    #[test]
-    fn a_failed_cas_needs_a_search_only_if_all_else_is_valid() {
-        let failed = Action::Differs(3);
-        let mut operations =
-            sequential(&[Action::Write(1), Action::Write(2), failed, Action::Read(2)]);
-        assert_eq!(decide(&operations, MINUTE), Outcome::Ambiguous);
-        operations[3].action = Action::Read(1);
-        assert!(matches!(decide(&operations, MINUTE), Outcome::Invalid(_)));
-    }
-
-    #[test]
-    fn values_that_are_far_apart_are_decided_like_consecutive_ones() {
-        let mut rng = StdRng::seed_from_u64(crate::random::seed());
-        for _ in 0..500 {
-            let seed = rng.random();
-            let [consecutive, apart] = [1, 100_000].map(|step| {
-                let (mut rng, mut value) = (StdRng::seed_from_u64(seed), 0);
-                let action = |_| {
-                    let old = if rng.random_ratio(1, 100) {
-                        rng.random_range(0..200) * step
-                    } else {
-                        value
-                    };
-                    let kind = rng.random_range(0..3_u32);
-                    value += step * kind.min(1);
-                    [
-                        Action::Read(old),
-                        Action::Write(value),
-                        Action::Cas(old, value),
-                    ][kind as usize]
-                };
-                let mut operations = sequential(&(0..150).map(action).collect::<Vec<_>>());
-                for operation in &mut operations {
-                    if matches!(operation.action, Action::Cas(..)) && rng.random_bool(0.3) {
-                        operation.ret = NEVER;
-                    }
-                }
-                decide(&operations, MINUTE)
-            });
-            assert_eq!(consecutive, apart);
-        }
-    }
-
-    #[test]
-    fn the_time_budget_is_respected() {
-        let operations = sequential(&[Action::Write(1)]);
-        let exhausted = Outcome::Exhausted(Exhausted::Time);
-        assert_eq!(decide(&operations, Duration::ZERO), exhausted);
-    }
 }

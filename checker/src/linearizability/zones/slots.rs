@@ -22,13 +22,17 @@ impl Slots {
     /// Chooses a mapping for the values of a register. Also returns the expected number of slots.
     pub(super) fn new(operations: &[Operation], initial: u32) -> (Self, usize) {
         let mut ranges = [(u32::MAX, 0_u32); 2];
-        each_value(operations, initial, |value| {
-            let range = &mut ranges[usize::from(value & IS_INTEGER != 0)];
-            *range = (range.0.min(value), range.1.max(value));
-        });
         let len = |(min, max): (u32, u32)| max.checked_sub(min).map_or(0, |it| it as usize + 1);
-        let total = len(ranges[0]) + len(ranges[1]);
-        if total <= operations.len() * 4 + 1024 {
+        let mut total = 0;
+        let is_dense = operations.chunks(64).all(|batch| {
+            each_value(batch, initial, |value| {
+                let range = &mut ranges[usize::from(value & IS_INTEGER != 0)];
+                *range = (range.0.min(value), range.1.max(value));
+            });
+            total = len(ranges[0]) + len(ranges[1]);
+            total <= operations.len() * 4 + 1024
+        });
+        if is_dense && total > 0 {
             let slots = Slots::Dense {
                 interned_min: ranges[0].0,
                 interned_len: len(ranges[0]) as u32,
