@@ -283,7 +283,7 @@ check_lease() { # TAG
 
 note() { # LINE...
     check_lease "${id%-*}"
-    printf '%s\n' "$@" >>"$home/undo/$id" && sync "$home/undo/$id" || fail "cannot record how to undo fault $id"
+    printf '%s\n' "$@" >>"$home/undo/$id" || fail "cannot record how to undo fault $id"
 }
 
 # Undoes fault $id. Keeps its file if a step fails.
