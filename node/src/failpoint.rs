@@ -65,7 +65,7 @@ pub(crate) fn enable(delays: &[Delay], node: NodeId) {
 }
 
 impl Failpoint {
-    fn delay(self) -> Option<Duration> {
+    pub(crate) fn delay(self) -> Option<Duration> {
         if !cfg!(feature = "bugs") {
             return None;
         }

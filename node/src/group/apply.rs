@@ -1,7 +1,8 @@
 //! Applies committed entries to the state machines, in a task separate from the engine.
 //!
-//! One task serves all groups, in the order in which their entries were committed. It is the only
-//! writer of the states, and answers the clients whose proposals it applied.
+//! One task serves all groups, in the order in which their entries were committed. It answers the
+//! clients whose proposals it applied. While it has no work for a group, the engine may call
+//! [`perform`] itself.
 
 use std::sync::Arc;
 

@@ -22,6 +22,8 @@ use super::timeouts::{RoundTrips, Ticks};
 use super::{AddressBook, ClientRequest, Failure, GroupId, Groups};
 use crate::bug::{Bug, Bugs};
 use crate::config::{Config, TimeoutMode};
+use crate::encoding::entry_len;
+use crate::failpoint::Failpoint;
 use crate::lineage::Lineage;
 use crate::storage::{Append, Identity, Snapshots, Wal};
 use crate::trace;
@@ -478,17 +480,29 @@ impl Engine {
         for waiter in superseded {
             waiter.answer(Err(Failure::Superseded));
         }
+        let is_immediate = self.applies_at_once(group, &entries);
         let work = Work::Entries {
             group,
             entries,
             waiters,
         };
-        if self.config.switches.no_async_apply {
+        if is_immediate {
             let event = apply::perform(work, &self.groups);
             self.handle_event(event);
         } else {
             let _ = self.work.send(work);
         }
+    }
+
+    /// True if the engine applies these entries itself. On a single thread, the other task would
+    /// only add an iteration. It still gets backlogs, which must not delay heartbeats.
+    fn applies_at_once(&self, group: GroupId, entries: &[raft::Entry]) -> bool {
+        const LEN_MAX: usize = 128 << 10;
+        self.config.switches.no_async_apply
+            || (self.config.limits.threads <= 1
+                && Failpoint::Apply.delay().is_none()
+                && entries[0].index == self.replicas[group as usize].applied_index + 1
+                && entries.iter().map(entry_len).sum::<usize>() <= LEN_MAX)
     }
 
     /// Adds the addresses in a group's configuration to the address book and the transport.

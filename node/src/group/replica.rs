@@ -49,6 +49,8 @@ pub(super) struct Replica {
     started_reads: HashMap<ReadId, Vec<Reply<()>>>,
     last_read: ReadId,
     catch_up: CatchUp,
+    /// The last index that was reported as applied since the start.
+    pub(super) applied_index: Index,
     /// Membership changes by the position of their first entry.
     pub(super) changes: Vec<(Position, Waiter<u64>)>,
     pub(super) transfer: Option<(NodeId, Waiter<u64>)>,
@@ -74,6 +76,7 @@ impl Replica {
             started_reads: HashMap::new(),
             last_read: 0,
             catch_up: CatchUp::NoLeader,
+            applied_index: 0,
             changes: Vec::new(),
             transfer: None,
             wiped,
@@ -237,6 +240,7 @@ impl Replica {
 
     /// The state machine has applied all entries up to `index`.
     pub(super) fn applied(&mut self, index: Index, clock_ms: u64) {
+        self.applied_index = index;
         self.applied_ms = clock_ms;
         self.clock.observe(clock_ms);
         self.raft.applied(index);
