@@ -41,7 +41,7 @@ use crate::options::Options;
 use crate::report::Report;
 use decode::Object;
 use evidence::Evidence;
-use fast_path::{FastPath, Outcome};
+use fast_path::{FastPath, NoOrder};
 use partition::{DecodeError, Partition};
 use report::Reporter;
 use rounds::{Decision, FIRST_STEPS};
@@ -147,7 +147,7 @@ fn check<M: Specification>(
     };
     let decide = |operations: &[TimedOp], ops: &[M::Op], meter: &mut Meter<'_>| match fast_path {
         Some(fast_path) => fast_path::decide(model, fast_path, operations, ops, meter),
-        None => Outcome::Undecided,
+        None => Err(NoOrder::Undecided),
     };
     let decisions = rounds::decide_all(objects.len(), &tracker, &|number, steps| {
         let Object {
@@ -155,9 +155,9 @@ fn check<M: Specification>(
         } = &objects[number];
         if steps == FIRST_STEPS {
             match decide(operations, ops, &mut Meter::new(&tracker, u64::MAX)) {
-                Outcome::Valid(order) => return Ok(Decision::Valid(Some(order))),
-                Outcome::Invalid(evidence) => return Ok(Decision::Invalid(evidence)),
-                Outcome::Undecided => {}
+                Ok(order) => return Ok(Decision::Valid(Some(order))),
+                Err(NoOrder::Invalid(evidence)) => return Ok(Decision::Invalid(evidence)),
+                Err(NoOrder::Undecided) => {}
             }
         }
         let mut space = NumberedStates::new(model, ops.as_slice());
@@ -170,12 +170,8 @@ fn check<M: Specification>(
             steps,
         )
     });
-    let decide_quickly = |operations: &[TimedOp], ops: &[M::Op], meter: &mut Meter<'_>| match decide(
-        operations, ops, meter,
-    ) {
-        Outcome::Valid(_) => Some(true),
-        Outcome::Invalid(_) => Some(false),
-        Outcome::Undecided => None,
+    let decide_quickly = |operations: &[TimedOp], ops: &[M::Op], meter: &mut Meter<'_>| {
+        fast_path::is_valid(&decide(operations, ops, meter))
     };
     let keys: Vec<ValueId> = objects.iter().map(|object| object.key).collect();
     let reporter = Reporter {

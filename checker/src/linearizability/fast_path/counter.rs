@@ -19,7 +19,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 
-use super::{FastPath, Gaps, Outcome};
+use super::{FastPath, Gaps, NoOrder, Outcome};
 use crate::budget::Meter;
 use crate::linearizability::evidence::{Contradiction, Evidence};
 use crate::linearizability::state_space::TimedOp;
@@ -34,13 +34,13 @@ impl FastPath<CounterOp> for Counter {
             ops,
         };
         if let Some(contradiction) = history.out_of_bounds() {
-            return contradiction.into();
+            return Err(contradiction.into());
         }
         if ops.iter().any(|op| op.amount() < 0) {
-            return Outcome::Undecided;
+            return Err(NoOrder::Undecided);
         }
         let contradiction = history.decreases().or_else(|| history.overlaps());
-        contradiction.map_or_else(|| history.with_equal_amounts(), Outcome::from)
+        contradiction.map_or_else(|| history.with_equal_amounts(), |it| Err(it.into()))
     }
 }
 
@@ -110,19 +110,14 @@ impl History<'_> {
             let own = self.amount(number);
             let least = self.initial + returned_sums[surely].0 + own.max(0) + invoked_sums[maybe].1;
             let most = self.initial + invoked_sums[maybe].0 + returned_sums[surely].1 + own.min(0);
-            let (sign, reason) = if answer > most {
-                (
-                    1,
-                    format!("the counter was at most {most} when {answer} was answered"),
-                )
+            let (sign, side, bound) = if answer > most {
+                (1, "most", most)
             } else if answer < least {
-                (
-                    -1,
-                    format!("the counter was at least {least} when {answer} was answered"),
-                )
+                (-1, "least", least)
             } else {
                 continue;
             };
+            let reason = format!("the counter was at {side} {bound} when {answer} was returned");
             // Shows all operations that may have moved the counter towards the answer, and as many
             // of those that surely moved it away as it takes.
             let mut involved: Vec<u32> = (0..maybe as u32).collect();
@@ -205,7 +200,7 @@ impl History<'_> {
 
     fn with_equal_amounts(&self) -> Outcome {
         let Some(amount) = self.amount_of_all() else {
-            return Outcome::Undecided;
+            return Err(NoOrder::Undecided);
         };
         let gaps = Gaps::new(self.operations);
         let mut values: BTreeMap<i128, Value> = BTreeMap::new();
@@ -215,7 +210,7 @@ impl History<'_> {
             if distance % amount != 0 {
                 let reason =
                     format!("{answer} is impossible, because every operation adds {amount}");
-                return Contradiction::new(vec![number], reason).into();
+                return Err(Contradiction::new(vec![number], reason).into());
             }
             let adds = distance / amount;
             values.entry(adds).or_default();
@@ -226,19 +221,16 @@ impl History<'_> {
             }
         }
         let values: Vec<(i128, Value)> = values.into_iter().collect();
-        match self.order(&gaps, &values) {
-            Ok(order) => Outcome::Valid(order),
-            Err(impossible) => {
-                // The value may be impossible because of a later one, which was observed too early.
-                let later = values[impossible..]
-                    .iter()
-                    .flat_map(|(_, it)| it.observers());
-                let earliest = later.min_by_key(|&it| gaps.last[it as usize]);
-                let up_to_it = values[..=impossible].iter();
-                let near = up_to_it.flat_map(|(_, it)| it.observers()).chain(earliest);
-                Outcome::Invalid(Evidence::Near(near.collect()))
-            }
-        }
+        self.order(&gaps, &values).map_err(|impossible| {
+            // The value may be impossible because of a later one, which was observed too early.
+            let later = values[impossible..]
+                .iter()
+                .flat_map(|(_, it)| it.observers());
+            let earliest = later.min_by_key(|&it| gaps.last[it as usize]);
+            let up_to_it = values[..=impossible].iter();
+            let near = up_to_it.flat_map(|(_, it)| it.observers()).chain(earliest);
+            NoOrder::Invalid(Evidence::Near(near.collect()))
+        })
     }
 
     /// The order of all operations, given the values that were observed, by the number of `add`s

@@ -20,7 +20,7 @@
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 
-use super::{FastPath, Outcome};
+use super::{FastPath, NoOrder, Outcome};
 use crate::budget::{Exhausted, Meter, vec_bytes};
 use crate::linearizability::evidence::{Contradiction, Evidence};
 use crate::linearizability::state_space::TimedOp;
@@ -31,10 +31,7 @@ use crate::objects::register::{Action, NEVER, Operation};
 impl FastPath<KvOp> for Kv {
     fn decide(&self, operations: &[TimedOp], ops: &[KvOp], meter: &mut Meter<'_>) -> Outcome {
         let mut strings = Strings::new(operations, ops);
-        let actions = match strings.actions(meter) {
-            Ok(actions) => actions,
-            Err(outcome) => return outcome,
-        };
+        let actions = strings.actions(meter)?;
         let mut numbers = Vec::with_capacity(operations.len());
         let mut register = Vec::with_capacity(operations.len());
         for ((number, it), action) in (0..).zip(operations).zip(&actions) {
@@ -49,14 +46,12 @@ impl FastPath<KvOp> for Kv {
         }
         let mut meter = Meter::new(meter.tracker(), u64::MAX);
         match zones::check(&register, EMPTY, true, &mut meter) {
-            zones::Outcome::Valid(Some(order)) if register.len() == operations.len() => {
-                Outcome::Valid(order)
-            }
+            zones::Outcome::Valid(Some(order)) if register.len() == operations.len() => Ok(order),
             zones::Outcome::Invalid(involved) => {
                 let involved: Vec<u32> = involved.iter().map(|&it| numbers[it as usize]).collect();
-                strings.conflict(&actions, &involved)
+                Err(strings.conflict(&actions, &involved))
             }
-            _ => Outcome::Undecided,
+            _ => Err(NoOrder::Undecided),
         }
     }
 }
@@ -160,9 +155,9 @@ impl<'a> Strings<'a> {
     }
 
     /// The actions on the register. None where a writer is not known.
-    fn actions(&mut self, meter: &mut Meter<'_>) -> Result<Vec<Option<Action>>, Outcome> {
+    fn actions(&mut self, meter: &mut Meter<'_>) -> Result<Vec<Option<Action>>, NoOrder> {
         if self.appends.lengths.first() == Some(&0) {
-            return Err(Outcome::Undecided);
+            return Err(NoOrder::Undecided);
         }
         let read = self.parse_reads(meter)?;
         self.find_writers(meter)?;
@@ -188,16 +183,16 @@ impl<'a> Strings<'a> {
     }
 
     /// If the budget ran out, the search will report it.
-    fn check_budget(&self, meter: &mut Meter<'_>, more_bytes: usize) -> Result<(), Outcome> {
+    fn check_budget(&self, meter: &mut Meter<'_>, more_bytes: usize) -> Result<(), NoOrder> {
         // While a table grows, it exists twice.
         let tables = 3 * (self.values.allocation_size() + self.written.allocation_size());
         let held = meter.hold(vec_bytes(&self.prefixes, 1) + tables + more_bytes);
         let result = held.and_then(|()| meter.check());
-        result.map_err(|_| Outcome::Undecided)
+        result.map_err(|_| NoOrder::Undecided)
     }
 
     /// The string that each class of reads returned. None if there are several ways to parse it.
-    fn parse_reads(&mut self, meter: &mut Meter<'_>) -> Result<Vec<Option<u32>>, Outcome> {
+    fn parse_reads(&mut self, meter: &mut Meter<'_>) -> Result<Vec<Option<u32>>, NoOrder> {
         // The outer option is none until the class occurs.
         let mut values: Vec<Option<Option<u32>>> = vec![None; self.ops.len()];
         let mut parser = Parser::default();
@@ -215,7 +210,7 @@ impl<'a> Strings<'a> {
                     self.check_budget(meter, text.len() * size_of::<Ways>())?;
                 }
                 let parsed = parser.parse(text.as_bytes(), &self.puts, &self.appends, meter);
-                parsed.map_err(|_| Outcome::Undecided)?;
+                parsed.map_err(|_| NoOrder::Undecided)?;
                 let value = match parser.ways() {
                     0 => {
                         let reason = "the string that was read cannot be made of those that were put and \
@@ -273,7 +268,7 @@ impl<'a> Strings<'a> {
         self.texts[self.prefixes[value].text as usize].is_put
     }
 
-    fn find_writers(&mut self, meter: &mut Meter<'_>) -> Result<(), Outcome> {
+    fn find_writers(&mut self, meter: &mut Meter<'_>) -> Result<(), NoOrder> {
         // Each writer that is found excludes itself elsewhere, so the strings are visited again.
         const ROUNDS_MAX: usize = 4;
         for value in 1..self.prefixes.len() as u32 {
@@ -308,7 +303,7 @@ impl<'a> Strings<'a> {
         &self.texts[self.prefixes[value as usize].text as usize].writers
     }
 
-    fn set_writer(&mut self, value: u32, writer: u32) -> Result<(), Outcome> {
+    fn set_writer(&mut self, value: u32, writer: u32) -> Result<(), NoOrder> {
         self.prefixes[value as usize].writer = writer;
         let Some(other) = self.written.insert(writer, value) else {
             return Ok(());
@@ -334,7 +329,7 @@ impl<'a> Strings<'a> {
 
     /// Finds the writer of the last text if only one of several operations can have written it
     /// here. The string before it must have been written only once.
-    fn find_writer(&mut self, value: u32) -> Result<(), Outcome> {
+    fn find_writer(&mut self, value: u32) -> Result<(), NoOrder> {
         const WRITERS_MAX: usize = 16;
         let it = self.prefixes[value as usize];
         let before = self.prefixes[it.before as usize];
@@ -382,14 +377,14 @@ impl<'a> Strings<'a> {
     }
 
     /// Adds the operations to a conflict that show which strings the involved ones wrote or read.
-    fn conflict(&self, actions: &[Option<Action>], involved: &[u32]) -> Outcome {
+    fn conflict(&self, actions: &[Option<Action>], involved: &[u32]) -> NoOrder {
         let mut operations = involved.to_vec();
         let mut has_unique_texts = true;
         for &number in involved {
             let Some(Action::Read(value) | Action::Write(value) | Action::Cas(_, value)) =
                 actions[number as usize]
             else {
-                return Outcome::Undecided;
+                return NoOrder::Undecided;
             };
             let prefix = self.prefixes.get(value as usize);
             let Some(prefix) = prefix.filter(|_| value != EMPTY) else {
@@ -410,12 +405,12 @@ impl<'a> Strings<'a> {
     }
 
     /// The proof of who wrote a text may depend on any of the reads.
-    fn near(&self, involved: &[u32]) -> Outcome {
+    fn near(&self, involved: &[u32]) -> NoOrder {
         let reads = self.prefixes[1..].iter().map(|it| it.first_read);
         let mut involved: Vec<u32> = involved.iter().copied().chain(reads).collect();
         involved.sort_unstable();
         involved.dedup();
-        Outcome::Invalid(Evidence::Near(involved))
+        NoOrder::Invalid(Evidence::Near(involved))
     }
 
     /// True if each text of a string was written by one operation only.
@@ -505,7 +500,7 @@ impl<'a> Parser<'a> {
 mod tests {
     use std::time::Duration;
 
-    use super::{CHECK_EVERY, Evidence, FastPath, Kv, KvOp, Meter, Outcome, TimedOp};
+    use super::{CHECK_EVERY, Evidence, FastPath, Kv, KvOp, Meter, NoOrder, Outcome, TimedOp};
     use crate::budget::{Budget, BudgetTracker};
 
     fn append(text: &str) -> KvOp {
@@ -536,9 +531,9 @@ mod tests {
         let operations = [(0, 1, append(&text)), (2, 3, get(&text))];
         let within = |time, memory_bytes| decide(&Budget { time, memory_bytes }, &operations);
         let (time, bytes) = (Duration::from_secs(60), 1 << 20);
-        assert_eq!(within(time, bytes), Outcome::Valid(vec![0, 1]));
-        assert_eq!(within(Duration::ZERO, bytes), Outcome::Undecided);
-        assert_eq!(within(time, 1 << 10), Outcome::Undecided);
+        assert_eq!(within(time, bytes), Ok(vec![0, 1]));
+        assert_eq!(within(Duration::ZERO, bytes), Err(NoOrder::Undecided));
+        assert_eq!(within(time, 1 << 10), Err(NoOrder::Undecided));
     }
 
     #[test]
@@ -551,7 +546,7 @@ mod tests {
             // The first one is the first x here, too.
             (5, 6, get("xx")),
         ];
-        let in_order = Outcome::Valid(vec![0, 1, 2, 3]);
+        let in_order = Ok(vec![0, 1, 2, 3]);
         assert_eq!(outcome(&other_was_invoked_later), in_order);
         let other_had_returned = [
             (0, 1, append("x")),
@@ -566,9 +561,9 @@ mod tests {
             (4, 5, get("yx")),
             (6, 7, append("x")),
         ];
-        let near = Outcome::Invalid(Evidence::Near(vec![2]));
+        let near = Err(NoOrder::Invalid(Evidence::Near(vec![2])));
         assert_eq!(outcome(&both_are_impossible), near);
         let both_are_possible = [(0, 9, append("x")), (1, 8, append("x")), (2, 3, get("x"))];
-        assert_eq!(outcome(&both_are_possible), Outcome::Undecided);
+        assert_eq!(outcome(&both_are_possible), Err(NoOrder::Undecided));
     }
 }

@@ -14,7 +14,7 @@
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 
-use super::{FastPath, Gaps, Outcome};
+use super::{FastPath, Gaps, NoOrder, Outcome};
 use crate::budget::Meter;
 use crate::linearizability::evidence::{Contradiction, Evidence};
 use crate::linearizability::state_space::TimedOp;
@@ -24,22 +24,18 @@ use crate::sort::Sort;
 impl FastPath<LogOp> for Log {
     fn decide(&self, operations: &[TimedOp], ops: &[LogOp], _meter: &mut Meter<'_>) -> Outcome {
         let mut layout = Layout::new(self, operations, ops);
-        let order = layout
-            .place_by_offset()
-            .and_then(|()| layout.place_by_value())
-            .and_then(|is_guessed| {
-                layout.order().map_err(|contradiction| {
-                    if is_guessed {
-                        Outcome::Undecided
-                    } else if contradiction.elements.is_empty() {
-                        // The order depends on values that were appended several times.
-                        Outcome::Invalid(Evidence::Near((0..operations.len() as u32).collect()))
-                    } else {
-                        contradiction.into()
-                    }
-                })
-            });
-        order.map_or_else(|outcome| outcome, Outcome::Valid)
+        layout.place_by_offset()?;
+        let is_guessed = layout.place_by_value()?;
+        layout.order().map_err(|contradiction| {
+            if is_guessed {
+                NoOrder::Undecided
+            } else if contradiction.elements.is_empty() {
+                // The order depends on values that were appended several times.
+                NoOrder::Invalid(Evidence::Near(layout.numbers().collect()))
+            } else {
+                contradiction.into()
+            }
+        })
     }
 
     fn decode_list(&self, f: &str, text: &[u8], buffer: &mut Vec<u32>) -> Option<LogOp> {
@@ -138,7 +134,7 @@ impl<'a> Layout<'a> {
     }
 
     /// Places the `append`s that answered their offsets, and checks that the reads agree.
-    fn place_by_offset(&mut self) -> Result<(), Outcome> {
+    fn place_by_offset(&mut self) -> Result<(), NoOrder> {
         let contradiction =
             |operations, reason: &str| Contradiction::new(operations, reason).into();
         let mut by_offset: HashMap<u64, u32, FixedState> = HashMap::default();
@@ -147,7 +143,7 @@ impl<'a> Layout<'a> {
                 continue;
             };
             if self.is_open(number) {
-                return Err(Outcome::Undecided);
+                return Err(NoOrder::Undecided);
             }
             if let Some(other) = by_offset.insert(*offset, number) {
                 let reason = format!("two operations were appended at offset {offset}");
@@ -187,7 +183,7 @@ impl<'a> Layout<'a> {
     }
 
     /// Places the other `append`s. Returns whether there was a choice.
-    fn place_by_value(&mut self) -> Result<bool, Outcome> {
+    fn place_by_value(&mut self) -> Result<bool, NoOrder> {
         let mut by_value: HashMap<u32, Vec<u32>, FixedState> = HashMap::default();
         for &number in self.unplaced.iter().rev() {
             if let Some(value) = self.appended(number) {
@@ -208,7 +204,7 @@ impl<'a> Layout<'a> {
                     format!("a read has {value} at offset {at}, but it was not appended there");
                 let read = self.read_of(at).into_iter().collect();
                 return Err(if is_guessed {
-                    Outcome::Undecided
+                    NoOrder::Undecided
                 } else {
                     Contradiction::new(read, reason).into()
                 });

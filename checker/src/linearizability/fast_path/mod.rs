@@ -48,18 +48,19 @@ pub(crate) trait FastPath<Op: Clone>: Sync {
     }
 }
 
+/// A linearization of the object, or the reason why none was found.
+pub(crate) type Outcome = Result<Vec<u32>, NoOrder>;
+
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Outcome {
-    /// The object is linearizable in this order.
-    Valid(Vec<u32>),
+pub(crate) enum NoOrder {
     Invalid(Evidence),
     /// It takes a search to decide.
     Undecided,
 }
 
-impl From<Contradiction> for Outcome {
+impl From<Contradiction> for NoOrder {
     fn from(contradiction: Contradiction) -> Self {
-        Outcome::Invalid(Evidence::Contradiction(contradiction))
+        NoOrder::Invalid(Evidence::Contradiction(contradiction))
     }
 }
 
@@ -71,10 +72,7 @@ pub(crate) fn decide<M: Specification>(
     ops: &[M::Op],
     meter: &mut Meter<'_>,
 ) -> Outcome {
-    let outcome = fast_path.decide(operations, ops, meter);
-    let Outcome::Valid(order) = &outcome else {
-        return outcome;
-    };
+    let order = fast_path.decide(operations, ops, meter)?;
     let mut state = model.initial();
     let apply = |op: &M::Op| model.apply(&mut state, op);
     let mut apply = fast_path.replayer().unwrap_or_else(|| Box::new(apply));
@@ -83,11 +81,13 @@ pub(crate) fn decide<M: Specification>(
         round += 1;
         meter.tracker().check_round(round).is_ok() && apply(&ops[class as usize])
     };
-    if replay(operations, order, apply).is_ok() {
-        outcome
-    } else {
-        Outcome::Undecided
-    }
+    replay(operations, &order, apply).map_err(|_| NoOrder::Undecided)?;
+    Ok(order)
+}
+
+/// True if the object is linearizable. None if that takes a search.
+pub(crate) fn is_valid(outcome: &Outcome) -> Option<bool> {
+    (*outcome != Err(NoOrder::Undecided)).then_some(outcome.is_ok())
 }
 
 /// No gap. Sorts after all gaps.

@@ -10,7 +10,7 @@ use super::specifications::{SetKind, Values, counter, kv, log, queue, set};
 use super::{compare_searches, is_linearizable, is_proof, meter, tracker};
 use crate::budget::Meter;
 use crate::linearizability::evidence::Evidence;
-use crate::linearizability::fast_path::{FastPath, Outcome, decide};
+use crate::linearizability::fast_path::{FastPath, NoOrder, decide, is_valid};
 use crate::linearizability::shrink::{Core, shrink};
 use crate::linearizability::state_space::{NumberedStates, TimedOp};
 use crate::objects::counter::Counter;
@@ -108,9 +108,9 @@ fn compare_fast_path<M: Specification + FastPath<M::Op>>(
 ) -> bool {
     let tracker = tracker();
     match decide(model, model, timed, ops, &mut meter(&tracker)) {
-        Outcome::Undecided => return false,
-        Outcome::Valid(order) => assert!(expected, "{order:?} was found"),
-        Outcome::Invalid(Evidence::Contradiction(contradiction)) => {
+        Err(NoOrder::Undecided) => return false,
+        Ok(order) => assert!(expected, "{order:?} was found"),
+        Err(NoOrder::Invalid(Evidence::Contradiction(contradiction))) => {
             assert!(!expected, "{contradiction:?}");
             let mut core: Core = Vec::new();
             for &number in &contradiction.operations {
@@ -124,13 +124,10 @@ fn compare_fast_path<M: Specification + FastPath<M::Op>>(
             let mut space = NumberedStates::new(model, reduced.collect::<Vec<_>>());
             assert!(is_proof(&mut space, timed, &core), "{contradiction:?}");
         }
-        Outcome::Invalid(Evidence::Near(near)) => {
+        Err(NoOrder::Invalid(Evidence::Near(near))) => {
             assert!(!expected && !near.is_empty(), "near {near:?}");
-            let quickly = |timed: &[TimedOp], ops: &[M::Op], meter: &mut Meter<'_>| match decide(
-                model, model, timed, ops, meter,
-            ) {
-                Outcome::Undecided => None,
-                outcome => Some(matches!(outcome, Outcome::Valid(_))),
+            let quickly = |timed: &[TimedOp], ops: &[M::Op], meter: &mut Meter<'_>| {
+                is_valid(&decide(model, model, timed, ops, meter))
             };
             let mut space = NumberedStates::new(model, ops).decided_by(&quickly);
             let core = shrink(&mut space, timed, &near, &tracker);

@@ -7,7 +7,7 @@ use rand::rngs::StdRng;
 use super::random::{Invent, Random, Shape, correct};
 use super::specifications::{SetKind, Values, counter, queue, set};
 use super::{meter, tracker};
-use crate::linearizability::fast_path::{FastPath, Outcome, decide};
+use crate::linearizability::fast_path::{FastPath, decide, is_valid};
 use crate::objects::Specification;
 use crate::objects::counter::{Counter, CounterOp};
 use crate::objects::queue::{Discipline, Queue, QueueOp, Taken};
@@ -25,17 +25,17 @@ fn decide_both<M: Specification + FastPath<M::Op>>(
     let tracker = tracker();
     let outcome = |random: &Random<M>| {
         let mut meter = meter(&tracker);
-        decide(model, model, &random.timed, &random.ops, &mut meter)
+        is_valid(&decide(
+            model,
+            model,
+            &random.timed,
+            &random.ops,
+            &mut meter,
+        ))
     };
-    assert!(
-        matches!(outcome(&random), Outcome::Valid(_)),
-        "the correct history"
-    );
+    assert_eq!(outcome(&random), Some(true), "the correct history");
     corrupt(&mut random);
-    assert!(
-        matches!(outcome(&random), Outcome::Invalid(_)),
-        "the corrupted history"
-    );
+    assert_eq!(outcome(&random), Some(false), "the corrupted history");
 }
 
 #[test]

@@ -4,7 +4,7 @@ use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use serde_json::Value;
 
-use super::super::{FreeGaps, Gaps, NO_GAP, Outcome};
+use super::super::{FreeGaps, Gaps, NO_GAP, NoOrder};
 use crate::linearizability::evidence::Contradiction;
 use crate::linearizability::state_space::TimedOp;
 use crate::objects::queue::{QueueOp, Taken};
@@ -36,7 +36,7 @@ impl Element<'_> {
 pub(super) fn pair<'a>(
     operations: &[TimedOp],
     ops: &'a [QueueOp],
-) -> Result<Vec<Element<'a>>, Outcome> {
+) -> Result<Vec<Element<'a>>, NoOrder> {
     let mut places: HashMap<&Value, usize, FixedState> = HashMap::default();
     let mut elements: Vec<Element<'a>> = Vec::new();
     for (number, it) in (0..).zip(operations) {
@@ -44,7 +44,7 @@ pub(super) fn pair<'a>(
             continue;
         };
         if places.insert(value, elements.len()).is_some() {
-            return Err(Outcome::Undecided);
+            return Err(NoOrder::Undecided);
         }
         elements.push(Element {
             value,
@@ -59,7 +59,7 @@ pub(super) fn pair<'a>(
             continue;
         };
         if it.is_open() {
-            return Err(Outcome::Undecided);
+            return Err(NoOrder::Undecided);
         }
         let contradiction = |operations, problem| {
             let reason = format!("{value} was {problem}");

@@ -20,7 +20,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::{FastPath, FreeGaps, Gaps, NO_GAP, Outcome, Replayer};
+use super::{FastPath, FreeGaps, Gaps, NO_GAP, NoOrder, Outcome, Replayer};
 use crate::budget::Meter;
 use crate::linearizability::evidence::Contradiction;
 use crate::linearizability::state_space::TimedOp;
@@ -32,10 +32,7 @@ impl FastPath<QueueOp> for Queue {
     fn decide(&self, operations: &[TimedOp], ops: &[QueueOp], _meter: &mut Meter<'_>) -> Outcome {
         let discipline = self.0;
         let gaps = Gaps::new(operations);
-        let mut elements = match pair(operations, ops) {
-            Ok(elements) => elements,
-            Err(outcome) => return outcome,
-        };
+        let mut elements = pair(operations, ops)?;
         let takes = |taken: Taken| -> Vec<u32> {
             let op = QueueOp::Take(taken);
             let numbers = 0..operations.len() as u32;
@@ -44,32 +41,27 @@ impl FastPath<QueueOp> for Queue {
         };
         let (found_empty, unknown) = (takes(Taken::Nothing), takes(Taken::Unknown));
         if discipline == Discipline::Queue {
-            return match fifo::place(&gaps, &elements, &found_empty, &unknown) {
-                Ok((gaps, placed)) => write_order(discipline, &gaps, &placed, &found_empty),
-                Err(contradiction) => contradiction.into(),
-            };
+            let (gaps, placed) = fifo::place(&gaps, &elements, &found_empty, &unknown)?;
+            return write_order(discipline, &gaps, &placed, &found_empty);
         }
         if discipline == Discipline::Priority && has_equal_priorities(&elements) {
-            return Outcome::Undecided;
+            return Err(NoOrder::Undecided);
         }
         let mut certain = elements.clone();
         certain.retain(|it| it.take.is_some() || unknown.is_empty());
         if let Err((number, cover)) = empty_gaps(&gaps, &certain, &found_empty) {
-            return never_empty(number, &cover).into();
+            return Err(never_empty(number, &cover).into());
         }
         let placed = match place(discipline, &gaps, &certain, &[]) {
             Ok(placed) if unknown.is_empty() => placed,
             Ok(_) => {
                 let spare =
                     assign_unknown_takes(discipline, &gaps, &mut elements, &found_empty, &unknown);
-                match place(discipline, &gaps, &elements, spare) {
-                    Ok(placed) => placed,
-                    Err(_) => return Outcome::Undecided,
-                }
+                place(discipline, &gaps, &elements, spare).map_err(|_| NoOrder::Undecided)?
             }
             Err(conflict) => {
                 let operations: Vec<u32> = conflict.iter().flat_map(Element::operations).collect();
-                return Contradiction::from(operations).into();
+                return Err(Contradiction::from(operations).into());
             }
         };
         write_order(discipline, &gaps, &placed, &found_empty)
@@ -220,11 +212,11 @@ fn write_order(
     for &number in found_empty {
         let gap = empty.find(gaps.first[number as usize]);
         if gap > gaps.last[number as usize] {
-            return Outcome::Undecided;
+            return Err(NoOrder::Undecided);
         }
         placed.push((gap, 2, 0, number));
     }
     // The sort is stable, so an element is put before it is taken.
     placed.order_by(|&(gap, phase, rank, _)| (gap, phase, rank));
-    Outcome::Valid(placed.into_iter().map(|(.., number)| number).collect())
+    Ok(placed.into_iter().map(|(.., number)| number).collect())
 }

@@ -16,7 +16,7 @@
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 
-use super::super::Outcome;
+use super::super::{NoOrder, Outcome};
 use super::impossible_read;
 use crate::budget::{BudgetTracker, Meter};
 use crate::linearizability::evidence::Contradiction;
@@ -61,11 +61,11 @@ pub(super) fn decide(
     for (number, read) in &reads {
         let is_known = |element| elements.contains_key(&element);
         if let Some(contradiction) = impossible_read::find(set, *number, read, is_known) {
-            return contradiction.into();
+            return Err(contradiction.into());
         }
     }
     if elements.len().saturating_mul(reads.len()) > ELEMENT_READS_MAX {
-        return Outcome::Undecided;
+        return Err(NoOrder::Undecided);
     }
     let mut elements: Vec<(u32, Actions)> = elements.into_iter().collect();
     elements.order_by(|&(element, _)| set.members.text(element));
@@ -76,20 +76,12 @@ pub(super) fn decide(
         tracker: meter.tracker(),
     };
     let spans: Vec<Span> = operations.iter().map(|it| (it.invoke, it.ret)).collect();
-    let placed = elements.place(&spans).and_then(|(placed, moments)| {
-        if elements.reads.is_empty() {
-            Ok(placed)
-        } else {
-            elements.place_with_pins(spans, &moments)
-        }
-    });
-    match placed {
-        Ok(mut placed) => {
-            placed.order_by(|it| *it);
-            Outcome::Valid(placed.into_iter().map(|(.., number)| number).collect())
-        }
-        Err(outcome) => outcome,
+    let (mut placed, moments) = elements.place(&spans)?;
+    if !elements.reads.is_empty() {
+        placed = elements.place_with_pins(spans, &moments)?;
     }
+    placed.order_by(|it| *it);
+    Ok(placed.into_iter().map(|(.., number)| number).collect())
 }
 
 /// The positions of an invocation and a return.
@@ -110,7 +102,7 @@ struct ByElement<'a> {
 impl ByElement<'_> {
     /// Finds an order for each element by itself. Returns all operations except for reads of the
     /// whole set, and the latest moment at which each operation takes effect for any element.
-    fn place(&self, spans: &[Span]) -> Result<(Vec<Placed>, Vec<u32>), Outcome> {
+    fn place(&self, spans: &[Span]) -> Result<(Vec<Placed>, Vec<u32>), NoOrder> {
         let mut placed = Vec::with_capacity(spans.len());
         let mut moments = vec![0; spans.len()];
         for (at, (element, actions)) in (1..).zip(&self.elements) {
@@ -138,12 +130,12 @@ impl ByElement<'_> {
                 Ok(Answer::Stuck(stuck)) => {
                     let core = shrink(&mut space, &timed, &[stuck], self.tracker);
                     let operations = core.iter().map(|&(it, _)| all[it as usize].0);
-                    return Err(Outcome::from(Contradiction {
+                    return Err(NoOrder::from(Contradiction {
                         elements: vec![self.set.members.text(*element)],
                         ..Contradiction::from(operations.collect::<Vec<_>>())
                     }));
                 }
-                Err(_) => return Err(Outcome::Undecided),
+                Err(_) => return Err(NoOrder::Undecided),
             };
             let mut moment = 0;
             for (place, it) in order.into_iter().enumerate() {
@@ -164,18 +156,18 @@ impl ByElement<'_> {
         &self,
         mut spans: Vec<Span>,
         moments: &[u32],
-    ) -> Result<Vec<Placed>, Outcome> {
+    ) -> Result<Vec<Placed>, NoOrder> {
         let numbers = self.reads.iter().map(|&(number, _)| number);
         let mut pins: Vec<(u32, u32)> = numbers.map(|it| (moments[it as usize], it)).collect();
         pins.order_by(|it| *it);
         let by_moment = pins.chunk_by(|one, other| one.0 == other.0);
         // Spreads all positions, so that the reads of one moment fit between two of them.
         let most = by_moment.clone().map(<[_]>::len).max().unwrap_or(0);
-        let factor = u32::try_from(2 * most + 1).map_err(|_| Outcome::Undecided)?;
+        let factor = u32::try_from(2 * most + 1).map_err(|_| NoOrder::Undecided)?;
         let positions = spans.iter().flat_map(|&(invoke, ret)| [invoke, ret]);
         let latest = positions.filter(|&it| it != NEVER).max().unwrap_or(0);
         if latest.saturating_add(1).checked_mul(factor).is_none() {
-            return Err(Outcome::Undecided);
+            return Err(NoOrder::Undecided);
         }
         for (invoke, ret) in &mut spans {
             *invoke *= factor;
@@ -191,7 +183,7 @@ impl ByElement<'_> {
                 placed.push((start, 0, 0, number));
             }
         }
-        let (others, _) = self.place(&spans).map_err(|_| Outcome::Undecided)?;
+        let (others, _) = self.place(&spans).map_err(|_| NoOrder::Undecided)?;
         placed.extend(others);
         Ok(placed)
     }

@@ -20,7 +20,7 @@
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 
-use super::super::{Gaps, NO_GAP, Outcome};
+use super::super::{Gaps, NO_GAP, NoOrder, Outcome};
 use super::impossible_read;
 use crate::budget::Meter;
 use crate::linearizability::evidence::Contradiction;
@@ -46,11 +46,11 @@ pub(super) fn decide(
         all: Vec::new(),
         levels: Vec::new(),
     };
-    match elements.order(meter) {
-        Ok(Some(order)) => Outcome::Valid(order),
-        Ok(None) => Outcome::Undecided,
-        Err(contradiction) => Outcome::from(contradiction),
-    }
+    elements.add_adds()?;
+    elements.add_observers()?;
+    elements.find_levels(meter)?;
+    elements.place()?;
+    Ok(elements.write_order())
 }
 
 /// A bound in time, and the operation that it comes from.
@@ -121,17 +121,6 @@ struct Elements<'a> {
 }
 
 impl<'a> Elements<'a> {
-    /// The order of all operations. None if the budget ran out.
-    fn order(&mut self, meter: &Meter<'_>) -> Result<Option<Vec<u32>>, Contradiction> {
-        self.add_adds()?;
-        self.add_observers()?;
-        if !self.find_levels(meter)? {
-            return Ok(None);
-        }
-        self.place()?;
-        Ok(Some(self.write_order()))
-    }
-
     fn op(&self, number: u32) -> &'a SetOp {
         &self.ops[self.operations[number as usize].class as usize]
     }
@@ -244,21 +233,15 @@ impl<'a> Elements<'a> {
     }
 
     /// Finds the first level of each element, and checks that the levels contain each other.
-    /// Returns false if the budget ran out.
-    fn find_levels(&mut self, meter: &Meter<'_>) -> Result<bool, Contradiction> {
+    fn find_levels(&mut self, meter: &Meter<'_>) -> Result<(), NoOrder> {
         let mut size_before = 0;
         for level in 0..self.levels.len() {
-            if meter.check().is_err() {
-                return Ok(false);
-            }
+            meter.check().map_err(|_| NoOrder::Undecided)?;
             let (class, first_read) = (self.levels[level].class, self.levels[level].reads[0]);
             let read = read_of(self.ops, class);
             let is_added = |value| self.numbers.contains_key(&value);
-            if read.windows(2).any(|pair| pair[0] == pair[1])
-                || !read.iter().all(|&it| is_added(it))
-            {
-                let impossible = impossible_read::find(self.set, first_read, read, is_added);
-                return Err(impossible.expect("an element is repeated or was never added"));
+            if let Some(impossible) = impossible_read::find(self.set, first_read, read, is_added) {
+                return Err(impossible.into());
             }
             let mut new = Vec::new();
             for value in read {
@@ -270,14 +253,14 @@ impl<'a> Elements<'a> {
                 }
             }
             if read.len() - new.len() < size_before {
-                return Err(self.incomparable(level, &new));
+                return Err(self.incomparable(level, &new).into());
             }
             size_before = read.len();
             // Numbers of elements depend on timing, but reports must not.
             new.order_by(|&number| self.text(number));
             self.levels[level].new = new;
         }
-        Ok(true)
+        Ok(())
     }
 
     /// This level lacks an element of the one before, and contains a new one.
