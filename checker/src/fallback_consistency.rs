@@ -59,9 +59,6 @@ pub(crate) fn add(
     });
     if let Ok(weaker) = Weaker::find(history, by_key, initial, &tracker) {
         report.explanation.push(weaker.sentence());
-        if report.details.is_null() {
-            report.details = json!({});
-        }
         report.details["weaker"] = weaker.details();
     }
     let peak = tracker.peak_bytes() as u64;
@@ -113,31 +110,21 @@ impl Weaker {
             1 => format!("1 {what}"),
             _ => format!("{number} {what}s"),
         };
-        let reads = match self.staleness {
-            Staleness {
-                unwritten: reads @ 1..,
-                ..
-            } => format!(
-                "{} returned a value before anyone began to write it",
-                count(reads, "read")
-            ),
-            Staleness { stale: 0, .. } => {
-                "every read is regular: none returned a replaced value".to_owned()
-            }
-            Staleness {
-                stale,
-                longest_ns,
-                versions,
-                ..
-            } => format!(
+        let staleness = &self.staleness;
+        let reads = if staleness.unwritten > 0 {
+            let reads = count(staleness.unwritten, "read");
+            format!("{reads} returned a value before anyone began to write it")
+        } else if staleness.stale == 0 {
+            "every read is regular: none returned a replaced value".to_owned()
+        } else {
+            format!(
                 "{} returned a replaced value, at most {} ms and {} old",
-                count(stale, "read"),
-                longest_ns.div_ceil(1_000_000),
-                count(versions, "version"),
-            ),
+                count(staleness.stale, "read"),
+                staleness.longest_ns.div_ceil(1_000_000),
+                count(staleness.versions, "version"),
+            )
         };
-        let nodes = &self.staleness.nodes;
-        let mut shares: Vec<(&String, &u64)> = nodes.iter().collect();
+        let mut shares: Vec<(&String, &u64)> = staleness.nodes.iter().collect();
         shares.order_by(|(_, reads)| std::cmp::Reverse(**reads));
         let shares = shares.iter().take(NODES_SHOWN);
         let shares: Vec<String> = shares
@@ -170,22 +157,6 @@ struct Step {
     key: ValueId,
     process: u32,
     operation: Operation,
-}
-
-impl Step {
-    fn read(&self) -> Option<u32> {
-        match self.operation.action {
-            Action::Read(value) | Action::Cas(value, _) => Some(value),
-            _ => None,
-        }
-    }
-
-    fn written(&self) -> Option<u32> {
-        match self.operation.action {
-            Action::Write(value) | Action::Cas(_, value) => Some(value),
-            _ => None,
-        }
-    }
 }
 
 /// The reads and writes that may have happened, in order of invocation.
@@ -241,7 +212,8 @@ fn in_sessions(
 /// initial value: a read of it does not tell which of the two it returned.
 fn table(steps: &[Step], initial: u32, tracker: &BudgetTracker) -> Option<Table> {
     const CHECK_EVERY: usize = 1 << 12;
-    if steps.iter().any(|step| step.written() == Some(initial)) {
+    let writes_initial = |step: &Step| step.operation.action.written() == Some(initial);
+    if steps.iter().any(writes_initial) {
         return None;
     }
     let mut table = Table::new(Data::Registers);
@@ -254,9 +226,13 @@ fn table(steps: &[Step], initial: u32, tracker: &BudgetTracker) -> Option<Table>
         let text = |id: u32| (id ^ 1 << 31).to_string();
         let key = text(step.key.raw());
         // An operation that may not have happened may not have read anything.
-        let read = step.read().filter(|_| happened);
+        let read = step.operation.action.observed().filter(|_| happened);
         let read = read.map(|value| (OpKind::Read, value));
-        let written = step.written().map(|value| (OpKind::Write, value));
+        let written = step
+            .operation
+            .action
+            .written()
+            .map(|value| (OpKind::Write, value));
         let values = read.into_iter().chain(written);
         let values: Vec<(OpKind, Option<String>)> = values
             .map(|(kind, value)| (kind, (value != initial).then(|| text(value))))
@@ -289,16 +265,15 @@ fn happened(steps: &[Step]) -> Vec<bool> {
     let is_unknown = |step: &Step| step.operation.ret == NEVER;
     let mut writers: HashMap<(ValueId, u32), Vec<usize>> = HashMap::new();
     for (at, step) in steps.iter().enumerate().filter(|(_, it)| is_unknown(it)) {
-        if let Some(value) = step.written() {
+        if let Some(value) = step.operation.action.written() {
             writers.entry((step.key, value)).or_default().push(at);
         }
     }
     let mut happened: Vec<bool> = steps.iter().map(|step| !is_unknown(step)).collect();
     let mut known: Vec<usize> = (0..steps.len()).filter(|&at| happened[at]).collect();
     while let Some(step) = known.pop().map(|at| steps[at]) {
-        let read = step
-            .read()
-            .and_then(|value| writers.remove(&(step.key, value)));
+        let value = step.operation.action.observed();
+        let read = value.and_then(|value| writers.remove(&(step.key, value)));
         for writer in read.unwrap_or_default() {
             happened[writer] = true;
             known.push(writer);
@@ -367,7 +342,7 @@ impl Register {
         let mut begins = Vec::new();
         for step in steps {
             let Operation { invoke, ret, .. } = step.operation;
-            if let Some(value) = step.written() {
+            if let Some(value) = step.operation.action.written() {
                 by_value.entry(value).or_default().push((ret, invoke));
                 begins.push((invoke, ret));
             }

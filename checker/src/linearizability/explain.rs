@@ -10,17 +10,8 @@ use super::state_space::{StateSpace, TimedOp};
 use crate::budget::BudgetTracker;
 use crate::history::{Call, Calls, History, Op, Outcome, Process};
 use crate::objects::register::NEVER;
+use crate::report::Report;
 use crate::sort::Sort;
-
-#[derive(Debug)]
-pub(crate) struct Explanation {
-    /// The cause in one sentence, if it is known.
-    pub(crate) summary: Option<String>,
-    pub(crate) paragraphs: Vec<String>,
-    /// The invocations and completions of the operations, in order.
-    pub(crate) counterexample: Vec<Op>,
-    pub(crate) details: Value,
-}
 
 /// An order that is legal as far as it goes.
 struct PartialOrder {
@@ -35,14 +26,16 @@ const SHOWN_OPERATIONS_MAX: usize = 64;
 const SHOWN_ORDERS_MAX: usize = 8;
 const ORDERS_TRIED_MAX: usize = 20_000;
 
+/// Adds the explanation to the report. Returns the cause in one sentence, if it is known.
 pub(crate) fn explain(
+    report: &mut Report,
     space: &mut dyn StateSpace,
     operations: &[TimedOp],
     evidence: &Evidence,
     history: &History,
     calls: &Calls,
     tracker: &BudgetTracker,
-) -> Explanation {
+) -> Option<String> {
     let core: Core = match evidence {
         Evidence::Contradiction(contradiction) => {
             let mut numbers = contradiction.operations.clone();
@@ -127,16 +120,14 @@ pub(crate) fn explain(
             "stuck": described[order.stuck as usize].index,
         })
     };
-    Explanation {
-        summary,
-        paragraphs,
-        details: json!({
-            "operations": described.iter().map(Described::data).collect::<Vec<_>>(),
-            "partial_linearizations": orders.iter().map(order_data).collect::<Vec<_>>(),
-            "confirmed_by_second_engine": is_confirmed,
-        }),
-        counterexample: rows.into_iter().map(|row| history.op(row)).collect(),
-    }
+    report.explanation = paragraphs;
+    report.details = json!({
+        "operations": described.iter().map(Described::data).collect::<Vec<_>>(),
+        "partial_linearizations": orders.iter().map(order_data).collect::<Vec<_>>(),
+        "confirmed_by_second_engine": is_confirmed,
+    });
+    report.counterexample = rows.into_iter().map(|row| history.op(row)).collect();
+    summary
 }
 
 /// Marks an operation that failed.

@@ -206,7 +206,11 @@ impl<T: Copy> Sorter<T> {
 
 /// Sorts items by their numbers, which are below `count`, and keeps the order of equal ones. Also
 /// returns the start of each number's items, and the end of the last one's.
-fn sort_by_number<T: Copy>(items: &[T], numbers: &[u32], count: usize) -> (Vec<T>, Vec<u32>) {
+pub(super) fn sort_by_number<T: Copy>(
+    items: &[T],
+    numbers: &[u32],
+    count: usize,
+) -> (Vec<T>, Vec<u32>) {
     let mut starts = vec![0_u32; count + 1];
     for &number in numbers {
         starts[number as usize + 1] += 1;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::evidence::Evidence;
-use super::explain::{Explanation, explain};
+use super::explain::explain;
 use super::partition::DecodeError;
 use super::replay::replay;
 use super::rounds::Decision;
@@ -99,17 +99,9 @@ impl Reporter<'_> {
             Evidence::Contradiction(contradiction) => &contradiction.elements,
             Evidence::Near(_) => &[],
         };
-        let (mut space, operations) = object(number, elements);
+        let (mut space, timed) = object(number, elements);
         let (space, history, calls) = (&mut *space, self.history, self.calls);
-        let Explanation {
-            summary,
-            paragraphs,
-            counterexample,
-            details,
-        } = explain(space, &operations, evidence, history, calls, &tracker);
-        report.explanation = paragraphs;
-        report.counterexample = counterexample;
-        report.details = details;
+        let summary = explain(report, space, &timed, evidence, history, calls, &tracker);
         report.details["key"] = self.key(number);
         summary
     }
@@ -134,9 +126,6 @@ impl Reporter<'_> {
             let order: Vec<u64> = order.iter().map(index).collect();
             orders.push(json!({ "key": self.key(number), "linearization": order }));
         }
-        if report.details.is_null() {
-            report.details = json!({});
-        }
         report.details["certificate"] = json!(orders);
     }
 }
@@ -149,16 +138,11 @@ fn reason(report: &Report) -> Option<String> {
         .filter(|key| key.verdict == report.verdict);
     let first = keys.next()?;
     let reason = first.reason.clone()?;
+    let verdict = report.verdict.name();
     Some(match (&first.key, keys.count()) {
         (Value::Null, _) => reason,
         (key, 0) => format!("key {key}: {reason}"),
-        (key, 1) => format!(
-            "key {key}: {reason}; 1 more key is {}",
-            report.verdict.name()
-        ),
-        (key, more) => format!(
-            "key {key}: {reason}; {more} more keys are {}",
-            report.verdict.name()
-        ),
+        (key, 1) => format!("key {key}: {reason}; 1 more key is {verdict}"),
+        (key, more) => format!("key {key}: {reason}; {more} more keys are {verdict}"),
     })
 }

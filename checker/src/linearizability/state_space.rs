@@ -34,6 +34,15 @@ impl TimedOp {
     pub(crate) fn is_open(&self) -> bool {
         self.ret == NEVER
     }
+
+    /// An operation on a register with the same invocation and return.
+    pub(crate) fn with_action(&self, action: Action) -> Operation {
+        Operation {
+            invoke: self.invoke,
+            ret: self.ret,
+            action,
+        }
+    }
 }
 
 /// The answer of a search.
@@ -150,11 +159,7 @@ impl StateSpace for RegisterStates {
     }
 
     fn decide(&self, operations: &[TimedOp], meter: &mut Meter<'_>) -> Option<bool> {
-        let operation = |it: &TimedOp| Operation {
-            invoke: it.invoke,
-            ret: it.ret,
-            action: self.action(it),
-        };
+        let operation = |it: &TimedOp| it.with_action(self.action(it));
         let operations: Vec<Operation> = operations.iter().map(operation).collect();
         match zones::check(&operations, self.initial, false, meter) {
             zones::Outcome::Valid(_) => Some(true),
@@ -165,11 +170,7 @@ impl StateSpace for RegisterStates {
 
     /// A `cas` relates its two values. Operations on unrelated values do not observe each other.
     fn related(&self, operations: &[TimedOp], to: &[u32]) -> Option<Vec<u32>> {
-        let values = |action| match action {
-            Action::Read(value) | Action::Write(value) => vec![value],
-            Action::Cas(old, new) => vec![old, new],
-            Action::Differs(_) => vec![],
-        };
+        let values = |action: Action| action.observed().into_iter().chain(action.written());
         let to = to.iter().map(|&it| self.action(&operations[it as usize]));
         let mut related: HashSet<u32, FixedState> = to.flat_map(values).collect();
         let mut before = 0;
@@ -183,12 +184,7 @@ impl StateSpace for RegisterStates {
                 }
             }
         }
-        let is_related = |it: &TimedOp| match self.action(it) {
-            Action::Read(value) | Action::Write(value) | Action::Cas(value, _) => {
-                related.contains(&value)
-            }
-            Action::Differs(_) => false,
-        };
+        let is_related = |it: &TimedOp| values(self.action(it)).any(|it| related.contains(&it));
         let numbered = (0..).zip(operations).filter(|(_, it)| is_related(it));
         Some(numbered.map(|(number, _)| number).collect())
     }

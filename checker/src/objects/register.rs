@@ -28,6 +28,21 @@ pub(crate) enum Action {
 }
 
 impl Action {
+    /// The value that the register must have before this action.
+    pub(crate) fn observed(self) -> Option<u32> {
+        match self {
+            Action::Read(value) | Action::Cas(value, _) => Some(value),
+            Action::Write(_) | Action::Differs(_) => None,
+        }
+    }
+
+    pub(crate) fn written(self) -> Option<u32> {
+        match self {
+            Action::Write(value) | Action::Cas(_, value) => Some(value),
+            Action::Read(_) | Action::Differs(_) => None,
+        }
+    }
+
     /// The state after this action. None if it is impossible in this state.
     pub(crate) fn apply(self, state: u32) -> Option<u32> {
         match self {

@@ -26,7 +26,7 @@ use crate::linearizability::evidence::{Contradiction, Evidence};
 use crate::linearizability::state_space::TimedOp;
 use crate::linearizability::zones;
 use crate::objects::kv::{Kv, KvOp};
-use crate::objects::register::{Action, NEVER, Operation};
+use crate::objects::register::{Action, NEVER};
 
 impl FastPath<KvOp> for Kv {
     fn decide(&self, operations: &[TimedOp], ops: &[KvOp], meter: &mut Meter<'_>) -> Outcome {
@@ -37,11 +37,7 @@ impl FastPath<KvOp> for Kv {
         for ((number, it), action) in (0..).zip(operations).zip(&actions) {
             if let Some(action) = *action {
                 numbers.push(number);
-                register.push(Operation {
-                    invoke: it.invoke,
-                    ret: it.ret,
-                    action,
-                });
+                register.push(it.with_action(action));
             }
         }
         let mut meter = Meter::new(meter.tracker(), u64::MAX);

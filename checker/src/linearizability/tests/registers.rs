@@ -68,11 +68,7 @@ fn registers_agree_with_the_reference() {
         let values = [1_000, 1_000, 3][round as usize % 3];
         let invent = register(values, rng.random_range(2..7), round % 7 == 0);
         let random = any(&Register, &mut rng, shape, &invent);
-        let operation = |it: &TimedOp| Operation {
-            invoke: it.invoke,
-            ret: it.ret,
-            action: random.ops[it.class as usize],
-        };
+        let operation = |it: &TimedOp| it.with_action(random.ops[it.class as usize]);
         let operations: Vec<Operation> = random.timed.iter().map(operation).collect();
         let (mut space, timed) = RegisterStates::new(&operations, 0);
         let expected = compare_searches(&mut space, &timed);

@@ -38,6 +38,7 @@ mod slots;
 #[cfg(test)]
 mod tests;
 
+use super::partition::sort_by_number;
 use crate::budget::{Exhausted, Meter};
 use crate::objects::register::{Action, NEVER, Operation};
 use crate::sort::sort_nearly_sorted;
@@ -420,26 +421,14 @@ impl<'a> Zones<'a> {
 
     /// The blocks, one after the other, with the reads of each value by invocation.
     fn linearization(&self, sorted: &[Zone]) -> Vec<u32> {
-        // All reads, sorted by the slot of their value.
-        let mut starts = vec![0_u32; self.clusters.len() + 1];
-        let read_slot = |operation: &Operation| match operation.action {
-            Action::Read(value) => Some(self.slots.of(value)),
-            _ => None,
-        };
-        for slot in self.operations.iter().filter_map(read_slot) {
-            starts[slot + 1] += 1;
-        }
-        for slot in 0..self.clusters.len() {
-            starts[slot + 1] += starts[slot];
-        }
-        let mut reads = vec![0_u32; starts[self.clusters.len()] as usize];
-        let mut next = starts.clone();
-        for (number, operation) in (0..).zip(self.operations) {
-            if let Some(slot) = read_slot(operation) {
-                reads[next[slot] as usize] = number;
-                next[slot] += 1;
+        let (mut reads, mut slots) = (Vec::new(), Vec::new());
+        for (number, operation) in (0_u32..).zip(self.operations) {
+            if let Action::Read(value) = operation.action {
+                reads.push(number);
+                slots.push(self.slots.of(value) as u32);
             }
         }
+        let (reads, starts) = sort_by_number(&reads, &slots, self.clusters.len());
         let mut order = Vec::with_capacity(self.operations.len());
         for zone in sorted {
             let mut slot = self.initial;
@@ -477,10 +466,7 @@ fn ones(mut bits: u64) -> impl Iterator<Item = u32> {
 }
 
 fn written(action: Action) -> u32 {
-    match action {
-        Action::Write(value) | Action::Cas(_, value) => value,
-        Action::Read(_) | Action::Differs(_) => unreachable!("only writes and cas make values"),
-    }
+    action.written().expect("it is a write or a cas")
 }
 
 fn check_round(round: u32, meter: &Meter<'_>) -> Result<(), Outcome> {
