@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::entry::Entry;
 use super::one_pass::{Tally, check_keys};
-use super::{Finding, Model, Operation, Setting, Weight};
+use super::{Finding, Model, Operation, Setting};
 use crate::integer;
 pub use crate::options::Bank;
 use crate::options::operation::Format;
@@ -24,20 +24,17 @@ pub const MODEL: Model = Model {
     ],
     settings: &[Setting::Bank],
     findings: &[
-        Finding::new(
-            Weight::Final,
+        Finding::violation(
             "wrong-total",
             "the balances of a read add up to {total}, not to {expected}",
         )
         .counted("reads with a wrong total"),
-        Finding::new(
-            Weight::Final,
+        Finding::violation(
             "negative-balance",
             "account {account} has a balance of {balance}; --negative-balances allows that",
         )
         .counted("negative balances"),
-        Finding::new(
-            Weight::Final,
+        Finding::violation(
             "wrong-accounts",
             "a read has the accounts {accounts}, not {expected}",
         )

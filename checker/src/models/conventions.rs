@@ -49,11 +49,9 @@ pub(super) fn apply<'a>(model: &Model, history: &'a History) -> (Cow<'a, History
         match call.outcome(&history) {
             Outcome::Ok => has_late_arguments |= fill_in(&mut history, operation, call),
             Outcome::Info => {
-                let (f, argument) = (
-                    history.row(row).f,
-                    history.values().value(history.row(row).value),
-                );
-                if argument.is_null() || (f == "cas" && argument[1].is_null()) {
+                let op = history.row(row);
+                let argument = history.values().value(op.value);
+                if argument.is_null() || (op.f == "cas" && argument[1].is_null()) {
                     unknown_argument.get_or_insert(call.invoke);
                 }
             }

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::entry::Entry;
 use super::one_pass::{Tally, check_keys};
-use super::{Finding, Model, Operation, Setting, Weight, counter};
+use super::{Finding, Model, Operation, Setting, counter};
 use crate::history::Call;
 use crate::integer;
 use crate::objects::counter::added;
@@ -28,8 +28,7 @@ pub const MODEL: Model = Model {
         Operation::new(&["read"]).answers(SUM),
     ],
     settings: &[Setting::Initial(INTEGER)],
-    findings: &[Finding::new(
-        Weight::Final,
+    findings: &[Finding::violation(
         "out-of-bounds",
         "a read returned {value}, but the adds so far allow only values from {least} to {most}",
     )

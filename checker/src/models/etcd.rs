@@ -13,9 +13,9 @@ use serde_json::{Value, json};
 
 use super::entry::Entry;
 use super::one_pass::{Tally, after_greatest, check_keys};
-use super::{Finding, Model, Operation, Weight};
+use super::{Finding, Model, Operation};
 use crate::budget::BudgetTracker;
-use crate::options::operation::Format;
+use crate::options::operation::{Format, list};
 
 /// The requests of `operations.json`, except those with leases.
 pub const MODEL: Model = Model {
@@ -28,19 +28,13 @@ pub const MODEL: Model = Model {
         Operation::new(&["etcd-compact", "etcd-defragment"]),
     ],
     findings: &[
-        Finding::new(
-            Weight::Final,
+        Finding::violation(
             "stale-revision",
             "a request got revision {later}, although revision {earlier} existed before it began",
         )
         .counted("stale revisions"),
-        Finding::new(
-            Weight::Final,
-            "duplicate-revision",
-            "two changes got revision {revision}",
-        ),
-        Finding::new(
-            Weight::Final,
+        Finding::violation("duplicate-revision", "two changes got revision {revision}"),
+        Finding::violation(
             "wrong-response",
             "the response to op {op} contradicts the contents of the store at revision {revision}",
         ),
@@ -339,10 +333,6 @@ fn steps(request: &Value, succeeds: bool) -> &[Value] {
         "OperationsOnFailure"
     };
     list(&request["Txn"][branch])
-}
-
-fn list(value: &Value) -> &[Value] {
-    value.as_array().map_or(&[], Vec::as_slice)
 }
 
 fn text(value: &Value) -> &str {

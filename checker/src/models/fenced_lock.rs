@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::entry::Entry;
 use super::one_pass::{Tally, after_greatest, check_keys};
-use super::{Finding, Model, Operation, Weight};
+use super::{Finding, Model, Operation};
 use crate::history::{Call, History, Row, ValueId};
 use crate::options::operation::Format;
 use crate::report::Verdict;
@@ -32,26 +32,22 @@ pub const MODEL: Model = Model {
         Operation::new(&["write"]).takes(TOKEN),
     ],
     findings: &[
-        Finding::new(
-            Weight::Final,
+        Finding::violation(
             "held-twice",
             "the holder of token {first} had not released the lock when the holder of token {second} acquired it",
         )
         .counted("locks held twice"),
-        Finding::new(
-            Weight::Final,
+        Finding::violation(
             "token-twice",
             "token {token} was given out twice",
         )
         .counted("tokens given out twice"),
-        Finding::new(
-            Weight::Final,
+        Finding::violation(
             "token-order",
             "token {earlier} was given out before token {later}, which is not greater",
         )
         .counted("tokens out of order"),
-        Finding::new(
-            Weight::Final,
+        Finding::violation(
             "fence-broken",
             "a write with token {older} was accepted after one with token {newer}",
         )

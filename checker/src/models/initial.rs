@@ -12,6 +12,7 @@ use super::entry::entries;
 use super::{Model, Setting, multi_register, register};
 use crate::history::{Call, History};
 use crate::options::Options;
+use crate::options::operation::is_read;
 use crate::report::{Report, Verdict};
 
 /// Longer histories are examined only if their counterexample reads an unwritten value.
@@ -159,8 +160,7 @@ fn accesses(f: &str, key: String, argument: &Value, answer: &Value) -> Vec<Acces
         "txn" => {
             let steps = answer.as_array().or(argument.as_array());
             let step = |step: &Value| {
-                let is_read = step[0].as_str().is_some_and(|f| f.starts_with('r'));
-                let (read, written) = if is_read {
+                let (read, written) = if is_read(step) {
                     (step.get(2), None)
                 } else {
                     (None, step.get(2))

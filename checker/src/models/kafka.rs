@@ -16,9 +16,9 @@ use serde_json::{Value, json};
 use super::entry::Entry;
 use super::log::{ABORTED_READ, DUPLICATE, GARBAGE_READ, INCONSISTENT_OFFSET, LOST, Log, RECORDS};
 use super::one_pass::{Tally, check_keys};
-use super::{Finding, Model, Operation, Weight};
+use super::{Finding, Model, Operation};
 use crate::history::name;
-use crate::options::operation::Format;
+use crate::options::operation::{Format, is_list_of, list};
 
 /// `send`, `poll` and `txn` are lists of steps.
 pub const MODEL: Model = Model {
@@ -36,14 +36,13 @@ pub const MODEL: Model = Model {
         LOST.renamed("lost-write"),
         DUPLICATE,
         GARBAGE_READ,
-        Finding::new(Weight::Final, "poll-skip", SKIPPED),
-        Finding::new(Weight::Final, "int-poll-skip", SKIPPED),
-        Finding::new(Weight::Final, "nonmonotonic-poll", POLLED),
-        Finding::new(Weight::Final, "int-nonmonotonic-poll", POLLED),
-        Finding::new(Weight::Final, "nonmonotonic-send", SENT),
-        Finding::new(Weight::Final, "int-nonmonotonic-send", SENT),
-        Finding::new(
-            Weight::Final,
+        Finding::violation("poll-skip", SKIPPED),
+        Finding::violation("int-poll-skip", SKIPPED),
+        Finding::violation("nonmonotonic-poll", POLLED),
+        Finding::violation("int-nonmonotonic-poll", POLLED),
+        Finding::violation("nonmonotonic-send", SENT),
+        Finding::violation("int-nonmonotonic-send", SENT),
+        Finding::violation(
             "precommitted-read",
             "a transaction polled its own value {value} before it committed",
         ),
@@ -61,22 +60,13 @@ const SENT: &str = "process {process} sent to offset {before} and then to {after
 const STEPS: Format = Format::new(
     r#"a list of ["send", key, value] and ["poll"]"#,
     r#"[["send", "x", 101], ["poll"]]"#,
-    |value| {
-        value
-            .as_array()
-            .is_some_and(|steps| steps.iter().all(is_step))
-    },
+    |value| is_list_of(value, is_step),
 );
 
 const RESULTS: Format = Format::new(
     r#"a list of ["send", key, [offset, value]] and ["poll", records by key]"#,
     r#"[["send", "x", [0, 101]], ["poll", {"y": [[0, 7]]}]]"#,
-    |value| {
-        let is_result = |step: &Value| is_step(step) && step.get(1).is_some();
-        value
-            .as_array()
-            .is_some_and(|steps| steps.iter().all(is_result))
-    },
+    |value| is_list_of(value, |step| is_step(step) && step.get(1).is_some()),
 );
 
 fn is_step(step: &Value) -> bool {
@@ -117,12 +107,12 @@ fn accesses(tally: &Tally, entry: &Entry) -> Vec<Access> {
             value,
         });
     };
-    for step in steps.as_array().into_iter().flatten() {
+    for step in list(&steps) {
         if step[0] == "send" {
             push(true, name(step[1].clone()), &step[2]);
         } else if let Some(logs) = step[1].as_object().filter(|_| step[0] == "poll") {
             for (key, records) in logs {
-                for record in records.as_array().into_iter().flatten() {
+                for record in list(records) {
                     push(false, key.clone(), record);
                 }
             }
@@ -182,13 +172,7 @@ impl<'a> Client<'a> {
             "subscribe" => self.is_subscribed |= entry.may_have_happened(),
             "assign" if entry.is_ok() => {
                 let keys = tally.value(entry.argument);
-                let keys: Vec<String> = keys
-                    .as_array()
-                    .into_iter()
-                    .flatten()
-                    .cloned()
-                    .map(name)
-                    .collect();
+                let keys: Vec<String> = list(&keys).iter().cloned().map(name).collect();
                 self.polled.retain(|key, _| keys.contains(key));
                 (self.is_subscribed, self.assigned) = (false, entry.invoked);
             }
@@ -220,16 +204,11 @@ impl<'a> Client<'a> {
         let Some((before, earlier)) = last.insert(access.key, (after, entry)) else {
             return;
         };
-        let was_rebalanced = || {
-            tally
-                .history
-                .has_ignored_field("rebalance-log", entry.ended)
-        };
+        let history = tally.history;
+        let was_rebalanced = || history.has_ignored_field("rebalance-log", entry.ended);
         let has_sought = || {
             earlier.invoked < self.assigned
-                && tally
-                    .history
-                    .has_ignored_field("seek-to-beginning?", self.assigned)
+                && history.has_ignored_field("seek-to-beginning?", self.assigned)
         };
         let skipped = log.record_between(before, after);
         let name = match (access.is_send, after <= before) {

@@ -48,16 +48,12 @@ fn check(history: &History, options: &Options) -> Result<Report, String> {
 fn of_texts(history: &History) -> History {
     let mut history = history.clone();
     for row in 0..history.len() {
-        let (process, f, value) = (
-            history.row(row).process,
-            history.row(row).f,
-            history.row(row).value,
-        );
-        if process == Process::Nemesis {
+        let op = history.row(row);
+        if op.process == Process::Nemesis {
             continue;
         }
-        let value = history.values().value(value);
-        let texts = match (f, value) {
+        let value = history.values().value(op.value);
+        let texts = match (op.f, value) {
             ("cas", Value::Array(pair)) => pair.iter().map(text).collect::<Vec<_>>().into(),
             (_, value) => Value::from(text(&value)),
         };

@@ -6,7 +6,7 @@
 use serde_json::Value;
 
 use super::{Model, Operation, Setting};
-use crate::options::operation::Format;
+use crate::options::operation::{Format, is_list_of, list};
 use crate::transactions::{self, Data};
 
 /// `txn` is a list of steps: `append` an element to a key, or read a key with `r`.
@@ -32,12 +32,7 @@ const STEPS: Format = Format::new(
 
 /// True if a value is a list of `[function, key, value]`, with one of these functions each.
 pub(super) fn is_transaction_of(value: &Value, functions: &[&str]) -> bool {
-    let is_step = |step: &Value| {
-        let parts = step.as_array().filter(|parts| parts.len() == 3);
-        let f = parts.and_then(|parts| parts[0].as_str());
-        f.is_some_and(|f| functions.contains(&f))
-    };
-    value
-        .as_array()
-        .is_some_and(|steps| steps.iter().all(is_step))
+    is_list_of(value, |step| {
+        list(step).len() == 3 && step[0].as_str().is_some_and(|f| functions.contains(&f))
+    })
 }

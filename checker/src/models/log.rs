@@ -17,9 +17,9 @@ use serde_json::{Value, json};
 
 use super::entry::Entry;
 use super::one_pass::{Tally, after_greatest, check_keys};
-use super::{Finding, Model, Operation, Weight};
+use super::{Finding, Model, Operation};
 use crate::history::Outcome;
-use crate::options::operation::{ANY, Format};
+use crate::options::operation::{ANY, Format, is_list_of, list};
 
 /// `send` a value, `poll` some of them with their offsets.
 pub const MODEL: Model = Model {
@@ -37,24 +37,20 @@ pub const MODEL: Model = Model {
         ABORTED_READ,
         GARBAGE_READ,
         LOST,
-        Finding::new(
-            Weight::Final,
+        Finding::violation(
             "order",
             "a send got offset {earlier}, and one that began after it got {later}",
         )
         .counted("sends out of order"),
-        Finding::new(
-            Weight::Final,
+        Finding::violation(
             "poll-order",
             "one poll delivered offset {before} and then {after}",
         ),
-        Finding::new(
-            Weight::Remark,
+        Finding::remark(
             "poll-back",
             "process {process} polled up to offset {before}, and then from {after} again",
         ),
-        Finding::new(
-            Weight::Remark,
+        Finding::remark(
             "poll-skip",
             "process {process} polled up to offset {before}, and then from {after} on",
         ),
@@ -63,32 +59,27 @@ pub const MODEL: Model = Model {
     ..Model::DEFAULT
 };
 
-pub(super) const INCONSISTENT_OFFSET: Finding = Finding::new(
-    Weight::Final,
+pub(super) const INCONSISTENT_OFFSET: Finding = Finding::violation(
     "inconsistent-offset",
     "offset {offset} has two values, {value} and {other}",
 )
 .counted("offset conflicts");
-pub(super) const DUPLICATE: Finding = Finding::new(
-    Weight::Final,
+pub(super) const DUPLICATE: Finding = Finding::violation(
     "duplicate",
     "value {value} is at offset {offset} and at {other}",
 )
 .counted("records with several offsets");
-pub(super) const ABORTED_READ: Finding = Finding::new(
-    Weight::Final,
+pub(super) const ABORTED_READ: Finding = Finding::violation(
     "aborted-read",
     "value {value} was polled at offset {offset}, but its send failed",
 )
 .counted("polls of failed sends");
-pub(super) const GARBAGE_READ: Finding = Finding::new(
-    Weight::Final,
+pub(super) const GARBAGE_READ: Finding = Finding::violation(
     "garbage-read",
     "value {value} was polled at offset {offset}, but nobody sent it",
 )
 .counted("polls of records that nobody sent");
-pub(super) const LOST: Finding = Finding::new(
-    Weight::AtTheEnd,
+pub(super) const LOST: Finding = Finding::at_the_end(
     "lost",
     "value {value} is at offset {offset}; polls went on to {highest} and none delivered it",
 )
@@ -101,29 +92,21 @@ const OFFSET: Format = Format::new("an offset, or [offset, value]", "4", |value|
 pub(super) const RECORDS: Format = Format::new(
     "a list of [offset, value]",
     r#"[[3, "a"], [4, "b"]]"#,
-    |value| {
-        let is_record = |record: &Value| record[0].is_i64();
-        value.is_null()
-            || value
-                .as_array()
-                .is_some_and(|all| all.iter().all(is_record))
-    },
+    |value| value.is_null() || is_list_of(value, |record| record[0].is_i64()),
 );
 
 fn check_log(tally: &mut Tally, entries: &[Entry]) {
     let mut log = Log::default();
+    let mut acknowledged: Vec<(i64, Entry)> = Vec::new();
     for send in entries.iter().filter(|entry| entry.f == "send") {
-        log.send(
-            tally,
-            offset(tally, send),
-            tally.value(send.argument),
-            *send,
-        );
+        let offset = offset(tally, send);
+        acknowledged.extend(offset.map(|offset| (offset, *send)));
+        log.send(tally, offset, tally.value(send.argument), *send);
     }
     // The last offset that each process has polled.
     let mut last: HashMap<u32, (i64, Entry)> = HashMap::new();
     for &poll in entries.iter().filter(|entry| entry.f == "poll") {
-        for record in tally.value(poll.answer).as_array().into_iter().flatten() {
+        for record in list(&tally.value(poll.answer)) {
             let after = record[0].as_i64().unwrap_or_default();
             log.poll(tally, after, &record[1], poll);
             let Some((before, earlier)) = last.insert(poll.process, (after, poll)) else {
@@ -140,7 +123,7 @@ fn check_log(tally: &mut Tally, entries: &[Entry]) {
         }
     }
     log.check_lost(tally);
-    check_send_order(tally, entries);
+    check_send_order(tally, &acknowledged);
 }
 
 /// The contents of one log. All sends are added before the polls.
@@ -237,14 +220,8 @@ impl<'a> Log<'a> {
 }
 
 /// Offsets must increase in real-time order.
-fn check_send_order(tally: &mut Tally, entries: &[Entry]) {
-    let sends = entries
-        .iter()
-        .filter(|entry| entry.f == "send" && entry.is_ok());
-    let sends: Vec<(i64, Entry)> = sends
-        .filter_map(|send| offset(tally, send).map(|offset| (offset, *send)))
-        .collect();
-    for [(earlier, first), (later, second)] in after_greatest(&sends) {
+fn check_send_order(tally: &mut Tally, sends: &[(i64, Entry)]) {
+    for [(earlier, first), (later, second)] in after_greatest(sends) {
         if earlier > later {
             let details = || json!({"earlier": earlier, "later": later});
             tally.found("order", &[first, second], details);

@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 use super::entry::Entry;
 use super::list_append::is_transaction_of;
 use super::one_pass::{Tally, check_keys};
-use super::{Finding, Model, Operation, Weight};
-use crate::options::operation::Format;
+use super::{Finding, Model, Operation};
+use crate::options::operation::{Format, list};
 
 /// `txn` writes a key once, or reads a group of keys.
 pub const MODEL: Model = Model {
@@ -21,8 +21,7 @@ pub const MODEL: Model = Model {
         .takes(STEPS)
         .answers(STEPS)
         .confirmed()],
-    findings: &[Finding::new(
-        Weight::Final,
+    findings: &[Finding::violation(
         "long-fork",
         "one read saw the write of {one} and not that of {other}, and another saw it the other way",
     )
@@ -48,10 +47,8 @@ type Pairs<'a> = HashMap<(u32, u32), [Option<Entry<'a>>; 2]>;
 fn written(tally: &mut Tally, entries: &[Entry]) -> HashMap<String, Value> {
     let mut written = HashMap::new();
     for entry in entries {
-        let Value::Array(steps) = tally.value(entry.argument) else {
-            continue;
-        };
-        for step in steps.iter().filter(|step| step[0] == "w") {
+        let steps = tally.value(entry.argument);
+        for step in list(&steps).iter().filter(|step| step[0] == "w") {
             let value = written
                 .entry(step[1].to_string())
                 .or_insert(step[2].clone());

@@ -146,20 +146,22 @@ fn type_mismatch(model: &Model, history: &History, initial: &Value) -> Option<St
         let Some(operation) = operations[history.function_of(row)] else {
             continue;
         };
-        let value = || history.values().value(history.value_column()[row]);
+        let value;
         let (data, known) = match history.row(row).type_ {
             Type::Invoke if operation.argument.has_data() => {
-                (owned(operation.argument.written(&value())), &mut written)
+                value = history.values().value(history.value_column()[row]);
+                (operation.argument.written(&value), &mut written)
             }
             Type::Ok if operation.answer.has_data() => {
-                (owned(operation.answer.read(&value())), &mut read)
+                value = history.values().value(history.value_column()[row]);
+                (operation.answer.read(&value), &mut read)
             }
             _ => continue,
         };
         for datum in data {
-            let Some(kind) = kind(&datum) else { continue };
+            let Some(kind) = kind(datum) else { continue };
             if known.iter().all(|(other, _)| *other != kind) {
-                known.push((kind, datum));
+                known.push((kind, datum.clone()));
             }
         }
         if read
@@ -192,10 +194,6 @@ pub(super) fn is_data(answer: &Value) -> bool {
         .as_str()
         .is_some_and(|text| text.eq_ignore_ascii_case("ok"));
     !is_ok && !answer.is_null() && !answer.is_boolean()
-}
-
-fn owned(data: Vec<&Value>) -> Vec<Value> {
-    data.into_iter().cloned().collect()
 }
 
 /// The kind of a value, in the plural. None for null.

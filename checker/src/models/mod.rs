@@ -11,7 +11,6 @@ mod key_field;
 mod misread;
 mod not_understood;
 mod one_pass;
-
 mod versions;
 
 pub mod append_log;

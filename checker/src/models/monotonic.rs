@@ -13,7 +13,7 @@ use serde_json::json;
 
 use super::entry::Entry;
 use super::one_pass::{Tally, after_greatest, check_keys};
-use super::{Finding, Model, Operation, Weight};
+use super::{Finding, Model, Operation};
 use crate::options::operation::{Format, INTEGER};
 
 /// `read`, `write` of a value greater than all before, `inc` that answers the new value.
@@ -28,20 +28,17 @@ pub const MODEL: Model = Model {
         Operation::new(&["inc"]).answers(INTEGER),
     ],
     findings: &[
-        Finding::new(
-            Weight::Final,
+        Finding::violation(
             "non-monotonic-read",
             "process {process} read {before}, and later {after}, which is older",
         )
         .counted("reads that went back"),
-        Finding::new(
-            Weight::Final,
+        Finding::violation(
             "own-write-unread",
             "process {process} wrote {before}, and later read {after}, which is older",
         )
         .counted("reads that missed their process's write"),
-        Finding::new(
-            Weight::Final,
+        Finding::violation(
             "non-monotonic-write",
             "process {process} had seen {before}, and its later increment made {after}",
         )
@@ -86,8 +83,12 @@ fn check_sessions(tally: &mut Tally, entries: &[Entry]) {
             entry.answer
         });
         let session = sessions.entry(entry.process).or_default();
-        let mut compare = |name, earlier: Option<(i64, Entry)>, back: fn(Value, Value) -> bool| {
-            let back = |(before, _): &(i64, Entry)| back(value, Some(*before));
+        let mut compare = |name, earlier: Option<(i64, Entry)>| {
+            // A read may repeat a value, but an increment must exceed it.
+            let back = |(before, _): &(i64, Entry)| match entry.f {
+                "read" => value < Some(*before),
+                _ => value <= Some(*before),
+            };
             if let Some((before, earlier)) = earlier.filter(back) {
                 let details =
                     || json!({"process": entry.process, "before": before, "after": value});
@@ -96,21 +97,13 @@ fn check_sessions(tally: &mut Tally, entries: &[Entry]) {
         };
         match entry.f {
             "read" => {
-                compare("non-monotonic-read", session.read, |now, before| {
-                    now < before
-                });
-                compare("own-write-unread", session.written, |now, before| {
-                    now < before
-                });
+                compare("non-monotonic-read", session.read);
+                compare("own-write-unread", session.written);
                 raise(&mut session.read, value, *entry);
             }
             "inc" => {
-                compare("non-monotonic-write", session.read, |now, before| {
-                    now <= before
-                });
-                compare("non-monotonic-write", session.written, |now, before| {
-                    now <= before
-                });
+                compare("non-monotonic-write", session.read);
+                compare("non-monotonic-write", session.written);
                 raise(&mut session.written, value, *entry);
             }
             _ => raise(&mut session.written, value, *entry),

@@ -11,6 +11,7 @@ use super::entry::{Entry, entries};
 use super::{Model, misread};
 use crate::history::{Extent, History, Outcome, Type, ValueId};
 use crate::options::Options;
+use crate::options::operation::is_read;
 use crate::report::{NotUnderstood, Report};
 
 /// Counts the operations that a model understands, and lists the others.
@@ -227,8 +228,7 @@ fn changes_steps(asked: &Value, answered: &Value) -> bool {
         return false;
     };
     let is_same = |(asked, answered): (&Value, &Value)| {
-        let is_read = asked[0].as_str().is_some_and(|f| f.starts_with('r'));
-        let parts = if is_read { 0..2 } else { 0..3 };
+        let parts = if is_read(asked) { 0..2 } else { 0..3 };
         parts.into_iter().all(|part| asked[part] == answered[part])
     };
     asked.len() != answered.len() || !asked.iter().zip(answered).all(is_same)

@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 use super::entry::{Entry, entries};
 use super::not_understood::Survey;
 use super::{Finding, Weight};
-use crate::history::{Extent, History, Op, Outcome, ValueId};
+use crate::history::{Extent, History, Outcome, ValueId};
 use crate::integer;
 use crate::options::Options;
 use crate::report::{Anomaly, Report, Verdict};
@@ -94,9 +94,7 @@ pub(super) struct Tally<'a> {
 /// All findings of one kind, of which the first is kept.
 struct Found {
     finding: &'static Finding,
-    count: u64,
-    rows: Vec<u32>,
-    details: Value,
+    anomaly: Anomaly,
 }
 
 impl<'a> Tally<'a> {
@@ -123,7 +121,7 @@ impl<'a> Tally<'a> {
     fn add(&mut self, name: &str, entries: &[Entry], details: &dyn Fn() -> Value) {
         let same = |found: &&mut Found| found.finding.id == name;
         if let Some(found) = self.found.iter_mut().find(same) {
-            found.count += 1;
+            found.anomaly.count += 1;
             return;
         }
         let mut declared = self.options.model.findings.iter();
@@ -139,12 +137,16 @@ impl<'a> Tally<'a> {
         if !self.key.is_null() {
             details["key"] = self.key.clone();
         }
-        self.found.push(Found {
-            finding,
+        let ops = rows.iter().map(|&row| self.history.op(row as usize));
+        let anomaly = Anomaly {
+            name: finding.name.to_owned(),
             count: 1,
-            rows,
+            is_minimum: false,
+            explanation: vec![message(finding, &details)],
+            ops: ops.collect(),
             details,
-        });
+        };
+        self.found.push(Found { finding, anomaly });
     }
 
     /// States why the check cannot call the history valid, although nothing may be wrong.
@@ -207,33 +209,15 @@ impl<'a> Tally<'a> {
         let worst = self
             .found
             .first()
-            .filter(|found| found.count > 1 && self.history.extent == Extent::Whole);
+            .filter(|found| found.anomaly.count > 1 && self.history.extent == Extent::Whole);
         let count = worst.map(|worst| {
-            let count = integer::with_commas(worst.count);
+            let count = integer::with_commas(worst.anomaly.count);
             format!("{count} {}; for example, ", worst.finding.plural)
         });
         let mut report = Report::new(self.options.model.name, verdict);
         report.figures.ops = self.operations;
         report.figures.keys = self.keys;
-        for Found {
-            finding,
-            count,
-            rows,
-            details,
-        } in self.found
-        {
-            report.anomalies.push(Anomaly {
-                name: finding.name.to_owned(),
-                count,
-                is_minimum: false,
-                explanation: vec![message(finding, &details)],
-                ops: rows
-                    .iter()
-                    .map(|&row| self.history.op(row as usize))
-                    .collect::<Vec<Op>>(),
-                details,
-            });
-        }
+        report.anomalies = self.found.into_iter().map(|it| it.anomaly).collect();
         if violated {
             let worst = &report.anomalies[0];
             let message = worst.explanation.first();

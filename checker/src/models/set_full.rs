@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::entry::Entry;
 use super::one_pass::{Tally, check_keys};
-use super::{Finding, Model, Operation, Weight};
+use super::{Finding, Model, Operation};
 use crate::history::{Call, ValueId};
 use crate::options::operation::{ANY, LIST_OR_NULL};
 
@@ -26,26 +26,19 @@ pub const MODEL: Model = Model {
             .null_means("the set was empty"),
     ],
     findings: &[
-        Finding::new(
-            Weight::AtTheEnd,
+        Finding::at_the_end(
             "lost",
             "element {element} was added but is missing from the last read",
         )
         .counted("acknowledged elements lost"),
-        Finding::new(
-            Weight::Final,
+        Finding::violation(
             "unexpected",
             "element {element} was read before anybody had begun to add it",
         )
         .counted("unexpected elements"),
-        Finding::new(
-            Weight::Final,
-            "duplicated",
-            "one read has element {element} twice",
-        )
-        .counted("duplicated elements"),
-        Finding::new(
-            Weight::Remark,
+        Finding::violation("duplicated", "one read has element {element} twice")
+            .counted("duplicated elements"),
+        Finding::remark(
             "stale",
             "element {element} was missing from a read {after_ms} ms after it was added, but appeared later",
         ),

@@ -9,15 +9,14 @@ use serde_json::json;
 
 use super::entry::Entry;
 use super::one_pass::{Tally, check_keys};
-use super::{Finding, Model, Weight};
+use super::{Finding, Model};
 use crate::history::Outcome;
 
 /// Takes operations of any kind.
 pub const MODEL: Model = Model {
     name: "stats",
     summary: "each kind of operation succeeded at least once",
-    findings: &[Finding::new(
-        Weight::AtTheEnd,
+    findings: &[Finding::at_the_end(
         "never-ok",
         "no {f} was ever acknowledged: {fail} failed, {info} have an unknown outcome",
     )],

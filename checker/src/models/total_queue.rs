@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 
 use super::entry::Entry;
 use super::one_pass::{Tally, check_keys};
-use super::{Finding, Model, Operation, Weight};
+use super::{Finding, Model, Operation};
 use crate::history::ValueId;
-use crate::options::operation::{ANY, LIST};
+use crate::options::operation::{ANY, LIST, list};
 use crate::sort::Sort;
 
 /// `enqueue`, `dequeue` one item, `drain` all that are left.
@@ -26,20 +26,17 @@ pub const MODEL: Model = Model {
         Operation::new(&["drain"]).answers(LIST),
     ],
     findings: &[
-        Finding::new(
-            Weight::AtTheEnd,
+        Finding::at_the_end(
             "lost",
             "item {item} is missing (enqueued: {put}, dequeued: {taken})",
         )
         .counted("acknowledged items lost"),
-        Finding::new(
-            Weight::Final,
+        Finding::violation(
             "unexpected",
             "item {item} came out before anybody had begun to enqueue it",
         )
         .counted("unexpected items"),
-        Finding::new(
-            Weight::Final,
+        Finding::violation(
             "duplicated",
             "item {item} came out {taken} times, more often than it was enqueued",
         )
@@ -78,10 +75,7 @@ fn check_items(tally: &mut Tally, entries: &[Entry]) {
                 take(tally, &mut items, *entry, Some(entry.answer), &Value::Null);
             }
             "drain" => {
-                let Value::Array(list) = tally.value(entry.answer) else {
-                    continue;
-                };
-                for value in &list {
+                for value in list(&tally.value(entry.answer)) {
                     let id = tally.history.values().find(value);
                     take(tally, &mut items, *entry, id, value);
                 }

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::entry::Entry;
 use super::one_pass::{Tally, check_keys};
-use super::{Finding, Model, Operation, Weight};
+use super::{Finding, Model, Operation};
 use crate::history::ValueId;
 use crate::options::operation::Format;
 
@@ -17,8 +17,7 @@ pub const MODEL: Model = Model {
     summary: "no ID is given out twice",
     operations: &[Operation::new(&["generate"]).answers(ID)],
     findings: &[
-        Finding::new(Weight::Final, "duplicated", "ID {id} was given out twice")
-            .counted("duplicated IDs"),
+        Finding::violation("duplicated", "ID {id} was given out twice").counted("duplicated IDs"),
     ],
     check: |history, options| check_keys(history, options, check_ids),
     needs_real_time: false,

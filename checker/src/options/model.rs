@@ -95,7 +95,19 @@ pub enum Weight {
 }
 
 impl Finding {
-    pub(crate) const fn new(weight: Weight, name: &'static str, message: &'static str) -> Self {
+    pub(crate) const fn violation(name: &'static str, message: &'static str) -> Self {
+        Self::new(Weight::Final, name, message)
+    }
+
+    pub(crate) const fn at_the_end(name: &'static str, message: &'static str) -> Self {
+        Self::new(Weight::AtTheEnd, name, message)
+    }
+
+    pub(crate) const fn remark(name: &'static str, message: &'static str) -> Self {
+        Self::new(Weight::Remark, name, message)
+    }
+
+    const fn new(weight: Weight, name: &'static str, message: &'static str) -> Self {
         Finding {
             name,
             message,

@@ -177,14 +177,12 @@ impl Format {
     }
 
     fn data<'a>(&self, value: &'a Value, is_answer: bool) -> Vec<&'a Value> {
-        let elements = |value: &'a Value| value.as_array().into_iter().flatten();
-        let is_read = |step: &&Value| step[0].as_str().is_some_and(|f| f.starts_with('r'));
         let mut data: Vec<&Value> = match self.content {
             Content::Ignored | Content::Other => Vec::new(),
             Content::Data => vec![value],
-            Content::Elements => elements(value).collect(),
+            Content::Elements => list(value).iter().collect(),
             Content::Steps => {
-                let steps = elements(value).filter(|step| is_read(step) == is_answer);
+                let steps = list(value).iter().filter(|step| is_read(step) == is_answer);
                 let parts = steps.filter_map(|step| step.get(2));
                 let parts = parts.map(|part| match part {
                     Value::Array(list) => list.iter().collect(),
@@ -198,7 +196,21 @@ impl Format {
     }
 }
 
-/// A value that the model does not look at.
+/// The elements of a list. Empty for any other value.
+pub(crate) fn list(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
+}
+
+pub(crate) fn is_list_of(value: &Value, is_element: impl Fn(&Value) -> bool) -> bool {
+    value.is_array() && list(value).iter().all(is_element)
+}
+
+/// True if a step of a transaction is a read.
+pub(crate) fn is_read(step: &Value) -> bool {
+    step[0].as_str().is_some_and(|f| f.starts_with('r'))
+}
+
+/// A value that the model ignores.
 pub(crate) const IGNORED: Format = Format::any("ignored", "null").with(Content::Ignored);
 
 /// Any value: only whether two are equal matters.
