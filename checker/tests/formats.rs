@@ -16,6 +16,11 @@ fn error(text: &str) -> String {
     error.to_string()
 }
 
+#[track_caller]
+fn assert_noted(history: &History, text: &str) {
+    assert!(history.notes()[0].contains(text), "{:?}", history.notes());
+}
+
 fn values(history: &History) -> Vec<Value> {
     history.ops().map(|op| op.value).collect()
 }
@@ -79,11 +84,7 @@ fn completions_alone_are_operations_without_times() {
         values(&history)[0],
         json!([["append", "x", 1], ["r", "y", null]])
     );
-    assert!(
-        history.notes()[0].contains("no times"),
-        "{:?}",
-        history.notes()
-    );
+    assert_noted(&history, "no times");
 }
 
 /// A sample of each format that is valid, and a part of it to replace so that it is invalid.
@@ -105,49 +106,27 @@ fn every_format_has_a_valid_sample_and_an_invalid_one() {
     let text = "0 :invoke :write 1\n0 :ok :write 1\n0 :invoke :read nil\n0 :ok :read 1\n";
     let polysi = "w(1,10,0,0)\nr(1,10,1,1)\nr(2,0,1,1)\n";
     let read_1 = (r#""read","value":1"#, r#""read","value":3"#);
+    let (dbcop, anonymous) = (dbcop.to_string(), jsonl.replace(r#""process":0,"#, ""));
+    let dbcop_read = (
+        r#"{"Read":{"variable":0,"version":1}"#,
+        r#"{"Read":{"variable":0,"version":7}"#,
+    );
     let samples = [
-        (jsonl.to_owned(), register::MODEL, read_1),
-        (array, register::MODEL, read_1),
-        (
-            jsonl.replace(r#""process":0,"#, ""),
-            register::MODEL,
-            read_1,
-        ),
-        (
-            edn.to_owned(),
-            register::MODEL,
-            (":read :value 1", ":read :value 3"),
-        ),
-        (
-            text.to_owned(),
-            register::MODEL,
-            (":ok :read 1", ":ok :read 3"),
-        ),
-        (
-            polysi.to_owned(),
-            rw_register::MODEL,
-            ("r(1,10,1,1)", "r(1,11,1,1)"),
-        ),
+        (jsonl, register::MODEL, read_1),
+        (array.as_str(), register::MODEL, read_1),
+        (anonymous.as_str(), register::MODEL, read_1),
+        (edn, register::MODEL, (":read :value 1", ":read :value 3")),
+        (text, register::MODEL, (":ok :read 1", ":ok :read 3")),
+        (polysi, rw_register::MODEL, ("r(1,10,1,1)", "r(1,11,1,1)")),
         // The transaction -1 was aborted.
-        (
-            polysi.to_owned(),
-            rw_register::MODEL,
-            ("w(1,10,0,0)", "w(1,10,0,-1)"),
-        ),
-        (
-            dbcop.to_string(),
-            rw_register::MODEL,
-            (
-                r#"{"Read":{"variable":0,"version":1}"#,
-                r#"{"Read":{"variable":0,"version":7}"#,
-            ),
-        ),
+        (polysi, rw_register::MODEL, ("w(1,10,0,0)", "w(1,10,0,-1)")),
+        (dbcop.as_str(), rw_register::MODEL, dbcop_read),
     ];
     for (sample, model, (part, replacement)) in samples {
         let mut options = Options::new(model);
         options.transactions.level = Level::Serializable;
         let verdict = |text: &str| check(&read_text(text), &options).verdict;
-        assert_eq!(verdict(&sample), Verdict::Valid, "{sample}");
+        assert_eq!(verdict(sample), Verdict::Valid, "{sample}");
         assert!(sample.contains(part), "{sample}");
         let corrupted = sample.replace(part, replacement);
         assert_eq!(verdict(&corrupted), Verdict::Invalid, "{corrupted}");
@@ -162,16 +141,12 @@ fn every_format_has_a_valid_sample_and_an_invalid_one() {
 
 #[test]
 fn files_that_cannot_be_read_are_named() {
-    let error = |bytes: &[u8]| {
-        let error = read(bytes, ReadOptions::default()).expect_err("no history");
-        error.to_string()
-    };
-    assert!(error(b"JEPSEN\0\0\0\x01").contains("truncated"));
-    assert!(error(b"PK\x03\x04").contains("unpack it first"));
+    assert!(error("JEPSEN\0\0\0\x01").contains("truncated"));
+    assert!(error("PK\x03\x04").contains("unpack it first"));
     let big = "[{\"process\":0,\"type\":\"ok\",\"f\":\"read\",\"value\":12345678901234567890123}]";
-    assert!(error(big.as_bytes()).contains("integers of at most 64 bits"));
+    assert!(error(big).contains("integers of at most 64 bits"));
     let unreadable = "0 :ok :read [1 2\n";
-    assert!(error(unreadable.as_bytes()).contains("a value in EDN"));
+    assert!(error(unreadable).contains("a value in EDN"));
 }
 
 #[test]
@@ -211,7 +186,7 @@ fn ops_with_shuffled_indexes_are_put_in_their_order() {
     let history = read_text(&lines.join("\n"));
     let order: Vec<u64> = history.ops().map(|op| op.index).collect();
     assert_eq!(order, [0, 1, 2, 3]);
-    assert!(history.notes()[0].contains("order of their indexes"));
+    assert_noted(&history, "order of their indexes");
 }
 
 #[test]
@@ -221,11 +196,7 @@ fn an_incomplete_last_line_is_skipped_with_a_note() {
 {"index":1,"time":9,"process":0,"type":"ok","f":"re"#;
     let history = read_text(whole);
     assert_eq!(history.len(), 1);
-    assert!(
-        history.notes()[0].contains("line 3 is torn"),
-        "{:?}",
-        history.notes()
-    );
+    assert_noted(&history, "line 3 is torn");
 }
 
 #[test]
@@ -241,16 +212,8 @@ fn errors_give_the_line_the_column_and_what_was_expected() {
 
 #[test]
 fn an_unknown_version_is_refused() {
-    let error = read(
-        &b"{\"ordeal\":\"history\",\"version\":2}\n"[..],
-        ReadOptions::default(),
-    );
-    assert!(
-        error
-            .unwrap_err()
-            .to_string()
-            .contains("expected a history of version 1")
-    );
+    let error = error("{\"ordeal\":\"history\",\"version\":2}\n");
+    assert!(error.contains("expected a history of version 1"), "{error}");
 }
 
 #[test]
@@ -259,11 +222,7 @@ fn time_that_runs_backwards_is_noted() {
         "{\"time\":9,\"process\":0,\"type\":\"invoke\",\"f\":\"read\"}\n\
          {\"time\":4,\"process\":0,\"type\":\"ok\",\"f\":\"read\",\"value\":null}\n",
     );
-    assert!(
-        history.notes()[0].contains("from 9 to 4 ns"),
-        "{:?}",
-        history.notes()
-    );
+    assert_noted(&history, "from 9 to 4 ns");
 }
 
 #[test]
@@ -296,7 +255,7 @@ fn reads_show_whether_values_are_independent_tuples() {
         {:process 0 :type :ok :f :read :value [3 5]}";
     let history = read_text(tuples);
     assert_eq!(ops(&history)[1].key, json!(3));
-    assert!(history.notes()[0].contains("[key value]"));
+    assert_noted(&history, "[key value]");
     let as_they_are = ReadOptions {
         independent: Some(false),
         ..ReadOptions::default()
@@ -406,7 +365,7 @@ fn log_lines_may_have_any_prefix() {
         ));
         assert_eq!(values(&history), [json!(7), json!("a b")]);
         assert_eq!(history.error(1).unwrap(), "timeout");
-        assert!(history.notes()[0].contains("skipped 1 lines"));
+        assert_noted(&history, "skipped 1 lines");
     }
 }
 

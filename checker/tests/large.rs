@@ -16,15 +16,11 @@ fn from_disk(input: &mut dyn std::io::Read, mut options: Options, memory_bytes: 
         renames: &[],
         folder,
     };
-    let report = check_source(
-        source,
-        &[Task {
-            options,
-            processes: None,
-        }],
-    )
-    .unwrap()
-    .remove(0);
+    let task = Task {
+        options,
+        processes: None,
+    };
+    let report = check_source(source, &[task]).unwrap().remove(0);
     assert!(report.notes.concat().contains("from disk"), "{report:?}");
     report
 }
@@ -75,16 +71,17 @@ fn problems_across_buckets_are_detected() {
     let filler: Vec<String> = (0..200)
         .map(|key| format!("read [{key} nil] → [{key} []]"))
         .collect();
-    let report = |calls: &str, edit: fn(Op) -> Op| {
-        let history: History = history(&format!("{}, {calls}", filler.join(", ")))
-            .ops()
-            .map(edit)
-            .collect();
+    let report = |calls: &str, edit: fn(&mut Op)| {
+        let mut ops = crate::ops(&history(&format!("{}, {calls}", filler.join(", "))));
+        for op in &mut ops {
+            edit(op);
+        }
+        let history: History = ops.into_iter().collect();
         let mut bytes = Vec::new();
         write(&history, &mut bytes, Format::Blocks).unwrap();
         from_disk(&mut bytes.as_slice(), options("--model set-full"), 10_000)
     };
-    let assert_unknown = |calls: &str, edit, reason| {
+    let assert_unknown = |calls: &str, edit: fn(&mut Op), reason: &str| {
         let report = report(calls, edit);
         assert_eq!(report.verdict, Verdict::Unknown);
         assert!(
@@ -92,35 +89,21 @@ fn problems_across_buckets_are_detected() {
             "{report:?}"
         );
     };
-    let lost = report("add [1 1], add [2 1], read [1 nil], read [2 nil]", |op| op);
+    let lost = report("add [1 1], add [2 1], read [1 nil], read [2 nil]", |_| ());
     assert_eq!(
         (lost.verdict, lost.anomalies[0].count),
         (Verdict::Invalid, 2)
     );
-    assert_unknown("add [1 1], move [2 1], read [1 nil]", |op| op, "move");
+    assert_unknown("add [1 1], move [2 1], read [1 nil]", |_| (), "move");
     // Without an argument, an unknown operation affects only its own key.
-    let elsewhere = report("add [1 1], clear [2 nil], read [1 nil]", |op| op);
+    let elsewhere = report("add [1 1], clear [2 nil], read [1 nil]", |_| ());
     assert_eq!(elsewhere.verdict, Verdict::Invalid);
-    assert_unknown("add [1 1], clear [1 nil], read [1 nil]", |op| op, "clear");
-    assert_unknown("add [1 1], clear, read [1 nil]", |op| op, "no key");
-    assert_unknown(":invoke add [1 1], add [2 1]", |op| op, "still open");
-    assert_unknown(&["add [1 1]"; 200].join(", "), |op| op, "key 1 exceed");
-    assert_unknown(
-        "add [1 1]",
-        |op| Op {
-            index: op.index % 100,
-            ..op
-        },
-        "indexes",
-    );
-    assert_unknown(
-        "add [1 1]",
-        |op| Op {
-            time: op.index % 100,
-            ..op
-        },
-        "times",
-    );
+    assert_unknown("add [1 1], clear [1 nil], read [1 nil]", |_| (), "clear");
+    assert_unknown("add [1 1], clear, read [1 nil]", |_| (), "no key");
+    assert_unknown(":invoke add [1 1], add [2 1]", |_| (), "still open");
+    assert_unknown(&["add [1 1]"; 200].join(", "), |_| (), "key 1 exceed");
+    assert_unknown("add [1 1]", |op| op.index %= 100, "indexes");
+    assert_unknown("add [1 1]", |op| op.time = op.index % 100, "times");
 }
 
 #[test]

@@ -5,7 +5,6 @@
 mod definitions;
 mod fallback_consistency;
 mod prefixes;
-
 mod simulation;
 
 use std::collections::BTreeSet;
@@ -21,6 +20,27 @@ use simulation::{Call, Simulation, history, show};
 
 use crate::random::{rounds, seed};
 
+/// A model, a system that it can check, and its definition.
+type Case = (Model, fn() -> Simulation, fn(&[Call]) -> Expected);
+
+const CASES: [Case; 7] = [
+    (set_full::MODEL, Simulation::set, definitions::set),
+    (total_queue::MODEL, Simulation::queue, definitions::queue),
+    (
+        counter_bounds::MODEL,
+        Simulation::counter,
+        definitions::counter,
+    ),
+    (unique_ids::MODEL, Simulation::ids, definitions::ids),
+    (bank::MODEL, Simulation::bank, definitions::bank),
+    (long_fork::MODEL, Simulation::fork, definitions::fork),
+    (
+        monotonic::MODEL,
+        Simulation::monotonic,
+        definitions::monotonic,
+    ),
+];
+
 /// Compares the verdicts and the names of the anomalies.
 fn compare(model: Model, simulation: fn() -> Simulation, reference: fn(&[Call]) -> Expected) {
     let (seed, rounds) = (seed(), rounds(5_000));
@@ -34,13 +54,11 @@ fn compare(model: Model, simulation: fn() -> Simulation, reference: fn(&[Call]) 
         let found = report.anomalies.iter().map(|found| found.name.as_str());
         let found: BTreeSet<&str> = found.collect();
         let mut expected = reference(&calls);
-        if expected.not_understood {
+        if expected.not_understood && model == total_queue::MODEL {
             // A malformed answer hides no violation, but a changed argument may excuse later ones.
-            if model == total_queue::MODEL {
-                expected
-                    .found
-                    .retain(|name| *name != "lost" && found.contains(name));
-            }
+            expected
+                .found
+                .retain(|name| *name != "lost" && found.contains(name));
         }
         let context = || {
             format!(
@@ -58,44 +76,9 @@ fn compare(model: Model, simulation: fn() -> Simulation, reference: fn(&[Call]) 
 }
 
 #[test]
-fn sets_agree_with_the_definition() {
-    compare(set_full::MODEL, Simulation::set, definitions::set);
-}
-
-#[test]
-fn queues_agree_with_the_definition() {
-    compare(total_queue::MODEL, Simulation::queue, definitions::queue);
-}
-
-#[test]
-fn counters_agree_with_the_definition() {
-    compare(
-        counter_bounds::MODEL,
-        Simulation::counter,
-        definitions::counter,
-    );
-}
-
-#[test]
-fn ids_agree_with_the_definition() {
-    compare(unique_ids::MODEL, Simulation::ids, definitions::ids);
-}
-
-#[test]
-fn balances_agree_with_the_definition() {
-    compare(bank::MODEL, Simulation::bank, definitions::bank);
-}
-
-#[test]
-fn long_forks_agree_with_the_definition() {
-    compare(long_fork::MODEL, Simulation::fork, definitions::fork);
-}
-
-#[test]
-fn sessions_agree_with_the_definition() {
-    compare(
-        monotonic::MODEL,
-        Simulation::monotonic,
-        definitions::monotonic,
-    );
+fn all_checks_agree_with_their_definitions() {
+    for (model, simulation, reference) in CASES {
+        println!("{model}");
+        compare(model, simulation, reference);
+    }
 }

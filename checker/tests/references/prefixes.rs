@@ -1,29 +1,19 @@
 //! A final finding in the first part of a history is also found in the whole history.
 
 use ordeal_checker::history::History;
-use ordeal_checker::models::{
-    Weight, bank, counter_bounds, long_fork, monotonic, set_full, total_queue, unique_ids,
-};
-use ordeal_checker::{Model, Options, check};
+use ordeal_checker::models::Weight;
+use ordeal_checker::{Options, check};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::simulation::{Simulation, history, show};
+use super::CASES;
+use super::simulation::{history, show};
 use crate::random::{rounds, seed};
 
 #[test]
 fn final_findings_remain() {
     let (seed, rounds) = (seed(), rounds(6_000));
-    let simulations: [(Model, fn() -> Simulation); 7] = [
-        (set_full::MODEL, Simulation::set),
-        (total_queue::MODEL, Simulation::queue),
-        (counter_bounds::MODEL, Simulation::counter),
-        (unique_ids::MODEL, Simulation::ids),
-        (bank::MODEL, Simulation::bank),
-        (long_fork::MODEL, Simulation::fork),
-        (monotonic::MODEL, Simulation::monotonic),
-    ];
-    for (model, simulation) in simulations {
+    for (model, simulation, _) in CASES {
         let options = Options::new(model);
         let mut final_ones = 0;
         for round in 0..rounds {

@@ -370,9 +370,7 @@ impl Simulation {
             },
         )
     }
-}
 
-impl Simulation {
     /// Two registers; 0 stands for null.
     pub(crate) fn registers() -> Self {
         let choose: Choose = |simulation, rng| {

@@ -138,33 +138,17 @@ fn compare_fast_path<M: Specification + FastPath<M::Op>>(
 }
 
 #[test]
-fn queues_agree_with_the_reference() {
-    let compare = |values, undecided_max| {
-        let model = Queue(Discipline::Queue);
-        compare(&model, &queue(Discipline::Queue, values), undecided_max);
-    };
-    compare(Values::unique(), NONE);
-    compare(Values::Few(3), MANY);
-}
-
-#[test]
-fn stacks_agree_with_the_reference() {
-    let compare = |values, undecided_max| {
-        let model = Queue(Discipline::Stack);
-        compare(&model, &queue(Discipline::Stack, values), undecided_max);
-    };
-    compare(Values::unique(), SOME);
-    compare(Values::Few(3), MANY);
-}
-
-#[test]
-fn priority_queues_agree_with_the_reference() {
-    let compare = |values, undecided_max| {
-        let model = Queue(Discipline::Priority);
-        compare(&model, &queue(Discipline::Priority, values), undecided_max);
-    };
-    compare(Values::unique(), SOME);
-    compare(Values::Few(3), MANY);
+fn queues_and_stacks_agree_with_the_reference() {
+    for (discipline, undecided_max) in [
+        (Discipline::Queue, NONE),
+        (Discipline::Stack, SOME),
+        (Discipline::Priority, SOME),
+    ] {
+        println!("{discipline:?}");
+        let model = Queue(discipline);
+        compare(&model, &queue(discipline, Values::unique()), undecided_max);
+        compare(&model, &queue(discipline, Values::Few(3)), MANY);
+    }
 }
 
 #[test]
