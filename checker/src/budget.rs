@@ -155,7 +155,7 @@ impl BudgetTracker {
         }
     }
 
-    /// The reason for which [`BudgetTracker::check`] failed.
+    /// The reason why [`BudgetTracker::check`] failed.
     pub(crate) fn exhausted(&self) -> Exhausted {
         self.check().err().unwrap_or(Exhausted::Time)
     }

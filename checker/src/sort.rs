@@ -26,7 +26,7 @@ impl<T> Sort<T> for [T] {
     }
 }
 
-/// Sorts by insertion while items are close to their places, and else with the standard sort.
+/// Sorts by insertion while items are close to their places, otherwise with an unstable sort.
 pub(crate) fn sort_nearly_sorted<T: Copy>(items: &mut [T], key: impl Fn(&T) -> u32) {
     let mut moves = 0;
     for next in 1..items.len() {

@@ -8,8 +8,8 @@ pub(crate) fn seed() -> u64 {
 }
 
 /// The number of histories to draw: `ORDEAL_ROUNDS`, or the given default.
-pub(crate) fn rounds(ordinary: u64) -> u64 {
-    variable("ORDEAL_ROUNDS").unwrap_or(ordinary)
+pub(crate) fn rounds(default: u64) -> u64 {
+    variable("ORDEAL_ROUNDS").unwrap_or(default)
 }
 
 fn variable(name: &str) -> Option<u64> {

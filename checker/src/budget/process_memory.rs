@@ -48,7 +48,7 @@ impl GrowthLimit {
     }
 }
 
-/// Reading the figure takes some 10 µs.
+/// Reading the figure takes about 10 µs.
 const READ_EVERY_US: u64 = 2_000;
 
 /// The resident memory as of the last reading, which may be 2 ms old. None if the system does not

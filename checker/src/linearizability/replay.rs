@@ -12,7 +12,7 @@ pub(crate) enum ReplayError {
     Missing(u32),
     #[error("operation {0} takes effect after an operation that was invoked after it had returned")]
     OutOfOrder(u32),
-    #[error("operation {0} cannot have got its answer at this place")]
+    #[error("operation {0} cannot return its answer at this position")]
     Impossible(u32),
 }
 

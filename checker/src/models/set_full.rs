@@ -33,7 +33,7 @@ pub const MODEL: Model = Model {
         .counted("acknowledged elements lost"),
         Finding::violation(
             "unexpected",
-            "element {element} was read before anybody had begun to add it",
+            "element {element} was read before anyone began to add it",
         )
         .counted("unexpected elements"),
         Finding::violation("duplicated", "one read has element {element} twice")

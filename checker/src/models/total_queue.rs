@@ -33,7 +33,7 @@ pub const MODEL: Model = Model {
         .counted("acknowledged items lost"),
         Finding::violation(
             "unexpected",
-            "item {item} came out before anybody had begun to enqueue it",
+            "item {item} came out before anyone began to enqueue it",
         )
         .counted("unexpected items"),
         Finding::violation(

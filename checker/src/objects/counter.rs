@@ -33,7 +33,7 @@ pub(crate) fn added(f: &str, argument: &Value) -> Option<Result<i64, String>> {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum CounterOp {
-    /// With the new value, if it was answered.
+    /// With the new value, if it was returned.
     Add(i64, Option<i64>),
     Read(i64),
 }

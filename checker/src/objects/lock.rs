@@ -66,7 +66,7 @@ pub(crate) struct Lease;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum LeaseOp {
-    /// With the token that was answered.
+    /// With the token that was returned.
     Acquire(u64),
     /// Renews or releases the lease of this token.
     Use(u64),

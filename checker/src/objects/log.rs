@@ -15,7 +15,7 @@ pub(crate) struct Log {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum LogOp {
-    /// With the offset, if it was answered.
+    /// With the offset, if it was returned.
     Append(u32, Option<u64>),
     Read(Arc<[u32]>),
 }

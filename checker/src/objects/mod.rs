@@ -112,7 +112,7 @@ pub trait Specification: Send + Sync {
     /// If the call is not understood. The error describes the expected form.
     fn decode(&self, call: &Observed<'_>) -> Result<Option<Self::Op>, String>;
 
-    /// Applies an operation to a state. Returns false if the operation cannot have got its answer
+    /// Applies an operation to a state. Returns false if the operation cannot return its answer
     /// in this state. `state` is then discarded.
     fn apply(&self, state: &mut Self::State, op: &Self::Op) -> bool;
 

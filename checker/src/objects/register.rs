@@ -4,7 +4,7 @@
 //! the column, into ids of values, without a [`Specification`](super::Specification).
 //!
 //! A failed operation did not happen. But a `cas` that failed with the error `mismatch` observed
-//! that the register had another value, and that is checked too.
+//! that the register had a different value, and that is checked too.
 
 use std::sync::{Mutex, PoisonError};
 

@@ -17,7 +17,7 @@ pub(crate) struct Set {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum SetOp {
-    /// With the answer whether this changed the set, if there was one.
+    /// With whether this changed the set, if the answer says so.
     Add(u32, Option<bool>),
     /// Likewise.
     Remove(u32, Option<bool>),
@@ -27,7 +27,7 @@ pub(crate) enum SetOp {
 }
 
 impl Set {
-    /// A read that answered these members.
+    /// A read that returned these members.
     pub(crate) fn read(members: &mut [u32]) -> SetOp {
         members.sort_unstable();
         SetOp::Read((&*members).into())

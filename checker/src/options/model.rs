@@ -32,7 +32,7 @@ pub struct Model {
     pub summary: &'static str,
     /// The operations that it understands. None are listed when it understands every operation.
     pub operations: &'static [Operation],
-    /// The options that it takes, beside those that every check takes.
+    /// The options that it takes, besides those that every check takes.
     pub settings: &'static [Setting],
     /// The anomalies that it reports by name. Models without any explain a violation by a
     /// counterexample, and those of transactions use the names of

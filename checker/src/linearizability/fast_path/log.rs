@@ -3,7 +3,7 @@
 //! # Method
 //!
 //! Every read must be a prefix of the longest one. The longest read and the offsets that were
-//! answered tell which `append` is at which offset. Offsets that are left get the remaining
+//! returned tell which `append` is at which offset. Offsets that are left get the remaining
 //! `append`s, first those that returned, then those of unknown outcome, each in order of
 //! invocation. Then the order of all operations is fixed. It is a linearization unless an operation
 //! returned before one that comes earlier was invoked, and those two contradict each other.
@@ -133,7 +133,7 @@ impl<'a> Layout<'a> {
         self.reads.iter().copied().find(includes)
     }
 
-    /// Places the `append`s that answered their offsets, and checks that the reads agree.
+    /// Places the `append`s that returned their offsets, and checks that the reads agree.
     fn place_by_offset(&mut self) -> Result<(), NoOrder> {
         let contradiction =
             |operations, reason: &str| Contradiction::new(operations, reason).into();
