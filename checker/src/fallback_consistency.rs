@@ -228,11 +228,8 @@ fn table(steps: &[Step], initial: u32, tracker: &BudgetTracker) -> Option<Table>
         // An operation that may not have happened may not have read anything.
         let read = step.operation.action.observed().filter(|_| happened);
         let read = read.map(|value| (OpKind::Read, value));
-        let written = step
-            .operation
-            .action
-            .written()
-            .map(|value| (OpKind::Write, value));
+        let written = step.operation.action.written();
+        let written = written.map(|value| (OpKind::Write, value));
         let values = read.into_iter().chain(written);
         let values: Vec<(OpKind, Option<String>)> = values
             .map(|(kind, value)| (kind, (value != initial).then(|| text(value))))

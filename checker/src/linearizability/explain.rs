@@ -8,7 +8,7 @@ use super::evidence::Evidence;
 use super::shrink::{self, Core};
 use super::state_space::{StateSpace, TimedOp};
 use crate::budget::BudgetTracker;
-use crate::history::{Call, Calls, History, Op, Outcome, Process};
+use crate::history::{Call, Calls, History, Outcome, Process};
 use crate::objects::register::NEVER;
 use crate::report::Report;
 use crate::sort::Sort;

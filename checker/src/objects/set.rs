@@ -17,7 +17,7 @@ pub(crate) struct Set {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum SetOp {
-    /// With whether this changed the set, if the answer says so.
+    /// The flag is the answer, if any: true if the set changed.
     Add(u32, Option<bool>),
     /// Likewise.
     Remove(u32, Option<bool>),

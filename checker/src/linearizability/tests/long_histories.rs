@@ -25,13 +25,8 @@ fn decide_both<M: Specification + FastPath<M::Op>>(
     let tracker = tracker();
     let outcome = |random: &Random<M>| {
         let mut meter = meter(&tracker);
-        is_valid(&decide(
-            model,
-            model,
-            &random.timed,
-            &random.ops,
-            &mut meter,
-        ))
+        let outcome = decide(model, model, &random.timed, &random.ops, &mut meter);
+        is_valid(&outcome)
     };
     assert_eq!(outcome(&random), Some(true), "the correct history");
     corrupt(&mut random);
