@@ -33,6 +33,11 @@ impl Call {
     /// Marks a missing completion.
     pub const OPEN: u32 = u32::MAX;
 
+    fn open(invoke: u32) -> Self {
+        let complete = Self::OPEN;
+        Self { invoke, complete }
+    }
+
     /// The row of the completion, if there is one.
     pub fn completion(&self) -> Option<usize> {
         (self.complete != Self::OPEN).then_some(self.complete as usize)
@@ -182,13 +187,7 @@ impl History {
 
     /// Pairs each invocation with the next row of its process, and then verifies the pairs.
     fn pair(&self, rows: Range<usize>, next: &mut NextRows, buffer: &mut Vec<Call>) -> Part {
-        buffer.resize(
-            rows.len(),
-            Call {
-                invoke: 0,
-                complete: 0,
-            },
-        );
+        buffer.resize(rows.len(), Call::open(0));
         let buffer = buffer.as_mut_slice();
         let (mut start, mut client_rows) = (rows.len(), rows.len());
         let mut processes = Vec::new();
@@ -268,13 +267,7 @@ impl History {
                 return error;
             }
             if self.begins(row as usize) {
-                open.insert(
-                    process,
-                    Call {
-                        invoke: row,
-                        complete: Call::OPEN,
-                    },
-                );
+                open.insert(process, Call::open(row));
             }
         }
         unreachable!("pairing has found a mismatch")
@@ -370,10 +363,7 @@ mod tests {
             match (row.type_, open.remove(&row.process)) {
                 (Type::Invoke, None) => {
                     open.insert(row.process, calls.len());
-                    calls.push(Call {
-                        invoke: number as u32,
-                        complete: Call::OPEN,
-                    });
+                    calls.push(Call::open(number as u32));
                 }
                 (Type::Invoke, Some(_)) | (_, None) => return Err(number),
                 (_, Some(call)) => {

@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use super::error::Unexpected;
 use super::op::{Op, Process, Type};
 use super::values::{ValueId, Values, name};
 
@@ -85,7 +86,7 @@ pub struct Row<'a> {
 
 /// The maximum number of distinct names, which are searched linearly.
 const FUNCTIONS_MAX: usize = 1 << 10;
-pub(super) const TOO_MANY_FUNCTIONS: &str = "at most 1024 functions in a history";
+const TOO_MANY_FUNCTIONS: &str = "at most 1024 functions in a history";
 
 impl History {
     /// An empty history.
@@ -111,9 +112,10 @@ impl History {
         self.try_push(op).expect(TOO_MANY_FUNCTIONS);
     }
 
-    /// Appends an op. None if its name would be one too many.
-    pub(crate) fn try_push(&mut self, op: &Op) -> Option<()> {
-        let f = self.function(&op.f)?;
+    /// Appends an op. Fails if the history would have too many names of operations.
+    pub(super) fn try_push(&mut self, op: &Op) -> Result<(), Unexpected> {
+        let too_many = || Unexpected::new(TOO_MANY_FUNCTIONS, format!("{:?}", op.f));
+        let f = self.function(&op.f).ok_or_else(too_many)?;
         let key = self.values.intern(&op.key);
         let value = self.values.intern(&op.value);
         let row = self.push_row(op.time, op.process.raw(), op.type_, f, key, value);
@@ -129,13 +131,7 @@ impl History {
         if let Some(revision) = op.revision {
             self.set_revision(row, revision);
         }
-        Some(())
-    }
-
-    /// Appends an op. An error is the pair (expected, found).
-    pub(super) fn push_or_explain(&mut self, op: &Op) -> Result<(), (String, String)> {
-        let explain = || (TOO_MANY_FUNCTIONS.to_owned(), format!("{:?}", op.f));
-        self.try_push(op).ok_or_else(explain)
+        Ok(())
     }
 
     pub(crate) fn push_row(
@@ -324,7 +320,7 @@ impl History {
         rows: &mut dyn Iterator<Item = usize>,
         edit: &mut dyn FnMut(usize, &mut Op) -> bool,
     ) -> History {
-        let mut history = History::new().with_remarks_of(self);
+        let mut history = History::new().with_metadata_of(self);
         for row in rows {
             let mut op = self.op(row);
             if !edit(row, &mut op) {
@@ -468,8 +464,8 @@ impl History {
         }
     }
 
-    /// Copies the notes and remarks of another history.
-    pub(super) fn with_remarks_of(mut self, other: &History) -> History {
+    /// Copies the notes, the names of ignored fields, and the lack of real time.
+    pub(super) fn with_metadata_of(mut self, other: &History) -> History {
         self.notes.extend(other.notes.iter().cloned());
         let names = other
             .ignored_fields()

@@ -6,37 +6,34 @@
 //! The sessions may also stand alone, and events may be `["w", 0, 1]` or, in older versions,
 //! `{"write": true, "variable": 0, "value": 1, "success": true}`.
 
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 use super::columns::History;
+use super::error::Unexpected;
 use super::sessions::{self, Step, Transaction};
 
-/// True for the outermost object of a file.
-pub(super) fn is_history(map: &Map<String, Value>) -> bool {
-    map.contains_key("params") && map.get("data").is_some_and(is_sessions)
+/// The sessions in the outermost value of a file. None if the file has another format.
+pub(super) fn find_sessions(file: &Value) -> Option<&[Value]> {
+    let data = file.get("params").and(file.get("data"));
+    let all = data.unwrap_or(file).as_array()?.as_slice();
+    (!all.is_empty() && all.iter().all(Value::is_array)).then_some(all)
 }
 
-pub(super) fn is_sessions(value: &Value) -> bool {
-    let sessions = value.as_array();
-    sessions.is_some_and(|all| !all.is_empty() && all.iter().all(Value::is_array))
-}
-
-/// An error is the pair (expected, found).
-pub(super) fn history(sessions: &Value) -> Result<History, (String, String)> {
+pub(super) fn history(sessions: &[Value]) -> Result<History, Unexpected> {
     let mut transactions = Vec::new();
-    for (session, recorded) in (0..).zip(sessions.as_array().into_iter().flatten()) {
+    for (session, recorded) in (0..).zip(sessions) {
         for transaction in recorded.as_array().into_iter().flatten() {
             let events = transaction["events"].as_array();
             let is_committed = [&transaction["committed"], &transaction["success"]];
             let is_committed = is_committed.into_iter().find_map(Value::as_bool);
             let (Some(events), Some(is_committed)) = (events, is_committed) else {
                 let expected = "a transaction with \"events\" and \"committed\"";
-                return Err((expected.into(), transaction.to_string()));
+                return Err(Unexpected::new(expected, transaction));
             };
             let happened = events.iter().filter(|event| event["success"] != false);
             let steps = happened.map(|event| {
                 let expected = "a \"Read\" or \"Write\" with \"variable\" and \"version\"";
-                step(event).ok_or_else(|| (expected.to_owned(), event.to_string()))
+                step(event).ok_or_else(|| Unexpected::new(expected, event))
             });
             transactions.push(Transaction {
                 session,

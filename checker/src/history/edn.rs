@@ -5,7 +5,7 @@ use std::io::Write;
 use serde_json::{Map, Value};
 
 use super::columns::History;
-use super::error::{Clock, ReadError};
+use super::error::{Limits, ReadError};
 use super::fields::{self, Names};
 use super::op::{Process, Type};
 use super::values::name;
@@ -14,8 +14,12 @@ use crate::sort::Sort;
 /// The maximum depth of a form, so that it can be written as JSONL and read again.
 pub(super) const DEPTH_MAX: u32 = 126;
 
-pub(super) fn read(text: &[u8], clock: Clock) -> Result<History, ReadError> {
-    let mut parser = Parser { text, at: 0, clock };
+pub(super) fn read(text: &[u8], limits: Limits) -> Result<History, ReadError> {
+    let mut parser = Parser {
+        text,
+        at: 0,
+        limits,
+    };
     let mut history = History::new();
     while parser.skip_blanks(0)? {
         let from = parser.at;
@@ -26,11 +30,7 @@ pub(super) fn read(text: &[u8], clock: Clock) -> Result<History, ReadError> {
                 parser.op(&mut history)?;
             }
             if parser.at >= parser.text.len() {
-                return Err(parser.wrong(
-                    from,
-                    "the end of this list of ops",
-                    "the end of the file",
-                ));
+                return Err(parser.unclosed(from, "the end of this list of ops"));
             }
             parser.at += 1;
         } else {
@@ -40,10 +40,14 @@ pub(super) fn read(text: &[u8], clock: Clock) -> Result<History, ReadError> {
     Ok(history)
 }
 
-/// The first value of a text, and the text behind it. Null for an empty text.
+/// The first value of a text, and the text after it. Null for an empty text.
 pub(super) fn first_value(text: &[u8]) -> Option<(Value, &[u8])> {
-    let clock = Clock::default();
-    let mut parser = Parser { text, at: 0, clock };
+    let limits = Limits::default();
+    let mut parser = Parser {
+        text,
+        at: 0,
+        limits,
+    };
     let mut value = Value::Null;
     if parser.skip_blanks(0).ok()? {
         value = parser.form(0).ok()?;
@@ -60,26 +64,30 @@ pub(super) fn set(mut items: Vec<Value>) -> Value {
 struct Parser<'a> {
     text: &'a [u8],
     at: usize,
-    clock: Clock,
+    limits: Limits,
 }
 
 impl<'a> Parser<'a> {
     fn op(&mut self, history: &mut History) -> Result<(), ReadError> {
         let from = self.at;
         fields::push(history, self.form(0)?, Names::Keywords)
-            .map_err(|(expected, found)| self.wrong(from, &expected, &found))
+            .map_err(|error| error.at(self.text, from))
     }
 
-    fn wrong(&self, at: usize, expected: &str, found: &str) -> ReadError {
+    fn error(&self, at: usize, expected: &str, found: &str) -> ReadError {
         ReadError::at(self.text, at, expected, found)
     }
 
-    fn wrong_here(&self, expected: &str) -> ReadError {
+    fn unclosed(&self, at: usize, expected: &str) -> ReadError {
+        self.error(at, expected, "the end of the file")
+    }
+
+    fn error_here(&self, expected: &str) -> ReadError {
         let found = match self.text.get(self.at) {
             None => "the end of the file".to_owned(),
             Some(&byte) => format!("{:?}", char::from(byte)),
         };
-        self.wrong(self.at, expected, &found)
+        self.error(self.at, expected, &found)
     }
 
     /// Skips blanks, commas, comments and discarded forms. False at the end.
@@ -104,15 +112,15 @@ impl<'a> Parser<'a> {
 
     fn check_depth(&self, depth: u32) -> Result<(), ReadError> {
         if depth > DEPTH_MAX {
-            return Err(self.wrong_here("fewer nested forms"));
+            return Err(self.error_here("fewer nested forms"));
         }
         Ok(())
     }
 
     fn form(&mut self, depth: u32) -> Result<Value, ReadError> {
-        self.clock.tick()?;
+        self.limits.tick()?;
         match self.text.get(self.at) {
-            None | Some(b']' | b')' | b'}') => Err(self.wrong_here("a form")),
+            None | Some(b']' | b')' | b'}') => Err(self.error_here("a form")),
             Some(b'[') => Ok(Value::Array(self.items(b']', depth)?)),
             Some(b'(') => Ok(Value::Array(self.items(b')', depth)?)),
             Some(b'{') => self.map(depth),
@@ -143,7 +151,7 @@ impl<'a> Parser<'a> {
         self.at += 1;
         let tag = self.token()?;
         if !self.skip_blanks(depth)? {
-            return Err(self.wrong_here("a form after its tag"));
+            return Err(self.error_here("a form after its tag"));
         }
         let form = self.form(depth + 1)?;
         if tag == "object" {
@@ -165,18 +173,14 @@ impl<'a> Parser<'a> {
             }
             items.push(self.form(depth + 1)?);
         }
-        Err(self.wrong(
-            from,
-            &format!("{:?} to close this", char::from(end)),
-            "the end of the file",
-        ))
+        Err(self.unclosed(from, &format!("{:?} to close this", char::from(end))))
     }
 
     fn map(&mut self, depth: u32) -> Result<Value, ReadError> {
         let from = self.at;
         let items = self.items(b'}', depth)?;
         if items.len() % 2 == 1 {
-            return Err(self.wrong(
+            return Err(self.error(
                 from,
                 "a value for each key of this map",
                 "an odd number of forms",
@@ -187,7 +191,7 @@ impl<'a> Parser<'a> {
         while let (Some(key), Some(value)) = (items.next(), items.next()) {
             let key = name(key);
             if map.contains_key(&key) {
-                return Err(self.wrong(
+                return Err(self.error(
                     from,
                     "each key of this map once",
                     &format!("{key:?} twice"),
@@ -204,7 +208,7 @@ impl<'a> Parser<'a> {
         let mut out = Vec::new();
         loop {
             let Some(&byte) = self.text.get(self.at) else {
-                return Err(self.wrong(from, "'\"' to close this string", "the end of the file"));
+                return Err(self.unclosed(from, "'\"' to close this string"));
             };
             self.at += 1;
             match byte {
@@ -218,7 +222,7 @@ impl<'a> Parser<'a> {
         }
         match String::from_utf8(out) {
             Ok(text) => Ok(Value::from(text)),
-            Err(_) => Err(self.wrong(from, "a string in UTF-8", "other bytes")),
+            Err(_) => Err(self.error(from, "a string in UTF-8", "other bytes")),
         }
     }
 
@@ -242,12 +246,12 @@ impl<'a> Parser<'a> {
                 }
                 match char::decode_utf16(units).next() {
                     Some(Ok(letter)) => letter,
-                    _ => return Err(self.wrong_here("a complete surrogate pair")),
+                    _ => return Err(self.error_here("a complete surrogate pair")),
                 }
             }
             _ => {
                 return Err(
-                    self.wrong_here("one of the letters nrtbfu, or a quote, after a backslash")
+                    self.error_here("one of the letters nrtbfu, or a quote, after a backslash")
                 );
             }
         };
@@ -260,7 +264,7 @@ impl<'a> Parser<'a> {
         let digits = digits.filter(|it| it.iter().all(u8::is_ascii_hexdigit));
         let digits = digits.and_then(|it| std::str::from_utf8(it).ok());
         let unit = digits.and_then(|it| u16::from_str_radix(it, 16).ok());
-        unit.ok_or_else(|| self.wrong_here("four hexadecimal digits"))
+        unit.ok_or_else(|| self.error_here("four hexadecimal digits"))
     }
 
     fn token(&mut self) -> Result<&'a str, ReadError> {
@@ -272,14 +276,14 @@ impl<'a> Parser<'a> {
             self.at += 1;
         }
         std::str::from_utf8(&self.text[from..self.at])
-            .map_err(|_| self.wrong(from, "text in UTF-8", "other bytes"))
+            .map_err(|_| self.error(from, "text in UTF-8", "other bytes"))
     }
 
     fn atom(&mut self) -> Result<Value, ReadError> {
         let from = self.at;
         let token = self.token()?;
         if token.is_empty() {
-            return Err(self.wrong_here("a form"));
+            return Err(self.error_here("a form"));
         }
         if let Some(keyword) = token.strip_prefix(':') {
             return Ok(Value::from(keyword));
@@ -299,7 +303,7 @@ impl<'a> Parser<'a> {
             return match number.map(|it| (i64::try_from(it), u64::try_from(it))) {
                 Ok((Ok(number), _)) => Ok(Value::from(number)),
                 Ok((_, Ok(number))) => Ok(Value::from(number)),
-                _ => Err(self.wrong(from, "a hexadecimal integer of 64 bits", token)),
+                _ => Err(self.error(from, "a hexadecimal integer of 64 bits", token)),
             };
         }
         let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|it| it.is_ascii_digit());
@@ -317,18 +321,14 @@ impl<'a> Parser<'a> {
         if let Ok(integer) = integer.parse::<u64>() {
             return Ok(Value::from(integer));
         }
-        if integer
-            .bytes()
-            .skip(token.len() - unsigned.len())
-            .all(|it| it.is_ascii_digit())
-        {
+        if is_digits(unsigned.strip_suffix('N').unwrap_or(unsigned)) {
             // As a float it would equal other integers.
-            return Err(self.wrong(from, "an integer of 64 bits", token));
+            return Err(self.error(from, "an integer of 64 bits", token));
         }
         match token.strip_suffix('M').unwrap_or(token).parse::<f64>() {
             Ok(float) if float.is_finite() => Ok(Value::from(float)),
             _ if unsigned.starts_with('.') => Ok(Value::from(token)),
-            _ => Err(self.wrong(from, "a number", token)),
+            _ => Err(self.error(from, "a number", token)),
         }
     }
 }
@@ -357,13 +357,10 @@ pub(super) fn write(history: &History, mut output: impl Write) -> std::io::Resul
         } else {
             write_value(&Value::Array(vec![op.key, op.value]), &mut output)?;
         }
-        if let Some(error) = op.error {
-            output.write_all(b", :error ")?;
-            write_value(&Value::from(error), &mut output)?;
-        }
-        if let Some(node) = op.node {
-            output.write_all(b", :node ")?;
-            write_value(&Value::from(node), &mut output)?;
+        for (field, text) in [("error", op.error), ("node", op.node)] {
+            if let Some(text) = text {
+                write!(output, ", :{field} {}", Value::from(text))?;
+            }
         }
         if let Some(revision) = op.revision {
             write!(output, ", :revision {revision}")?;

@@ -1,5 +1,6 @@
 //! Errors of recordings, with their positions.
 
+use std::fmt::Display;
 use std::io;
 use std::time::Instant;
 
@@ -39,44 +40,67 @@ impl ReadError {
     pub(super) fn at(text: &[u8], at: usize, expected: &str, found: &str) -> Self {
         let before = &text[..at.min(text.len())];
         let line_start = memchr::memrchr(b'\n', before).map_or(0, |at| at + 1);
-        ReadError::Syntax {
-            line: memchr::memchr_iter(b'\n', before).count() as u64 + 1,
-            column: (before.len() - line_start) as u64 + 1,
-            expected: expected.to_owned(),
-            found: found.to_owned(),
-        }
+        let line = memchr::memchr_iter(b'\n', before).count() as u64 + 1;
+        let column = (before.len() - line_start) as u64 + 1;
+        Unexpected::new(expected, found).on_line(line, column)
     }
 
     /// An error of the JSON parser.
     pub(super) fn json(error: &serde_json::Error) -> Self {
         let message = error.to_string();
+        let found = message.split(" at line ").next().unwrap_or_default();
+        let (line, column) = (error.line() as u64, error.column() as u64);
+        Unexpected::new("ops as JSON objects", found).on_line(line, column)
+    }
+}
+
+/// A syntax error whose position is not known yet.
+#[derive(Debug)]
+pub(super) struct Unexpected {
+    pub(super) expected: String,
+    pub(super) found: String,
+}
+
+impl Unexpected {
+    pub(super) fn new(expected: impl Display, found: impl Display) -> Self {
+        let (expected, found) = (expected.to_string(), found.to_string());
+        Unexpected { expected, found }
+    }
+
+    /// The error at this byte of a text.
+    pub(super) fn at(self, text: &[u8], at: usize) -> ReadError {
+        ReadError::at(text, at, &self.expected, &self.found)
+    }
+
+    pub(super) fn on_line(self, line: u64, column: u64) -> ReadError {
         ReadError::Syntax {
-            line: error.line() as u64,
-            column: error.column() as u64,
-            expected: "ops as JSON objects".into(),
-            found: message.split(" at line ").next().unwrap_or_default().into(),
+            line,
+            column,
+            expected: self.expected,
+            found: self.found,
         }
     }
 }
 
-/// Stops reading at a deadline.
+/// Stops reading when time or memory runs out.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Clock {
-    pub(super) deadline: Option<Instant>,
-    pub(super) memory: Option<GrowthLimit>,
+pub(super) struct Limits {
+    deadline: Option<Instant>,
+    memory: Option<GrowthLimit>,
     ticks: u32,
 }
 
-impl Clock {
-    pub(super) fn until(deadline: Option<Instant>) -> Self {
-        Clock {
+impl Limits {
+    pub(super) fn new(deadline: Option<Instant>, memory_bytes: Option<u64>) -> Self {
+        Limits {
             deadline,
-            ..Clock::default()
+            memory: memory_bytes.and_then(GrowthLimit::new),
+            ticks: 0,
         }
     }
 
     /// Returns an error if no time or no memory is left.
-    pub(super) fn look(&self) -> Result<(), ReadError> {
+    pub(super) fn check(&self) -> Result<(), ReadError> {
         let now = Instant::now();
         if self.deadline.is_some_and(|deadline| now >= deadline) {
             return Err(ReadError::OutOfTime);
@@ -89,11 +113,11 @@ impl Clock {
 
     /// Checks the limits once every few thousand calls.
     pub(super) fn tick(&mut self) -> Result<(), ReadError> {
-        const LOOK_EVERY: u32 = 1 << 12;
+        const CHECK_EVERY: u32 = 1 << 12;
         self.ticks += 1;
-        if self.ticks == LOOK_EVERY {
+        if self.ticks == CHECK_EVERY {
             self.ticks = 0;
-            self.look()?;
+            self.check()?;
         }
         Ok(())
     }

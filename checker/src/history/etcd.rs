@@ -1,4 +1,4 @@
-//! `operations.json`, as etcd's robustness tests record it: one request with its response a line.
+//! `operations.json`, as etcd's robustness tests record it: one request and response per line.
 //!
 //! A request becomes an operation that is named after its type, such as `etcd-txn`. Requests and
 //! responses keep their fields, except empty ones. See the model [`etcd`](crate::models::etcd).
@@ -6,6 +6,7 @@
 use serde_json::Value;
 
 use super::columns::History;
+use super::error::Unexpected;
 use super::op::{Op, Process, Type};
 use crate::sort::Sort;
 
@@ -14,11 +15,11 @@ pub(super) fn is_operation(object: &Value) -> bool {
     fields.all(|field| object.get(field).is_some())
 }
 
-/// The invocation and the completion of a request. An error is the pair (expected, found).
-pub(super) fn ops(mut operation: Value) -> Result<[Op; 2], (String, String)> {
+/// The invocation and the completion of a request.
+pub(super) fn ops(mut operation: Value) -> Result<[Op; 2], Unexpected> {
     let number = |field: &str, end: u64| {
         let value = &operation[field];
-        let wrong = || (format!("{field:?} with a number"), value.to_string());
+        let wrong = || Unexpected::new(format!("{field:?} with a number"), value);
         value.as_u64().filter(|it| *it < end).ok_or_else(wrong)
     };
     let process = number("ClientId", Process::NEMESIS.into())? as u32;
@@ -40,11 +41,11 @@ pub(super) fn ops(mut operation: Value) -> Result<[Op; 2], (String, String)> {
 }
 
 /// Orders the ops of all clients by time.
-pub(super) fn history(mut ops: Vec<Op>) -> Result<History, (String, String)> {
+pub(super) fn history(mut ops: Vec<Op>) -> Result<History, Unexpected> {
     ops.order_by(|op| (op.time, op.type_ != Type::Invoke));
     let mut history = History::new();
     for (index, op) in (0..).zip(ops) {
-        history.push_or_explain(&Op { index, ..op })?;
+        history.try_push(&Op { index, ..op })?;
     }
     Ok(history)
 }

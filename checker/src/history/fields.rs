@@ -1,8 +1,9 @@
-//! An op from a map of its fields, as EDN and JSON have it.
+//! Converts an EDN map or a JSON object to an op.
 
 use serde_json::{Map, Value};
 
 use super::columns::History;
+use super::error::Unexpected;
 use super::op::{Op, Process, Type};
 
 /// How a format writes the names of fields. Errors use the file's notation.
@@ -23,39 +24,29 @@ impl Names {
     }
 }
 
-/// Adds the op of a map to a history. An error is the pair (expected, found).
-pub(super) fn push(
-    history: &mut History,
-    form: Value,
-    names: Names,
-) -> Result<(), (String, String)> {
+/// Adds the op of a map to a history.
+pub(super) fn push(history: &mut History, form: Value, names: Names) -> Result<(), Unexpected> {
     let Value::Object(mut map) = form else {
-        return Err(("an op: a map of its fields".into(), "another value".into()));
+        let expected = "an op: a map of its fields";
+        return Err(Unexpected::new(expected, "another value"));
     };
     let op = op(&mut map, history, names)?;
     if op.process != Process::Nemesis {
         let fields = map.iter();
         fields.for_each(|(field, value)| history.ignore_field(field, value));
     }
-    history.push_or_explain(&op)
+    history.try_push(&op)
 }
 
 /// Converts a map to the next op of a history, and leaves the unknown fields in the map.
 ///
 /// An operation without a process is a client of its own. A transaction needs no function.
-fn op(
-    map: &mut Map<String, Value>,
-    history: &History,
-    names: Names,
-) -> Result<Op, (String, String)> {
+fn op(map: &mut Map<String, Value>, history: &History, names: Names) -> Result<Op, Unexpected> {
     let row = history.len() as u64;
     let name = |field| names.write(field);
     if map.contains_key("valid?") && !map.contains_key("type") {
-        let expected = "a history".to_owned();
-        return Err((
-            expected,
-            "the results of a checker; the history is in history.edn beside them".into(),
-        ));
+        let found = "the results of a checker; the history is in history.edn beside them";
+        return Err(Unexpected::new("a history", found));
     }
     let mut take = |field: &str| map.remove(field).unwrap_or_default();
     let type_ = take("type");
@@ -64,10 +55,8 @@ fn op(
         .and_then(|type_| Type::from_name(type_.as_bytes()))
     else {
         let known = Type::ALL.map(|it| name(it.name())).join(", ");
-        return Err((
-            format!("{} with one of {known}", name("type")),
-            type_.to_string(),
-        ));
+        let expected = format!("{} with one of {known}", name("type"));
+        return Err(Unexpected::new(expected, type_));
     };
     let process = match take("process") {
         Value::String(process) if process == "nemesis" => Process::Nemesis,
@@ -76,10 +65,8 @@ fn op(
         Value::Null => match history.len().checked_sub(1).map(|last| history.row(last)) {
             Some(last) if last.type_ == Type::Invoke && type_ != Type::Invoke => last.process,
             Some(last) if last.type_ == Type::Invoke => {
-                return Err((
-                    format!("{} on overlapping operations", name("process")),
-                    "none".into(),
-                ));
+                let expected = format!("{} on overlapping operations", name("process"));
+                return Err(Unexpected::new(expected, "none"));
             }
             _ => Process::Client(row as u32),
         },
@@ -87,7 +74,7 @@ fn op(
             Some(Ok(number)) if number != Process::NEMESIS => Process::Client(number),
             _ => {
                 let expected = format!("{} with a number or {}", name("process"), name("nemesis"));
-                return Err((expected, process.to_string()));
+                return Err(Unexpected::new(expected, process));
             }
         },
     };
@@ -96,7 +83,7 @@ fn op(
         Value::String(f) => f,
         Value::Null if is_transaction(&value) => "txn".into(),
         other if process == Process::Nemesis => other.to_string(),
-        other => return Err((format!("{} with a name", name("f")), other.to_string())),
+        other => return Err(Unexpected::new(format!("{} with a name", name("f")), other)),
     };
     let error = match take("error") {
         Value::Null => None,
@@ -127,7 +114,7 @@ pub(crate) fn is_transaction(value: &Value) -> bool {
 }
 
 /// The steps of a transaction as invoked: without the answers of its reads.
-pub(super) fn asked(steps: &Value) -> Value {
+pub(super) fn as_invoked(steps: &Value) -> Value {
     let mut steps = steps.clone();
     for step in steps.as_array_mut().into_iter().flatten() {
         if step[0] == "r"

@@ -4,7 +4,7 @@
 use serde_json::{Map, Value, json};
 
 use super::edn::{self, DEPTH_MAX};
-use super::error::{Clock, ReadError};
+use super::error::{Limits, ReadError};
 use super::values::name;
 
 /// Reads one value after another.
@@ -18,11 +18,11 @@ pub(super) struct Parser<'a> {
     is_rereading: bool,
     /// The number of bytes that may still be read, so that references cannot expand without bound.
     fuel: usize,
-    clock: Clock,
+    limits: Limits,
 }
 
 impl<'a> Parser<'a> {
-    pub(super) fn new(bytes: &'a [u8], clock: Clock) -> Self {
+    pub(super) fn new(bytes: &'a [u8], limits: Limits) -> Self {
         const EXPANSION_MAX: usize = 100;
         Parser {
             bytes,
@@ -31,7 +31,7 @@ impl<'a> Parser<'a> {
             structures: Vec::new(),
             is_rereading: false,
             fuel: bytes.len().saturating_mul(EXPANSION_MAX),
-            clock,
+            limits,
         }
     }
 
@@ -73,7 +73,7 @@ impl<'a> Parser<'a> {
     }
 
     fn value(&mut self, depth: u32) -> Result<Value, ReadError> {
-        self.clock.tick()?;
+        self.limits.tick()?;
         if depth >= DEPTH_MAX {
             return Err(self.error("values are nested too deeply"));
         }

@@ -8,7 +8,7 @@ use hashbrown::HashMap;
 use serde_json::Value;
 
 use super::columns::History;
-use super::error::{Clock, ReadError};
+use super::error::{Limits, ReadError, Unexpected};
 use super::fields::{self, Names};
 use super::fressian::Parser;
 
@@ -25,18 +25,18 @@ pub(super) fn is_start(start: &[u8]) -> bool {
     start.starts_with(b"JEPSEN\0") || start.starts_with(b"\xc0")
 }
 
-pub(super) fn read(bytes: &[u8], clock: Clock) -> Result<History, ReadError> {
+pub(super) fn read(bytes: &[u8], limits: Limits) -> Result<History, ReadError> {
     let mut file = File {
         bytes,
         offsets: HashMap::new(),
         history: History::new(),
-        clock,
+        limits,
     };
     let ops = if bytes.starts_with(MAGIC) {
         let root = file.read_index()?;
         file.find_history(root)?
     } else {
-        match history_of(bytes, clock) {
+        match history_of(bytes, limits) {
             Err(ReadError::Binary(problem)) => {
                 return Err(error(&format!(
                     "{problem} (early versions of Jepsen stored sets without their sizes)"
@@ -69,8 +69,8 @@ fn big_endian(bytes: &[u8], at: usize, length: usize) -> Result<usize, ReadError
 }
 
 /// The value of `:history` in a map.
-fn history_of(map: &[u8], clock: Clock) -> Result<Option<Value>, ReadError> {
-    let mut map = Parser::new(map, clock).next()?.unwrap_or_default();
+fn history_of(map: &[u8], limits: Limits) -> Result<Option<Value>, ReadError> {
+    let mut map = Parser::new(map, limits).next()?.unwrap_or_default();
     Ok(map.get_mut("history").map(Value::take))
 }
 
@@ -79,7 +79,7 @@ struct File<'a> {
     /// The offsets of unread blocks, by ID. Each is read once, so references cannot form a loop.
     offsets: HashMap<usize, usize>,
     history: History,
-    clock: Clock,
+    limits: Limits,
 }
 
 impl<'a> File<'a> {
@@ -113,7 +113,7 @@ impl<'a> File<'a> {
     }
 
     fn block(&mut self, id: usize) -> Result<(usize, &'a [u8]), ReadError> {
-        self.clock.look()?;
+        self.limits.check()?;
         let offset = self.offsets.remove(&id);
         self.block_at(offset.ok_or_else(|| error("it has no history"))?)
     }
@@ -125,7 +125,7 @@ impl<'a> File<'a> {
             if type_ == PARTIAL_MAP {
                 (id, map) = (big_endian(map, 0, 4)?, &map[4..]);
             }
-            if let Some(history) = history_of(map, self.clock)? {
+            if let Some(history) = history_of(map, self.limits)? {
                 return Ok(history);
             }
         }
@@ -135,7 +135,7 @@ impl<'a> File<'a> {
         let mut pending = vec![id];
         while let Some(id) = pending.pop() {
             let (type_, data) = self.block(id)?;
-            let mut parser = Parser::new(data, self.clock);
+            let mut parser = Parser::new(data, self.limits);
             match type_ {
                 VALUE => self.push_list(parser.next()?.unwrap_or_default())?,
                 STREAM => {
@@ -164,7 +164,8 @@ impl<'a> File<'a> {
 
     fn push(&mut self, op: Value) -> Result<(), ReadError> {
         let row = self.history.len();
-        fields::push(&mut self.history, op, Names::Keywords).map_err(|(expected, found)| {
+        fields::push(&mut self.history, op, Names::Keywords).map_err(|it| {
+            let Unexpected { expected, found } = it;
             error(&format!("op {row}: expected {expected}, found {found}"))
         })
     }

@@ -15,7 +15,7 @@ use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use super::columns::History;
-use super::error::ReadError;
+use super::error::{ReadError, Unexpected};
 use super::op::{Op, Process, Type};
 use super::order::in_order;
 use super::scan::Scanner;
@@ -46,7 +46,7 @@ pub(super) struct Reader {
     /// The number of ops so far: the index and the time of an op that has none.
     ops: u64,
     /// The beginning of a line whose end has not been read yet.
-    cut: Vec<u8>,
+    partial: Vec<u8>,
     scratch: Vec<u8>,
 }
 
@@ -60,9 +60,9 @@ impl Reader {
         let mut rest = input.fill_buf()?;
         let taken = rest.len();
         if taken == 0 {
-            let last = std::mem::take(&mut self.cut);
+            let last = std::mem::take(&mut self.partial);
             match self.line(&last, history) {
-                // Complete JSON is no torn write.
+                // Complete JSON is not a torn write.
                 Err(error) if serde_json::from_slice::<Value>(&last).is_ok() => return Err(error),
                 Err(_) => history.note(format!("line {} is torn: left out", self.line)),
                 Ok(()) => {}
@@ -70,27 +70,27 @@ impl Reader {
             return Ok(false);
         }
         while let Some(end) = memchr::memchr(b'\n', rest) {
-            if self.cut.is_empty() {
+            if self.partial.is_empty() {
                 self.line(&rest[..end], history)?;
             } else {
-                self.cut.extend_from_slice(&rest[..end]);
-                let whole = std::mem::take(&mut self.cut);
+                self.partial.extend_from_slice(&rest[..end]);
+                let whole = std::mem::take(&mut self.partial);
                 self.line(&whole, history)?;
             }
             rest = &rest[end + 1..];
         }
-        if self.cut.len() + rest.len() > LINE_MAX {
+        if self.partial.len() + rest.len() > LINE_MAX {
             let (expected, found) = ("lines of at most 256 MiB", "a longer one");
-            return Err(wrong(self.line + 1, 1, expected, found));
+            return Err(Unexpected::new(expected, found).on_line(self.line + 1, 1));
         }
-        self.cut.extend_from_slice(rest);
+        self.partial.extend_from_slice(rest);
         input.consume(taken);
         Ok(true)
     }
 
     fn line(&mut self, line: &[u8], history: &mut History) -> Result<(), ReadError> {
         self.line += 1;
-        if fast(line, self.ops, history, &mut self.scratch).is_some() {
+        if scan_line(line, self.ops, history, &mut self.scratch).is_some() {
             self.ops += 1;
             return Ok(());
         }
@@ -108,9 +108,9 @@ impl Reader {
         }
         let mut op: Op = serde_json::from_slice(body).map_err(|error| self.syntax(line, &error))?;
         if let Some(at) = long_integer(body) {
-            let column = body[..at].len() + line.len() - line.trim_ascii_start().len() + 1;
+            let column = at + line.len() - line.trim_ascii_start().len() + 1;
             let (expected, found) = ("integers of at most 64 bits", "a longer one");
-            return Err(wrong(self.line, column as u64, expected, found));
+            return Err(Unexpected::new(expected, found).on_line(self.line, column as u64));
         }
         let fields: Value =
             serde_json::from_slice(body).map_err(|error| self.syntax(line, &error))?;
@@ -122,8 +122,7 @@ impl Reader {
             let ignored = rest.filter(|(field, _)| !FIELDS.contains(&field.as_str()));
             ignored.for_each(|(field, value)| history.ignore_field(field, value));
         }
-        let pushed = history.push_or_explain(&op);
-        pushed.map_err(|(expected, found)| wrong(self.line, 1, &expected, &found))
+        history.try_push(&op).map_err(|it| it.on_line(self.line, 1))
     }
 
     fn syntax(&self, line: &[u8], error: &serde_json::Error) -> ReadError {
@@ -136,22 +135,13 @@ impl Reader {
         };
         let blank = line.len() - line.trim_ascii_start().len();
         let column = (blank + error.column()) as u64;
-        wrong(self.line, column, expected, found)
+        Unexpected::new(expected, found).on_line(self.line, column)
     }
 }
 
 const FIELDS: [&str; 10] = [
     "index", "time", "process", "type", "f", "key", "value", "error", "node", "revision",
 ];
-
-fn wrong(line: u64, column: u64, expected: &str, found: &str) -> ReadError {
-    ReadError::Syntax {
-        line,
-        column,
-        expected: expected.to_owned(),
-        found: found.to_owned(),
-    }
-}
 
 /// The position of the first integer of more than 64 bits. `serde_json` would read it as a float,
 /// equal to other integers.
@@ -204,18 +194,18 @@ impl Header {
             return Ok(Some(header));
         }
         let found = format!("{} of version {}", header.ordeal, header.version);
-        Err(wrong(1, 1, "a history of version 1", &found))
+        Err(Unexpected::new("a history of version 1", found).on_line(1, 1))
     }
 }
 
 /// Reads an ordinary line into the columns. Returns None, without a change, for any other.
-fn fast(line: &[u8], next: u64, history: &mut History, scratch: &mut Vec<u8>) -> Option<()> {
+fn scan_line(line: &[u8], next: u64, history: &mut History, scratch: &mut Vec<u8>) -> Option<()> {
     let mut scan = Scanner::new(line);
     let (mut index, mut time, mut process, mut type_) = (None, None, None, None);
     // Our own recordings always begin with the same fields.
-    if let Some(begin) = begin(&mut scan) {
-        (index, time) = (Some(begin.index), Some(begin.time));
-        (process, type_) = (Some(begin.process), Some(begin.type_));
+    if let Some(prefix) = scan_prefix(&mut scan) {
+        (index, time) = (Some(prefix.index), Some(prefix.time));
+        (process, type_) = (Some(prefix.process), Some(prefix.type_));
     } else {
         scan = Scanner::new(line);
         scan.expect(b'{')?;
@@ -288,7 +278,7 @@ fn fast(line: &[u8], next: u64, history: &mut History, scratch: &mut Vec<u8>) ->
 }
 
 /// The first fields of each line in our own recordings.
-struct Begin {
+struct Prefix {
     index: u64,
     time: u64,
     process: u32,
@@ -297,7 +287,7 @@ struct Begin {
 
 /// Reads the first fields and the comma after them.
 #[inline]
-fn begin(scan: &mut Scanner<'_>) -> Option<Begin> {
+fn scan_prefix(scan: &mut Scanner<'_>) -> Option<Prefix> {
     scan.literal(b"{\"index\":")?;
     let index = scan.unsigned()?;
     scan.literal(b",\"time\":")?;
@@ -307,7 +297,7 @@ fn begin(scan: &mut Scanner<'_>) -> Option<Begin> {
     scan.literal(b",\"type\":")?;
     let type_ = Type::from_name(scan.plain_bytes()?)?;
     scan.literal(b",")?;
-    (process != Process::NEMESIS).then_some(Begin {
+    (process != Process::NEMESIS).then_some(Prefix {
         index,
         time,
         process,

@@ -1,12 +1,10 @@
 //! Puts ops in the order in which they happened, if a file has them in another one.
 //!
-//! If the indexes are unique, they give the order, unless the times
-//! contradict them.
+//! If the indexes are unique, they give the order, unless the times contradict them.
 //!
-//! Otherwise the order of the file usually counts, regardless of times: a
-//! clock may have been set back. Files of several clients, one appended to the other, look
-//! different: where time goes back, other processes take over and the earlier ones never come
-//! again. Then the times count.
+//! Otherwise the order of the file is used, regardless of times: a clock may have been set back.
+//! The exception is a concatenation of several clients' files: wherever time goes back, new
+//! processes take over and the earlier ones never reappear. Its ops are sorted by time.
 
 use hashbrown::HashSet;
 

@@ -1,4 +1,4 @@
-//! The text that `PolySI` and `IsoVista` write: one read or write a line, as
+//! The text that `PolySI` and `IsoVista` write: one read or write per line, as
 //! `w(KEY,VALUE,SESSION,TRANSACTION)`.
 //!
 //! The transaction -1 stands for all that were aborted.
@@ -7,7 +7,7 @@ use hashbrown::HashMap;
 use serde_json::Value;
 
 use super::columns::History;
-use super::error::{Clock, ReadError};
+use super::error::{Limits, ReadError, Unexpected};
 use super::op::Process;
 use super::sessions::{self, Step, Transaction};
 
@@ -16,21 +16,19 @@ pub(super) fn is_start(start: &[u8]) -> bool {
     matches!(start, [b'r' | b'w', b'(', b'0'..=b'9', ..])
 }
 
-pub(super) fn read(text: &[u8], mut clock: Clock) -> Result<History, ReadError> {
+pub(super) fn read(text: &[u8], mut limits: Limits) -> Result<History, ReadError> {
     const ABORTED: i64 = -1;
     let mut transactions: Vec<Transaction> = Vec::new();
     let mut places: HashMap<(u32, i64), usize> = HashMap::new();
     for (number, line) in (1..).zip(text.split(|&byte| byte == b'\n')) {
-        clock.tick()?;
+        limits.tick()?;
         let line = line.trim_ascii();
         if line.is_empty() {
             continue;
         }
-        let (step, session, id) = parse(line).ok_or_else(|| ReadError::Syntax {
-            line: number,
-            column: 1,
-            expected: "r(KEY,VALUE,SESSION,TRANSACTION) or w(…), with numbers".into(),
-            found: String::from_utf8_lossy(line).into_owned(),
+        let (step, session, id) = parse(line).ok_or_else(|| {
+            let expected = "r(KEY,VALUE,SESSION,TRANSACTION) or w(…), with numbers";
+            Unexpected::new(expected, String::from_utf8_lossy(line)).on_line(number, 1)
         })?;
         let new = transactions.len();
         let place = match id {

@@ -48,7 +48,7 @@ pub(super) fn history(transactions: Vec<Transaction>) -> History {
         } else {
             Type::Fail
         };
-        for (type_, value) in [(Type::Invoke, fields::asked(&steps)), (end, steps)] {
+        for (type_, value) in [(Type::Invoke, fields::as_invoked(&steps)), (end, steps)] {
             let row = history.len() as u64;
             history.push(&Op {
                 index: row,

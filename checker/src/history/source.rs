@@ -8,12 +8,11 @@ use std::time::Instant;
 use serde_json::Value;
 
 use super::columns::History;
-use super::error::{Clock, ReadError};
+use super::error::{Limits, ReadError};
 use super::op::{Op, Process, Type};
 use super::order::in_order;
 use super::segments::{self, Segment};
 use super::{blocks, edn, fields, jepsen, json, jsonl, polysi, text, tuples};
-use crate::budget::process_memory::GrowthLimit;
 
 /// The format of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,9 +66,9 @@ impl Format {
             let has = |field| first.get(field).is_some();
             return (has("process") && has("f") || has("ordeal")) && objects.next().is_none();
         }
-        // Not whole: a long line, or an object that goes on in the next.
-        let is_of_others = start.starts_with(b"{\"params\"");
-        !is_of_others && (line.len() == start.len() || line.ends_with(b"}"))
+        // Incomplete: a long line, or an object that continues on the next line.
+        let is_dbcop = start.starts_with(b"{\"params\"");
+        !is_dbcop && (line.len() == start.len() || line.ends_with(b"}"))
     }
 
     /// The format for the extension of a file name, before `.gz` or `.zst`.
@@ -101,14 +100,14 @@ pub struct ReadOptions {
 }
 
 /// Fails once time or memory has run out.
-struct Until<R> {
+struct Limited<R> {
     input: R,
-    clock: Clock,
+    limits: Limits,
 }
 
-impl<R: Read> Read for Until<R> {
+impl<R: Read> Read for Limited<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.clock.look().map_err(io::Error::other)?;
+        self.limits.check().map_err(io::Error::other)?;
         self.input.read(buffer)
     }
 }
@@ -144,8 +143,7 @@ pub fn read_parts(
     each: &mut dyn FnMut(History) -> io::Result<()>,
 ) -> Result<Option<History>, ReadError> {
     const BUFFER_BYTES: usize = 1 << 18;
-    let mut clock = Clock::until(options.deadline);
-    clock.memory = options.memory_bytes.and_then(GrowthLimit::new);
+    let limits = Limits::new(options.deadline, options.memory_bytes);
     let mut input = BufReader::with_capacity(BUFFER_BYTES, input);
     let start = input.fill_buf()?;
     let input: Box<dyn Read> = if start.starts_with(&[0x1f, 0x8b]) {
@@ -155,9 +153,9 @@ pub fn read_parts(
     } else {
         Box::new(input)
     };
-    let input = BufReader::with_capacity(BUFFER_BYTES, Until { input, clock });
-    let read =
-        decoded(Box::new(input)).and_then(|mut it| parse(&mut it, options, clock, bytes_max, each));
+    let input = BufReader::with_capacity(BUFFER_BYTES, Limited { input, limits });
+    let read = decoded(Box::new(input))
+        .and_then(|mut it| parse(&mut it, options, limits, bytes_max, each));
     read.map_err(|error| match error {
         ReadError::Io(error) => error.downcast().unwrap_or_else(ReadError::Io),
         other => other,
@@ -201,7 +199,7 @@ fn decoded<'a>(mut input: Box<dyn BufRead + 'a>) -> Result<Box<dyn BufRead + 'a>
 fn parse(
     input: &mut dyn BufRead,
     mut options: ReadOptions,
-    clock: Clock,
+    limits: Limits,
     bytes_max: usize,
     each: &mut dyn FnMut(History) -> io::Result<()>,
 ) -> Result<Option<History>, ReadError> {
@@ -209,11 +207,11 @@ fn parse(
     const PART_BYTES: usize = 1 << 20;
     let format = options.format.unwrap_or(Format::detect(input.fill_buf()?));
     let mut history = match format {
-        Format::Edn => edn::read(&whole(input)?, clock)?,
-        Format::Json => json::read(&whole(input)?, clock)?,
-        Format::PolySi => polysi::read(&whole(input)?, clock)?,
-        Format::Text => text::read(&whole(input)?, clock)?,
-        Format::Jepsen => jepsen::read(&whole(input)?, clock)?,
+        Format::Edn => edn::read(&whole(input)?, limits)?,
+        Format::Json => json::read(&whole(input)?, limits)?,
+        Format::PolySi => polysi::read(&whole(input)?, limits)?,
+        Format::Text => text::read(&whole(input)?, limits)?,
+        Format::Jepsen => jepsen::read(&whole(input)?, limits)?,
         Format::Jsonl | Format::Blocks => History::new(),
     };
     if format == Format::Blocks {
@@ -222,7 +220,7 @@ fn parse(
     let mut lines = jsonl::Reader::default();
     let (mut has_more, mut is_split) = (matches!(format, Format::Jsonl | Format::Blocks), false);
     while has_more {
-        clock.look()?;
+        limits.check()?;
         has_more = match format {
             Format::Blocks => blocks::read(input, &mut history)?,
             _ => lines.advance(input, &mut history)?,
@@ -281,7 +279,7 @@ fn with_invocations(history: History) -> History {
         let invocation = Op {
             type_: Type::Invoke,
             value: if fields::is_transaction(&completion.value) {
-                fields::asked(&completion.value)
+                fields::as_invoked(&completion.value)
             } else {
                 Value::Null
             },
@@ -292,7 +290,7 @@ fn with_invocations(history: History) -> History {
         whole.push(&invocation);
         whole.push(&completion);
     }
-    let mut whole = whole.with_remarks_of(&history);
+    let mut whole = whole.with_metadata_of(&history);
     whole.set_without_real_time();
     whole
 }
@@ -381,12 +379,12 @@ mod tests {
 
     #[test]
     fn every_reader_gives_up_at_the_deadline_when_all_bytes_are_there() {
-        let clock = || Clock::until(Some(Instant::now()));
+        let limits = || Limits::new(Some(Instant::now()), None);
         let edn = "{:process 0, :type :invoke, :f :read}\n".repeat(5000);
         let lines = "0 :invoke :read nil\n".repeat(5000);
         let late = |read: Result<History, ReadError>| matches!(read, Err(ReadError::OutOfTime));
-        assert!(late(edn::read(edn.as_bytes(), clock())));
-        assert!(late(text::read(lines.as_bytes(), clock())));
+        assert!(late(edn::read(edn.as_bytes(), limits())));
+        assert!(late(text::read(lines.as_bytes(), limits())));
         let deadline = Some(Instant::now());
         let options = ReadOptions {
             deadline,

@@ -11,25 +11,21 @@ use serde_json::Value;
 
 use super::columns::History;
 use super::edn;
-use super::error::{Clock, ReadError};
+use super::error::{Limits, ReadError, Unexpected};
 use super::op::{Op, Process, Type};
 
-pub(super) fn read(text: &[u8], mut clock: Clock) -> Result<History, ReadError> {
+pub(super) fn read(text: &[u8], mut limits: Limits) -> Result<History, ReadError> {
     let text = String::from_utf8_lossy(text);
     let mut history = History::new();
     let mut skipped = 0_u64;
     for (number, line) in (1..).zip(text.split_inclusive('\n')) {
-        clock.tick()?;
+        limits.tick()?;
         let Some((process, type_, f, rest)) = fields(line) else {
             skipped += u64::from(!line.trim().is_empty());
             continue;
         };
-        let wrong = |expected: &str, found: &str| ReadError::Syntax {
-            line: number,
-            column: 1,
-            expected: expected.into(),
-            found: found.into(),
-        };
+        let wrong =
+            |expected: &str, found: &str| Unexpected::new(expected, found).on_line(number, 1);
         let is_last = !line.ends_with('\n');
         if is_last && type_ == Type::Ok && may_be_cut(rest, &text) {
             let found =
@@ -56,18 +52,11 @@ pub(super) fn read(text: &[u8], mut clock: Clock) -> Result<History, ReadError> 
             error,
             ..Op::new(0, type_, f, value)
         };
-        history
-            .push_or_explain(&op)
-            .map_err(|(expected, found)| wrong(&expected, &found))?;
+        history.try_push(&op).map_err(|it| it.on_line(number, 1))?;
     }
     if history.is_empty() && skipped > 0 {
         let expected = "an op: JSON, an EDN map, or PROCESS :invoke|:ok|:fail|:info :f VALUE";
-        return Err(ReadError::at(
-            &[],
-            0,
-            expected,
-            "no such line in the whole file",
-        ));
+        return Err(Unexpected::new(expected, "no such line in the whole file").on_line(1, 1));
     }
     if skipped > 0 {
         history.note(format!("skipped {skipped} lines that are not ops"));

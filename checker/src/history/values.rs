@@ -122,13 +122,18 @@ impl Values {
         self.tagged(self.tag(&text), &text)
     }
 
+    fn stored(&self, id: u32) -> &[u8] {
+        let id = id as usize;
+        let start = if id == 0 { 0 } else { self.ends[id - 1] };
+        &self.text[start..self.ends[id]]
+    }
+
     fn tag(&self, text: &[u8]) -> u32 {
         (self.hasher.hash_one(text) >> 32) as u32
     }
 
     fn tagged(&self, tag: u32, text: &[u8]) -> Option<ValueId> {
-        let same =
-            |&(other, id): &(u32, u32)| other == tag && slice(&self.text, &self.ends, id) == text;
+        let same = |&(other, id): &(u32, u32)| other == tag && self.stored(id) == text;
         let found = self.table.find(spread(tag), same);
         found.map(|&(_, id)| ValueId(id))
     }
@@ -137,14 +142,14 @@ impl Values {
     pub fn json(&self, id: ValueId) -> Cow<'_, str> {
         match id.small_integer() {
             Some(integer) => Cow::Owned(integer.to_string()),
-            None => String::from_utf8_lossy(slice(&self.text, &self.ends, id.0)),
+            None => String::from_utf8_lossy(self.stored(id.0)),
         }
     }
 
     /// The canonical JSON text of a stored value. None for small integers.
     pub(crate) fn json_bytes(&self, id: ValueId) -> Option<&[u8]> {
         let small = id.small_integer().is_some();
-        (!small).then(|| slice(&self.text, &self.ends, id.0))
+        (!small).then(|| self.stored(id.0))
     }
 
     /// The value of an id.
@@ -152,8 +157,7 @@ impl Values {
         match id.small_integer() {
             Some(integer) => Value::from(integer),
             None if id.is_null() => Value::Null,
-            None => serde_json::from_slice(slice(&self.text, &self.ends, id.0))
-                .expect("the arena holds JSON only"),
+            None => serde_json::from_slice(self.stored(id.0)).expect("the arena holds JSON only"),
         }
     }
 
@@ -201,12 +205,7 @@ fn spread(tag: u32) -> u64 {
     u64::from(tag).wrapping_mul(0x9E37_79B9_7F4A_7C15)
 }
 
-fn slice<'a>(text: &'a [u8], ends: &[usize], id: u32) -> &'a [u8] {
-    let start = if id == 0 { 0 } else { ends[id as usize - 1] };
-    &text[start..ends[id as usize]]
-}
-
-/// Writes JSON without white space and with sorted keys.
+/// Writes JSON without white space. Keys are sorted even if `serde_json` has `preserve_order` on.
 fn write_canonical(value: &Value, out: &mut Vec<u8>) {
     match value {
         Value::Array(items) => {

@@ -17,11 +17,8 @@ struct Pending {
     invoked: usize,
 }
 
-enum Outcome {
-    Ok(Value),
-    Mismatch,
-    Empty,
-}
+/// The answer of an operation, or the error with which it failed.
+type Outcome = Result<Value, &'static str>;
 
 /// A write as clients see it.
 struct Written {
@@ -106,7 +103,7 @@ impl Simulation for Objects {
                     // It may have happened before the answer was lost; an anomaly would not show.
                     let anomaly = self.anomaly.take();
                     if self.rng.random_bool(0.5) {
-                        self.effect(&pending);
+                        let _ = self.effect(&pending);
                     }
                     self.anomaly = anomaly;
                     let argument = pending.argument.clone();
@@ -225,12 +222,12 @@ impl Objects {
                 if self.takes_phantom() {
                     items.push(json!(PHANTOM));
                 }
-                Outcome::Ok(Value::Array(items))
+                Ok(Value::Array(items))
             }
             "read" | "get" => {
                 let value = cell.value.clone();
                 cell.lost.take_if(|lost| lost.returned < pending.invoked);
-                Outcome::Ok(self.anomalous(pending, value))
+                Ok(self.anomalous(pending, value))
             }
             "write" if lose && cell.is_settled(pending.invoked) => {
                 self.anomaly = None;
@@ -239,48 +236,46 @@ impl Objects {
                     invoked: pending.invoked,
                     returned: usize::MAX,
                 });
-                Outcome::Ok(pending.argument.clone())
+                Ok(pending.argument.clone())
             }
             // Writes fail until a read has revealed the lost one.
-            "write" | "cas" if cell.lost.is_some() => Outcome::Mismatch,
+            "write" | "cas" if cell.lost.is_some() => Err("mismatch"),
             "write" | "put" => {
                 cell.value = pending.argument.clone();
-                Outcome::Ok(pending.argument.clone())
+                Ok(pending.argument.clone())
             }
             "cas" if pending.argument[0] == cell.value => {
                 cell.value = pending.argument[1].clone();
-                Outcome::Ok(pending.argument.clone())
+                Ok(pending.argument.clone())
             }
             "append" if self.recipe.object == Object::AppendLog => {
                 cell.items.push(pending.argument.clone());
-                Outcome::Ok(json!({"offset": cell.items.len() - 1}))
+                Ok(json!({"offset": cell.items.len() - 1}))
             }
             "add" | "add-and-get" if self.recipe.object == Object::Counter => {
                 let sum = |value: &Value| value.as_i64().unwrap_or_default();
                 cell.value = json!(sum(&cell.value) + sum(&pending.argument));
-                Outcome::Ok(cell.value.clone())
+                Ok(cell.value.clone())
             }
             "acquire" | "release" => {
                 let held = !cell.value.is_null();
                 if held == (pending.f == "acquire") {
-                    return Outcome::Mismatch;
+                    return Err("mismatch");
                 }
                 cell.value = if held { Value::Null } else { json!(true) };
-                Outcome::Ok(Value::Null)
+                Ok(Value::Null)
             }
             "append" => {
                 let text = cell.value.as_str().unwrap_or_default();
                 cell.value = json!(format!("{text}{}", pending.argument.as_str().unwrap_or("")));
-                Outcome::Ok(pending.argument.clone())
+                Ok(pending.argument.clone())
             }
-            "add" if cell.items.contains(&pending.argument) => {
-                Outcome::Ok(pending.argument.clone())
-            }
+            "add" if cell.items.contains(&pending.argument) => Ok(pending.argument.clone()),
             "enqueue" | "push" | "insert" | "add" => {
                 cell.items.push(pending.argument.clone());
-                Outcome::Ok(pending.argument.clone())
+                Ok(pending.argument.clone())
             }
-            "dequeue" | "pop" | "extract" if cell.items.is_empty() => Outcome::Empty,
+            "dequeue" | "pop" | "extract" if cell.items.is_empty() => Err("empty"),
             "dequeue" | "pop" | "extract" => {
                 let items = cell.items.iter().enumerate();
                 let first = match pending.f {
@@ -289,13 +284,13 @@ impl Objects {
                     _ => 0,
                 };
                 let first = cell.items.remove(first);
-                Outcome::Ok(if self.takes_phantom() {
+                Ok(if self.takes_phantom() {
                     json!(PHANTOM)
                 } else {
                     first
                 })
             }
-            _ => Outcome::Mismatch,
+            _ => Err("mismatch"),
         }
     }
 
@@ -333,7 +328,7 @@ impl Objects {
 
     fn finish(&mut self, pending: &Pending, outcome: Outcome) {
         match outcome {
-            Outcome::Ok(value) => {
+            Ok(value) => {
                 let returned = self.recorded;
                 let cell = &mut self.cells[pending.key];
                 if let Some(lost) = &mut cell.lost
@@ -353,11 +348,7 @@ impl Objects {
                 }
                 self.record(pending, Type::Ok, value, None);
             }
-            Outcome::Mismatch => {
-                let argument = pending.argument.clone();
-                self.record(pending, Type::Fail, argument, Some("mismatch"));
-            }
-            Outcome::Empty => self.record(pending, Type::Fail, Value::Null, Some("empty")),
+            Err(error) => self.record(pending, Type::Fail, pending.argument.clone(), Some(error)),
         }
     }
 
