@@ -4,6 +4,7 @@
 //! suffix tells which other order the cycle relies on: `-process` the order of one client's
 //! transactions, `-realtime` that one transaction ended before another began.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 /// The shape of a cycle of dependencies.
@@ -63,16 +64,6 @@ pub(crate) enum AnomalyKind {
 }
 
 impl AnomalyKind {
-    /// The anomaly of a read that contradicts another micro-operation of its transaction, both by
-    /// their positions.
-    pub(crate) fn of_contradiction(read: usize, other: usize) -> Self {
-        if other > read {
-            Self::FutureRead
-        } else {
-            Self::Internal
-        }
-    }
-
     /// The name without the suffix for the extra order.
     fn base_name(self) -> &'static str {
         match self {
@@ -132,6 +123,16 @@ pub(crate) struct Step {
     pub(crate) from: u32,
     pub(crate) to: u32,
     pub(crate) dependency: Dependency,
+}
+
+impl Step {
+    pub(crate) fn new(from: u32, to: u32, dependency: Dependency) -> Self {
+        Self {
+            from,
+            to,
+            dependency,
+        }
+    }
 }
 
 /// The evidence for an anomaly. Transactions and versions are numbers of the table; `op` is the
@@ -204,15 +205,14 @@ pub(crate) struct Anomaly {
     pub(crate) smallest: bool,
 }
 
-/// Demonstrations kept of each kind of anomaly.
+/// The number of examples kept for each kind of anomaly.
 const EXAMPLES_MAX: usize = 8;
 
 /// The anomalies found: the number of each kind, and the first examples.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Findings {
     pub(crate) examples: Vec<Anomaly>,
-    /// The number of anomalies of each kind, sorted by kind.
-    pub(crate) counts: Vec<(AnomalyKind, usize)>,
+    pub(crate) counts: BTreeMap<AnomalyKind, usize>,
 }
 
 impl Findings {
@@ -227,6 +227,18 @@ impl Findings {
         }
     }
 
+    /// Adds a read that contradicts another micro-operation of its transaction, given their
+    /// positions.
+    pub(crate) fn add_contradiction(&mut self, txn: u32, read: usize, other: usize) {
+        let kind = if other > read {
+            AnomalyKind::FutureRead
+        } else {
+            AnomalyKind::Internal
+        };
+        let (op, other) = (read as u32, other as u32);
+        self.add(kind, || Evidence::Internal { txn, op, other });
+    }
+
     /// Adds an anomaly that has its evidence.
     pub(crate) fn push(&mut self, anomaly: Anomaly) {
         if self.count(anomaly.kind, 1) {
@@ -236,12 +248,9 @@ impl Findings {
 
     /// Counts anomalies of a kind. Returns whether there is room for one more example.
     fn count(&mut self, kind: AnomalyKind, number: usize) -> bool {
-        let at = self.counts.partition_point(|(other, _)| *other < kind);
-        if self.counts.get(at).is_none_or(|(other, _)| *other != kind) {
-            self.counts.insert(at, (kind, 0));
-        }
-        self.counts[at].1 += number;
-        self.counts[at].1 <= EXAMPLES_MAX
+        let count = self.counts.entry(kind).or_default();
+        *count += number;
+        *count <= EXAMPLES_MAX
     }
 
     /// Adds the findings of another part of the history.
@@ -255,7 +264,7 @@ impl Findings {
     }
 
     pub(crate) fn has(&self, kind: AnomalyKind) -> bool {
-        self.counts.iter().any(|(other, _)| *other == kind)
+        self.counts.contains_key(&kind)
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -7,7 +7,7 @@ use hashbrown::HashMap;
 
 use super::level::Level;
 use super::table::lists::NO_POSITION;
-use super::table::{Data, MicroOp, NEVER, OpKind, Status, Table};
+use super::table::{Data, MicroOp, NEVER, OpKind, Table};
 use super::writers::Writers;
 use crate::budget::{BudgetTracker, Exhausted};
 
@@ -167,7 +167,7 @@ impl<'a> Replay<'a> {
         let ops = self.table.ops(txn);
         let is_explained =
             |at: usize| ops[at].kind == OpKind::Write || self.explains(&ops[..at], ops[at]);
-        self.table.status(txn) != Status::Committed || (0..ops.len()).all(is_explained)
+        (0..ops.len()).all(is_explained)
     }
 
     /// True if a read returned the current state plus earlier writes of its transaction.

@@ -236,13 +236,9 @@ impl Evaluator<'_> {
 
     /// If the budget runs out here, the levels decided before keep their status.
     fn search(&self, level: Level) -> SearchResult {
-        let VersionedHistory {
-            table,
-            writers,
-            order,
-        } = self.history;
+        let VersionedHistory { table, writers, .. } = self.history;
         let lists = (table.data() == Data::Lists).then_some(ListGraph {
-            order,
+            order: self.history.order,
             graph: self.graph,
             components: self.components,
         });

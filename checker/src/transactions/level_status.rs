@@ -58,32 +58,24 @@ impl Analysis {
 
     /// The violated levels that imply no other violated level.
     pub(crate) fn weakest_violated(&self) -> Vec<Level> {
-        let violated = self.levels(|status| status == LevelStatus::Violated);
-        let implies_other = |level: Level| {
-            let mut others = violated.iter().filter(|&&other| other != level);
-            others.any(|&other| level.implies(other))
-        };
-        let mut weakest = violated.clone();
-        weakest.retain(|&level| !implies_other(level));
-        weakest
+        self.extreme_levels(|it| it == LevelStatus::Violated, Level::implies)
     }
 
     /// The levels that may hold and are not implied by another such level.
     pub(crate) fn strongest_possible(&self) -> Vec<Level> {
-        let possible = self.levels(|status| status != LevelStatus::Violated);
-        let is_implied = |level: Level| {
-            let mut others = possible.iter().filter(|&&other| other != level);
-            others.any(|&other| other.implies(level))
-        };
-        let mut strongest = possible.clone();
-        strongest.retain(|&level| !is_implied(level));
-        strongest
+        self.extreme_levels(|it| it != LevelStatus::Violated, |a, b| b.implies(a))
     }
 
-    fn levels(&self, has: impl Fn(LevelStatus) -> bool) -> Vec<Level> {
-        let mut levels = Level::ALL.to_vec();
-        levels.retain(|&level| has(self.status(level)));
-        levels
+    /// The levels with a matching status, except those that are redundant given another of them.
+    fn extreme_levels(
+        &self,
+        matches: fn(LevelStatus) -> bool,
+        is_redundant: fn(Level, Level) -> bool,
+    ) -> Vec<Level> {
+        let mut all = Level::ALL.to_vec();
+        all.retain(|&level| matches(self.status(level)));
+        let is_extreme = |&a: &Level| !all.iter().any(|&b| a != b && is_redundant(a, b));
+        all.iter().copied().filter(is_extreme).collect()
     }
 }
 
@@ -122,7 +114,7 @@ impl Facts {
             let forbids = |kind| weakest_violated_in(kind, data).contains(&level);
             let violated = self.violated.contains(&level)
                 || statuses.iter().any(is_violated)
-                || counts.iter().any(|(kind, _)| forbids(*kind));
+                || counts.keys().any(|kind| forbids(*kind));
             let status = if violated {
                 LevelStatus::Violated
             } else if self.complete && self.holds(level, analysis) {

@@ -4,7 +4,7 @@ use hashbrown::HashSet;
 
 use super::anomaly::{AnomalyKind, Evidence, Findings};
 use super::table::lists::NO_POSITION;
-use super::table::{OpKind, Status, Table};
+use super::table::{OpKind, Table};
 use super::writers::Writers;
 use crate::budget::{BudgetTracker, Exhausted};
 use crate::parallel::in_parallel;
@@ -106,9 +106,6 @@ impl ListChecker<'_> {
 
     fn check_txn(&self, txn: u32, findings: &mut Findings) {
         self.check_own_order(txn, findings);
-        if self.table.status(txn) != Status::Committed {
-            return;
-        }
         for (at, op) in self.table.ops(txn).iter().enumerate() {
             if op.kind != OpKind::Read {
                 continue;
@@ -128,13 +125,7 @@ impl ListChecker<'_> {
                 self.add_read(AnomalyKind::G1b, txn, Some(version), findings);
             }
             if let Some(other) = self.contradicts(txn, at) {
-                findings.add(AnomalyKind::of_contradiction(at, other), || {
-                    Evidence::Internal {
-                        txn,
-                        op: at as u32,
-                        other: other as u32,
-                    }
-                });
+                findings.add_contradiction(txn, at, other);
             }
         }
     }

@@ -103,7 +103,7 @@ fn find_in_registers(
     for txn in committed(table) {
         budget.check_round(txn)?;
         for &op in table.ops(txn) {
-            let version = op.written().unwrap_or_else(|| table.version_read(op));
+            let version = table.version(op);
             first_seen[version as usize] = table.completed(txn).min(first_seen[version as usize]);
             if op.written().is_none() {
                 last_reads[op.key as usize] = Some((table.invoked(txn), version));
@@ -164,18 +164,16 @@ fn count_lost(
     for txn in committed(table) {
         budget.check_round(txn)?;
         let completed = table.completed(txn);
-        for version in table.written(txn) {
-            if !is_lost(txn, version) {
-                continue;
-            }
-            let first = lost.filter(|first| table.completed(first.txn) <= completed);
-            let first = first.unwrap_or(LostWrites {
+        for version in table.written(txn).filter(|&it| is_lost(txn, it)) {
+            let lost = lost.get_or_insert(LostWrites {
                 count: 0,
                 version,
                 txn,
             });
-            let count = lost.map_or(0, |lost| lost.count) + 1;
-            lost = Some(LostWrites { count, ..first });
+            lost.count += 1;
+            if completed < table.completed(lost.txn) {
+                (lost.version, lost.txn) = (version, txn);
+            }
         }
     }
     Ok(lost)

@@ -214,12 +214,7 @@ impl Minimizer<'_> {
                 };
                 let is_known = steps.iter().any(|it| (it.from, it.to) == (from, to));
                 if from != to && !is_known {
-                    let dependency = Dependency::Wr { version };
-                    steps.push(Step {
-                        from,
-                        to,
-                        dependency,
-                    });
+                    steps.push(Step::new(from, to, Dependency::Wr { version }));
                 }
             }
         }
@@ -244,11 +239,7 @@ impl Minimizer<'_> {
                 let is_between =
                     |it: &CoreTxn| order(from, it).is_some() && order(it, to).is_some();
                 if !txns.iter().any(is_between) {
-                    steps.push(Step {
-                        from: from.txn,
-                        to: to.txn,
-                        dependency,
-                    });
+                    steps.push(Step::new(from.txn, to.txn, dependency));
                 }
             }
         }

@@ -22,7 +22,7 @@ use super::graph::{EdgeKind, EdgeKinds, Graph};
 use super::level::Level;
 use super::rows::{Pairs, Rows};
 use super::rw_register;
-use super::table::{Data, Status, Table};
+use super::table::{Data, Table};
 use super::version_order::{VersionOrder, VersionedHistory};
 use super::writers::Writers;
 use crate::budget::{BudgetTracker, Exhausted, Meter};
@@ -78,13 +78,9 @@ pub(crate) fn search(
     }
     let scope;
     let problem = if let Some(lists) = lists {
-        let ListGraph {
-            order,
-            graph,
-            components,
-        } = lists;
+        let (graph, components) = (lists.graph, lists.components);
         scope = Scope::new(components.split_in_order(graph, kinds, budget)?);
-        let history = VersionedHistory::new(table, writers, order);
+        let history = VersionedHistory::new(table, writers, lists.order);
         Problem::new(history, graph, &scope, level, kinds, budget)?
     } else {
         let Some((order, graph)) = infer(table, writers, kinds, budget)? else {
@@ -144,12 +140,9 @@ impl<'a> Problem<'a> {
         kinds: EdgeKinds,
         budget: &BudgetTracker,
     ) -> Result<Option<Self>, Exhausted> {
+        let is_serial = level.implies(Level::Serializable);
         let points = Points {
-            per_txn: if level.implies(Level::Serializable) {
-                PointsPerTxn::One
-            } else {
-                PointsPerTxn::StartAndCommit
-            },
+            per_txn: if is_serial { 1 } else { 2 },
             txns: graph.txns,
             scope,
         };
@@ -239,18 +232,11 @@ impl Scope {
     }
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum PointsPerTxn {
-    /// For serializability. The point has the number of its node.
-    One,
-    /// For snapshot isolation. Node `n` has the points `2n` and `2n + 1`.
-    StartAndCommit,
-}
-
 /// Maps the nodes of the dependency graph to points.
 #[derive(Clone, Copy)]
 struct Points<'a> {
-    per_txn: PointsPerTxn,
+    /// 1 for serializability, where start and commit are the same point; 2 for snapshot isolation.
+    per_txn: u32,
     /// Nodes below this are transactions.
     txns: u32,
     scope: &'a Scope,
@@ -258,40 +244,25 @@ struct Points<'a> {
 
 impl Points<'_> {
     fn count(self) -> usize {
-        match self.per_txn {
-            PointsPerTxn::One => self.scope.nodes.len(),
-            PointsPerTxn::StartAndCommit => 2 * self.scope.nodes.len(),
-        }
+        self.per_txn as usize * self.scope.nodes.len()
     }
 
-    fn number(self, node: u32) -> u32 {
-        self.scope.numbers[node as usize]
+    fn start(self, node: u32) -> u32 {
+        self.per_txn * self.scope.numbers[node as usize]
     }
 
-    /// The number of the node that has a point.
-    fn number_of_point(self, point: u32) -> u32 {
-        match self.per_txn {
-            PointsPerTxn::One => point,
-            PointsPerTxn::StartAndCommit => point / 2,
-        }
+    fn commit(self, node: u32) -> u32 {
+        self.start(node) + self.per_txn - 1
     }
 
     /// The edge for "`a` commits before `b` starts".
     fn before(self, a: u32, b: u32) -> Edge {
-        let (a, b) = (self.number(a), self.number(b));
-        match self.per_txn {
-            PointsPerTxn::One => (a, b),
-            PointsPerTxn::StartAndCommit => (2 * a + 1, 2 * b),
-        }
+        (self.commit(a), self.start(b))
     }
 
     /// The edge for "`a` starts before `b` commits".
     fn anti_dependency(self, a: u32, b: u32) -> Edge {
-        let (a, b) = (self.number(a), self.number(b));
-        match self.per_txn {
-            PointsPerTxn::One => (a, b),
-            PointsPerTxn::StartAndCommit => (2 * a, 2 * b + 1),
-        }
+        (self.start(a), self.commit(b))
     }
 
     /// The edges for those of a graph that are of these kinds and within the components.
@@ -302,7 +273,7 @@ impl Points<'_> {
         budget: &BudgetTracker,
     ) -> Result<Pairs, Exhausted> {
         let is_whole_graph = self.scope.nodes.len() == graph.len();
-        let snapshots = self.per_txn == PointsPerTxn::StartAndCommit;
+        let snapshots = self.per_txn == 2;
         let expected = match (is_whole_graph, snapshots) {
             (false, _) => 0, // few
             (true, false) => graph.edge_count(),
@@ -310,9 +281,10 @@ impl Points<'_> {
         };
         budget.check_memory(expected * size_of::<Edge>())?;
         let mut edges = Pairs::with_capacity(expected);
-        for (number, &node) in (0..).zip(&self.scope.nodes) {
+        for &node in &self.scope.nodes {
+            let (start, commit) = (self.start(node), self.commit(node));
             if snapshots && node < self.txns {
-                edges.push((2 * number, 2 * number + 1));
+                edges.push((start, commit));
             }
             for (kind, to) in graph.edges(node) {
                 if !kinds.contains(kind) || !self.scope.components.same(node, to) {
@@ -321,8 +293,7 @@ impl Points<'_> {
                 match kind {
                     EdgeKind::Rw => edges.push(self.anti_dependency(node, to)),
                     EdgeKind::Relay if snapshots => {
-                        let to = self.number(to);
-                        edges.extend([(2 * number, 2 * to), (2 * number + 1, 2 * to + 1)]);
+                        edges.extend([(start, self.start(to)), (commit, self.commit(to))]);
                     }
                     _ => edges.push(self.before(node, to)),
                 }
@@ -336,7 +307,7 @@ impl Points<'_> {
         let Scope {
             components, nodes, ..
         } = self.scope;
-        let node_of = |point: u32| nodes[self.number_of_point(point) as usize];
+        let node_of = |point: u32| nodes[(point / self.per_txn) as usize];
         let mut by_component: Vec<Vec<u32>> = vec![Vec::new(); components.members.len()];
         for &point in found {
             let component = components.component(node_of(point));
@@ -358,12 +329,11 @@ impl Points<'_> {
                 if !took_effect(txn) {
                     continue;
                 }
-                match self.per_txn {
-                    PointsPerTxn::One => events.extend([Event::Start(txn), Event::Commit(txn)]),
-                    PointsPerTxn::StartAndCommit if point % 2 == 0 => {
-                        events.push(Event::Start(txn));
-                    }
-                    PointsPerTxn::StartAndCommit => events.push(Event::Commit(txn)),
+                if point == self.start(txn) {
+                    events.push(Event::Start(txn));
+                }
+                if point == self.commit(txn) {
+                    events.push(Event::Commit(txn));
                 }
             }
         }
@@ -542,7 +512,7 @@ fn last_writes(history: VersionedHistory, scope: &Scope) -> (Vec<Write>, Pairs) 
     for (number, write) in (0..).zip(&writes) {
         by_version[write.version as usize] = number;
     }
-    for txn in txns().filter(|&txn| table.status(txn) == Status::Committed) {
+    for txn in txns() {
         for op in table.reads(txn) {
             let number = by_version[table.version_read(op) as usize];
             if let Some(write) = writes.get_mut(number as usize) {

@@ -9,8 +9,8 @@ use super::certificate::Event;
 use super::evaluate::Goal;
 use super::explain::{explain, explain_core, explain_lost};
 use super::level::{Level, weakest_violated};
-use super::lost_writes;
 use super::level_status::{Analysis, LevelStatus, weakest_violated_in};
+use super::lost_writes;
 use super::minimize::{Core, minimize};
 use super::table::load::load;
 use super::table::{Data, NEVER, Table};
@@ -146,10 +146,10 @@ impl Reporter<'_> {
         let counts = &analysis.findings.counts;
         let by_level = Level::ALL.into_iter().flat_map(|level| {
             let is_of_level = move |kind| weakest_violated(kind).first() == Some(&level);
-            counts.iter().filter(move |(kind, _)| is_of_level(*kind))
+            counts.iter().filter(move |(kind, _)| is_of_level(**kind))
         });
         let mut anomalies = Vec::new();
-        for &(kind, count) in by_level {
+        for (&kind, &count) in by_level {
             let examples = analysis.findings.examples.iter();
             let examples = examples.filter(|anomaly| anomaly.kind == kind);
             let size = |anomaly: &&Anomaly| anomaly.evidence.transactions().len();
@@ -217,7 +217,7 @@ impl Reporter<'_> {
             let is_late = matches!(kind, AnomalyKind::Cycle(_, ExtraOrder::Realtime));
             is_late || kind == AnomalyKind::IncompatibleOrder
         };
-        let mut kinds = analysis.findings.counts.iter().map(|(kind, _)| *kind);
+        let mut kinds = analysis.findings.counts.keys().copied();
         let has_times = !self.history.is_without_real_time();
         if self.table.data() != Data::Lists || !has_times || !kinds.any(is_sign) {
             return;

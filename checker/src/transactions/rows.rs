@@ -69,22 +69,13 @@ impl Rows {
 
     /// The items of a row.
     pub(crate) fn row(&self, row: u32) -> &[u32] {
-        let (start, end) = self.span(row);
+        let (start, end) = (self.starts[row as usize], self.starts[row as usize + 1]);
         &self.items[start as usize..end as usize]
     }
 
     /// True if any row has more than one item.
     pub(crate) fn branches(&self) -> bool {
         self.starts.windows(2).any(|pair| pair[1] - pair[0] > 1)
-    }
-
-    /// The positions of a row's items, for [`Rows::item`].
-    pub(crate) fn span(&self, row: u32) -> (u32, u32) {
-        (self.starts[row as usize], self.starts[row as usize + 1])
-    }
-
-    pub(crate) fn item(&self, at: u32) -> u32 {
-        self.items[at as usize]
     }
 
     /// Bytes of memory held.

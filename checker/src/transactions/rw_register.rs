@@ -13,7 +13,7 @@ use rayon::slice::ParallelSliceMut;
 use super::anomaly::{AnomalyKind, Evidence, Findings};
 use super::graph::components::{COMPONENT_BYTES, Components};
 use super::rows::{Pairs, Rows};
-use super::table::{MicroOp, NEVER, OpKind, Status, Table};
+use super::table::{MicroOp, NEVER, OpKind, Table};
 use super::writers::Writers;
 use crate::budget::{BudgetTracker, Exhausted};
 use crate::options::Assume;
@@ -94,9 +94,8 @@ fn order_by_txn(
         let Some(earlier) = earlier.find(|earlier| earlier.key == op.key) else {
             continue;
         };
-        let is_known = earlier.kind == OpKind::Write || table.status(txn) == Status::Committed;
-        let before = observed(table, *earlier);
-        if !is_known || table.is_initial(before) || before == version {
+        let before = table.version(*earlier);
+        if table.is_initial(before) || before == version {
             continue;
         }
         if writers.effective_writer(before).is_some() {
@@ -109,11 +108,6 @@ fn order_by_txn(
             });
         }
     }
-}
-
-/// The version that a micro-operation read or wrote.
-fn observed(table: &Table, op: MicroOp) -> u32 {
-    op.written().unwrap_or_else(|| table.version_read(op))
 }
 
 /// The key and the version of the micro-operation at `at`, if it shows the state of the register
@@ -277,9 +271,6 @@ pub(crate) fn find_local_anomalies(
 ) -> Result<(), Exhausted> {
     for txn in table.txns() {
         budget.check_round(txn)?;
-        if table.status(txn) != Status::Committed {
-            continue;
-        }
         let ops = table.ops(txn);
         for (at, op) in ops.iter().enumerate() {
             if op.kind != OpKind::Read {
@@ -304,13 +295,7 @@ pub(crate) fn find_local_anomalies(
                 });
             }
             if let Some(other) = contradicts(table, ops, at) {
-                findings.add(AnomalyKind::of_contradiction(at, other), || {
-                    Evidence::Internal {
-                        txn,
-                        op: at as u32,
-                        other: other as u32,
-                    }
-                });
+                findings.add_contradiction(txn, at, other);
             }
         }
     }
@@ -325,6 +310,6 @@ fn contradicts(table: &Table, ops: &[MicroOp], at: usize) -> Option<usize> {
     let mut later = (at + 1..ops.len()).filter(is_same_key);
     let read_ahead = later.find(|&later| ops[later].written() == Some(version));
     let previous = (0..at).rev().find(is_same_key);
-    let differs = |previous: &usize| observed(table, ops[*previous]) != version;
+    let differs = |previous: &usize| table.version(ops[*previous]) != version;
     read_ahead.or(previous.filter(differs))
 }

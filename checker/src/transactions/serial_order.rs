@@ -21,7 +21,7 @@ use super::certificate::{Event, Replay, serial};
 use super::graph::components::{Components, DepthFirstSearch, Edges};
 use super::level::Level;
 use super::rows::{Pairs, Rows};
-use super::table::{NEVER, Status, Table};
+use super::table::{NEVER, Table};
 use super::version_order::ListOrder;
 use super::writers::Writers;
 use crate::budget::{BudgetTracker, Exhausted};
@@ -164,7 +164,7 @@ pub(crate) fn readers(table: &Table, budget: &BudgetTracker) -> Result<Rows, Exh
 /// The versions that these transactions read, each with the reader.
 fn reads(table: &Table, txns: Range<u32>) -> Pairs {
     let mut pairs = Vec::with_capacity(2 * txns.len());
-    for txn in txns.filter(|&txn| table.status(txn) == Status::Committed) {
+    for txn in txns {
         for op in table.reads(txn) {
             let version = table.version_read(op);
             let is_own = || table.written(txn).any(|written| written == version);
@@ -203,10 +203,6 @@ const SOURCES_BEFORE_OPS: u32 = 2;
 
 impl Edges for Predecessors<'_> {
     type Cursor = Cursor;
-
-    fn start(&self, _: u32) -> Cursor {
-        Cursor::default()
-    }
 
     fn next(&self, node: u32, cursor: &mut Cursor, is_done: impl Fn(u32) -> bool) -> Option<u32> {
         let txns = self.table.len() as u32;

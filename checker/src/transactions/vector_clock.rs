@@ -12,7 +12,6 @@ use hashbrown::HashMap;
 
 use super::graph::components::Components;
 use super::graph::{EdgeKinds, Graph};
-use super::table::Status;
 use super::version_order::VersionedHistory;
 use crate::budget::{BudgetTracker, Exhausted};
 
@@ -225,9 +224,8 @@ impl<'a> Clocks<'a> {
 /// The other transactions whose writes a transaction read.
 fn writers_read_by(history: VersionedHistory<'_>, txn: u32) -> impl Iterator<Item = u32> + use<'_> {
     let VersionedHistory { table, writers, .. } = history;
-    let committed = table.status(txn) == Status::Committed;
-    let reads = table.reads(txn).filter(move |_| committed);
-    reads
+    table
+        .reads(txn)
         .filter_map(move |op| writers.effective_writer(table.version_read(op)))
         .filter(move |&writer| writer != txn)
 }

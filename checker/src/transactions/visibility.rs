@@ -251,11 +251,7 @@ impl Visibility<'_> {
                     older: constraint.visible,
                 }
             });
-            Step {
-                from,
-                to,
-                dependency,
-            }
+            Step::new(from, to, dependency)
         };
         txns.windows(2).map(step).collect()
     }
@@ -354,16 +350,11 @@ fn shortest_path(from: u32, to: u32, next: &dyn Fn(u32) -> Vec<u32>) -> Option<V
             }
             previous.insert(next, node);
             if next == to {
+                let back = |at: &u32| (*at != from).then(|| previous[at]);
                 let mut path = vec![to];
-                let mut at = to;
-                loop {
-                    at = previous[&at];
-                    path.push(at);
-                    if at == from {
-                        path.reverse();
-                        return Some(path);
-                    }
-                }
+                path.extend(std::iter::successors(Some(node), back));
+                path.reverse();
+                return Some(path);
             }
             queue.push_back(next);
         }

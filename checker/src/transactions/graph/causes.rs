@@ -12,12 +12,7 @@ impl VersionedHistory<'_> {
         let pairs = cycle.steps.iter().zip(next);
         let step = |(&(from, edge), &(to, _)): (&(u32, EdgeKind), &(u32, EdgeKind))| {
             let dependency = self.dependency(from, to, edge);
-            let dependency = dependency.expect("every edge has a cause");
-            Step {
-                from,
-                to,
-                dependency,
-            }
+            Step::new(from, to, dependency.expect("every edge has a cause"))
         };
         pairs.map(step).collect()
     }

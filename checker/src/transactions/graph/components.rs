@@ -26,11 +26,7 @@ impl Components {
         kinds: EdgeKinds,
         budget: &BudgetTracker,
     ) -> Result<Self, Exhausted> {
-        let edges = GraphEdges {
-            graph,
-            kinds,
-            within: None,
-        };
+        let edges = GraphEdges::new(graph, kinds, None);
         tarjan(graph.len(), &mut all_nodes(graph.len()), &edges, budget)
     }
 
@@ -73,11 +69,7 @@ impl Components {
         graph: &Graph,
         budget: &BudgetTracker,
     ) -> Result<Self, Exhausted> {
-        let edges = GraphEdges {
-            graph,
-            kinds: EdgeKinds::ALL,
-            within: None,
-        };
+        let edges = GraphEdges::new(graph, EdgeKinds::ALL, None);
         let components = tarjan(graph.len(), &mut self.nodes(), &edges, budget)?;
         Ok(Self {
             reverse_order: self.reverse_order,
@@ -92,11 +84,7 @@ impl Components {
         kinds: EdgeKinds,
         budget: &BudgetTracker,
     ) -> Result<Self, Exhausted> {
-        let edges = GraphEdges {
-            graph,
-            kinds,
-            within: Some(self),
-        };
+        let edges = GraphEdges::new(graph, kinds, Some(self));
         tarjan(graph.len(), &mut self.nodes(), &edges, budget)
     }
 
@@ -167,11 +155,8 @@ fn all_nodes(nodes: usize) -> impl Iterator<Item = u32> {
 
 /// The edges of a graph, as [`DepthFirstSearch`] needs them.
 pub(crate) trait Edges {
-    /// A position among the edges of a node.
-    type Cursor;
-
-    /// The position of a node's first edge.
-    fn start(&self, node: u32) -> Self::Cursor;
+    /// A position among the edges of a node. The default is the first edge.
+    type Cursor: Default;
 
     /// The target of the edge at the cursor, which moves on. Edges to nodes that are done may be
     /// left out.
@@ -186,15 +171,10 @@ pub(crate) trait Edges {
 impl Edges for Rows {
     type Cursor = u32;
 
-    fn start(&self, node: u32) -> u32 {
-        self.span(node).0
-    }
-
     fn next(&self, node: u32, at: &mut u32, _: impl Fn(u32) -> bool) -> Option<u32> {
-        (*at < self.span(node).1).then(|| {
-            *at += 1;
-            self.item(*at - 1)
-        })
+        let to = *self.row(node).get(*at as usize)?;
+        *at += 1;
+        Some(to)
     }
 }
 
@@ -205,17 +185,21 @@ struct GraphEdges<'a> {
     within: Option<&'a Components>,
 }
 
+impl<'a> GraphEdges<'a> {
+    fn new(graph: &'a Graph, kinds: EdgeKinds, within: Option<&'a Components>) -> Self {
+        Self {
+            graph,
+            kinds,
+            within,
+        }
+    }
+}
+
 impl Edges for GraphEdges<'_> {
     type Cursor = u32;
 
-    fn start(&self, node: u32) -> u32 {
-        self.graph.span(node).0
-    }
-
     fn next(&self, node: u32, at: &mut u32, _: impl Fn(u32) -> bool) -> Option<u32> {
-        let end = self.graph.span(node).1;
-        while *at < end {
-            let (kind, to) = self.graph.edge(*at);
+        for (kind, to) in self.graph.edges_after(node, *at) {
             *at += 1;
             if self.kinds.contains(kind) && self.within.is_none_or(|it| it.same(node, to)) {
                 return Some(to);
@@ -243,7 +227,7 @@ pub(crate) struct DepthFirstSearch<C> {
     path: Vec<(u32, u32, C)>,
 }
 
-impl<C> DepthFirstSearch<C> {
+impl<C: Default> DepthFirstSearch<C> {
     pub(crate) fn new(nodes: usize) -> Self {
         assert!(nodes < DONE as usize, "too many transactions");
         Self {
@@ -266,13 +250,13 @@ impl<C> DepthFirstSearch<C> {
         if self.low[root as usize] != UNVISITED {
             return Ok(());
         }
-        self.enter(root, edges, budget)?;
+        self.enter(root, budget)?;
         while let Some((node, number, cursor)) = self.path.last_mut() {
             let (node, number, low) = (*node, *number, &mut self.low);
             let is_done = |node: u32| low[node as usize] == DONE;
             if let Some(next) = edges.next(node, cursor, is_done) {
                 match low[next as usize] {
-                    UNVISITED => self.enter(next, edges, budget)?,
+                    UNVISITED => self.enter(next, budget)?,
                     DONE => {}
                     reached => low[node as usize] = low[node as usize].min(reached),
                 }
@@ -296,17 +280,12 @@ impl<C> DepthFirstSearch<C> {
         Ok(())
     }
 
-    fn enter(
-        &mut self,
-        node: u32,
-        edges: &impl Edges<Cursor = C>,
-        budget: &BudgetTracker,
-    ) -> Result<(), Exhausted> {
+    fn enter(&mut self, node: u32, budget: &BudgetTracker) -> Result<(), Exhausted> {
         self.counter += 1;
         budget.check_round(self.counter)?;
         self.low[node as usize] = self.counter;
         self.stack.push(node);
-        self.path.push((node, self.counter, edges.start(node)));
+        self.path.push((node, self.counter, C::default()));
         Ok(())
     }
 }
@@ -347,15 +326,9 @@ struct NonadjacentRw<'a> {
 impl Edges for NonadjacentRw<'_> {
     type Cursor = u32;
 
-    fn start(&self, state: u32) -> u32 {
-        self.graph.span(state / 2).0
-    }
-
     fn next(&self, state: u32, at: &mut u32, _: impl Fn(u32) -> bool) -> Option<u32> {
         let (node, after_rw) = (state / 2, state % 2 == 1);
-        let end = self.graph.span(node).1;
-        while *at < end {
-            let (kind, to) = self.graph.edge(*at);
+        for (kind, to) in self.graph.edges_after(node, *at) {
             *at += 1;
             if !self.components.same(node, to) {
                 continue;

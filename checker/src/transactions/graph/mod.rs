@@ -18,7 +18,7 @@ use hashbrown::HashMap;
 
 use crate::budget::{BudgetTracker, Exhausted};
 use crate::transactions::rows::Rows;
-use crate::transactions::table::{NEVER, Status};
+use crate::transactions::table::NEVER;
 use crate::transactions::version_order::VersionedHistory;
 use components::Components;
 
@@ -142,22 +142,18 @@ impl Graph {
         self.rows.item_count()
     }
 
-    /// The positions of a node's edges, for [`Graph::edge`].
-    pub(crate) fn span(&self, node: u32) -> (u32, u32) {
-        self.rows.span(node)
-    }
-
-    /// An edge's kind and target.
-    pub(crate) fn edge(&self, at: u32) -> (EdgeKind, u32) {
-        let packed = self.rows.item(at);
-        let kind = packed & ((1 << KIND_BITS) - 1);
-        (EdgeKind::ALL[kind as usize], packed >> KIND_BITS)
-    }
-
-    /// The edges out of a node.
+    /// The kind and target of each edge out of a node.
     pub(crate) fn edges(&self, node: u32) -> impl Iterator<Item = (EdgeKind, u32)> {
-        let (start, end) = self.span(node);
-        (start..end).map(|at| self.edge(at))
+        self.edges_after(node, 0)
+    }
+
+    /// Like [`Graph::edges`], without the first `skipped` edges.
+    fn edges_after(&self, node: u32, skipped: u32) -> impl Iterator<Item = (EdgeKind, u32)> {
+        let edges = &self.rows.row(node)[skipped as usize..];
+        edges.iter().map(|&packed| {
+            let kind = packed & ((1 << KIND_BITS) - 1);
+            (EdgeKind::ALL[kind as usize], packed >> KIND_BITS)
+        })
     }
 
     /// The targets of a node's edges of these kinds.
@@ -228,11 +224,10 @@ impl Builder<'_> {
 
     fn add_data_edges(&mut self, txn: u32) {
         let VersionedHistory { table, writers, .. } = self.history;
-        let committed = table.status(txn) == Status::Committed;
         for op in table.ops(txn) {
             if let Some(version) = op.written() {
                 self.add_edges_to_next(txn, version, EdgeKind::Ww);
-            } else if committed {
+            } else {
                 let version = table.version_read(*op);
                 if writers.effective_writer(version) == Some(txn) {
                     continue; // implied by the edges of the write

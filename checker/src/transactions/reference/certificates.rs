@@ -71,8 +71,8 @@ impl<'a> Run<'a> {
         let Some((_, since)) = started else {
             return false;
         };
-        let writes = |txn: usize, key| !self.reference.txns[txn].writes(key).is_empty();
-        let clash = |&other: &usize| (0..KEYS).any(|key| writes(txn, key) && writes(other, key));
+        let txns = self.reference.txns;
+        let clash = |&other: &usize| txns[txn].conflicts_with(&txns[other]);
         let clashes = self.committed[since..].iter().any(clash);
         let again = self.committed.contains(&txn);
         for (key, list) in self.state.iter_mut().enumerate() {

@@ -63,20 +63,18 @@ fn dependencies(
 fn shapes(txns: usize, edges: &[(usize, usize, char)]) -> Vec<(Shape, usize)> {
     fn walk(
         edges: &[(usize, usize, char)],
-        start: usize,
         path: &mut Vec<usize>,
         kinds: &mut String,
         found: &mut BTreeSet<(Shape, usize)>,
     ) {
-        let at = *path.last().unwrap();
-        for &(from, to, kind) in edges.iter().filter(|(from, ..)| *from == at) {
-            debug_assert_eq!(from, at);
+        let (start, at) = (path[0], *path.last().unwrap());
+        for &(_, to, kind) in edges.iter().filter(|(from, ..)| *from == at) {
             kinds.push(kind);
             if to == start {
                 found.insert((shape(kinds), path.len()));
             } else if to > start && !path.contains(&to) {
                 path.push(to);
-                walk(edges, start, path, kinds, found);
+                walk(edges, path, kinds, found);
                 path.pop();
             }
             kinds.pop();
@@ -84,20 +82,10 @@ fn shapes(txns: usize, edges: &[(usize, usize, char)]) -> Vec<(Shape, usize)> {
     }
     let mut found = BTreeSet::new();
     for start in 0..txns {
-        walk(
-            edges,
-            start,
-            &mut vec![start],
-            &mut String::new(),
-            &mut found,
-        );
+        walk(edges, &mut vec![start], &mut String::new(), &mut found);
     }
-    let mut shortest: Vec<(Shape, usize)> = Vec::new();
-    for (shape, length) in found {
-        if shortest.last().is_none_or(|(other, _)| *other != shape) {
-            shortest.push((shape, length));
-        }
-    }
+    let mut shortest: Vec<(Shape, usize)> = found.into_iter().collect();
+    shortest.dedup_by_key(|(shape, _)| *shape);
     shortest
 }
 

@@ -105,10 +105,7 @@ impl Reference<'_> {
     /// Tries all interleavings of starts and commits under snapshot isolation.
     fn snapshots(&self, constraints: Constraints) -> bool {
         self.choices().iter().any(|all| {
-            let mut run = Run {
-                started: Vec::new(),
-                committed: Vec::new(),
-            };
+            let mut run = Run::default();
             self.snapshots_from(all, &mut run, &vec![Vec::new(); KEYS], constraints)
         })
     }
@@ -143,12 +140,7 @@ impl Reference<'_> {
                 Some(_) if run.committed.contains(&txn) => {}
                 Some(at) => {
                     let since = &run.committed[run.started[at].1..];
-                    let clash = |&other: &usize| {
-                        (0..KEYS).any(|key| {
-                            !self.txns[txn].writes(key).is_empty()
-                                && !self.txns[other].writes(key).is_empty()
-                        })
-                    };
+                    let clash = |&other: &usize| self.txns[txn].conflicts_with(&self.txns[other]);
                     if since.iter().any(clash) {
                         continue;
                     }
@@ -272,10 +264,8 @@ impl Reference<'_> {
         let mut past = vec![vec![false; n]; n];
         for &a in order {
             for &b in order {
-                let both = |key| {
-                    !self.txns[a].writes(key).is_empty() && !self.txns[b].writes(key).is_empty()
-                };
-                past[a][b] = (position(a) < position(b) && (0..KEYS).any(both))
+                let conflict = self.txns[a].conflicts_with(&self.txns[b]);
+                past[a][b] = (position(a) < position(b) && conflict)
                     || reads[b].iter().any(|(.., writer)| *writer == Some(a));
             }
         }
@@ -356,6 +346,7 @@ fn close(past: &mut [Vec<bool>]) {
     }
 }
 
+#[derive(Default)]
 struct Run {
     /// Each transaction with the number of commits before its start.
     started: Vec<(usize, usize)>,

@@ -28,7 +28,7 @@ use random::{Txn, history, show, table};
 
 /// True if there are anomalies of single reads. The definitions of some levels do not cover them.
 fn has_local_anomaly(analysis: &Analysis) -> bool {
-    analysis.findings.counts.iter().any(|(kind, _)| {
+    analysis.findings.counts.keys().any(|kind| {
         matches!(
             kind,
             AnomalyKind::G1a

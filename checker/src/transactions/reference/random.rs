@@ -40,6 +40,11 @@ impl Txn {
         self.ops.iter().filter_map(value).collect()
     }
 
+    /// True if both transactions write the same key.
+    pub(super) fn conflicts_with(&self, other: &Txn) -> bool {
+        (0..KEYS).any(|key| !self.writes(key).is_empty() && !other.writes(key).is_empty())
+    }
+
     pub(super) fn text(&self, data: Data) -> String {
         let op = |op: &Op| match (op, data) {
             (Op::Write(key, value), Data::Lists) => format!(r#"["append",{key},{value}]"#),
@@ -59,17 +64,8 @@ impl Txn {
 
 pub(super) fn show(txns: &[Txn]) -> String {
     let line = |txn: &Txn| {
-        let Txn {
-            process,
-            status,
-            invoked,
-            completed,
-            ..
-        } = txn;
-        format!(
-            "p{process} {invoked}..{completed:?} {status:?} {}\n",
-            txn.text(Data::Lists)
-        )
+        let (rows, text) = (Some(txn.invoked)..txn.completed, txn.text(Data::Lists));
+        format!("p{} {rows:?} {:?} {text}\n", txn.process, txn.status)
     };
     txns.iter().map(line).collect()
 }

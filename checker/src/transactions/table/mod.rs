@@ -92,7 +92,7 @@ impl MicroOp {
     }
 }
 
-/// The transactions of a history, in order of invocation.
+/// The transactions of a history, in order of invocation. Only committed ones have reads.
 #[derive(Debug)]
 pub(crate) struct Table {
     data: Data,
@@ -130,6 +130,7 @@ impl Table {
     ) -> Result<(), Malformed> {
         let ops_start = self.ops.len();
         for op in ops {
+            debug_assert!(op.kind == OpKind::Write || header.status == Status::Committed);
             let key = self.keys.intern(0, op.key);
             let value = match (op.kind, op.value) {
                 (OpKind::Read, None) if self.data == Data::Lists => 0,
@@ -265,6 +266,11 @@ impl Table {
             Data::Registers => op.value,
             Data::Lists => self.list(op).last().copied().unwrap_or_else(initial),
         }
+    }
+
+    /// The version that a micro-operation read or wrote.
+    pub(crate) fn version(&self, op: MicroOp) -> u32 {
+        op.written().unwrap_or_else(|| self.version_read(op))
     }
 
     /// The list that a read returned.
