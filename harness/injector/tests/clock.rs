@@ -5,8 +5,7 @@
 
 mod injector;
 
-use std::io::{BufRead, BufReader, Write};
-use std::process::Stdio;
+use std::io::Write;
 
 use injector::{Injector, Process};
 use libc::{CLOCK_MONOTONIC, CLOCK_REALTIME};
@@ -48,23 +47,14 @@ struct Python(Process);
 
 impl Python {
     fn start(injector: &Injector) -> Python {
-        let mut command = injector.command(&["exec", "python3", "-c", PYTHON]);
-        Python(Process(
-            command
-                .stdin(Stdio::piped())
-                .stdout(Stdio::piped())
-                .spawn()
-                .unwrap(),
-        ))
+        let command = injector.command(&["exec", "python3", "-c", PYTHON]);
+        Python(Process::piped(command))
     }
 
     fn eval(&mut self, expression: &str) -> f64 {
         let Process(child) = &mut self.0;
         writeln!(child.stdin.as_mut().unwrap(), "{expression}").unwrap();
-        let line = BufReader::new(child.stdout.as_mut().unwrap())
-            .lines()
-            .next();
-        line.expect("Python answers").unwrap().parse().unwrap()
+        self.0.read_line().parse().unwrap()
     }
 
     #[track_caller]
@@ -124,7 +114,7 @@ fn a_jump_reaches_a_statically_linked_go_program() {
     let source =
         r#"package main; import ("fmt"; "time"); func main() { fmt.Print(time.Now().UnixNano()) }"#;
     std::fs::write(injector.top.path().join("now.go"), source).unwrap();
-    injector::succeed(&mut injector.shell("CGO_ENABLED=0 GOCACHE=$PWD/cache go build now.go"));
+    injector.run("CGO_ENABLED=0 GOCACHE=$PWD/cache go build now.go");
     injector.add("1", &json!({"clock": {"jump_ms": 3_600_000}}));
     let before = real(CLOCK_REALTIME);
     let seen = injector.ask(&["exec", "./now"]).parse::<f64>().unwrap() / 1e9 - 3600.0;

@@ -7,7 +7,7 @@ use std::io::{ErrorKind, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::time::Duration;
 
-use injector::{Injector, Process, succeed, wait_until};
+use injector::{Injector, Process, wait_until};
 use serde_json::json;
 
 #[test]
@@ -75,7 +75,7 @@ folder = os.open(\"data\", 0)
 os.listdir(folder)
 os.mkdir(\"data/new\")
 assert \"new\" in os.listdir(folder)'";
-    succeed(&mut disk.shell(script));
+    disk.run(script);
 }
 
 #[test]
@@ -135,13 +135,10 @@ exit(ctypes.CDLL(None).fsync(os.open(\"data\", 0)))'";
             "1",
             &json!({"disk": {"stall_fsync": Duration::from_secs(600)}}),
         );
-        disk.add(
-            "2",
-            &json!({"trigger": {"source": "fsync", "pattern": "", "freeze": false}}),
-        );
+        disk.add_trigger("2", "fsync", "", false);
         let mut syncing = daemon(&disk, sync);
         disk.ask(&["wait", "2", "120000"]);
-        succeed(&mut disk.shell(&format!("kill -{signal} {}", syncing.0.id())));
+        disk.run(&format!("kill -{signal} {}", syncing.0.id()));
         if signal == "USR1" {
             assert_eq!(syncing.0.try_wait().unwrap(), None);
             disk.ask(&["remove", "1"]);
@@ -156,15 +153,12 @@ fn a_trigger_holds_an_fsync_back_for_a_power_cut() {
     let Some(disk) = Injector::start() else {
         return;
     };
-    disk.add(
-        "1",
-        &json!({"trigger": {"source": "fsync", "pattern": "/b$", "freeze": true}}),
-    );
+    disk.add_trigger("1", "fsync", "/b$", true);
     let syncing = daemon(&disk, "cd data; echo a >a; echo b >b; exec sync a b");
     assert!(disk.ask(&["wait", "1", "120000"]).ends_with("/b\""));
     drop(syncing);
     disk.ask(&["cut-power", "lost", "1"]);
-    assert_eq!(succeed(&mut disk.shell("cat data/a data/b")), "a");
+    assert_eq!(disk.run("cat data/a data/b"), "a");
 }
 
 #[test]
@@ -172,10 +166,7 @@ fn a_new_log_line_freezes_the_daemon() {
     let Some(disk) = Injector::start() else {
         return;
     };
-    disk.add(
-        "1",
-        &json!({"trigger": {"source": "log", "pattern": "old|term \\d", "freeze": true}}),
-    );
+    disk.add_trigger("1", "log", "old|term \\d", true);
     let logging = daemon(
         &disk,
         "printf 'other\\nterm' >>log; echo ' 7' >>log; exec sleep 600",

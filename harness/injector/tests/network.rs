@@ -2,17 +2,16 @@
 
 mod injector;
 
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream, UdpSocket};
-use std::process::Stdio;
 
-use injector::{Injector, Process, succeed, wait_until};
+use injector::{Injector, Process, wait_until};
 use serde_json::json;
 
 /// Returns both ends of a relayed connection from 127.0.0.1 to 127.0.0.2.
 fn connect(injector: &Injector) -> (TcpStream, TcpStream) {
     let redirect = "iptables -t nat -A OUTPUT -p tcp -d 127.0.0.2 -m mark ! --mark 0x7a12 -j REDIRECT --to-ports 7719";
-    succeed(&mut injector.shell(redirect));
+    injector.run(redirect);
     let listener = TcpListener::bind("127.0.0.2:0").unwrap();
     let client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
     (client, listener.accept().unwrap().0)
@@ -60,10 +59,7 @@ fn held_messages_arrive_in_order_after_their_sender_has_gone() {
     };
     let (mut client, server) = connect(&injector);
     add_rule(&injector, "hold");
-    injector.add(
-        "2",
-        &json!({"trigger": {"source": "message", "pattern": "b", "freeze": false}}),
-    );
+    injector.add_trigger("2", "message", "b", false);
     client.write_all(ABC).unwrap();
     drop(client);
     assert_ne!(injector.ask(&["wait", "2", "120000"]), "");
@@ -77,17 +73,10 @@ fn packets_are_duplicated_and_corrupted() {
     let Some(injector) = Injector::start() else {
         return;
     };
-    succeed(
-        &mut injector
-            .shell("iptables -A OUTPUT -p udp -m mark ! --mark 0x7a11 -j NFQUEUE --queue-num 1"),
-    );
+    injector.run("iptables -A OUTPUT -p udp -m mark ! --mark 0x7a11 -j NFQUEUE --queue-num 1");
     let start = |effect| {
-        let mut engine = injector.command(&["packets", "1", effect, "100%"]);
-        let mut engine = Process(engine.stdout(Stdio::piped()).spawn().unwrap());
-        let ready = BufReader::new(engine.0.stdout.as_mut().unwrap())
-            .lines()
-            .next();
-        assert_eq!(ready.unwrap().unwrap(), "ready");
+        let mut engine = Process::piped(injector.command(&["packets", "1", effect, "100%"]));
+        assert_eq!(engine.read_line(), "ready");
         engine
     };
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
@@ -107,6 +96,8 @@ fn packets_are_duplicated_and_corrupted() {
     wait_until("the kernel finds a wrong checksum", || {
         send();
         assert!(socket.recv(&mut [0; 40]).is_err());
-        succeed(&mut injector.shell("nstat -as UdpInCsumErrors")).contains("UdpInCsumErrors")
+        injector
+            .run("nstat -as UdpInCsumErrors")
+            .contains("UdpInCsumErrors")
     });
 }

@@ -6,7 +6,7 @@ use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use injector::{Injector, succeed};
+use injector::Injector;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
@@ -93,10 +93,8 @@ fn lost_writes_are_those_that_ext4_loses() {
     }
     // A copy of a mounted image has only what has reached the device.
     let cut = "cp image copy; umount ext4; mount -o loop copy ext4";
-    let ext4 = survivors(&disk.top.path().join("ext4"), || {
-        succeed(&mut disk.shell(cut))
-    });
-    succeed(&mut disk.shell("umount ext4"));
+    let ext4 = survivors(&disk.top.path().join("ext4"), || disk.run(cut));
+    disk.run("umount ext4");
     let ours = survivors(&disk.path(""), || disk.ask(&["cut-power", "lost", "1"]));
     let mut equal = 0;
     for (seed, ((versions, ours), (_, ext4))) in ours.iter().zip(&ext4).enumerate() {
@@ -124,11 +122,9 @@ fn all_ways_to_sync_a_file_count() {
         echo kept >appended; echo 1234 >mapped; sync appended mapped; echo lost >>appended
         python3 -c 'import mmap, os
 m = mmap.mmap(os.open(\"mapped\", os.O_RDWR), 0); m[:4] = b\"kept\"; m.flush(); m[:4] = b\"lost\"'";
-    succeed(&mut disk.shell(write));
+    disk.run(write);
     disk.ask(&["cut-power", "lost", "1"]);
-    let read = succeed(
-        &mut disk.shell("cd data; echo more >>appended; cat dsync replaced mapped appended"),
-    );
+    let read = disk.run("cd data; echo more >>appended; cat dsync replaced mapped appended");
     assert_eq!(read, "kept\nkept\nkept\nkept\nmore");
 }
 
@@ -141,8 +137,8 @@ fn a_strict_power_cut_keeps_only_the_names_in_synced_folders() {
         echo 1 >removed; echo 2 >replaced; sync removed replaced .
         rm removed; echo 3 >new; sync new; mv new replaced; ln replaced link
         mkdir folder; echo 4 >folder/file; sync folder/file folder";
-    succeed(&mut disk.shell(write));
+    disk.run(write);
     disk.ask(&["cut-power", "lost", "1", "posix"]);
-    let read = succeed(&mut disk.shell("cd data; test ! -e folder; ls; cat removed replaced"));
+    let read = disk.run("cd data; test ! -e folder; ls; cat removed replaced");
     assert_eq!(read, "removed\nreplaced\n1\n2");
 }

@@ -6,7 +6,6 @@
 use std::collections::HashMap;
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
-use std::io::Error;
 use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::sync::Arc;
@@ -17,7 +16,7 @@ use fuser::{
 };
 use ordeal_injector::Call;
 use parking_lot::{Mutex, MutexGuard};
-use rustix::fs::{AtFlags, Mode, OFlags, Stat, Timespec, UTIME_NOW, UTIME_OMIT};
+use rustix::fs::{AtFlags, Gid, Mode, OFlags, Stat, Timespec, UTIME_NOW, UTIME_OMIT, Uid};
 
 use super::gate::{Execute, Gate};
 use super::names::{Change, Entry, NameLog};
@@ -28,7 +27,7 @@ use super::undo::UndoLog;
 pub(super) const CACHE_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// The inode number of the mount's root.
-pub(super) const TOP: u64 = 1;
+pub(super) const ROOT: u64 = 1;
 
 #[derive(Clone)]
 pub(super) struct Disk {
@@ -37,7 +36,7 @@ pub(super) struct Disk {
     pub(super) names: Arc<Mutex<NameLog>>,
     pub(super) logs_names: bool,
     /// The root's inode number in the backing file system.
-    top: u64,
+    root: u64,
     pub(super) gate: Arc<Gate>,
 }
 
@@ -65,26 +64,22 @@ pub(super) type Result<T> = std::result::Result<T, Errno>;
 
 impl Disk {
     /// Opens the backing folder. Call this before mounting over it.
-    pub(super) fn over(
-        folder: &Path,
-        gate: Arc<Gate>,
-        logs_names: bool,
-    ) -> std::result::Result<Disk, Error> {
+    pub(super) fn over(folder: &Path, gate: Arc<Gate>, logs_names: bool) -> std::io::Result<Disk> {
         let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
-        let top = rustix::fs::open(folder, flags, Mode::empty())?;
-        let number = rustix::fs::fstat(&top)?.st_ino;
+        let root = rustix::fs::open(folder, flags, Mode::empty())?;
+        let number = rustix::fs::fstat(&root)?.st_ino;
         let known = Known {
-            file: Arc::new(top),
+            file: Arc::new(root),
             references: u64::MAX / 2,
         };
         let mut open = Open::default();
-        open.files.insert(TOP, known);
+        open.files.insert(ROOT, known);
         Ok(Disk {
             open: Arc::new(Mutex::new(open)),
             undo: Arc::default(),
             names: Arc::default(),
             logs_names,
-            top: number,
+            root: number,
             gate,
         })
     }
@@ -127,8 +122,8 @@ impl Disk {
             let seconds = Duration::new(seconds.unsigned_abs(), nanos as u32);
             UNIX_EPOCH.checked_add(seconds).unwrap_or(UNIX_EPOCH)
         };
-        let number = if stat.st_ino == self.top {
-            TOP
+        let number = if stat.st_ino == self.root {
+            ROOT
         } else {
             stat.st_ino
         };
@@ -203,7 +198,7 @@ impl Disk {
     /// Opens the content of a known file.
     pub(super) fn open_content(&self, number: INodeNo, flags: i32) -> Result<File> {
         let path = path(&*self.file(number)?);
-        let file = rustix::fs::open(path, flags_below(flags), Mode::empty()).map_err(errno)?;
+        let file = rustix::fs::open(path, backing_flags(flags), Mode::empty()).map_err(errno)?;
         Ok(File::from(file))
     }
 
@@ -240,7 +235,7 @@ impl Disk {
 
 /// The flags for opening a backing file. The kernel has followed links and says where to write. It
 /// sends truncation and the fsync of synchronous writes as calls of their own.
-pub(super) fn flags_below(flags: i32) -> OFlags {
+pub(super) fn backing_flags(flags: i32) -> OFlags {
     let handled = OFlags::NOFOLLOW | OFlags::APPEND | OFlags::DIRECT | OFlags::SYNC | OFlags::TRUNC;
     (OFlags::from_bits_retain(flags as u32) - handled) | OFlags::CLOEXEC
 }
@@ -253,14 +248,8 @@ pub(super) fn errno(error: rustix::io::Errno) -> Errno {
     Errno::from_i32(error.raw_os_error())
 }
 
-pub(super) fn ids(
-    uid: Option<u32>,
-    gid: Option<u32>,
-) -> (Option<rustix::fs::Uid>, Option<rustix::fs::Gid>) {
-    (
-        uid.map(rustix::fs::Uid::from_raw),
-        gid.map(rustix::fs::Gid::from_raw),
-    )
+pub(super) fn ids(uid: Option<u32>, gid: Option<u32>) -> (Option<Uid>, Option<Gid>) {
+    (uid.map(Uid::from_raw), gid.map(Gid::from_raw))
 }
 
 pub(super) fn kind(kind: rustix::fs::FileType) -> FileType {
@@ -281,10 +270,7 @@ pub(super) fn timespec(time: Option<TimeOrNow>) -> Timespec {
         Some(TimeOrNow::Now) => (0, UTIME_NOW),
         Some(TimeOrNow::SpecificTime(time)) => {
             let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
-            (
-                since.as_secs().cast_signed(),
-                i64::from(since.subsec_nanos()),
-            )
+            (since.as_secs().cast_signed(), since.subsec_nanos().into())
         }
     };
     Timespec {

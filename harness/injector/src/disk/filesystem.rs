@@ -17,7 +17,7 @@ use ordeal_injector::Call;
 use rustix::fs::{AtFlags, CWD, Dir, FallocateFlags, Mode, OFlags, RenameFlags, Timestamps};
 
 use super::files::{
-    CACHE_TIMEOUT, Disk, Handle, Result, TOP, answer, errno, flags_below, ids, kind, stat_at,
+    CACHE_TIMEOUT, Disk, Handle, ROOT, Result, answer, backing_flags, errno, ids, kind, stat_at,
     timespec,
 };
 use super::gate::Execute;
@@ -135,12 +135,10 @@ impl Filesystem for Disk {
         let created = self.file(parent).and_then(|folder| {
             let kind = rustix::fs::FileType::from_raw_mode(mode);
             let mode = Mode::from_raw_mode(mode);
-            rustix::fs::mknodat(&*folder, name, kind, mode, device.into()).map_err(errno)
+            rustix::fs::mknodat(&*folder, name, kind, mode, device.into()).map_err(errno)?;
+            self.find_new(parent, name, owner)
         });
-        answer_entry(
-            reply,
-            created.and_then(|()| self.find_new(parent, name, owner)),
-        );
+        answer_entry(reply, created);
     }
 
     fn mkdir(
@@ -154,12 +152,10 @@ impl Filesystem for Disk {
         reply: ReplyEntry,
     ) {
         let created = self.file(parent).and_then(|folder| {
-            rustix::fs::mkdirat(&*folder, name, Mode::from_raw_mode(mode)).map_err(errno)
+            rustix::fs::mkdirat(&*folder, name, Mode::from_raw_mode(mode)).map_err(errno)?;
+            self.find_new(parent, name, owner)
         });
-        answer_entry(
-            reply,
-            created.and_then(|()| self.find_new(parent, name, owner)),
-        );
+        answer_entry(reply, created);
     }
 
     fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
@@ -192,13 +188,11 @@ impl Filesystem for Disk {
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        let created = self
-            .file(parent)
-            .and_then(|folder| rustix::fs::symlinkat(target, &*folder, name).map_err(errno));
-        answer_entry(
-            reply,
-            created.and_then(|()| self.find_new(parent, name, owner)),
-        );
+        let created = self.file(parent).and_then(|folder| {
+            rustix::fs::symlinkat(target, &*folder, name).map_err(errno)?;
+            self.find_new(parent, name, owner)
+        });
+        answer_entry(reply, created);
     }
 
     fn rename(
@@ -279,7 +273,7 @@ impl Filesystem for Disk {
     ) {
         let create = || -> Result<(FileAttr, File)> {
             let folder = self.file(parent)?;
-            let flags = flags_below(flags) | OFlags::CREATE;
+            let flags = backing_flags(flags) | OFlags::CREATE;
             let mode = Mode::from_raw_mode(mode);
             let file = rustix::fs::openat(&*folder, name, flags, mode).map_err(errno)?;
             Ok((self.find_new(parent, name, owner)?, File::from(file)))
@@ -476,8 +470,8 @@ impl Filesystem for Disk {
     }
 
     fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
-        let top = self.file(INodeNo(TOP));
-        let stat = top.and_then(|top| rustix::fs::fstatvfs(&*top).map_err(errno));
+        let root = self.file(INodeNo(ROOT));
+        let stat = root.and_then(|root| rustix::fs::fstatvfs(&*root).map_err(errno));
         match stat {
             Ok(stat) => {
                 let free = if self.gate.rules.any(|rule| rule.full) {

@@ -2,8 +2,6 @@
 
 use std::time::{Duration, Instant};
 
-use rand::RngExt;
-
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct Shape {
     delay: Duration,
@@ -67,11 +65,7 @@ impl Shape {
         if self.delay.is_zero() || rand::random::<f64>() < self.reorder {
             return due;
         }
-        let deviation = if self.jitter.is_zero() {
-            Duration::ZERO
-        } else {
-            rand::rng().random_range(Duration::ZERO..self.jitter * 2)
-        };
+        let deviation = self.jitter.mul_f64(2.0 * rand::random::<f64>());
         due + (self.delay + deviation).saturating_sub(self.jitter)
     }
 }

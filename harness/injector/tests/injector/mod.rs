@@ -2,9 +2,9 @@
 
 #![allow(dead_code, reason = "each test file uses only part of this module")]
 
-use std::io::Write;
+use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
+use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use nix::sched::{CloneFlags, unshare};
@@ -13,6 +13,19 @@ use tempfile::TempDir;
 
 /// A process that is killed when the test ends.
 pub(crate) struct Process(pub(crate) Child);
+
+impl Process {
+    /// Starts a command with pipes for its input and output.
+    pub(crate) fn piped(mut command: Command) -> Process {
+        command.stdin(Stdio::piped()).stdout(Stdio::piped());
+        Process(command.spawn().unwrap())
+    }
+
+    pub(crate) fn read_line(&mut self) -> String {
+        let mut lines = BufReader::new(self.0.stdout.as_mut().unwrap()).lines();
+        lines.next().expect("the process answers").unwrap()
+    }
+}
 
 impl Drop for Process {
     fn drop(&mut self) {
@@ -46,7 +59,7 @@ pub(crate) fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
     }
 }
 
-pub(crate) fn succeed(command: &mut Command) -> String {
+fn succeed(command: &mut Command) -> String {
     let output = command.output().unwrap();
     assert!(output.status.success(), "{command:?}: {output:?}");
     String::from_utf8(output.stdout).unwrap().trim().to_owned()
@@ -113,6 +126,16 @@ impl Injector {
 
     pub(crate) fn add(&self, id: &str, rule: &Value) {
         self.ask(&["add", id, &rule.to_string()]);
+    }
+
+    pub(crate) fn add_trigger(&self, id: &str, source: &str, pattern: &str, freeze: bool) {
+        let trigger = json!({"source": source, "pattern": pattern, "freeze": freeze});
+        self.add(id, &json!({"trigger": trigger}));
+    }
+
+    /// Runs a script that must succeed, and returns its output.
+    pub(crate) fn run(&self, script: &str) -> String {
+        succeed(&mut self.shell(script))
     }
 
     pub(crate) fn shell(&self, script: &str) -> Command {
