@@ -6,7 +6,7 @@ use http::Request;
 use serde_json::json;
 use tokio::net::TcpStream;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, assert_fails};
 
 const MIB: usize = 1 << 20;
 
@@ -26,15 +26,8 @@ async fn a_transaction_that_reads_too_much_is_refused_without_effect() {
     let mut ops = vec![json!({"f": "w", "key": "w", "value": 1})];
     ops.resize(1000, json!({"f": "r", "key": "large/0"}));
     for id in 1..=3 {
-        let (status, body) = cluster
-            .send(id, "POST", "/txn", Some(json!({"ops": ops})))
-            .await;
-        let error = &body["error"];
-        assert_eq!(
-            (status, &error["code"], &error["definite"]),
-            (409, &json!("transaction_too_large"), &json!(true)),
-            "{error}"
-        );
+        let answer = cluster.post(id, "/txn", json!({"ops": ops})).await;
+        assert_fails(&answer, 409, "transaction_too_large");
         assert_eq!(cluster.get(id, "w").await, None);
     }
     assert_eq!(cluster.leader().await, leader);
@@ -94,14 +87,12 @@ async fn errors_do_not_quote_large_values() {
     put_large_values(&cluster, 1).await;
     let cas = json!({"expect": 1, "value": 2});
     for id in 1..=3 {
-        let (status, body) = cluster
-            .send(id, "POST", "/kv/large%2F0/cas", Some(cas.clone()))
-            .await;
+        let (status, body) = cluster.post(id, "/kv/large%2F0/cas", cas.clone()).await;
         let actual = body["error"]["actual"].as_str().map(str::len);
         assert_eq!((status, actual), (409, None));
     }
     let unknown_field = json!({"x".repeat(MIB / 2): 1});
-    let (status, body) = cluster.send(1, "POST", "/txn", Some(unknown_field)).await;
+    let (status, body) = cluster.post(1, "/txn", unknown_field).await;
     assert_eq!(status, 400);
     assert!(body.to_string().len() < 2_000);
 }

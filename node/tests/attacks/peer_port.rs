@@ -49,7 +49,7 @@ async fn a_peer_without_the_secret_is_rejected() {
     std::fs::set_permissions(&file, Permissions::from_mode(0o600)).unwrap();
     let cluster = Cluster::start(3, &["--secret-file", file.to_str().unwrap()]).await;
     works(&cluster, 1).await;
-    let term = async || cluster.send(1, "GET", "/status", None).await.1["term"].clone();
+    let term = async || cluster.status(1).await["term"].clone();
     let before = term().await;
     for id in 1..=3 {
         let address = &cluster.node(id).peer;
@@ -86,8 +86,7 @@ async fn the_highest_term_does_not_stop_elections() {
         }
     }
     works(&cluster, 2).await;
-    (1..=3).for_each(|id| cluster.kill(id));
-    (1..=3).for_each(|id| cluster.start_node(id));
+    cluster.crash_and_restart_all();
     works(&cluster, 3).await;
 }
 
@@ -105,7 +104,7 @@ async fn forged_entries_are_not_written() {
             .await;
     }
     works(&cluster, 2).await;
-    let status = cluster.send(1, "GET", "/status", None).await.1;
+    let status = cluster.status(1).await;
     let voters = &status["groups"][0]["configuration"]["voters"];
     assert_eq!(voters, &json!([1, 2, 3]));
 }

@@ -60,7 +60,7 @@ async fn requests_in_progress_are_not_closed_to_make_room() {
     let leader = cluster.leader().await;
     let followers = (1..=3).filter(|id| *id != leader);
     followers.for_each(|id| cluster.freeze(id));
-    let write = cluster.send(leader, "PUT", "/kv/k", Some(json!(1)));
+    let write = cluster.put_once(leader, "k", json!(1));
     let attack = open_unfinished(&cluster, leader, 100);
     let ((status, body), _attackers) = tokio::join!(write, attack);
     assert_eq!((status, &body["error"]["code"]), (504, &json!("timeout")));

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::cluster::{Cluster, eventually};
+use crate::cluster::{Cluster, assert_fails, eventually};
 
 #[tokio::test]
 async fn the_status_contains_all_fields() {
@@ -70,8 +70,8 @@ async fn a_node_without_a_leader_is_healthy_but_not_ready() {
         .wait_for_status(1, "no leader", |status| status["leader"].is_null())
         .await;
     assert_eq!(cluster.send(1, "GET", "/health", None).await.0, 200);
-    let (status, body) = cluster.send(1, "GET", "/ready", None).await;
-    assert_eq!((status, &body["error"]["code"]), (503, &json!("not_ready")));
+    let answer = cluster.send(1, "GET", "/ready", None).await;
+    assert_fails(&answer, 503, "not_ready");
 }
 
 #[tokio::test]
@@ -82,14 +82,11 @@ async fn admin_requests_require_the_token() {
     let cluster = Cluster::start(1, &["--admin-token-file", file.to_str().unwrap()]).await;
     let bearer = |token: &str| [("authorization", format!("Bearer {token}"))];
     for headers in [&[][..], &bearer("hunter"), &bearer("hunter22")] {
-        let (status, body) = cluster
+        let answer = cluster
             .try_send(1, "POST", "/snapshot", Some(json!({})), headers)
             .await
             .unwrap();
-        assert_eq!(
-            (status, &body["error"]["code"]),
-            (401, &json!("unauthorized"))
-        );
+        assert_fails(&answer, 401, "unauthorized");
     }
     let answer = cluster
         .try_send(1, "POST", "/snapshot", Some(json!({})), &bearer("hunter2"))

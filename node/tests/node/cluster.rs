@@ -67,21 +67,14 @@ pub(crate) type Answer = (u16, Json);
 impl Cluster {
     /// Starts nodes and waits until they are ready.
     pub(crate) async fn start(count: u64, flags: &[&str]) -> Cluster {
-        let cluster = Cluster::start_without_waiting(count, flags);
+        let mut cluster = Cluster::new(count, flags);
+        (1..=count).for_each(|id| cluster.start_node(id));
         for id in 1..=count {
             eventually("the node is ready", async || {
                 let (status, _) = cluster.try_send(id, "GET", "/ready", None, &[]).await?;
                 (status == 200).then_some(())
             })
             .await;
-        }
-        cluster
-    }
-
-    pub(crate) fn start_without_waiting(count: u64, flags: &[&str]) -> Cluster {
-        let mut cluster = Cluster::new(count, flags);
-        for id in 1..=count {
-            cluster.start_node(id);
         }
         cluster
     }
@@ -292,6 +285,12 @@ impl Cluster {
         }
     }
 
+    pub(crate) fn crash_and_restart_all(&mut self) {
+        let count = self.nodes.len() as u64;
+        (1..=count).for_each(|id| self.kill(id));
+        (1..=count).for_each(|id| self.start_node(id));
+    }
+
     /// Suspends a node: its connections remain open, but it does not respond.
     pub(crate) fn freeze(&self, id: u64) {
         let child = self.node(id).child.as_ref().unwrap();
@@ -332,6 +331,19 @@ impl Cluster {
         body: Option<Json>,
     ) -> Answer {
         self.try_send(id, method, path, body, &[]).await.unwrap()
+    }
+
+    pub(crate) async fn post(&self, id: u64, path: &str, body: Json) -> Answer {
+        self.send(id, "POST", path, Some(body)).await
+    }
+
+    pub(crate) async fn put_once(&self, id: u64, key: &str, value: Json) -> Answer {
+        let path = format!("/kv/{key}");
+        self.send(id, "PUT", &path, Some(value)).await
+    }
+
+    pub(crate) async fn status(&self, id: u64) -> Json {
+        self.send(id, "GET", "/status", None).await.1
     }
 
     /// Returns `None` if the node cannot be reached.
@@ -422,7 +434,7 @@ impl Cluster {
         .await
     }
 
-    /// Waits until a node's status fulfils a condition.
+    /// Waits until a node's status meets a condition.
     pub(crate) async fn wait_for_status(
         &self,
         id: u64,
@@ -434,6 +446,26 @@ impl Cluster {
             condition(&status).then_some(status)
         })
         .await
+    }
+
+    pub(crate) async fn wait_for_voters(&self, id: u64, voters: &[u64]) {
+        let what = format!("voters {voters:?}");
+        let holds = |it: &Json| it["groups"][0]["configuration"]["voters"] == json!(voters);
+        self.wait_for_status(id, &what, holds).await;
+    }
+
+    pub(crate) async fn wait_for_wiped(&self, id: u64, wiped: bool) {
+        let what = format!("wiped is {wiped}");
+        let holds = |it: &Json| it["groups"][0]["wiped"] == wiped;
+        self.wait_for_status(id, &what, holds).await;
+    }
+
+    pub(crate) async fn wait_for_log(&self, id: u64, text: &str) {
+        eventually(text, async || self.log(id).contains(text).then_some(())).await;
+    }
+
+    pub(crate) async fn wait_for_registration(&self, id: u64) {
+        self.wait_for_log(id, "data directory registered").await;
     }
 
     /// The node as a new member in a membership change.
@@ -463,6 +495,14 @@ fn with_own_disk(disk: &Disk, folder: &Path) -> Command {
     command.args(["--mount", "sh", "-c", &script, "sh"]);
     command.arg(folder);
     command
+}
+
+/// Asserts that the answer is a definite error with this status and code.
+#[track_caller]
+pub(crate) fn assert_fails((found, body): &Answer, status: u16, code: &str) {
+    assert_eq!(*found, status, "{body}");
+    assert_eq!(body["error"]["code"], code, "{body}");
+    assert_eq!(body["error"]["definite"], true, "{body}");
 }
 
 /// Calls `ask` repeatedly until it returns a value.

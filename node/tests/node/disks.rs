@@ -4,7 +4,7 @@ use std::io::Write;
 
 use serde_json::json;
 
-use crate::cluster::{Cluster, eventually};
+use crate::cluster::{Cluster, assert_fails, eventually};
 
 #[tokio::test]
 async fn a_full_disk_rejects_writes_definitely_until_there_is_space() {
@@ -16,20 +16,14 @@ async fn a_full_disk_rejects_writes_definitely_until_there_is_space() {
     cluster.use_small_disks("24m");
     cluster.start_node(1);
     cluster.leader().await;
-    let (status, body) = eventually("a write is rejected", async || {
+    let answer = eventually("a write is rejected", async || {
         let answer = cluster
             .try_send(1, "PUT", "/kv/k", Some(json!(1)), &[])
             .await?;
         (answer.0 != 200).then_some(answer)
     })
     .await;
-    let error = &body["error"];
-    assert_eq!(
-        (status, &error["code"]),
-        (503, &json!("disk_full")),
-        "{body}"
-    );
-    assert_eq!(error["definite"], true);
+    assert_fails(&answer, 503, "disk_full");
     assert!(cluster.log(1).contains("the disk is full"));
     cluster.resize_disk(1, "100m");
     cluster.put(1, "k", json!(2)).await;

@@ -13,9 +13,7 @@ async fn a_request_to_a_frozen_leader_fails_when_another_node_leads() {
     let follower = leader % 3 + 1;
     cluster.put(follower, "k", json!("old")).await;
     cluster.freeze(leader);
-    let (status, body) = cluster
-        .send(follower, "PUT", "/kv/k", Some(json!("new")))
-        .await;
+    let (status, body) = cluster.put_once(follower, "k", json!("new")).await;
     assert_eq!(
         (status, &body["error"]["definite"]),
         (504, &json!(false)),
@@ -49,8 +47,6 @@ async fn a_request_that_was_not_sent_to_a_dead_leader_is_sent_to_the_next() {
         (disconnects(&cluster) > before).then_some(())
     })
     .await;
-    let (status, body) = cluster
-        .send(follower, "PUT", "/kv/k", Some(json!("new")))
-        .await;
+    let (status, body) = cluster.put_once(follower, "k", json!("new")).await;
     assert_eq!(status, 200, "{body}");
 }

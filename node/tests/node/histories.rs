@@ -4,11 +4,10 @@ use std::os::unix::fs::FileExt;
 
 use serde_json::{Value as Json, json};
 
-use crate::cluster::{Cluster, eventually};
+use crate::cluster::{Cluster, assert_fails, eventually};
 
 async fn lineage(cluster: &Cluster, id: u64) -> Json {
-    let status = cluster.send(id, "GET", "/status", None).await.1;
-    status["lineage"].clone()
+    cluster.status(id).await["lineage"].clone()
 }
 
 #[tokio::test]
@@ -37,10 +36,8 @@ async fn a_recovered_node_and_the_others_form_two_clusters_until_the_others_join
     assert_eq!(cluster.get(1, "k").await, Some(json!("new")));
     assert_eq!(cluster.get(3, "k").await, Some(json!("old")));
     let change = json!({"changes": [{"join": cluster.member(2)}]});
-    let (status, answer) = cluster
-        .send(1, "POST", "/members", Some(change.clone()))
-        .await;
-    assert_eq!((status, &answer["error"]["code"]), (409, &json!("refused")));
+    let answer = cluster.post(1, "/members", change.clone()).await;
+    assert_fails(&answer, 409, "refused");
 
     // Node 2 gives up its old data, and joins node 1 although node 3 still knows it.
     cluster.kill(2);
@@ -58,11 +55,7 @@ async fn a_recovered_node_and_the_others_form_two_clusters_until_the_others_join
         (answer.0 == 200).then_some(())
     })
     .await;
-    cluster
-        .wait_for_status(1, "node 2 is a voter", |status| {
-            status["groups"][0]["configuration"]["voters"] == json!([1, 2])
-        })
-        .await;
+    cluster.wait_for_voters(1, &[1, 2]).await;
     assert_eq!(lineage(&cluster, 2).await, lineage(&cluster, 1).await);
     assert_eq!(cluster.get(2, "k").await, Some(json!("new")));
     // It votes: node 1 cannot commit anything alone.
@@ -83,10 +76,7 @@ async fn empty_nodes_do_not_bootstrap_a_second_cluster_after_a_recovery() {
         cluster.start_node(id);
     }
     for id in 2..=3 {
-        eventually("the node waits to be added", async || {
-            cluster.log(id).contains("add it with").then_some(())
-        })
-        .await;
+        cluster.wait_for_log(id, "add it with").await;
     }
     assert_eq!(lineage(&cluster, 2).await, Json::Null);
 }
@@ -129,7 +119,7 @@ async fn entries_that_a_follower_lost_in_a_power_failure_are_sent_again() {
     }
     let leader = cluster.leader().await;
     let [follower, other] = [1 + leader % 3, 1 + (leader + 1) % 3];
-    let status = cluster.send(leader, "GET", "/status", None).await.1;
+    let status = cluster.status(leader).await;
     let has_all = |it: &Json| it["commit"].as_u64() >= status["commit"].as_u64();
     cluster
         .wait_for_status(follower, "all entries", has_all)
@@ -152,11 +142,9 @@ async fn a_flipped_bit_in_the_last_write_is_reported_and_the_node_rebuilt_with_o
     let mut cluster = Cluster::start(3, &[]).await;
     cluster.put(1, "k", json!(1)).await;
     // Registered with the cluster, so that nothing is written after the next write.
-    eventually("all nodes are registered", async || {
-        let registered = |id| cluster.log(id).contains("data directory registered");
-        (1..=3).all(registered).then_some(())
-    })
-    .await;
+    for id in 1..=3 {
+        cluster.wait_for_registration(id).await;
+    }
     cluster.put(1, "k", json!("acknowledged")).await;
     assert_eq!(cluster.get(3, "k").await, Some(json!("acknowledged")));
     cluster.kill(3);
@@ -170,9 +158,8 @@ async fn a_flipped_bit_in_the_last_write_is_reported_and_the_node_rebuilt_with_o
     assert!(!changed && text.contains("--yes"), "{text}");
     assert!(cluster.maintain("rebuild", 3, &["--yes"]).0);
     cluster.start_node(3);
-    let has_a_vote = |status: &Json| status["groups"][0]["wiped"] == false;
     assert_eq!(cluster.get(3, "k").await, Some(json!("acknowledged")));
-    cluster.wait_for_status(3, "a vote", has_a_vote).await;
+    cluster.wait_for_wiped(3, false).await;
     let other = 1 + cluster.leader().await % 2;
     cluster.kill(other);
     cluster.put(3, "k", json!("with node 3's vote")).await;

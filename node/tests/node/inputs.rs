@@ -4,85 +4,44 @@ use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use serde_json::{Value as Json, json};
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, assert_fails};
 
 #[tokio::test]
 async fn each_invalid_request_gets_its_error() {
     let cluster = Cluster::start(1, &["--body-bytes-max", "1000"]).await;
-    let long = "k".repeat(5000);
+    let long = format!("/kv/{}", "k".repeat(5000));
     let large = json!("v".repeat(2000));
     let cases = [
-        ("GET", "/nowhere".to_owned(), None, 404, "no_such_path"),
-        ("PATCH", "/kv/k".into(), None, 405, "method_not_allowed"),
-        ("GET", "/kv/".into(), None, 400, "bad_request"),
-        ("GET", format!("/kv/{long}"), None, 400, "bad_request"),
-        ("GET", "/kv/%ff".into(), None, 400, "bad_request"),
-        ("GET", "/kv/k?read=soon".into(), None, 400, "bad_request"),
-        ("GET", "/kv?limit=many".into(), None, 400, "bad_request"),
-        ("PUT", "/kv/k".into(), Some(large), 413, "too_large"),
-        (
-            "POST",
-            "/kv/k/cas".into(),
-            Some(json!({"value": 1})),
-            400,
-            "bad_request",
-        ),
-        ("POST", "/kv/k".into(), Some(json!({})), 400, "bad_request"),
-        (
-            "POST",
-            "/txn".into(),
-            Some(json!({"ops": []})),
-            400,
-            "bad_request",
-        ),
-        (
-            "POST",
-            "/txn".into(),
-            Some(json!({"ops": [{"f": "x", "key": "k"}]})),
-            400,
-            "bad_request",
-        ),
-        (
-            "POST",
-            "/lease/l/acquire".into(),
-            Some(json!({"owner": "a"})),
-            400,
-            "bad_request",
-        ),
-        (
-            "POST",
-            "/lease/l/steal".into(),
-            Some(json!({"owner": "a"})),
-            400,
-            "bad_request",
-        ),
-        (
-            "POST",
-            "/members".into(),
-            Some(json!({"changes": [{"add": 1}]})),
-            400,
-            "bad_request",
-        ),
-        (
-            "POST",
-            "/transfer".into(),
-            Some(json!({"to": 1, "group": 7})),
-            400,
-            "bad_request",
-        ),
+        ("GET", "/nowhere", None, 404, "no_such_path"),
+        ("PATCH", "/kv/k", None, 405, "method_not_allowed"),
+        ("PUT", "/kv/k", Some(large), 413, "too_large"),
     ];
     for (method, path, body, status, code) in cases {
-        let answer = cluster.send(1, method, &path, body).await;
-        assert_eq!(
-            (answer.0, &answer.1["error"]["code"]),
-            (status, &json!(code)),
-            "{method} {path}"
-        );
-        assert_eq!(
-            answer.1["error"]["definite"],
-            json!(true),
-            "{method} {path}"
-        );
+        assert_fails(&cluster.send(1, method, path, body).await, status, code);
+    }
+    for path in [
+        "/kv/",
+        &long,
+        "/kv/%ff",
+        "/kv/k?read=soon",
+        "/kv?limit=many",
+    ] {
+        println!("GET {path}");
+        let answer = cluster.send(1, "GET", path, None).await;
+        assert_fails(&answer, 400, "bad_request");
+    }
+    for (path, body) in [
+        ("/kv/k/cas", json!({"value": 1})),
+        ("/kv/k", json!({})),
+        ("/txn", json!({"ops": []})),
+        ("/txn", json!({"ops": [{"f": "x", "key": "k"}]})),
+        ("/lease/l/acquire", json!({"owner": "a"})),
+        ("/lease/l/steal", json!({"owner": "a"})),
+        ("/members", json!({"changes": [{"add": 1}]})),
+        ("/transfer", json!({"to": 1, "group": 7})),
+    ] {
+        println!("POST {path} {body}");
+        assert_fails(&cluster.post(1, path, body).await, 400, "bad_request");
     }
     let headers = [("ordeal-session", "1".to_owned())];
     let answer = cluster

@@ -17,7 +17,7 @@ async fn requests_beyond_the_queue_limit_are_rejected_definitely() {
     (1..=3)
         .filter(|id| *id != leader)
         .for_each(|id| cluster.freeze(id));
-    let writes = (0..12).map(|_| cluster.send(leader, "PUT", "/kv/k", Some(json!(1))));
+    let writes = (0..12).map(|_| cluster.put_once(leader, "k", json!(1)));
     let answers = join_all(writes).await;
     let count = |status, code: &str, definite| {
         let same = |(found, body): &&(u16, Json)| {

@@ -2,7 +2,7 @@
 
 use serde_json::{Value as Json, json};
 
-use crate::cluster::{Cluster, eventually};
+use crate::cluster::{Cluster, assert_fails, eventually};
 
 async fn change(cluster: &Cluster, changes: Json) {
     change_as(cluster, json!({"changes": changes})).await;
@@ -30,8 +30,13 @@ async fn change_as(cluster: &Cluster, body: Json) {
     .await;
 }
 
-fn voters(status: &Json) -> Json {
-    status["groups"][0]["configuration"]["voters"].clone()
+/// Retries a leadership transfer, which may fail on a busy machine.
+async fn transfer(cluster: &Cluster, id: u64, body: Json) {
+    eventually("leadership is transferred", async || {
+        let (status, _) = cluster.post(id, "/transfer", body.clone()).await;
+        (status == 200).then_some(())
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -48,17 +53,9 @@ async fn a_learner_is_promoted_demoted_and_removed() {
         .await;
     assert_eq!(cluster.get(4, "a").await, Some(json!(1)));
     change(&cluster, json!([{"promote": 4}])).await;
-    cluster
-        .wait_for_status(1, "node 4 is a voter", |status| {
-            voters(status) == json!([1, 2, 3, 4])
-        })
-        .await;
+    cluster.wait_for_voters(1, &[1, 2, 3, 4]).await;
     change(&cluster, json!([{"demote": 4}])).await;
-    cluster
-        .wait_for_status(1, "node 4 is not a voter", |status| {
-            voters(status) == json!([1, 2, 3])
-        })
-        .await;
+    cluster.wait_for_voters(1, &[1, 2, 3]).await;
     change(&cluster, json!([{"remove": 4}])).await;
     cluster
         .wait_for_status(1, "node 4 is removed", |status| {
@@ -81,13 +78,7 @@ async fn several_voters_are_replaced_in_one_change() {
         {"remove": leaving[0]}, {"remove": leaving[1]},
     ]);
     change(&cluster, changes).await;
-    let mut wanted = vec![leader, 4, 5];
-    wanted.sort_unstable();
-    cluster
-        .wait_for_status(4, "the new voters", |status| {
-            voters(status) == json!(wanted)
-        })
-        .await;
+    cluster.wait_for_voters(4, &[leader, 4, 5]).await;
     for id in leaving {
         cluster.kill(id);
     }
@@ -100,25 +91,15 @@ async fn leadership_is_transferred_on_request() {
     let cluster = Cluster::start(3, &[]).await;
     cluster.put(1, "a", json!(1)).await;
     let to = cluster.leader().await % 3 + 1;
-    let transfer = |to| cluster.send(1, "POST", "/transfer", Some(json!({"to": to})));
-    // The transfer may fail on a busy machine.
-    eventually("leadership is transferred", async || {
-        (transfer(to).await.0 == 200).then_some(())
-    })
-    .await;
+    transfer(&cluster, 1, json!({"to": to})).await;
     cluster
         .wait_for_status(1, "the new leader is known", |status| {
             status["leader"] == to
         })
         .await;
-    let (_, (status, body)) = cluster
-        .with_stable_leader(async |_| transfer(9).await)
-        .await;
-    assert_eq!(
-        (status, &body["error"]["definite"]),
-        (409, &json!(true)),
-        "{body}"
-    );
+    let to_non_member = async |_| cluster.post(1, "/transfer", json!({"to": 9})).await;
+    let (_, answer) = cluster.with_stable_leader(to_non_member).await;
+    assert_fails(&answer, 409, "refused");
 }
 
 #[tokio::test]
@@ -127,18 +108,11 @@ async fn a_node_that_lost_its_disk_does_not_vote_until_it_is_readmitted() {
     cluster.put(1, "a", json!(1)).await;
     let leader = cluster.leader().await;
     let lost = leader % 3 + 1;
-    eventually("its data directory is registered", async || {
-        let log = cluster.log(lost);
-        log.contains("data directory registered").then_some(())
-    })
-    .await;
+    cluster.wait_for_registration(lost).await;
     cluster.kill(lost);
     std::fs::remove_dir_all(&cluster.node(lost).data).unwrap();
     cluster.start_node(lost);
-    let wiped = |wanted: bool| move |status: &Json| status["groups"][0]["wiped"] == wanted;
-    cluster
-        .wait_for_status(lost, "it is wiped", wiped(true))
-        .await;
+    cluster.wait_for_wiped(lost, true).await;
     assert_eq!(
         cluster.get(lost, "a").await,
         Some(json!(1)),
@@ -156,9 +130,7 @@ async fn a_node_that_lost_its_disk_does_not_vote_until_it_is_readmitted() {
     }
     cluster.start_node(leader);
     change(&cluster, json!([{"readmit": lost}])).await;
-    cluster
-        .wait_for_status(lost, "it votes again", wiped(false))
-        .await;
+    cluster.wait_for_wiped(lost, false).await;
     cluster.kill(leader);
     cluster.put(other, "a", json!(3)).await;
     assert_eq!(cluster.get(lost, "a").await, Some(json!(3)));
@@ -167,11 +139,7 @@ async fn a_node_that_lost_its_disk_does_not_vote_until_it_is_readmitted() {
 #[tokio::test]
 async fn a_joining_node_asks_a_peer_whether_it_lost_its_disk() {
     let mut cluster = Cluster::start(3, &[]).await;
-    eventually("its data directory is registered", async || {
-        let log = cluster.log(3);
-        log.contains("data directory registered").then_some(())
-    })
-    .await;
+    cluster.wait_for_registration(3).await;
     for id in 1..=3 {
         cluster.kill(id);
     }
@@ -182,8 +150,7 @@ async fn a_joining_node_asks_a_peer_whether_it_lost_its_disk() {
     // These answer before they have applied their logs.
     cluster.start_node(1);
     cluster.start_node(2);
-    let wiped = |status: &Json| status["groups"][0]["wiped"] == true;
-    cluster.wait_for_status(3, "it is wiped", wiped).await;
+    cluster.wait_for_wiped(3, true).await;
 }
 
 #[tokio::test]
@@ -198,13 +165,7 @@ async fn a_node_with_priority_never_leads_only_on_request() {
     let second = cluster.leader().await;
     assert_ne!(second, 1);
     cluster.put(1, "k", json!(1)).await;
-    // The transfer may fail if the disk is slow.
-    eventually("node 1 leads", async || {
-        let body = Some(json!({"to": 1}));
-        let answer = cluster.send(second, "POST", "/transfer", body).await;
-        (answer.0 == 200).then_some(())
-    })
-    .await;
+    transfer(&cluster, second, json!({"to": 1})).await;
 }
 
 #[tokio::test]
@@ -263,12 +224,7 @@ async fn group_leaders_are_balanced_over_the_nodes_with_the_highest_priority() {
             .await;
     }
     // A node with low priority hands over the groups that it was asked to lead.
-    eventually("node 3 leads a group", async || {
-        let body = Some(json!({"to": 3, "group": 5}));
-        let answer = cluster.send(1, "POST", "/transfer", body).await;
-        (answer.0 == 200).then_some(())
-    })
-    .await;
+    transfer(&cluster, 1, json!({"to": 3, "group": 5})).await;
     for (id, count) in [(3, 0), (1, 4), (2, 4)] {
         let what = format!("it leads {count} groups again");
         cluster.wait_for_status(id, &what, leads(count)).await;
@@ -322,11 +278,7 @@ async fn a_joining_node_becomes_a_voter_once_it_has_caught_up() {
     cluster.join(4);
     let member = cluster.member(4);
     change(&cluster, json!([{"join": member}])).await;
-    cluster
-        .wait_for_status(4, "node 4 is a voter", |status| {
-            voters(status) == json!([1, 2, 3, 4])
-        })
-        .await;
+    cluster.wait_for_voters(4, &[1, 2, 3, 4]).await;
     assert_eq!(cluster.get(4, "k7").await, Some(json!(7)));
     let (_, members) = cluster.send(1, "GET", "/members", None).await;
     let fourth = members["members"]

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::cluster::{Cluster, eventually};
+use crate::cluster::{Cluster, assert_fails, eventually};
 
 #[tokio::test]
 async fn every_node_accepts_writes_and_reads() {
@@ -61,7 +61,7 @@ async fn each_write_has_a_greater_index_and_revision() {
 #[tokio::test]
 async fn a_failed_compare_and_set_returns_the_actual_value() {
     let cluster = Cluster::start(1, &[]).await;
-    let cas = |body| cluster.send(1, "POST", "/kv/a%2Fb/cas", Some(body));
+    let cas = |body| cluster.post(1, "/kv/a%2Fb/cas", body);
     assert_eq!(cas(json!({"expect": null, "value": 1})).await.0, 200);
     let (status, body) = cas(json!({"expect": 2, "value": 3})).await;
     assert_eq!((status, &body["error"]["code"]), (409, &json!("mismatch")));
@@ -133,7 +133,7 @@ async fn a_transaction_is_atomic_within_a_group_and_rejected_across_groups() {
             {"f": "append", "key": keys[0], "value": 1},
             {"f": "r", "key": keys[1]},
         ]);
-        cluster.send(1, "POST", "/txn", Some(json!({"ops": ops})))
+        cluster.post(1, "/txn", json!({"ops": ops}))
     };
     let (status, body) = txn(["x", "x"]).await;
     assert_eq!(status, 200, "{body}");
@@ -159,21 +159,18 @@ async fn a_transaction_is_atomic_within_a_group_and_rejected_across_groups() {
 #[tokio::test]
 async fn a_lease_has_one_owner_and_its_token_increases() {
     let cluster = Cluster::start(1, &[]).await;
-    let call = |verb, body| cluster.send(1, "POST", verb, Some(body));
+    let call = |verb, body| cluster.post(1, verb, body);
     let (status, first) = call("/lease/l/acquire", json!({"owner": "a", "ttl_ms": 60000})).await;
     assert_eq!(status, 200);
-    let (status, held) = call("/lease/l/acquire", json!({"owner": "b", "ttl_ms": 60000})).await;
-    assert_eq!((status, &held["error"]["code"]), (409, &json!("held")));
+    let answer = call("/lease/l/acquire", json!({"owner": "b", "ttl_ms": 60000})).await;
+    assert_fails(&answer, 409, "held");
     let body = json!({"owner": "a", "token": first["token"]});
     assert_eq!(call("/lease/l/renew", body.clone()).await.0, 200);
     assert_eq!(call("/lease/l/release", body.clone()).await.0, 200);
     let (_, second) = call("/lease/l/acquire", json!({"owner": "b", "ttl_ms": 60000})).await;
     assert!(second["token"].as_u64() > first["token"].as_u64());
-    let (status, lost) = call("/lease/l/renew", body).await;
-    assert_eq!(
-        (status, &lost["error"]["code"]),
-        (409, &json!("lease_lost"))
-    );
+    let answer = call("/lease/l/renew", body).await;
+    assert_fails(&answer, 409, "lease_lost");
 }
 
 #[tokio::test]
@@ -193,15 +190,10 @@ async fn a_request_that_must_not_be_forwarded_gets_the_leaders_address() {
     };
     for method in ["PUT", "GET", "DELETE"] {
         let scenario = async |leader| ask(leader, method, "/kv/k").await;
-        let (leader, (status, body)) = cluster.with_stable_leader(scenario).await;
-        assert_eq!(
-            (status, &body["error"]["code"]),
-            (421, &json!("not_leader")),
-            "{method}"
-        );
-        assert_eq!(body["error"]["definite"], true);
-        assert_eq!(body["error"]["leader"]["id"], leader);
-        assert_eq!(body["error"]["leader"]["http"], cluster.node(leader).http);
+        let (leader, answer) = cluster.with_stable_leader(scenario).await;
+        assert_fails(&answer, 421, "not_leader");
+        let expected = json!({"id": leader, "http": cluster.node(leader).http});
+        assert_eq!(answer.1["error"]["leader"], expected, "{method}");
     }
     let read = async |leader| ask(leader, "GET", "/kv/k?read=follower").await;
     assert_eq!(
@@ -222,32 +214,20 @@ async fn without_a_quorum_reads_fail_definitely_and_writes_indefinitely() {
         cluster.kill(id);
     }
     // The leader does not know yet that it has lost its quorum.
-    let (status, body) = cluster
-        .send(leader, "PUT", "/kv/k", Some(json!("new")))
-        .await;
+    let (status, body) = cluster.put_once(leader, "k", json!("new")).await;
     assert_eq!(
         (status, &body["error"]["definite"]),
         (504, &json!(false)),
         "{body}"
     );
-    let (status, body) = cluster.send(leader, "GET", "/kv/k", None).await;
-    assert_eq!(
-        (status, &body["error"]["definite"]),
-        (503, &json!(true)),
-        "{body}"
-    );
+    let answer = cluster.send(leader, "GET", "/kv/k", None).await;
+    assert_fails(&answer, 503, "unavailable");
     let (status, body) = cluster.send(leader, "GET", "/kv/k?read=stale", None).await;
     assert_eq!((status, &body["value"]), (200, &json!("old")));
     // After it has stepped down, it knows that it cannot propose.
     cluster
         .wait_for_status(leader, "it steps down", |status| status["role"] != "leader")
         .await;
-    let (status, body) = cluster
-        .send(leader, "PUT", "/kv/k", Some(json!("newer")))
-        .await;
-    assert_eq!(
-        (status, &body["error"]["definite"]),
-        (503, &json!(true)),
-        "{body}"
-    );
+    let answer = cluster.put_once(leader, "k", json!("newer")).await;
+    assert_fails(&answer, 503, "unavailable");
 }

@@ -12,8 +12,7 @@ async fn acknowledged_writes_survive_a_crash_of_all_nodes() {
             .put(1 + number % 3, &format!("k{number}"), json!(number))
             .await;
     }
-    (1..=3).for_each(|id| cluster.kill(id));
-    (1..=3).for_each(|id| cluster.start_node(id));
+    cluster.crash_and_restart_all();
     cluster.leader().await;
     for number in 0..30 {
         assert_eq!(
@@ -42,13 +41,11 @@ async fn a_stopping_leader_transfers_leadership() {
     let mut cluster = Cluster::start(3, &["--election-ticks", "300"]).await;
     cluster.put(1, "a", json!(1)).await;
     let old = cluster.leader().await;
-    let term = cluster.send(old, "GET", "/status", None).await.1["term"]
-        .as_u64()
-        .unwrap();
+    let term = cluster.status(old).await["term"].as_u64().unwrap();
     assert!(cluster.stop(old).await.success());
     assert!(cluster.log(old).contains("handing leadership over"));
     let new = cluster.leader().await;
-    let status = cluster.send(new, "GET", "/status", None).await.1;
+    let status = cluster.status(new).await;
     assert_eq!(
         status["term"].as_u64(),
         Some(term + 1),
@@ -71,8 +68,7 @@ async fn a_restart_from_a_snapshot_restores_everything() {
         })
         .await;
     assert!(status["groups"][0]["first_index"].as_u64() > Some(30));
-    (1..=3).for_each(|id| cluster.kill(id));
-    (1..=3).for_each(|id| cluster.start_node(id));
+    cluster.crash_and_restart_all();
     cluster.leader().await;
     for number in 90..100 {
         assert_eq!(
@@ -117,32 +113,18 @@ async fn a_follower_that_is_too_far_behind_gets_a_snapshot() {
 async fn the_data_directory_of_another_node_is_rejected() {
     let mut cluster = Cluster::start(1, &[]).await;
     cluster.kill(1);
-    let data = cluster.node(1).data.clone();
-    let output = std::process::Command::new(env!("CARGO_BIN_EXE_ordeal-node"))
-        .args([
-            "serve",
-            "--id",
-            "2",
-            "--join",
-            "--http",
-            "127.0.0.1:0",
-            "--peer",
-            "127.0.0.1:0",
-        ])
-        .arg("--data")
-        .arg(data)
-        .output()
-        .unwrap();
-    assert!(!output.status.success());
-    let text = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(text.contains("belongs to node 1"), "{text}");
+    let data = &cluster.node(1).data;
+    std::fs::rename(data, data.with_file_name("data2")).unwrap();
+    cluster.join(2);
+    assert!(!cluster.wait_for_exit(2).await.success());
+    assert!(cluster.log(2).contains("belongs to node 1"));
 }
 
 #[tokio::test]
 async fn inspect_prints_the_contents_of_a_data_directory() {
     let mut cluster = Cluster::start(1, &[]).await;
     cluster.put(1, "a", json!(1)).await;
-    let (status, _) = cluster.send(1, "POST", "/snapshot", Some(json!({}))).await;
+    let (status, _) = cluster.post(1, "/snapshot", json!({})).await;
     assert_eq!(status, 200);
     assert!(cluster.stop(1).await.success());
     let (success, text) = cluster.maintain("inspect", 1, &[]);
@@ -190,19 +172,9 @@ async fn the_number_of_groups_cannot_grow() {
 #[tokio::test]
 async fn a_node_that_lost_only_its_log_counts_as_wiped() {
     let mut cluster = Cluster::start(3, &[]).await;
-    let is_registered = async || {
-        cluster
-            .log(1)
-            .contains("data directory registered")
-            .then_some(())
-    };
-    crate::cluster::eventually("its data directory is registered", is_registered).await;
+    cluster.wait_for_registration(1).await;
     cluster.kill(1);
     std::fs::remove_dir_all(cluster.node(1).data.join("log")).unwrap();
     cluster.start_node(1);
-    cluster
-        .wait_for_status(1, "it is wiped", |status| {
-            status["groups"][0]["wiped"] == true
-        })
-        .await;
+    cluster.wait_for_wiped(1, true).await;
 }

@@ -2,7 +2,7 @@
 
 use serde_json::{Value as Json, json};
 
-use crate::cluster::{Cluster, eventually};
+use crate::cluster::{Cluster, assert_fails, eventually};
 
 async fn add(cluster: &Cluster, node: u64, session: u64, sequence: u64) -> Json {
     let headers = [
@@ -32,8 +32,7 @@ async fn a_retry_gets_the_first_answer_after_restarts_and_snapshots() {
     for number in 0..20 {
         cluster.put(1, "filler", json!(number)).await;
     }
-    (1..=3).for_each(|id| cluster.kill(id));
-    (1..=3).for_each(|id| cluster.start_node(id));
+    cluster.crash_and_restart_all();
     cluster.leader().await;
     assert_eq!(add(&cluster, 3, session, 1).await["index"], first["index"]);
     add(&cluster, 3, session, 2).await;
@@ -47,14 +46,11 @@ async fn an_unknown_session_is_rejected() {
         ("ordeal-session", "4711".to_owned()),
         ("ordeal-sequence", "1".to_owned()),
     ];
-    let (status, body) = cluster
+    let answer = cluster
         .try_send(1, "PUT", "/kv/k", Some(json!(1)), &headers)
         .await
         .unwrap();
-    assert_eq!(
-        (status, &body["error"]["code"]),
-        (410, &json!("session_expired"))
-    );
+    assert_fails(&answer, 410, "session_expired");
     assert_eq!(cluster.get(1, "k").await, None);
 }
 

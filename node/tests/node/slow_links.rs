@@ -32,12 +32,12 @@ async fn adaptive_timeouts_elect_a_stable_leader_where_fixed_ones_do_not() {
     (1..=3).for_each(|id| cluster.start_node(id));
     cluster.put(1, "k", json!(0)).await;
     let leader = cluster.leader().await;
-    let before = cluster.send(leader, "GET", "/status", None).await.1;
+    let before = cluster.status(leader).await;
     for number in 1..=3 {
         cluster.put(1 + number % 3, "k", json!(number)).await;
     }
     assert_eq!(cluster.get(2, "k").await, Some(json!(3)));
-    let status = cluster.send(leader, "GET", "/status", None).await.1;
+    let status = cluster.status(leader).await;
     // On a busy machine the disk may stall, so that the leader hands over once.
     let elections = status["term"].as_u64().unwrap() - before["term"].as_u64().unwrap();
     assert!(elections <= 1, "{elections} more elections");

@@ -76,10 +76,11 @@ async fn a_cluster_with_tls_rejects_clients_without_a_valid_certificate() {
     let cert = file("cert.pem", certificates.certificate.pem());
     let key = file("key.pem", certificates.key.serialize_pem());
     let ca = file("ca.pem", certificates.authority.as_ref().pem());
-    let cluster = Cluster::start_without_waiting(
+    let mut cluster = Cluster::new(
         3,
         &["--tls-cert", &cert, "--tls-key", &key, "--tls-ca", &ca],
     );
+    (1..=3).for_each(|id| cluster.start_node(id));
     let valid = certificates.client(true);
     for id in 1..=3 {
         let address = cluster.node(id).http.clone();
