@@ -392,30 +392,18 @@ mod tests {
         assert_eq!(check("--peer 10.0.0.1:9080 --secret-file s"), Ok(()));
         assert_eq!(check("--peer 10.0.0.1:9080 --insecure-peers"), Ok(()));
         for (flags, reason) in [
-            (
-                "--member 2=b:1,b:2".to_owned(),
-                "no --member for this node's own ID 1",
-            ),
-            (
-                format!("{initial} --member 2=c:1,c:2"),
-                "--member 2 is given twice",
-            ),
-            ("--member 1=a:1".into(), "expected ID=PEER_ADDR,HTTP_ADDR"),
-            (
-                "--member 0=a:1,a:2".into(),
-                "expected ID=PEER_ADDR,HTTP_ADDR",
-            ),
-            (
-                "--member 1=a:1,a:x".into(),
-                "expected ID=PEER_ADDR,HTTP_ADDR",
-            ),
-            ("--heartbeat-ticks 30".into(), "at least twice"),
-            ("--reads soon".into(), "index, lease, follower, stale"),
-            ("--priority high".into(), "normal, low, never"),
-            ("--tls-cert c.pem".into(), "--tls-key"),
-            ("--peer 10.0.0.1:9080".into(), "nothing authenticates"),
+            ("--member 2=b:1,b:2", "no --member for this node's own ID 1"),
+            ("--member 1=a:1,a:2 --member 1=b:1,b:2", "1 is given twice"),
+            ("--member 1=a:1", "expected ID=PEER_ADDR,HTTP_ADDR"),
+            ("--member 0=a:1,a:2", "expected ID=PEER_ADDR,HTTP_ADDR"),
+            ("--member 1=a:1,a:x", "expected ID=PEER_ADDR,HTTP_ADDR"),
+            ("--heartbeat-ticks 30", "at least twice"),
+            ("--reads soon", "index, lease, follower, stale"),
+            ("--priority high", "normal, low, never"),
+            ("--tls-cert c.pem", "--tls-key"),
+            ("--peer 10.0.0.1:9080", "nothing authenticates"),
         ] {
-            let error = check(&flags).unwrap_err();
+            let error = check(flags).unwrap_err();
             assert!(error.contains(reason), "{flags}: {error}");
         }
     }

@@ -15,7 +15,12 @@ struct Driver {
 }
 
 impl Driver {
-    fn at(&mut self, now_ms: u64, request_id: Option<RequestId>, operation: Operation) -> Answer {
+    fn apply(
+        &mut self,
+        now_ms: u64,
+        request_id: Option<RequestId>,
+        operation: Operation,
+    ) -> Answer {
         let mut bytes = Command {
             request_id,
             operation,
@@ -28,7 +33,16 @@ impl Driver {
     }
 
     fn run(&mut self, operation: Operation) -> Outcome {
-        self.at(0, None, operation).outcome
+        self.at(0, operation)
+    }
+
+    fn at(&mut self, now_ms: u64, operation: Operation) -> Outcome {
+        self.apply(now_ms, None, operation).outcome
+    }
+
+    fn in_session(&mut self, now_ms: u64, id: (u64, u64), operation: Operation) -> Answer {
+        let (session, sequence) = id;
+        self.apply(now_ms, Some(RequestId { session, sequence }), operation)
     }
 }
 
@@ -196,30 +210,18 @@ fn pages_of_several_groups_leave_out_no_key() {
 #[test]
 fn a_retry_in_a_session_takes_effect_once_even_across_a_snapshot() {
     let mut driver = Driver::default();
-    let Outcome::Session { id } = driver.run(Operation::OpenSession { id: None }) else {
-        panic!()
-    };
-    let request_id = Some(RequestId {
-        session: id,
-        sequence: 1,
-    });
+    let opened = driver.run(Operation::OpenSession { id: None });
+    assert_eq!(opened, Outcome::Session { id: 1 });
     let add = || Operation::Txn(vec![op("n", Action::Add(1))]);
-    let first = driver.at(5, request_id, add());
+    let first = driver.in_session(5, (1, 1), add());
     driver.state = round_trip(&driver.state);
     assert_eq!(
-        driver.at(6, request_id, add()),
+        driver.in_session(6, (1, 1), add()),
         first,
         "the retry gets the first answer"
     );
     assert_eq!(driver.state.get(b"n").unwrap().value, json("1"));
-    let later = driver.at(
-        7,
-        Some(RequestId {
-            session: id,
-            sequence: 2,
-        }),
-        add(),
-    );
+    let later = driver.in_session(7, (1, 2), add());
     assert_eq!(later.outcome, Outcome::Committed(vec![Some(json("2"))]));
 }
 
@@ -227,12 +229,8 @@ fn a_retry_in_a_session_takes_effect_once_even_across_a_snapshot() {
 fn an_expired_session_refuses_retries() {
     let mut driver = Driver::default();
     driver.run(Operation::OpenSession { id: Some(9) });
-    let request_id = Some(RequestId {
-        session: 9,
-        sequence: 1,
-    });
-    driver.at(10, request_id, put("k", "1"));
-    let late = driver.at(10 + TTL_MS, request_id, put("k", "2"));
+    driver.in_session(10, (9, 1), put("k", "1"));
+    let late = driver.in_session(10 + TTL_MS, (9, 1), put("k", "2"));
     assert_eq!(late.outcome, Outcome::Refused(Refusal::SessionExpired));
     assert_eq!(driver.state.get(b"k").unwrap().value, json("1"));
 }
@@ -242,23 +240,9 @@ fn a_retry_whose_answer_was_dropped_is_refused() {
     let mut driver = Driver::default();
     driver.run(Operation::OpenSession { id: Some(9) });
     for sequence in 1..=40 {
-        driver.at(
-            1,
-            Some(RequestId {
-                session: 9,
-                sequence,
-            }),
-            put("k", "1"),
-        );
+        driver.in_session(1, (9, sequence), put("k", "1"));
     }
-    let old = driver.at(
-        1,
-        Some(RequestId {
-            session: 9,
-            sequence: 3,
-        }),
-        put("k", "2"),
-    );
+    let old = driver.in_session(1, (9, 3), put("k", "2"));
     assert_eq!(old.outcome, Outcome::Refused(Refusal::SequenceForgotten));
 }
 
@@ -267,14 +251,10 @@ fn a_retry_whose_answer_was_long_is_refused() {
     let mut driver = Driver::default();
     driver.run(Operation::OpenSession { id: Some(9) });
     driver.run(put("long", &format!("\"{}\"", "x".repeat(100_000))));
-    let request_id = Some(RequestId {
-        session: 9,
-        sequence: 1,
-    });
     let read = || Operation::Txn(vec![op("n", Action::Add(1)), op("long", Action::Read)]);
-    let first = driver.at(1, request_id, read());
+    let first = driver.in_session(1, (9, 1), read());
     assert!(matches!(first.outcome, Outcome::Committed(_)));
-    let retry = driver.at(2, request_id, read());
+    let retry = driver.in_session(2, (9, 1), read());
     assert_eq!(retry.outcome, Outcome::Refused(Refusal::SequenceForgotten));
     assert_eq!(driver.state.get(b"n").unwrap().value, json("1"));
 }
@@ -282,18 +262,17 @@ fn a_retry_whose_answer_was_long_is_refused() {
 #[test]
 fn a_lease_has_one_owner_until_it_expires_and_its_token_increases() {
     let mut driver = Driver::default();
-    let Outcome::Held { token: first, .. } = driver.at(0, None, acquire("a", 100)).outcome else {
+    let Outcome::Held { token: first, .. } = driver.at(0, acquire("a", 100)) else {
         panic!("the lease is free")
     };
     assert!(matches!(
-        driver.at(99, None, acquire("b", 100)).outcome,
+        driver.at(99, acquire("b", 100)),
         Outcome::Refused(Refusal::LeaseHeld {
             remaining_ms: 1,
             ..
         })
     ));
-    let Outcome::Held { token: second, .. } = driver.at(100, None, acquire("b", 100)).outcome
-    else {
+    let Outcome::Held { token: second, .. } = driver.at(100, acquire("b", 100)) else {
         panic!("the lease has expired")
     };
     assert!(second > first);
@@ -302,21 +281,15 @@ fn a_lease_has_one_owner_until_it_expires_and_its_token_increases() {
         owner: "a".into(),
         token: first,
     };
-    assert_eq!(
-        driver.at(101, None, renew).outcome,
-        Outcome::Refused(Refusal::LeaseLost)
-    );
+    assert_eq!(driver.at(101, renew), Outcome::Refused(Refusal::LeaseLost));
     let release = Operation::Release {
         name: "l".into(),
         owner: "b".into(),
         token: second,
     };
+    assert_eq!(driver.at(102, release.clone()), Outcome::Released);
     assert_eq!(
-        driver.at(102, None, release.clone()).outcome,
-        Outcome::Released
-    );
-    assert_eq!(
-        driver.at(103, None, release).outcome,
+        driver.at(103, release),
         Outcome::Refused(Refusal::LeaseLost)
     );
 }
@@ -325,9 +298,9 @@ fn a_lease_has_one_owner_until_it_expires_and_its_token_increases() {
 fn a_lease_is_removed_once_it_has_expired_and_its_token_is_not_reused() {
     let mut driver = Driver::default();
     driver.run(acquire("a", TTL_MS + 1));
-    driver.at(TTL_MS, None, put("k", "1"));
+    driver.at(TTL_MS, put("k", "1"));
     assert_eq!(driver.state.leases.len(), 1);
-    driver.at(2 * TTL_MS, None, put("k", "1"));
+    driver.at(2 * TTL_MS, put("k", "1"));
     assert!(driver.state.leases.is_empty());
     let again = driver.run(acquire("a", 1));
     assert!(matches!(again, Outcome::Held { token: 4, .. }));
@@ -338,7 +311,7 @@ fn the_hash_covers_a_lease_until_it_expires() {
     let hash = |owner: &str, now_ms| {
         let mut driver = Driver::default();
         driver.run(acquire(owner, 100));
-        driver.at(now_ms, None, put("k", "1"));
+        driver.at(now_ms, put("k", "1"));
         driver.state.hash()
     };
     assert_ne!(hash("a", 99), hash("b", 99));
@@ -387,9 +360,9 @@ fn a_member_with_another_incarnation_is_refused_until_readmitted_or_removed() {
 #[test]
 fn replicated_time_does_not_go_backwards() {
     let mut driver = Driver::default();
-    driver.at(100, None, acquire("a", 50));
+    driver.at(100, acquire("a", 50));
     assert!(matches!(
-        driver.at(10, None, acquire("b", 50)).outcome,
+        driver.at(10, acquire("b", 50)),
         Outcome::Refused(_)
     ));
     assert_eq!(driver.state.clock_ms(), 100);

@@ -103,10 +103,7 @@ impl Disk for CrashDisk {
 fn random_record(random: &mut StdRng, last: &mut [u64; 4], group: usize) -> Record {
     let len = random.random_range(0..1500);
     match random.random_range(0..20) {
-        0 => Record::HardState(HardState {
-            term: random.random_range(1..1000),
-            vote: Some(1),
-        }),
+        0 => Record::HardState(voted(random.random_range(1..1000), 1)),
         1 if last[group] > 2 => Record::Snapshot(meta(last[group] - 1, 1)),
         2 if last[group] > 0 => {
             // A conflicting entry replaces the last one.

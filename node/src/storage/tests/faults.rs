@@ -40,7 +40,7 @@ impl Disk for Faulty {
     }
 }
 
-fn start(dir: &Path, disk: &Arc<Faulty>, options: WalOptions) -> Wal {
+fn start(dir: &Path, disk: &Arc<impl Disk>, options: WalOptions) -> Wal {
     let recovered = recover(dir).expect("valid");
     let disk: Arc<dyn Disk> = disk.clone();
     Wal::start(dir, disk, &recovered.end, recovered.records, options).expect("starts")
@@ -84,15 +84,13 @@ fn ignoring_a_failed_fsync_acknowledges_a_write_that_is_not_stable() {
     let dir = tempfile::tempdir().expect("a folder");
     let faulty = Faulty::default();
     faulty.sync_fails.store(true, Ordering::Relaxed);
-    let recovered = recover(dir.path()).expect("valid");
-    let disk: Arc<dyn Disk> = Arc::new(IgnoreSyncErrors(faulty));
+    let disk = Arc::new(IgnoreSyncErrors(faulty));
     let (failed, failure) = mpsc::channel();
     let options = WalOptions {
         segment_len: 64 << 10,
         on_failure: Box::new(move |_| failed.send(()).expect("the test waits")),
     };
-    let wal =
-        Wal::start(dir.path(), disk, &recovered.end, recovered.records, options).expect("starts");
+    let wal = start(dir.path(), &disk, options);
     append(&wal, 1, entries(vec![entry(1, 1, 10)]));
     wal.close();
     assert!(failure.recv().is_err(), "no failure is reported");
@@ -110,19 +108,12 @@ fn a_full_disk_is_reported_in_advance_and_writes_continue_when_there_is_space() 
         append(&wal, 1, entries(vec![entry(index, 1, 100)]));
     }
     // Raft can still write, for example a vote.
-    let vote = HardState {
-        term: 9,
-        vote: Some(3),
+    let vote = voted(9, 3);
+    let write = Append {
+        hard_state: Some(vote),
+        ..Append::default()
     };
-    let hard_state = Some(vote);
-    append(
-        &wal,
-        1,
-        Append {
-            hard_state,
-            ..Append::default()
-        },
-    );
+    append(&wal, 1, write);
     // Writes that do not fit have to wait, but are not lost.
     let (done, stable) = mpsc::channel();
     for _ in 0..400 {

@@ -43,6 +43,12 @@ fn open(dir: &Path) -> Result<Storage, StorageError> {
     Storage::open(dir, "test", 1, options(64 << 10))
 }
 
+fn reopen(storage: Storage, dir: &Path) -> Storage {
+    storage.wal.close();
+    drop(storage);
+    open(dir).expect("opens again")
+}
+
 fn entry(index: u64, term: u64, len: usize) -> Entry {
     let payload = Payload::Command(Bytes::from(vec![index as u8; len]));
     Entry {
@@ -57,6 +63,11 @@ fn entries(entries: Vec<Entry>) -> Append {
         entries,
         ..Append::default()
     }
+}
+
+fn voted(term: u64, node: u64) -> HardState {
+    let vote = Some(node);
+    HardState { term, vote }
 }
 
 fn meta(index: u64, term: u64) -> SnapshotMeta {
@@ -100,10 +111,7 @@ fn writer(dir: &Path, segment_len: u64, disk: Arc<dyn Disk>) -> Writer {
 fn synced_writes_survive_a_restart() {
     let dir = tempfile::tempdir().expect("a folder");
     let storage = open(dir.path()).expect("opens");
-    let hard_state = HardState {
-        term: 3,
-        vote: Some(2),
-    };
+    let hard_state = voted(3, 2);
     let first = Append {
         hard_state: Some(hard_state),
         entries: vec![entry(1, 3, 10), entry(2, 3, 10)],
@@ -112,9 +120,7 @@ fn synced_writes_survive_a_restart() {
     };
     append(&storage.wal, 7, first);
     append(&storage.wal, 7, entries(vec![entry(2, 4, 5)]));
-    storage.wal.close();
-    drop(storage);
-    let storage = open(dir.path()).expect("opens again");
+    let storage = reopen(storage, dir.path());
     let restored = &storage.restored[&7];
     assert_eq!(restored.hard_state, hard_state);
     assert_eq!(restored.entries, [entry(1, 3, 10), entry(2, 4, 5)]);
@@ -145,9 +151,7 @@ fn concurrent_writes_complete_in_order_within_each_group() {
         assert_eq!(index, next[group as usize]);
         next[group as usize] += 1;
     }
-    storage.wal.close();
-    drop(storage);
-    let storage = open(dir.path()).expect("opens again");
+    let storage = reopen(storage, dir.path());
     assert!((0..8).all(|group| storage.restored[&group].entries.len() == 100));
     storage.wal.close();
 }
@@ -174,9 +178,7 @@ fn an_entry_of_the_maximum_size_is_kept() {
     for index in 1..=5 {
         append(&storage.wal, 0, entries(vec![entry(index, 1, len)]));
     }
-    storage.wal.close();
-    drop(storage);
-    let storage = open(dir.path()).expect("opens again");
+    let storage = reopen(storage, dir.path());
     assert_eq!(storage.restored[&0].entries.len(), 5);
     assert_eq!(storage.restored[&0].entries[4], entry(5, 1, len));
     storage.wal.close();

@@ -38,10 +38,7 @@ fn a_thousand_idle_groups_do_not_prevent_recycling() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut log = writer(dir.path(), SEGMENT_LEN, Arc::new(SkipSync));
     let idle = |group: GroupId| Restored {
-        hard_state: HardState {
-            term: u64::from(group),
-            vote: Some(1),
-        },
+        hard_state: voted(u64::from(group), 1),
         snapshot: (group.is_multiple_of(3)).then(|| meta(4, 1)),
         entries: (5..8)
             .map(|i| entry(i, 1, 1))
@@ -92,10 +89,7 @@ fn a_thousand_idle_groups_do_not_prevent_recycling() {
 fn the_segments_that_a_snapshot_replaces_are_removed_in_steps_without_further_writes() {
     let dir = tempfile::tempdir().expect("a folder");
     let mut log = writer(dir.path(), SEGMENT_LEN, Arc::new(SkipSync));
-    let hard_state = HardState {
-        term: 1,
-        vote: Some(1),
-    };
+    let hard_state = voted(1, 1);
     let mut records = vec![(0, Record::HardState(hard_state))];
     // Each entry needs a segment of its own.
     records.extend((1..=50).map(|index| (0, Record::Entries(vec![entry(index, 1, 11_000)]))));

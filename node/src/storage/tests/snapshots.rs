@@ -141,9 +141,7 @@ fn a_log_without_its_snapshot_is_rejected() {
         entries((1..=5).map(|i| entry(i, 1, 10)).collect()),
     );
     append(&storage.wal, 1, Append::compacted(meta(3, 1)));
-    storage.wal.close();
-    drop(storage);
-    let storage = open(dir.path()).expect("opens again");
+    let storage = reopen(storage, dir.path());
     assert_eq!(storage.restored[&1].snapshot, Some(meta(3, 1)));
     assert_eq!(
         storage.restored[&1].entries,

@@ -15,19 +15,8 @@ fn six_batches(dir: &Path) -> (Vec<u8>, Vec<usize>, Vec<BTreeMap<GroupId, raft::
     ends.push(recover(dir).expect("valid").end.offset as usize);
     states.push(BTreeMap::new());
     for index in 1..=5 {
-        let records = [
-            (
-                1,
-                Record::Entries(vec![entry(index, 1, 20 + index as usize)]),
-            ),
-            (
-                2,
-                Record::HardState(HardState {
-                    term: index,
-                    vote: Some(1),
-                }),
-            ),
-        ];
+        let entries = Record::Entries(vec![entry(index, 1, 20 + index as usize)]);
+        let records = [(1, entries), (2, Record::HardState(voted(index, 1)))];
         writer.write(records, &NoObserver).expect("written");
         let recovered = recover(dir).expect("valid");
         ends.push(recovered.end.offset as usize);
@@ -172,18 +161,9 @@ fn a_newer_format_is_rejected() {
     let (mut bytes, ..) = six_batches(dir.path());
     bytes[8..12].copy_from_slice(&(segment::FORMAT_VERSION + 1).to_le_bytes());
     fs::write(segment::path(dir.path(), 1), &bytes).expect("writable");
-    let error = recover(dir.path()).expect_err("newer");
-    assert!(
-        matches!(
-            error,
-            StorageError::Newer {
-                found: 2,
-                supported: 1,
-                ..
-            }
-        ),
-        "{error}"
-    );
+    let error = recover(dir.path()).expect_err("newer").to_string();
+    let expected = "format version 2, but this program supports versions up to 1;";
+    assert!(error.contains(expected), "{error}");
 }
 
 /// Reads a segment of format version 1, which all later versions must be able to read.
@@ -194,13 +174,7 @@ fn format_version_1_is_read() {
     let dir = tempfile::tempdir().expect("a folder");
     fs::write(segment::path(dir.path(), 1), &bytes).expect("writable");
     let restored = &recover(dir.path()).expect("valid").restored[&9];
-    assert_eq!(
-        restored.hard_state,
-        HardState {
-            term: 5,
-            vote: Some(2)
-        }
-    );
+    assert_eq!(restored.hard_state, voted(5, 2));
     assert_eq!(restored.snapshot, Some(meta(10, 4)));
     assert_eq!(restored.entries, fixture_entries());
     assert!(restored.wiped);
@@ -237,10 +211,7 @@ fn write_fixture() {
     let mut writer = writer(dir.path(), 16 << 10, Arc::new(RealDisk));
     let all = fixture_entries();
     let records = [
-        Record::HardState(HardState {
-            term: 5,
-            vote: Some(2),
-        }),
+        Record::HardState(voted(5, 2)),
         Record::Snapshot(meta(10, 4)),
         Record::Entries(vec![entry(11, 3, 10), entry(12, 3, 10)]),
         Record::Truncate(11),

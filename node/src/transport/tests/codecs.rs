@@ -74,6 +74,7 @@ fn body() -> impl Strategy<Value = Body> {
         (stage(), any::<bool>()).prop_map(|(stage, granted)| Body::VoteReply { stage, granted }),
         append(),
         number().prop_map(|matched| Body::Accepted { matched }),
+        number().prop_map(|matched| Body::AcceptedUncounted { matched }),
         (number(), position()).prop_map(|(at, hint)| Body::Rejected { at, hint }),
         (number(), number(), any::<bool>()).prop_map(|(commit, round, sleep)| Body::Heartbeat {
             commit,
@@ -197,16 +198,7 @@ fn heartbeats_of_a_thousand_groups_fit_into_a_small_frame() {
         round: 300,
         sleep: false,
     };
-    let all: Vec<_> = (0..1000)
-        .map(|group| {
-            (
-                group,
-                Message {
-                    term: 5,
-                    body: body.clone(),
-                },
-            )
-        })
-        .collect();
+    let message = Message { term: 5, body };
+    let all: Vec<_> = (0..1000).map(|group| (group, message.clone())).collect();
     assert!(encode(&all).len() < 10_000);
 }

@@ -8,7 +8,7 @@ use super::error::ConnectionError;
 use super::frame::{FRAME_LEN_MAX, Frame, HELLO_LEN_MAX, Hello, Lane, PROTOCOL_VERSION, Welcome};
 use super::stream::Stream;
 use super::*;
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use raft::{Body, Entry, Payload, Position};
 use std::sync::atomic::AtomicU16;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
@@ -148,18 +148,15 @@ async fn messages_are_delivered_together_and_requests_are_answered() {
     // The response arrives on the connection that node 2 opened.
     two.reaches(1).await;
     assert_eq!(one.transport.priority(2), Priority::Low);
-    let request = Request::Forward(Bytes::from_static(b"please"));
+    let request = Request::Forward("please".into());
     let response = one.transport.request(2, &request, TIMEOUT).await;
-    assert_eq!(
-        response,
-        Ok(Response::Forward(Bytes::from_static(b"please")))
-    );
+    assert_eq!(response, Ok(Response::Forward("please".into())));
 }
 
 #[tokio::test]
 async fn an_unsent_request_is_distinguished_from_an_unanswered_one() {
     let (mut one, two) = (node(1, None).await, node(2, None).await);
-    let request = Request::Forward(Bytes::from_static(b"no response"));
+    let request = Request::Forward("no response".into());
     let response = one.transport.request(2, &request, TIMEOUT).await;
     assert_eq!(response, Err(RequestError::NotSent));
     one.set_peers(&[(2, &two.address)]);
@@ -194,7 +191,7 @@ async fn a_request_fails_when_the_peer_is_moved_or_removed() {
 async fn request_fails(one: &Node, address: &str, disconnect: impl FnOnce()) {
     one.set_peers(&[(2, address)]);
     one.reaches(2).await;
-    let request = Request::Forward(Bytes::from_static(b"no response"));
+    let request = Request::Forward("no response".into());
     let response = one
         .transport
         .request(2, &request, Duration::from_secs(3600));
@@ -320,6 +317,12 @@ async fn greet(address: &str, hello: &Hello) -> Result<(TcpStream, Welcome), Con
     }
 }
 
+fn hello_with(change: impl FnOnce(&mut Hello)) -> Hello {
+    let mut hello = valid_hello();
+    change(&mut hello);
+    hello
+}
+
 fn valid_hello() -> Hello {
     Hello {
         version: PROTOCOL_VERSION,
@@ -340,33 +343,12 @@ async fn invalid_peers_are_rejected_with_a_reason() {
     let one = node(1, None).await;
     let cases = [
         (
-            Hello {
-                cluster: "d".into(),
-                ..valid_hello()
-            },
+            hello_with(|it| it.cluster = "d".into()),
             "wrong cluster name",
         ),
-        (
-            Hello {
-                to: 3,
-                ..valid_hello()
-            },
-            "wrong node ID",
-        ),
-        (
-            Hello {
-                from: 1,
-                ..valid_hello()
-            },
-            "both nodes have the same ID",
-        ),
-        (
-            Hello {
-                version: PROTOCOL_VERSION + 1,
-                ..valid_hello()
-            },
-            "upgrade the others as well",
-        ),
+        (hello_with(|it| it.to = 3), "wrong node ID"),
+        (hello_with(|it| it.from = 1), "both nodes have the same ID"),
+        (hello_with(|it| it.version += 1), "upgrade the others"),
     ];
     for (hello, reason) in cases {
         let refused = greet(&one.address, &hello).await.expect_err("refused");
@@ -415,7 +397,7 @@ async fn no_memory_is_allocated_for_a_claimed_length() {
 
 #[tokio::test]
 async fn nodes_without_a_valid_certificate_are_rejected() {
-    let (valid, invalid) = (certificates(), certificates());
+    let ([valid], [invalid]) = (certificates_for(["node"]), certificates_for(["node"]));
     let mut one = node(1, Some(valid.clone())).await;
     let mut two = node(2, Some(valid)).await;
     one.set_peers(&[(2, &two.address)]);
@@ -427,14 +409,7 @@ async fn nodes_without_a_valid_certificate_are_rejected() {
     // A node without any certificate, and one with a certificate of another authority.
     let mut stream = connect(&two.address).await;
     let mut bytes = Vec::new();
-    frame::put_hello(
-        &mut bytes,
-        &Hello {
-            to: 2,
-            from: 3,
-            ..valid_hello()
-        },
-    );
+    frame::put_hello(&mut bytes, &hello_with(|it| (it.from, it.to) = (3, 2)));
     stream.write_all(&bytes).await.expect("written");
     read_until_closed(stream).await;
     let three = node(3, Some(invalid)).await;
@@ -469,12 +444,6 @@ async fn a_certificate_that_the_same_authority_issued_for_a_client_is_rejected()
     let mut received = Vec::new();
     let _ = tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut received)).await;
     assert!(received.is_empty());
-}
-
-/// The certificates of a cluster: one authority, and one certificate for all nodes.
-fn certificates() -> PeerTls {
-    let [certificates] = certificates_for(["node"]);
-    certificates
 }
 
 /// Certificates of one authority for these names.

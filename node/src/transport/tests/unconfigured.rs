@@ -9,13 +9,10 @@ async fn an_unconfigured_peer_gets_responses_until_it_disconnects() {
     one.set_peers(&[(2, &two.address)]);
     one.waits_for(&Event::Connected(2, false)).await;
     one.reaches(2).await;
-    let request = Request::Forward(Bytes::from_static(b"please"));
+    let request = Request::Forward("please".into());
     two.reaches(1).await;
     let response = one.transport.request(2, &request, TIMEOUT).await;
-    assert_eq!(
-        response,
-        Ok(Response::Forward(Bytes::from_static(b"please")))
-    );
+    assert_eq!(response, Ok(Response::Forward("please".into())));
     two.send(message(1, Body::TimeoutNow));
     one.waits_for(&Event::Messages(2, 1)).await;
     // Setting other peers does not disconnect it.
@@ -51,10 +48,7 @@ async fn many_invented_ids_do_not_keep_a_real_node_out() {
     let one = node(1, None).await;
     one.set_peers(&[(1000, "127.0.0.1:1")]);
     let connect_as = async |from| {
-        let hello = Hello {
-            from,
-            ..valid_hello()
-        };
+        let hello = hello_with(|it| it.from = from);
         greet(&one.address, &hello).await.expect("accepted").0
     };
     let configured = connect_as(1000).await;
