@@ -25,6 +25,14 @@ pub(crate) fn put_varint(out: &mut Vec<u8>, mut value: u64) {
     out.push(value as u8);
 }
 
+/// Appends a flag, followed by the integer if there is one.
+pub(crate) fn put_optional(out: &mut Vec<u8>, value: Option<u64>) {
+    out.push(u8::from(value.is_some()));
+    if let Some(value) = value {
+        put_varint(out, value);
+    }
+}
+
 /// Appends a length-prefixed byte string.
 pub(crate) fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     put_varint(out, bytes.len() as u64);
@@ -86,6 +94,10 @@ impl Reader {
         Err(Malformed("varint"))
     }
 
+    pub(crate) fn optional(&mut self) -> Result<Option<u64>, Malformed> {
+        self.flag()?.then(|| self.varint()).transpose()
+    }
+
     /// Reads the number of items that follow, each of at least `item_len_min` bytes. Fails if they
     /// do not fit into the rest of the buffer.
     pub(crate) fn count(&mut self, item_len_min: usize) -> Result<usize, Malformed> {
@@ -114,22 +126,12 @@ impl Reader {
 
 pub(crate) fn put_hard_state(out: &mut Vec<u8>, hard_state: HardState) {
     put_varint(out, hard_state.term);
-    match hard_state.vote {
-        None => out.push(0),
-        Some(vote) => {
-            out.push(1);
-            put_varint(out, vote);
-        }
-    }
+    put_optional(out, hard_state.vote);
 }
 
 pub(crate) fn hard_state(reader: &mut Reader) -> Result<HardState, Malformed> {
     let term = reader.varint()?;
-    let vote = if reader.flag()? {
-        Some(reader.varint()?)
-    } else {
-        None
-    };
+    let vote = reader.optional()?;
     Ok(HardState { term, vote })
 }
 
@@ -188,6 +190,18 @@ pub(crate) fn entries(reader: &mut Reader) -> Result<Vec<Entry>, Malformed> {
         });
     }
     Ok(entries)
+}
+
+/// Copies commands of at least `len_min` bytes out of the buffer that they were read from, which
+/// they would otherwise keep in memory.
+pub(crate) fn copy_commands(entries: &mut [Entry], len_min: usize) {
+    for entry in entries {
+        if let Payload::Command(command) = &mut entry.payload
+            && command.len() >= len_min
+        {
+            *command = Bytes::copy_from_slice(command);
+        }
+    }
 }
 
 /// Upper bound of an entry's encoded size.

@@ -45,10 +45,6 @@ impl Router {
         }
     }
 
-    pub(crate) fn http_address(&self, id: NodeId) -> Option<String> {
-        self.addresses.http_of(id)
-    }
-
     /// Proposes a command and waits until it is applied here or at the leader.
     pub(crate) async fn write(
         &self,

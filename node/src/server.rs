@@ -50,7 +50,7 @@ impl Server {
         let admin_token = admin_token(config)?;
         let http_listener = bind(config.http, "--http").await?;
         let peer_listener = bind(config.peer, "--peer").await?;
-        let metrics = Arc::new(Metrics::install());
+        let metrics = Metrics::install();
         let secrets = Arc::new(secrets(config)?);
 
         let storage = restore::open(config, &bugs, on_disk_failure)?;
@@ -61,7 +61,7 @@ impl Server {
         let (restored, groups) =
             restore::restore(config, &bugs, &storage.snapshots, storage.restored)?;
 
-        let (inbox, inbox_receiver) = Inbox::new(groups.clone(), incarnation);
+        let (inbox, inbound) = Inbox::new(groups.clone(), incarnation);
         let options = TransportOptions {
             id: config.id,
             cluster: cluster_name(config),
@@ -100,7 +100,7 @@ impl Server {
             wal: wal.clone(),
             snapshots: storage.snapshots,
             transport: Arc::clone(&transport),
-            inbox: inbox_receiver,
+            inbound,
             requests,
             addresses,
         };

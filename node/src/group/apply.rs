@@ -69,7 +69,7 @@ pub(super) fn perform(work: Work, groups: &[Arc<SharedGroup>]) -> Event {
         }
         Work::Install { group, state } => {
             let (index, clock_ms) = (state.applied(), state.clock_ms());
-            // Dropped after the lock is released, as that may take long.
+            // Dropped after the lock is released, as that can be slow.
             let previous = std::mem::replace(&mut *groups[group as usize].state.write(), *state);
             drop(previous);
             Event::Installed {
@@ -94,7 +94,7 @@ fn apply(state: &mut State, entry: &Entry, group: GroupId) -> Result<Answer, Fai
                 })
         }
         Payload::Empty => {
-            state.skip(entry.index);
+            state.advance(entry.index);
             Err(Failure::Lost)
         }
         Payload::Configuration(configuration) => {

@@ -8,18 +8,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use raft::{Message, NodeId, Payload, Raft, Ready, WriteTag};
+use raft::{Message, NodeId, Payload, Raft, Ready};
 use tokio::sync::{mpsc, watch};
 use tokio::time::MissedTickBehavior;
 
 use super::apply::{self, Work};
 use super::completions::Completions;
 use super::event::Event;
-use super::inbox::{Inbound, InboxReceiver};
+use super::inbox::Inbound;
 use super::replica::Replica;
 use super::snapshots::Snapshotter;
 use super::timeouts::{RoundTrips, Ticks};
-use super::{AddressBook, ClientRequest, Failure, GroupId, Groups};
+use super::{AddressBook, ClientRequest, GroupId, Groups};
 use crate::bug::{Bug, Bugs};
 use crate::config::{Config, TimeoutMode};
 use crate::encoding::entry_len;
@@ -50,7 +50,7 @@ pub(crate) struct EngineParts {
     pub(crate) wal: Wal,
     pub(crate) snapshots: Snapshots,
     pub(crate) transport: Arc<Transport>,
-    pub(crate) inbox: InboxReceiver,
+    pub(crate) inbound: mpsc::Receiver<Inbound>,
     pub(crate) requests: mpsc::Receiver<ClientRequest>,
     pub(crate) addresses: Arc<AddressBook>,
 }
@@ -129,7 +129,7 @@ impl Engine {
             groups: parts.groups,
             wal: parts.wal,
             transport: parts.transport,
-            inbound: parts.inbox.0,
+            inbound: parts.inbound,
             requests: parts.requests,
             completions: Arc::default(),
             waiting_for_disk: BTreeSet::new(),
@@ -189,7 +189,7 @@ impl Engine {
             recent_load = load.max(recent_load / 2);
             persisted
                 .drain(..)
-                .for_each(|(group, tag)| self.persisted(group, tag));
+                .for_each(|(group, tag)| self.touch(group).raft.persisted(tag));
             self.tick();
             inbound.drain(..).for_each(|message| self.receive(message));
             events.drain(..).for_each(|event| self.handle_event(event));
@@ -211,20 +211,18 @@ impl Engine {
     }
 
     /// Returns a group's replica and schedules its output to be processed by [`Engine::flush`].
-    fn touch(&mut self, group: GroupId) -> Option<&mut Replica> {
-        let replica = self.replicas.get_mut(group as usize)?;
+    fn touch(&mut self, group: GroupId) -> &mut Replica {
+        let replica = &mut self.replicas[group as usize];
         if !replica.dirty {
             replica.dirty = true;
             self.dirty.push(group);
         }
-        Some(replica)
+        replica
     }
 
     fn for_each_raft(&mut self, mut act: impl FnMut(&mut Raft)) {
         for group in 0..self.replicas.len() as GroupId {
-            if let Some(replica) = self.touch(group) {
-                act(&mut replica.raft);
-            }
+            act(&mut self.touch(group).raft);
         }
     }
 
@@ -242,9 +240,7 @@ impl Engine {
             if self.replicas[group as usize].raft.is_asleep() {
                 continue;
             }
-            let Some(replica) = self.touch(group) else {
-                continue;
-            };
+            let replica = self.touch(group);
             if elapsed > max {
                 replica.raft.invalidate_lease();
             }
@@ -278,18 +274,12 @@ impl Engine {
             } => self.step(from, lineage, messages),
             Inbound::Request {
                 from,
-                request: transport::Request::Forward(body),
+                request,
                 reply,
-            } => {
-                self.peer_request(from, &body, reply);
-            }
-            Inbound::Request {
-                from,
-                request: transport::Request::Snapshot(piece),
-                reply,
-            } => {
-                self.snapshots.receive(from, piece, reply);
-            }
+            } => match request {
+                transport::Request::Forward(body) => self.peer_request(from, &body, reply),
+                transport::Request::Snapshot(piece) => self.snapshots.receive(from, piece, reply),
+            },
             Inbound::Restarted { peer } => {
                 tracing::info!(peer, "a peer has restarted");
                 self.for_each_raft(|raft| raft.peer_lost_disk(peer));
@@ -309,11 +299,11 @@ impl Engine {
             if !Lineage::are_compatible(self.identity.lineage, lineage) {
                 return;
             }
-            let Some(replica) = self.touch(group) else {
+            if group as usize >= self.replicas.len() {
                 continue;
-            };
+            }
             trace::received(group, from, &message);
-            if let Err(error) = replica.raft.step(from, message)
+            if let Err(error) = self.touch(group).raft.step(from, message)
                 && let Some(similar) = self.warnings.due("message")
             {
                 tracing::warn!(peer = from, group, similar, "{error}");
@@ -336,12 +326,6 @@ impl Engine {
         self.transport.set_lineage(lineage);
     }
 
-    fn persisted(&mut self, group: GroupId, tag: WriteTag) {
-        if let Some(replica) = self.touch(group) {
-            replica.raft.persisted(tag);
-        }
-    }
-
     fn handle_event(&mut self, event: Event) {
         match event {
             Event::Applied {
@@ -349,9 +333,7 @@ impl Engine {
                 index,
                 clock_ms,
             } => {
-                if let Some(replica) = self.touch(group) {
-                    replica.applied(index, clock_ms);
-                }
+                self.touch(group).applied(index, clock_ms);
                 self.restore_vote(group);
                 let replica = &self.replicas[group as usize];
                 self.snapshots
@@ -362,11 +344,10 @@ impl Engine {
                 index,
                 clock_ms,
             } => {
-                if let Some(replica) = self.touch(group) {
-                    tracing::info!(parent: &replica.span(), index, "snapshot installed");
-                    replica.raft.snapshot_installed();
-                    replica.applied(index, clock_ms);
-                }
+                let replica = self.touch(group);
+                tracing::info!(parent: &replica.span(), index, "snapshot installed");
+                replica.raft.snapshot_installed();
+                replica.applied(index, clock_ms);
                 self.restore_vote(group);
                 self.update_addresses(group as usize);
             }
@@ -412,15 +393,10 @@ impl Engine {
             tracing::info!(parent: &span, role = %change.role, leader = change.leader, "role changed");
             trace::role_changed(group, change);
             self.groups[at].leader.send_replace(change.leader);
-            if let Some(waiter) = self.replicas[at].role_changed(change) {
-                waiter.answer(Ok(0));
-            }
+            self.replicas[at].role_changed(change);
         }
         if let Some(meta) = ready.install_snapshot {
-            for waiter in self.replicas[at].take_proposals_up_to(meta.index) {
-                waiter.answer(Err(Failure::Lost));
-            }
-            self.replicas[at].answer_changes_up_to(meta.index, &Err(Failure::Lost));
+            self.replicas[at].abandon_up_to(meta.index);
             self.snapshots.install(group, meta, &self.wal);
         }
         self.transport.queue(group, &ready.messages);
@@ -473,12 +449,9 @@ impl Engine {
 
     fn apply(&mut self, group: GroupId, entries: Vec<raft::Entry>) {
         let replica = &mut self.replicas[group as usize];
-        let (waiters, superseded) = replica.match_waiters(&entries);
+        let waiters = replica.match_waiters(&entries);
         for entry in &entries {
             replica.answer_changes(entry);
-        }
-        for waiter in superseded {
-            waiter.answer(Err(Failure::Superseded));
         }
         let is_immediate = self.applies_at_once(group, &entries);
         let work = Work::Entries {

@@ -1,11 +1,11 @@
 //! The queue between the transport and the engine.
 
-use bytes::Bytes;
-use raft::{Body, Message, NodeId, Payload};
+use raft::{Body, Message, NodeId};
 use tokio::sync::mpsc::{self, error::TrySendError};
 
 use super::peer_request::{PeerRequest, encode_response};
 use super::{GroupId, Groups};
+use crate::encoding::copy_commands;
 use crate::lineage::Lineage;
 use crate::state_machine::SHARED_LEN_MIN;
 use crate::transport::{Receiver, Reply, Request, Response};
@@ -14,7 +14,7 @@ use crate::transport::{Receiver, Reply, Request, Response};
 const QUEUE_LEN_MAX: usize = 1_024;
 
 #[derive(Debug)]
-pub(super) enum Inbound {
+pub(crate) enum Inbound {
     Messages {
         from: NodeId,
         lineage: Option<Lineage>,
@@ -39,20 +39,15 @@ pub(crate) struct Inbox {
     incarnation: u64,
 }
 
-#[derive(Debug)]
-pub(crate) struct InboxReceiver(pub(super) mpsc::Receiver<Inbound>);
-
 impl Inbox {
-    pub(crate) fn new(groups: Groups, incarnation: u64) -> (Inbox, InboxReceiver) {
+    pub(crate) fn new(groups: Groups, incarnation: u64) -> (Inbox, mpsc::Receiver<Inbound>) {
         let (queue, receiver) = mpsc::channel(QUEUE_LEN_MAX);
-        (
-            Inbox {
-                queue,
-                groups,
-                incarnation,
-            },
-            InboxReceiver(receiver),
-        )
+        let inbox = Inbox {
+            queue,
+            groups,
+            incarnation,
+        };
+        (inbox, receiver)
     }
 
     /// Answers questions about incarnations from the groups' states: a node asks them before it
@@ -87,7 +82,9 @@ impl Receiver for Inbox {
         mut messages: Vec<(GroupId, Message)>,
     ) {
         for (_, message) in &mut messages {
-            copy_long_commands(message);
+            if let Body::Append { entries, .. } = &mut message.body {
+                copy_commands(entries, SHARED_LEN_MIN);
+            }
         }
         self.put(Inbound::Messages {
             from,
@@ -120,18 +117,5 @@ impl Receiver for Inbox {
 
     fn unreachable(&self, peer: NodeId) {
         self.put(Inbound::Unreachable { peer });
-    }
-}
-
-/// Copies long commands out of the connection's buffer; see [`SHARED_LEN_MIN`].
-fn copy_long_commands(message: &mut Message) {
-    if let Body::Append { entries, .. } = &mut message.body {
-        for entry in entries {
-            if let Payload::Command(command) = &mut entry.payload
-                && command.len() >= SHARED_LEN_MIN
-            {
-                *command = Bytes::copy_from_slice(command);
-            }
-        }
     }
 }

@@ -89,26 +89,18 @@ impl Replica {
         group_span(self.id, self.raft.term())
     }
 
-    /// Stamps a command with the replicated time and proposes it. Returns the waiter with the
-    /// reason if that is refused.
-    pub(super) fn propose(
-        &mut self,
-        mut command: BytesMut,
-        waiter: Waiter<Answer>,
-    ) -> Result<(), (Waiter<Answer>, Failure)> {
+    /// Stamps a command with the replicated time and proposes it.
+    pub(super) fn propose(&mut self, mut command: BytesMut, waiter: Waiter<Answer>) {
         if !set_time(&mut command, self.clock.now_ms()) {
-            return Err((waiter, Failure::Refused("the command is too short".into())));
+            return waiter.answer(Err(Failure::Refused("the command is too short".into())));
         }
         match self.raft.propose(command.freeze()) {
-            Ok((term, index)) => {
-                self.proposals.push_back(Proposal {
-                    index,
-                    term,
-                    waiter,
-                });
-                Ok(())
-            }
-            Err(refused) => Err((waiter, refused.into())),
+            Ok((term, index)) => self.proposals.push_back(Proposal {
+                index,
+                term,
+                waiter,
+            }),
+            Err(refused) => waiter.answer(Err(refused.into())),
         }
     }
 
@@ -169,13 +161,9 @@ impl Replica {
         fail_reads(self.started_reads.remove(&id).unwrap_or_default(), refused);
     }
 
-    /// Returns the waiter for each committed entry, and the waiters of superseded proposals: an
-    /// entry of a later term was committed at or before their index, so they never will be.
-    pub(super) fn match_waiters(
-        &mut self,
-        entries: &[Entry],
-    ) -> (Vec<Option<Waiter<Answer>>>, Vec<Waiter<Answer>>) {
-        let mut superseded = Vec::new();
+    /// Returns the waiter for each committed entry. Fails superseded proposals: an entry of a later
+    /// term was committed at or before their index, so they never will be.
+    pub(super) fn match_waiters(&mut self, entries: &[Entry]) -> Vec<Option<Waiter<Answer>>> {
         let mut matched = Vec::with_capacity(entries.len());
         for entry in entries {
             let mut waiter = None;
@@ -185,26 +173,26 @@ impl Replica {
                 if (front.index, front.term) == (entry.index, entry.term) {
                     waiter = Some(front.waiter);
                 } else {
-                    superseded.push(front.waiter);
+                    front.waiter.answer(Err(Failure::Superseded));
                 }
             }
             matched.push(waiter);
         }
-        (matched, superseded)
+        matched
     }
 
-    /// Removes the proposals up to `index`, which a snapshot replaces: their results are unknown.
-    pub(super) fn take_proposals_up_to(&mut self, index: Index) -> Vec<Waiter<Answer>> {
+    /// Answers the requests up to `index`, which a snapshot replaces: their results are unknown.
+    pub(super) fn abandon_up_to(&mut self, index: Index) {
         // The queue is not sorted by index if this node has led several terms.
         let (covered, later): (VecDeque<_>, _) = self
             .proposals
             .drain(..)
             .partition(|proposal| proposal.index <= index);
         self.proposals = later;
-        covered
-            .into_iter()
-            .map(|proposal| proposal.waiter)
-            .collect()
+        for proposal in covered {
+            proposal.waiter.answer(Err(Failure::Lost));
+        }
+        self.answer_changes_up_to(index, &Err(Failure::Lost));
     }
 
     /// Answers the membership changes that a committed entry replaces or completes.
@@ -223,7 +211,7 @@ impl Replica {
     }
 
     /// Answers the membership changes whose first entry is at or before `index`.
-    pub(super) fn answer_changes_up_to(&mut self, index: Index, result: &Result<u64, Failure>) {
+    fn answer_changes_up_to(&mut self, index: Index, result: &Result<u64, Failure>) {
         let changes = &mut self.changes;
         for (_, waiter) in changes.extract_if(.., |(first, _)| first.index <= index) {
             waiter.answer(result.clone());
@@ -247,9 +235,8 @@ impl Replica {
         self.dirty = true;
     }
 
-    /// Records a change of role, term or leader. Returns the waiter of a leadership transfer that
-    /// is thereby complete.
-    pub(super) fn role_changed(&mut self, change: RoleChange) -> Option<Waiter<u64>> {
+    /// Records a change of role, term or leader, which may complete a leadership transfer.
+    pub(super) fn role_changed(&mut self, change: RoleChange) {
         let leads = change.role == RoleName::Leader;
         if leads && !self.leads {
             self.clock.restart(self.applied_ms);
@@ -258,7 +245,9 @@ impl Replica {
         self.leader = change.leader;
         self.start_catch_up();
         let complete = |transfer: &mut (NodeId, _)| change.leader == Some(transfer.0);
-        self.transfer.take_if(complete).map(|(_, waiter)| waiter)
+        if let Some((_, waiter)) = self.transfer.take_if(complete) {
+            waiter.answer(Ok(0));
+        }
     }
 
     /// Number of proposals that are not yet applied.
@@ -395,7 +384,8 @@ mod tests {
                 waiter,
             });
         }
-        assert_eq!(replica.take_proposals_up_to(15).len(), 1);
+        replica.abandon_up_to(15);
+        assert_eq!(replica.proposals(), 1);
         assert_eq!(replica.proposals[0].index, 20);
     }
 }

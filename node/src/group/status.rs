@@ -57,7 +57,7 @@ pub(crate) struct GroupStatus {
     pub(crate) first_index: Index,
     /// Index of the last entry in the log.
     pub(crate) last_index: Index,
-    /// The first index and the number of each of the latest terms in the log.
+    /// The latest terms in the log, each with the index of its first entry.
     pub(crate) terms: Vec<(Index, Term)>,
     pub(crate) vote: Option<NodeId>,
     pub(crate) synced: SyncedStatus,

@@ -228,18 +228,15 @@ impl Api {
             .await
     }
 
-    pub(super) async fn campaign(&self, request: Request) -> Result<Response, Error> {
+    /// Executes a command that concerns this node, whether or not it leads.
+    pub(super) async fn run_locally(
+        &self,
+        request: Request,
+        command: AdminCommand,
+    ) -> Result<Response, Error> {
         self.authorize(&request)?;
         let GroupBody { group } = request.parse()?;
-        self.for_groups(group, Forward::No, &AdminCommand::Campaign)
-            .await
-    }
-
-    pub(super) async fn snapshot(&self, request: Request) -> Result<Response, Error> {
-        self.authorize(&request)?;
-        let GroupBody { group } = request.parse()?;
-        self.for_groups(group, Forward::No, &AdminCommand::Snapshot)
-            .await
+        self.for_groups(group, Forward::No, &command).await
     }
 
     /// Executes a command in one group, or in all of them until one fails.

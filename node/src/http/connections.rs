@@ -83,7 +83,7 @@ impl Connections {
 
     /// Returns a slot for a new connection, and closes others if necessary.
     pub(super) async fn slot(&self) -> Slot {
-        /// After this time, other connections may wait for their clients.
+        /// By then, busy connections may have become idle and can be closed.
         const RETRY: Duration = Duration::from_millis(20);
         loop {
             if self.slots.available_permits() == 0 {

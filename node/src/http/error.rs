@@ -67,15 +67,11 @@ impl Error {
         failure: &Failure,
         leader_http: impl Fn(raft::NodeId) -> Option<String>,
     ) -> Error {
-        let unavailable =
-            |code| Error::new(StatusCode::SERVICE_UNAVAILABLE, code, failure.to_string());
+        let error = |status, code| Error::new(status, code, failure.to_string());
+        let unavailable = |code| error(StatusCode::SERVICE_UNAVAILABLE, code);
         match failure {
             Failure::NotLeader { leader } => {
-                let error = Error::new(
-                    StatusCode::MISDIRECTED_REQUEST,
-                    "not_leader",
-                    failure.to_string(),
-                );
+                let error = error(StatusCode::MISDIRECTED_REQUEST, "not_leader");
                 match leader {
                     Some(id) => error.with("leader", json!({"id": id, "http": leader_http(*id)})),
                     None => error,
@@ -83,14 +79,14 @@ impl Error {
             }
             Failure::Overloaded => unavailable("overloaded"),
             Failure::DiskFull => unavailable("disk_full"),
-            Failure::Refused(_) => Error::new(StatusCode::CONFLICT, "refused", failure.to_string()),
+            Failure::Refused(_) => error(StatusCode::CONFLICT, "refused"),
             Failure::NoLeader
             | Failure::Transferring
             | Failure::Superseded
             | Failure::Deposed
             | Failure::Stopping => unavailable("unavailable"),
             Failure::Timeout | Failure::Lost => {
-                Error::new(StatusCode::GATEWAY_TIMEOUT, "timeout", failure.to_string()).indefinite()
+                error(StatusCode::GATEWAY_TIMEOUT, "timeout").indefinite()
             }
         }
     }
@@ -180,17 +176,12 @@ impl Error {
     }
 
     pub(crate) fn into_response(self) -> Response {
-        let mut error = serde_json::Map::new();
-        error.insert("code".into(), self.code.into());
-        error.insert("message".into(), self.message.into());
-        error.insert("definite".into(), self.definite.into());
+        let mut error =
+            json!({"code": self.code, "message": self.message, "definite": self.definite});
         for (name, value) in self.details {
-            error.insert(name.into(), value);
+            error[name] = value;
         }
-        json_response(
-            self.status,
-            Bytes::from(json!({ "error": error }).to_string()),
-        )
+        json_response(self.status, json!({ "error": error }).to_string())
     }
 }
 

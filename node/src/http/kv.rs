@@ -1,15 +1,14 @@
 //! Keys and sessions: get, put, delete, compare-and-set, range.
 
-use http_body_util::Full;
-use hyper::header::{CONTENT_TYPE, HeaderValue};
+use hyper::header::HeaderValue;
 use hyper::{Method, StatusCode};
 use parking_lot::RwLock;
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
 use serde_json::Value as Json;
 
 use super::error::Error;
 use super::request::{Request, key_in_path};
-use super::{AnswerMemory, Api, Response, json, json_response};
+use super::{AnswerMemory, Api, Response, json, json_response, ok_response};
 use crate::group::{Forward, GroupId};
 use crate::state_machine::{
     Answer, Command, Expect, Operation, Outcome, Page, Record, RequestId, State, Value,
@@ -22,22 +21,15 @@ const PAGE_MAX: usize = 10_000;
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct CasBody {
-    #[serde(default, with = "explicit_null")]
+    #[serde(default, deserialize_with = "explicit_null")]
     expect: Option<Json>,
     revision: Option<u64>,
     value: Json,
 }
 
 /// Distinguishes `"expect": null` from a missing `expect`.
-mod explicit_null {
-    use serde::{Deserialize, Deserializer};
-    use serde_json::Value as Json;
-
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(
-        from: D,
-    ) -> Result<Option<Json>, D::Error> {
-        Json::deserialize(from).map(Some)
-    }
+fn explicit_null<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Json>, D::Error> {
+    Json::deserialize(from).map(Some)
 }
 
 impl Api {
@@ -79,9 +71,7 @@ impl Api {
             (None, Some(revision)) => Expect::Revision(revision),
             _ => return Err(Error::bad_request("give either expect or revision")),
         };
-        let value = Some(body.value)
-            .filter(|value| !value.is_null())
-            .map(|value| Value::json(&value));
+        let value = Value::unless_null(&body.value);
         let group = self.router.group_of(&key);
         let operation = Operation::Cas { key, expect, value };
         self.write_and_respond(group, request_id, forward, operation)
@@ -218,12 +208,8 @@ impl Api {
 
 fn raw_response(record: &Record, index: u64, memory: AnswerMemory) -> Response {
     let value = memory.hold(record.value.bytes().clone());
-    let mut response = hyper::Response::new(Full::new(value));
+    let mut response = ok_response("application/octet-stream", value);
     let headers = response.headers_mut();
-    headers.insert(
-        CONTENT_TYPE,
-        HeaderValue::from_static("application/octet-stream"),
-    );
     headers.insert("ordeal-index", HeaderValue::from(index));
     headers.insert("ordeal-revision", HeaderValue::from(record.revision));
     response

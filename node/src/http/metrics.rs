@@ -4,32 +4,24 @@ use std::fmt::Write as _;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use bytes::Bytes;
-use http_body_util::Full;
 use hyper::StatusCode;
-use hyper::header::{CONTENT_TYPE, HeaderValue};
 use metrics::{Counter, Histogram};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 
 use super::error::Error;
-use super::{Api, Response};
+use super::{Api, Response, ok_response};
 use crate::group::GroupStatus;
 
 /// How often histogram samples are aggregated, so that they do not pile up between scrapes.
 const UPKEEP_INTERVAL: Duration = Duration::from_secs(5);
 
+#[derive(Debug)]
 pub(crate) struct Metrics {
     handle: PrometheusHandle,
     succeeded: Counter,
     client_errors: Counter,
     server_errors: Counter,
     seconds: Histogram,
-}
-
-impl std::fmt::Debug for Metrics {
-    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        out.debug_struct("Metrics").finish_non_exhaustive()
-    }
 }
 
 impl Metrics {
@@ -130,9 +122,6 @@ impl Api {
             "Milliseconds since the node started.",
             status.uptime_ms,
         );
-        let mut response = hyper::Response::new(Full::new(Bytes::from(text)));
-        let kind = HeaderValue::from_static("text/plain; version=0.0.4");
-        response.headers_mut().insert(CONTENT_TYPE, kind);
-        Ok(response)
+        Ok(ok_response("text/plain; version=0.0.4", text.into()))
     }
 }

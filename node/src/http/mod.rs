@@ -26,7 +26,7 @@ use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Method, StatusCode};
 
 use crate::config::ReadMode;
-use crate::group::{Failure, NodeStatus};
+use crate::group::{AdminCommand, Failure, NodeStatus};
 use crate::router::Router;
 use connections::{AnswerMemory, BodyMemory, Connection};
 use error::Error;
@@ -41,7 +41,7 @@ type Response = hyper::Response<Full<Bytes>>;
 #[derive(Debug)]
 pub(crate) struct Api {
     pub(crate) router: Arc<Router>,
-    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) metrics: Metrics,
     pub(crate) limits: Limits,
     /// Required as a bearer token for administrative requests, if set.
     pub(crate) admin_token: Option<String>,
@@ -136,8 +136,8 @@ impl Api {
             (Method::GET, "/members") => self.members().await,
             (Method::POST, "/members") => self.change_members(request).await,
             (Method::POST, "/transfer") => self.transfer(request).await,
-            (Method::POST, "/campaign") => self.campaign(request).await,
-            (Method::POST, "/snapshot") => self.snapshot(request).await,
+            (Method::POST, "/campaign") => self.run_locally(request, AdminCommand::Campaign).await,
+            (Method::POST, "/snapshot") => self.run_locally(request, AdminCommand::Snapshot).await,
             (Method::GET, "/health") => Ok(json_response(StatusCode::OK, "{\"healthy\":true}")),
             (Method::GET, "/ready") => self.ready().await,
             (Method::GET, "/metrics") => self.show_metrics().await,
@@ -163,7 +163,7 @@ impl Api {
     }
 
     fn error(&self, failure: &Failure) -> Error {
-        Error::from_failure(failure, |id| self.router.http_address(id))
+        Error::from_failure(failure, |id| self.router.addresses.http_of(id))
     }
 }
 
@@ -184,10 +184,14 @@ fn index_response(index: u64) -> Response {
 }
 
 fn json_response(status: StatusCode, body: impl Into<Bytes>) -> Response {
-    let mut response = hyper::Response::new(Full::new(body.into()));
+    let mut response = ok_response("application/json", body.into());
     *response.status_mut() = status;
     response
-        .headers_mut()
-        .insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+}
+
+fn ok_response(content_type: &'static str, body: Bytes) -> Response {
+    let mut response = Response::new(Full::new(body));
+    let content_type = HeaderValue::from_static(content_type);
+    response.headers_mut().insert(CONTENT_TYPE, content_type);
     response
 }

@@ -101,12 +101,7 @@ impl Request {
     }
 
     pub(super) fn query_number(&self, name: &str) -> Result<Option<usize>, Error> {
-        self.query(name)?
-            .map(|text| {
-                text.parse()
-                    .map_err(|_| Error::bad_request(format!("{name} is not a number: {text:?}")))
-            })
-            .transpose()
+        parse_number(name, self.query(name)?.as_deref())
     }
 
     pub(super) fn read_mode(&self) -> Result<ReadMode, Error> {
@@ -129,15 +124,7 @@ impl Request {
 
     /// The request's ID within its session, for exactly-once semantics.
     pub(super) fn id(&self) -> Result<Option<RequestId>, Error> {
-        let number = |name: &str| {
-            self.header(name)
-                .map(|text| {
-                    text.parse::<u64>().map_err(|_| {
-                        Error::bad_request(format!("{name} is not a number: {text:?}"))
-                    })
-                })
-                .transpose()
-        };
+        let number = |name: &str| parse_number::<u64>(name, self.header(name));
         match (number("ordeal-session")?, number("ordeal-sequence")?) {
             (None, None) => Ok(None),
             (Some(_), Some(0)) => Err(Error::bad_request("ordeal-sequence starts at 1")),
@@ -201,6 +188,12 @@ async fn collect(
         body.extend_from_slice(&data);
     }
     Ok(body.freeze())
+}
+
+fn parse_number<T: std::str::FromStr>(name: &str, text: Option<&str>) -> Result<Option<T>, Error> {
+    let Some(text) = text else { return Ok(None) };
+    let invalid = |_| Error::bad_request(format!("{name} is not a number: {text:?}"));
+    text.parse::<T>().map(Some).map_err(invalid)
 }
 
 fn too_large(limits: &Limits) -> Error {

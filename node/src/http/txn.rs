@@ -127,16 +127,11 @@ impl Api {
 }
 
 fn action(f: Function, value: &Json) -> Result<Action, Error> {
-    let present = || {
-        Some(value)
-            .filter(|value| !value.is_null())
-            .map(Value::json)
-    };
     Ok(match f {
         Function::R => Action::Read,
-        Function::W => Action::Write(present()),
+        Function::W => Action::Write(Value::unless_null(value)),
         Function::Append => Action::Append(Value::json(value)),
-        Function::Compare => Action::Compare(present()),
+        Function::Compare => Action::Compare(Value::unless_null(value)),
         Function::Add => Action::Add(
             value
                 .as_i64()

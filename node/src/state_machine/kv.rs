@@ -86,9 +86,10 @@ impl State {
         )
     }
 
-    pub(super) fn put(&mut self, key: Bytes, value: Value) -> Outcome {
+    /// Sets or deletes a key at a new revision.
+    pub(super) fn set(&mut self, key: Bytes, value: Option<Value>) -> Outcome {
         self.revision += 1;
-        self.store(key, Some(value));
+        self.store(key, value);
         Outcome::Written {
             revision: self.revision,
         }
@@ -115,11 +116,7 @@ impl State {
         if !holds {
             return self.mismatch(key);
         }
-        self.revision += 1;
-        self.store(key, value);
-        Outcome::Written {
-            revision: self.revision,
-        }
+        self.set(key, value)
     }
 
     /// Executes micro-operations on an overlay, which is written to the state if none fails.
@@ -217,24 +214,16 @@ impl State {
     }
 
     /// Sets or deletes a key at the current revision, and updates the size of the state.
-    pub(super) fn store(&mut self, key: Bytes, value: Option<Value>) {
+    fn store(&mut self, key: Bytes, value: Option<Value>) {
         let key_len = key.len() as u64;
-        let (before, added) = match value {
+        let before = match value {
             Some(value) => {
-                let added = key_len + value.bytes().len() as u64;
-                (
-                    self.records.insert(key.into(),
-                        Record {
-                            value,
-                            revision: self.revision,
-                        },
-                    ),
-                    added,
-                )
+                self.size_bytes += key_len + value.bytes().len() as u64;
+                let revision = self.revision;
+                self.records.insert(key.into(), Record { value, revision })
             }
-            None => (self.records.remove(&key[..]), 0),
+            None => self.records.remove(&key[..]),
         };
-        let removed = before.map_or(0, |record| key_len + record.value.bytes().len() as u64);
-        self.size_bytes = self.size_bytes + added - removed;
+        self.size_bytes -= before.map_or(0, |record| key_len + record.value.bytes().len() as u64);
     }
 }

@@ -87,11 +87,6 @@ impl State {
         self.records.len()
     }
 
-    /// Skips an entry without a command.
-    pub(crate) fn skip(&mut self, index: Index) {
-        self.advance(index);
-    }
-
     /// Applies a configuration. Former members are forgotten, so that their IDs can register again.
     pub(crate) fn configure(&mut self, index: Index, is_member: impl Fn(NodeId) -> bool) {
         self.advance(index);
@@ -145,14 +140,15 @@ impl State {
         Ok(answer)
     }
 
-    fn advance(&mut self, index: Index) {
+    /// Marks the next entry as applied. An empty entry needs nothing else.
+    pub(crate) fn advance(&mut self, index: Index) {
         assert_eq!(index, self.applied + 1, "entries must be applied in order");
         self.applied = index;
     }
 
     fn perform(&mut self, index: Index, operation: Operation) -> Outcome {
         match operation {
-            Operation::Put { key, value } => self.put(key, value),
+            Operation::Put { key, value } => self.set(key, Some(value)),
             Operation::Delete { key } => self.delete(&key),
             Operation::Cas { key, expect, value } => self.cas(key, &expect, value),
             Operation::Txn(ops) => self.transact(ops),

@@ -65,15 +65,9 @@ impl Sessions {
         }
         session.answers.push_back((id.sequence, answer));
         if session.answers.len() > ANSWERS_MAX {
-            let oldest = session
-                .answers
-                .iter()
-                .enumerate()
-                .min_by_key(|(_, (number, _))| number);
-            if let Some((sequence, _)) = oldest
-                .map(|(at, _)| at)
-                .and_then(|at| session.answers.remove(at))
-            {
+            let answers = &mut session.answers;
+            let oldest = (0..answers.len()).min_by_key(|at| answers[*at].0);
+            if let Some((sequence, _)) = oldest.and_then(|at| answers.remove(at)) {
                 session.forgotten = session.forgotten.max(sequence);
             }
         }

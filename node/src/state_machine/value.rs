@@ -18,6 +18,11 @@ impl Value {
         Value::Json(Bytes::from(value.to_string()))
     }
 
+    /// Returns `None` for `null`, which stands for an absent key in requests.
+    pub(crate) fn unless_null(value: &serde_json::Value) -> Option<Value> {
+        (!value.is_null()).then(|| Value::json(value))
+    }
+
     /// Parses JSON and converts it to its canonical text.
     pub(crate) fn parse_json(text: &[u8]) -> Result<Value, serde_json::Error> {
         serde_json::from_slice(text).map(|value| Value::json(&value))

@@ -8,6 +8,7 @@ use super::record::Record;
 use crate::encoding::{self, GroupId};
 use raft::{Entry, HardState, Index, Restored, SnapshotMeta};
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 
 /// A value and the segment that contains its latest record.
 #[derive(Clone, Debug)]
@@ -125,24 +126,28 @@ impl GroupRecords {
         let count = self
             .entries
             .partition_point(|entry| entry.value.index <= index);
-        self.len -= self
-            .entries
-            .drain(..count)
-            .map(|entry| len(&entry))
-            .sum::<u64>();
+        self.remove(0..count);
     }
 
     fn truncate(&mut self, from: Index) {
-// Every append comes here, and the search would miss the cache at each step.
-if self.entries.back().is_none_or(|last| last.value.index < from) { return; }
+        // Every append comes here, and the search would miss the cache at each step.
+        if self
+            .entries
+            .back()
+            .is_none_or(|last| last.value.index < from)
+        {
+            return;
+        }
         let count = self
             .entries
             .partition_point(|entry| entry.value.index < from);
-        self.len -= self
-            .entries
-            .drain(count..)
-            .map(|entry| len(&entry))
-            .sum::<u64>();
+        self.remove(count..self.entries.len());
+    }
+
+    fn remove(&mut self, positions: Range<usize>) {
+        for entry in self.entries.drain(positions) {
+            self.len -= len(&entry);
+        }
     }
 
     fn insert(&mut self, at: usize, entry: &Entry, segment: u64) {

@@ -14,7 +14,7 @@ pub(super) fn is_marked(dir: &Path) -> bool {
     dir.join(MARK).exists()
 }
 
-/// Removes the mark. Otherwise this directory could readmit itself after another one has replaced it.
+/// Removes the mark. Otherwise this directory could readmit itself after it was replaced.
 pub(crate) fn finish_rebuilding(dir: &Path) -> Result<(), StorageError> {
     let mark = dir.join(MARK);
     fs::remove_file(&mark).map_err(|e| StorageError::io("remove", &mark, e))?;

@@ -9,9 +9,9 @@ use super::error::StorageError;
 use super::live_records::LiveRecords;
 use super::record::{self, ReadResult, Record};
 use super::{segment, synced};
-use crate::encoding::GroupId;
+use crate::encoding::{GroupId, copy_commands};
 use bytes::Bytes;
-use raft::{Payload, Restored};
+use raft::Restored;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -164,7 +164,9 @@ fn scan(
             break "a record of another batch";
         }
         next_batch = Some(found.batch);
-        copy_commands(&mut found.record);
+        if let Record::Entries(entries) | Record::CopiedEntries(entries) = &mut found.record {
+            copy_commands(entries, 0);
+        }
         let (start, last) = (offset, found.last);
         offset = found.end;
         pending.push((start, found));
@@ -242,15 +244,4 @@ fn find_end(
     recovered.end.active = sequence;
     recovered.end.offset = offset;
     Ok(())
-}
-
-/// Copies the commands out of the segment's buffer, which they would otherwise keep in memory.
-fn copy_commands(record: &mut Record) {
-    if let Record::Entries(entries) | Record::CopiedEntries(entries) = record {
-        for entry in entries {
-            if let Payload::Command(command) = &mut entry.payload {
-                *command = Bytes::copy_from_slice(command);
-            }
-        }
-    }
 }

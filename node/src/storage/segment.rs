@@ -6,7 +6,6 @@
 
 use super::error::StorageError;
 use super::record;
-use rustix::fs::fsync;
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -55,9 +54,14 @@ pub(crate) fn list(dir: &Path) -> Result<(Vec<u64>, Vec<PathBuf>), StorageError>
     Ok((segments, spares))
 }
 
+pub(super) fn file_len(file: &File, path: &Path) -> Result<u64, StorageError> {
+    let len = file.metadata().map(|metadata| metadata.len());
+    len.map_err(|e| StorageError::io("read the length of", path, e))
+}
+
 /// Syncs a directory, so that created, renamed and deleted files survive a crash.
 pub(crate) fn sync_dir(dir: &Path) -> Result<(), StorageError> {
-    let sync = || fsync(File::open(dir)?).map_err(io::Error::from);
+    let sync = || File::open(dir)?.sync_all();
     sync().map_err(|e| StorageError::io("sync", dir, e))
 }
 

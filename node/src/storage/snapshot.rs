@@ -11,12 +11,12 @@
 //! with the same file. A received file is verified completely before it is renamed.
 
 use super::error::StorageError;
-use super::segment::sync_dir;
+use super::segment::{file_len, sync_dir};
 use crate::encoding::{self, GroupId, Reader};
 use bytes::Bytes;
 use raft::{Index, SnapshotMeta, Term};
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::io::{self, Read, Seek, Write};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
@@ -131,22 +131,20 @@ impl Snapshots {
             .create(true)
             .open(&path);
         let file = open.map_err(|e| StorageError::io("open", &path, e))?;
-        let offset = file
-            .metadata()
-            .map_err(|e| StorageError::io("read the length of", &path, e))?
-            .len();
-        let mut incoming = IncomingSnapshot {
+        let mut offset = file_len(&file, &path)?;
+        if offset > len {
+            file.set_len(0)
+                .map_err(|e| StorageError::io("truncate", &path, e))?;
+            offset = 0;
+        }
+        Ok(IncomingSnapshot {
             file,
             path,
             target,
             group,
             len,
             offset,
-        };
-        if incoming.offset > len {
-            incoming.restart()?;
-        }
-        Ok(incoming)
+        })
     }
 
     /// Deletes the group's snapshots and incomplete transfers below an index.
@@ -269,11 +267,9 @@ impl Snapshot {
     /// Reads a piece of the file to send to another node. The last piece is shorter.
     pub(crate) fn piece(&self, offset: u64, len_max: usize) -> Result<Bytes, StorageError> {
         let read = || -> io::Result<Bytes> {
-            let mut file = File::open(&self.path)?;
-            file.seek(SeekFrom::Start(offset))?;
             let len = (self.len.saturating_sub(offset)).min(len_max as u64) as usize;
             let mut piece = vec![0; len];
-            file.read_exact(&mut piece)?;
+            File::open(&self.path)?.read_exact_at(&mut piece, offset)?;
             Ok(piece.into())
         };
         read().map_err(|e| StorageError::io("read", &self.path, e))
@@ -530,12 +526,5 @@ impl IncomingSnapshot {
         fs::rename(&self.path, &self.target).map_err(io)?;
         sync_dir(self.target.parent().expect("a file has a directory"))?;
         Snapshot::open(&self.target)
-    }
-
-    fn restart(&mut self) -> Result<(), StorageError> {
-        let truncated = self.file.set_len(0);
-        truncated.map_err(|e| StorageError::io("truncate", &self.path, e))?;
-        self.offset = 0;
-        Ok(())
     }
 }

@@ -14,7 +14,7 @@ use crate::encoding::GroupId;
 use metrics::{Counter, Gauge, Histogram};
 use parking_lot::{Condvar, Mutex};
 use raft::{Entry, HardState, Index, SnapshotMeta};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
@@ -68,19 +68,12 @@ impl Append {
     }
 
     fn records(self, group: GroupId, out: &mut Vec<(GroupId, Record)>) {
-        out.extend(
-            self.hard_state
-                .map(|value| (group, Record::HardState(value))),
-        );
-        out.extend(self.snapshot.map(|value| (group, Record::Snapshot(value))));
-        out.extend(
-            self.truncate_from
-                .map(|value| (group, Record::Truncate(value))),
-        );
-        if !self.entries.is_empty() {
-            out.push((group, Record::Entries(self.entries)));
-        }
-        out.extend(self.wiped.map(|value| (group, Record::Wiped(value))));
+        let mut push = |record: Option<Record>| out.extend(record.map(|record| (group, record)));
+        push(self.hard_state.map(Record::HardState));
+        push(self.snapshot.map(Record::Snapshot));
+        push(self.truncate_from.map(Record::Truncate));
+        push((!self.entries.is_empty()).then_some(Record::Entries(self.entries)));
+        push(self.wiped.map(Record::Wiped));
     }
 }
 
@@ -99,7 +92,6 @@ struct Shared {
     /// Microseconds from `started` to the start of the write in progress, plus one; 0 if idle.
     busy_since_us: AtomicU64,
     full: AtomicBool,
-    stopping: AtomicBool,
     command_len_max: usize,
     meters: Meters,
 }
@@ -156,7 +148,7 @@ impl Observer for Shared {
     }
 
     fn stopping(&self) -> bool {
-        self.stopping.load(Ordering::Relaxed)
+        self.queue.lock().stopping
     }
 }
 
@@ -186,7 +178,6 @@ impl Wal {
             started: Instant::now(),
             busy_since_us: AtomicU64::new(0),
             full: AtomicBool::new(false),
-            stopping: AtomicBool::new(false),
             command_len_max: writer::record_len_max(segment_len) / 2,
             meters: Meters::new(),
         });
@@ -199,7 +190,7 @@ impl Wal {
         let thread = std::thread::Builder::new()
             .name("log-sync".into())
             .spawn(move || span.in_scope(|| run(&thread_shared, writer, on_failure)))
-            .map_err(|e| StorageError::io("start a thread for", &PathBuf::from(dir), e))?;
+            .map_err(|e| StorageError::io("start a thread for", dir, e))?;
         Ok(Wal {
             shared,
             thread: Arc::new(Mutex::new(Some(thread))),
@@ -260,7 +251,6 @@ impl Wal {
     /// Completes the waiting writes, marks the log as closed, and ends the thread. If the disk is
     /// full, the waiting writes are dropped.
     pub(crate) fn close(&self) {
-        self.shared.stopping.store(true, Ordering::Relaxed);
         self.shared.queue.lock().stopping = true;
         self.shared.wake.notify_one();
         let thread = self.thread.lock().take();
@@ -284,7 +274,10 @@ fn run(shared: &Shared, mut writer: Writer, on_failure: Box<dyn FnOnce(&StorageE
         Ok(()) => tracing::debug!("log closed"),
         Err(WriteError::Cancelled) => tracing::warn!("log closed while the disk was full"),
         Err(WriteError::Disk(error)) => {
-            tracing::error!(error = %chain(&error), "log write failed: stopping");
+            let causes: Vec<_> = anyhow::Chain::new(&error)
+                .map(ToString::to_string)
+                .collect();
+            tracing::error!(error = %causes.join(": "), "log write failed: stopping");
             on_failure(&error);
         }
     }
@@ -346,16 +339,4 @@ fn wait(
     }
     std::mem::swap(&mut queue.appends, appends);
     queue.stopping
-}
-
-/// The error's message with all its causes.
-fn chain(error: &StorageError) -> String {
-    let mut text = error.to_string();
-    let mut source = std::error::Error::source(error);
-    while let Some(cause) = source {
-        text.push_str(": ");
-        text.push_str(&cause.to_string());
-        source = cause.source();
-    }
-    text
 }

@@ -1,6 +1,6 @@
 //! Writes batches into log segments, and recycles old segments.
 //!
-//! The next segment is prepared in advance by a thread of its own, so that changing to it costs
+//! The next segment is prepared in advance by a thread of its own, so that switching to it costs
 //! only one additional sync.
 
 use super::disk::Disk;
@@ -112,10 +112,7 @@ impl Writer {
         } else {
             disk.prepare(dir, end.active, segment_len, spares.pop().as_deref())?
         };
-        let len = file
-            .metadata()
-            .map_err(|e| StorageError::io("read the length of", &path, e))?
-            .len();
+        let len = segment::file_len(&file, &path)?;
         if end.has_torn_records {
             clear(&*disk, &file, end.offset, len)
                 .map_err(|e| StorageError::io("clear the end of", &path, e))?;
@@ -162,16 +159,11 @@ impl Writer {
     ) -> Result<(), WriteError> {
         let mut encoder = self.encoder();
         for (group, record) in records {
-            let len = record.len_max() as u64;
-            let max = self.record_len_max();
-            if len > max as u64 {
-                return Err(StorageError::TooLarge {
-                    len: len as usize,
-                    max,
-                }
-                .into());
+            let (len, max) = (record.len_max(), self.record_len_max());
+            if len > max {
+                return Err(StorageError::TooLarge { len, max }.into());
             }
-            if self.active.offset + encoder.len() as u64 + len + RESERVE_LEN > self.active.len {
+            if self.active.offset + (encoder.len() + len) as u64 + RESERVE_LEN > self.active.len {
                 encoder.push(0, &Record::Sealed);
                 self.flush(encoder, observer)?;
                 self.next_segment(observer)?;
@@ -260,7 +252,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Changes to the next segment, waiting until it is prepared.
+    /// Switches to the next segment, waiting until it is prepared.
     fn next_segment(&mut self, observer: &impl Observer) -> Result<(), WriteError> {
         self.sealed.push_back(self.active.sequence);
         self.recycle()?;
@@ -275,10 +267,7 @@ impl Writer {
         };
         let sequence = self.active.sequence + 1;
         let path = segment::path(&self.dir, sequence);
-        let len = file
-            .metadata()
-            .map_err(|e| StorageError::io("read the length of", &path, e))?
-            .len();
+        let len = segment::file_len(&file, &path)?;
         self.active = Active {
             file,
             sequence,

@@ -1,7 +1,7 @@
 //! The format of connections between peers.
 //!
 //! ```text
-//! frame = payload length u32 | crc32c of kind and payload u32 | kind u8 | payload   (little endian)
+//! frame = payload length u32 | crc32c of kind and payload u32 | kind u8 | payload  (little endian)
 //! ```
 //!
 //! A frame is decoded only if it is complete and its checksum is right. Memory is allocated only
@@ -9,7 +9,7 @@
 //! encrypted: see [`seal`](super::seal).
 
 use super::codec;
-use crate::encoding::{GroupId, Malformed, Reader, put_bytes, put_varint};
+use crate::encoding::{GroupId, Malformed, Reader, put_bytes, put_optional, put_varint};
 use crate::lineage::Lineage;
 use bytes::{Buf, Bytes, BytesMut};
 use raft::{Index, Message, NodeId, Priority, Term};
@@ -156,19 +156,12 @@ pub(crate) fn put_hello(out: &mut Vec<u8>, hello: &Hello) {
         put_varint(out, hello.from);
         put_varint(out, hello.to);
         put_varint(out, hello.process);
-        put_lineage(out, hello.lineage);
+        put_optional(out, hello.lineage.map(|lineage| lineage.0));
         out.push(u8::from(hello.lane == Lane::Bulk));
         put_bytes(out, hello.listens_at.to_string().as_bytes());
         out.push(hello.priority as u8);
         out.extend_from_slice(&hello.nonce);
     });
-}
-
-fn put_lineage(out: &mut Vec<u8>, lineage: Option<Lineage>) {
-    out.push(u8::from(lineage.is_some()));
-    if let Some(Lineage(number)) = lineage {
-        put_varint(out, number);
-    }
 }
 
 pub(crate) fn put_challenge(out: &mut Vec<u8>, nonce: &[u8; NONCE_LEN]) {
@@ -182,7 +175,7 @@ pub(crate) fn put_proof(out: &mut Vec<u8>, proof: &[u8]) {
 pub(crate) fn put_welcome(out: &mut Vec<u8>, welcome: &Welcome, proof: &[u8]) {
     put_frame(out, WELCOME, |out| {
         put_varint(out, welcome.process);
-        put_lineage(out, welcome.lineage);
+        put_optional(out, welcome.lineage.map(|lineage| lineage.0));
         out.extend_from_slice(proof);
     });
 }
@@ -286,7 +279,7 @@ fn decode_as(kind: u8, reader: &mut Reader) -> Result<Frame, Malformed> {
             from: reader.varint()?,
             to: reader.varint()?,
             process: reader.varint()?,
-            lineage: lineage(reader)?,
+            lineage: reader.optional()?.map(Lineage),
             lane: if reader.flag()? {
                 Lane::Bulk
             } else {
@@ -306,7 +299,7 @@ fn decode_as(kind: u8, reader: &mut Reader) -> Result<Frame, Malformed> {
         WELCOME => {
             let welcome = Welcome {
                 process: reader.varint()?,
-                lineage: lineage(reader)?,
+                lineage: reader.optional()?.map(Lineage),
             };
             Frame::Welcome(welcome, reader.rest())
         }
@@ -318,14 +311,8 @@ fn decode_as(kind: u8, reader: &mut Reader) -> Result<Frame, Malformed> {
             }
             Frame::Messages(messages)
         }
-        REQUEST => {
-            let id = reader.varint()?;
-            Frame::Request(id, request(reader)?)
-        }
-        RESPONSE => {
-            let id = reader.varint()?;
-            Frame::Response(id, response(reader)?)
-        }
+        REQUEST => Frame::Request(reader.varint()?, request(reader)?),
+        RESPONSE => Frame::Response(reader.varint()?, response(reader)?),
         PING => Frame::Ping,
         _ => return Err(Malformed("frame kind")),
     })
@@ -364,14 +351,6 @@ fn version(reader: &mut Reader) -> Result<u64, Malformed> {
         PROTOCOL_VERSION => Ok(PROTOCOL_VERSION),
         _ => Err(OTHER_VERSION),
     }
-}
-
-fn lineage(reader: &mut Reader) -> Result<Option<Lineage>, Malformed> {
-    Ok(if reader.flag()? {
-        Some(Lineage(reader.varint()?))
-    } else {
-        None
-    })
 }
 
 fn nonce(reader: &mut Reader) -> Result<[u8; NONCE_LEN], Malformed> {

@@ -50,8 +50,11 @@ async fn next(stream: &mut Stream, received: &mut BytesMut) -> Result<Frame, Con
     }
 }
 
-async fn send(stream: &mut Stream, bytes: &[u8]) -> Result<(), ConnectionError> {
-    stream.write_all(bytes).await?;
+/// Sends the frame that `put` encodes.
+async fn send(stream: &mut Stream, put: impl FnOnce(&mut Vec<u8>)) -> Result<(), ConnectionError> {
+    let mut bytes = Vec::new();
+    put(&mut bytes);
+    stream.write_all(&bytes).await?;
     Ok(stream.flush().await?)
 }
 
@@ -68,9 +71,7 @@ pub(super) async fn connect(
     secrets: &Secrets,
 ) -> Result<(Welcome, Seal), ConnectionError> {
     let mut received = BytesMut::new();
-    let mut bytes = Vec::new();
-    frame::put_hello(&mut bytes, hello);
-    send(stream, &bytes).await?;
+    send(stream, |out| frame::put_hello(out, hello)).await?;
     let challenge = match next(stream, &mut received).await? {
         Frame::Challenge(nonce) => nonce,
         Frame::Refused(reason) => return Err(ConnectionError::Refused(reason)),
@@ -78,9 +79,7 @@ pub(super) async fn connect(
     };
     let secret = &secrets.keys()[0];
     let proof = hmac::sign(secret, &transcript(CONNECTING, hello, &challenge, None));
-    bytes.clear();
-    frame::put_proof(&mut bytes, proof.as_ref());
-    send(stream, &bytes).await?;
+    send(stream, |out| frame::put_proof(out, proof.as_ref())).await?;
     let (welcome, proof) = match next(stream, &mut received).await? {
         Frame::Welcome(welcome, proof) => (welcome, proof),
         Frame::Refused(reason) => return Err(ConnectionError::Refused(reason)),
@@ -112,9 +111,7 @@ pub(super) async fn accept(
         Err(error) if error.reason().is_some() => error.to_string(),
         _ => return accepted,
     };
-    let mut bytes = Vec::new();
-    frame::put_refused(&mut bytes, &reason);
-    send(stream, &bytes).await?;
+    send(stream, |out| frame::put_refused(out, &reason)).await?;
     accepted
 }
 
@@ -129,9 +126,7 @@ async fn authenticate(
         return Err(ConnectionError::Rejected("no hello"));
     };
     let challenge: [u8; NONCE_LEN] = rand::random();
-    let mut bytes = Vec::new();
-    frame::put_challenge(&mut bytes, &challenge);
-    send(stream, &bytes).await?;
+    send(stream, |out| frame::put_challenge(out, &challenge)).await?;
     let Frame::Proof(proof) = next(stream, received).await? else {
         return Err(ConnectionError::Rejected("no proof"));
     };
@@ -141,13 +136,12 @@ async fn authenticate(
     let secret = keys.find(|key| hmac::verify(key, &expected, &proof).is_ok());
     let secret = secret.ok_or(ConnectionError::Rejected("wrong secret"))?;
     check(&hello).map_err(ConnectionError::Rejected)?;
-    let proof = hmac::sign(
-        secret,
-        &transcript(ACCEPTING, &hello, &challenge, Some(welcome)),
-    );
-    bytes.clear();
-    frame::put_welcome(&mut bytes, welcome, proof.as_ref());
-    send(stream, &bytes).await?;
+    let signed = transcript(ACCEPTING, &hello, &challenge, Some(welcome));
+    let proof = hmac::sign(secret, &signed);
+    send(stream, |out| {
+        frame::put_welcome(out, welcome, proof.as_ref());
+    })
+    .await?;
     let seal = seal(secret, &hello, &challenge, welcome);
     Ok((hello, seal))
 }

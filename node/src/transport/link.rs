@@ -7,7 +7,7 @@
 
 use super::addresses::PeerAddresses;
 use super::error::ConnectionError;
-use super::frame::{Hello, Lane, PROTOCOL_VERSION, Welcome};
+use super::frame::{Hello, Lane, PROTOCOL_VERSION};
 use super::outbox::Outbox;
 use super::seal::Seal;
 use super::stream::{Stream, TlsStream};
@@ -123,8 +123,7 @@ async fn connect(
         Ok::<_, ConnectionError>((stream, welcome))
     };
     let connected = timeout(CONNECT_TIMEOUT, connection).await;
-    let (stream, (welcome, seal)): (Stream, (Welcome, Seal)) =
-        connected.map_err(|_| ConnectionError::TimedOut)??;
+    let (stream, (welcome, seal)) = connected.map_err(|_| ConnectionError::TimedOut)??;
     if inner.shares_history(peer, lineage, welcome.lineage) {
         Ok((stream, welcome.process, seal))
     } else {

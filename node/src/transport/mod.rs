@@ -165,7 +165,7 @@ impl Inner {
         let processes = self.processes.lock();
         let current = processes
             .get(&from.from)
-            .is_none_or(|shown| *shown == from.process);
+            .is_none_or(|known| *known == from.process);
         if current && !messages.is_empty() {
             self.receiver.messages(from.from, from.lineage, messages);
         }

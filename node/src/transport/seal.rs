@@ -14,16 +14,11 @@ use bytes::BytesMut;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 
 /// One end of a connection, on which data flows in one direction only.
+#[derive(Debug)]
 pub(super) struct Seal {
     key: LessSafeKey,
     /// The number of the next frame.
     next: u64,
-}
-
-impl std::fmt::Debug for Seal {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Seal").finish_non_exhaustive()
-    }
 }
 
 impl Seal {

@@ -14,7 +14,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 pub(crate) type TlsStream = tokio_rustls::TlsStream<TcpStream>;
 
 /// Mutual TLS between the nodes. The certificates of all nodes are issued for the same name.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub(crate) struct PeerTls {
     /// For accepted connections; must require a client certificate.
     pub(crate) server: Arc<rustls::ServerConfig>,
@@ -46,14 +46,6 @@ impl PeerTls {
         ParsedCertificate::try_from(certificate)
             .and_then(|certificate| verify_server_name(&certificate, &self.name))
             .map_err(io::Error::other)
-    }
-}
-
-impl std::fmt::Debug for PeerTls {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("PeerTls")
-            .field("name", &self.name)
-            .finish_non_exhaustive()
     }
 }
 

@@ -109,9 +109,7 @@ impl Engine {
             .take(moves.min(REBALANCE_MAX))
             .collect::<Vec<GroupId>>()
         {
-            let Some(replica) = self.touch(group) else {
-                continue;
-            };
+            let replica = self.touch(group);
             let status = replica.raft.status();
             let up_to_date =
                 |peer: &raft::PeerStatus| peer.id == target && peer.active && peer.lag == 0;
@@ -180,9 +178,7 @@ impl Engine {
                 continue;
             }
             let transport = Arc::clone(&self.transport);
-            let Some(replica) = self.touch(group) else {
-                continue;
-            };
+            let replica = self.touch(group);
             let status = replica.raft.status();
             let successor = status
                 .progress

@@ -39,16 +39,12 @@ impl Engine {
                 group,
                 command,
                 reply,
-            } => {
-                self.propose(group, command, Waiter::Local(reply));
-            }
+            } => self.propose(group, command, Waiter::Local(reply)),
             ClientRequest::Admin {
                 group,
                 command,
                 reply,
-            } => {
-                self.admin(group, command, Waiter::Local(reply));
-            }
+            } => self.admin(group, command, Waiter::Local(reply)),
             ClientRequest::Read {
                 group,
                 mode,
@@ -60,32 +56,20 @@ impl Engine {
     }
 
     fn propose(&mut self, group: GroupId, command: BytesMut, waiter: Waiter<Answer>) {
-        let failure = if self.wal.is_full() {
-            Some(Failure::DiskFull)
+        if self.wal.is_full() {
+            waiter.answer(Err(Failure::DiskFull));
         } else if command.len() > self.wal.command_len_max() {
-            Some(Failure::Refused(
-                "the command is too large for a log entry".into(),
-            ))
+            let reason = "the command is too large for a log entry";
+            waiter.answer(Err(Failure::Refused(reason.into())));
         } else if self.replicas[group as usize].proposals() >= self.config.limits.queue_max {
-            Some(Failure::Overloaded)
+            waiter.answer(Err(Failure::Overloaded));
         } else {
-            None
-        };
-        if let Some(failure) = failure {
-            return waiter.answer(Err(failure));
-        }
-        let Some(replica) = self.touch(group) else {
-            return;
-        };
-        if let Err((waiter, failure)) = replica.propose(command, waiter) {
-            waiter.answer(Err(failure));
+            self.touch(group).propose(command, waiter);
         }
     }
 
     fn read(&mut self, group: GroupId, mode: ReadMode, forward: Forward, reply: Reply<()>) {
-        let Some(replica) = self.touch(group) else {
-            return;
-        };
+        let replica = self.touch(group);
         if mode != ReadMode::Follower && forward == Forward::No && !replica.raft.is_leader() {
             let leader = replica.raft.leader();
             return drop(reply.send(Err(Failure::NotLeader { leader })));
@@ -94,12 +78,6 @@ impl Engine {
     }
 
     fn admin(&mut self, group: GroupId, command: AdminCommand, waiter: Waiter<u64>) {
-        if let AdminCommand::Snapshot = command {
-            let at = group as usize;
-            return self
-                .snapshots
-                .request(&self.replicas[at], waiter, &self.groups[at]);
-        }
         if let AdminCommand::Change(change) = &command
             && let Some(node) = self.refused_member(change)
         {
@@ -108,9 +86,7 @@ impl Engine {
                  or restored; stop the node, delete its data, and start it with --join"
             ))));
         }
-        let Some(replica) = self.touch(group) else {
-            return;
-        };
+        let replica = self.touch(group);
         match command {
             AdminCommand::Change(change) => match replica.raft.change_membership(&change) {
                 Ok((term, index)) => {
@@ -129,7 +105,11 @@ impl Engine {
                 replica.raft.campaign();
                 waiter.answer(Ok(0));
             }
-            AdminCommand::Snapshot => unreachable!("handled above"),
+            AdminCommand::Snapshot => {
+                let at = group as usize;
+                self.snapshots
+                    .request(&self.replicas[at], waiter, &self.groups[at]);
+            }
         }
     }
 
