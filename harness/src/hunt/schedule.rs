@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ordeal_control::yaml::units::{Count, JitteredSpan, Span};
+use ordeal_control::yaml::units::{Count, Span};
 use ordeal_nemesis::Fault;
 use rand::seq::{IndexedMutRandom, IndexedRandom};
 use rand::{Rng, RngExt};
@@ -155,15 +155,10 @@ fn timed(entry: &FaultEntry, at: Duration, lasts: Duration) -> FaultEntry {
     FaultEntry {
         fault: entry.fault.clone(),
         when: When {
-            at: vec![rounded(at)],
-            lasts: Some(JitteredSpan {
-                mean: rounded(lasts),
-                jitter: Span::default(),
-            }),
-            every: None,
-            chance: None,
-            times: None,
-            ..entry.when.clone()
+            after: entry.when.after.clone(),
+            until: entry.when.until.clone(),
+            watch: entry.when.watch.clone(),
+            ..When::once(rounded(at), rounded(lasts))
         },
         is_of_group: false,
     }

@@ -15,9 +15,8 @@ use std::fmt;
 use ordeal_control::yaml::units::{JitteredSpan, Share, Span};
 use ordeal_nemesis::{Fault, Target};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
-use serde::de::{
-    self, DeserializeSeed, Deserializer, EnumAccess, MapAccess, VariantAccess, Visitor,
-};
+use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer, StrDeserializer};
+use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, Visitor};
 use serde::{Deserialize, Serialize};
 
 use super::condition::Until;
@@ -77,6 +76,18 @@ impl When {
         "every", "at", "for", "chance", "times", "after", "until", "watch",
     ];
 
+    /// A single occurrence of a fixed duration.
+    pub fn once(at: Span, lasts: Span) -> When {
+        When {
+            at: vec![at],
+            lasts: Some(JitteredSpan {
+                mean: lasts,
+                jitter: Span::default(),
+            }),
+            ..When::default()
+        }
+    }
+
     /// The conditions with their keys.
     pub fn conditions(&self) -> impl Iterator<Item = (&'static str, &Until)> {
         let (after, until) = (self.after.as_ref(), self.until.as_ref());
@@ -123,7 +134,7 @@ impl<'de> Visitor<'de> for Entry {
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<FaultEntry, A::Error> {
         let mut fault = None;
         let mut when = When::default();
-        while let Some(key) = map.next_key_seed(EntryKey)? {
+        while let Some(key) = map.next_key_seed(CheckedKey(check_key))? {
             if When::KEYS.contains(&key.as_str()) {
                 when.read_field(&key, &mut map)?;
             } else if fault.is_some() {
@@ -131,10 +142,11 @@ impl<'de> Visitor<'de> for Entry {
                     "second fault `{key}` in one entry; start a new entry with `- `"
                 )));
             } else {
-                fault = Some(Fault::deserialize(Keyed {
-                    key: &key,
+                let entry = CurrentEntry {
+                    key: Some(key.as_str()),
                     map: &mut map,
-                })?);
+                };
+                fault = Some(Fault::deserialize(MapAccessDeserializer::new(entry))?);
             }
         }
         let fault = fault.ok_or_else(|| de::Error::custom("this entry names no fault"))?;
@@ -146,10 +158,19 @@ impl<'de> Visitor<'de> for Entry {
     }
 }
 
-/// Reads a key of an entry. Rejects unknown keys here, where their position is known.
-struct EntryKey;
+fn check_key(key: &str) -> Result<(), String> {
+    let known = [Fault::KINDS, &When::KEYS[..]].concat();
+    if known.contains(&key) {
+        return Ok(());
+    }
+    let known = known.join("`, `");
+    Err(format!("unknown fault `{key}`, expected one of `{known}`"))
+}
 
-impl<'de> DeserializeSeed<'de> for EntryKey {
+/// Checks a key while it is being read, so that an error has the key's position.
+pub(super) struct CheckedKey(pub(super) fn(&str) -> Result<(), String>);
+
+impl<'de> DeserializeSeed<'de> for CheckedKey {
     type Value = String;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<String, D::Error> {
@@ -157,26 +178,16 @@ impl<'de> DeserializeSeed<'de> for EntryKey {
     }
 }
 
-impl Visitor<'_> for EntryKey {
+impl Visitor<'_> for CheckedKey {
     type Value = String;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the name of a fault, or a key of its schedule")
+        f.write_str("a key such as `every`")
     }
 
     fn visit_str<E: de::Error>(self, key: &str) -> Result<String, E> {
-        if When::KEYS.contains(&key) || Fault::KINDS.contains(&key) {
-            return Ok(key.to_owned());
-        }
-        let all: Vec<String> = Fault::KINDS
-            .iter()
-            .chain(&When::KEYS)
-            .map(|name| format!("`{name}`"))
-            .collect();
-        Err(E::custom(format!(
-            "unknown fault `{key}`, expected one of {}",
-            all.join(", ")
-        )))
+        (self.0)(key).map_err(E::custom)?;
+        Ok(key.to_owned())
     }
 }
 
@@ -199,98 +210,33 @@ impl<'de> Deserialize<'de> for OneOrMany {
                     .map_err(E::custom)
             }
 
-            fn visit_seq<A: de::SeqAccess<'de>>(self, mut seq: A) -> Result<OneOrMany, A::Error> {
-                let mut spans = Vec::new();
-                while let Some(span) = seq.next_element()? {
-                    spans.push(span);
-                }
-                Ok(OneOrMany(spans))
+            fn visit_seq<A: de::SeqAccess<'de>>(self, seq: A) -> Result<OneOrMany, A::Error> {
+                Vec::deserialize(SeqAccessDeserializer::new(seq)).map(OneOrMany)
             }
         }
         deserializer.deserialize_any(Times)
     }
 }
 
-/// Deserializes an enum whose variant is a key already read, and whose content is the map's next
-/// value.
-struct Keyed<'a, A> {
-    key: &'a str,
+/// One entry of a map, whose key has already been read.
+struct CurrentEntry<'a, A> {
+    key: Option<&'a str>,
     map: &'a mut A,
 }
 
-impl<'de, A: MapAccess<'de>> Deserializer<'de> for Keyed<'_, A> {
+impl<'de, A: MapAccess<'de>> MapAccess<'de> for CurrentEntry<'_, A> {
     type Error = A::Error;
 
-    fn deserialize_enum<V: Visitor<'de>>(
-        self,
-        _: &'static str,
-        _: &'static [&'static str],
-        visitor: V,
-    ) -> Result<V::Value, A::Error> {
-        visitor.visit_enum(self)
+    fn next_key_seed<S: DeserializeSeed<'de>>(
+        &mut self,
+        seed: S,
+    ) -> Result<Option<S::Value>, A::Error> {
+        let key = self.key.take().map(StrDeserializer::<A::Error>::new);
+        key.map(|key| seed.deserialize(key)).transpose()
     }
 
-    fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, A::Error> {
-        Err(de::Error::custom("expected an enum"))
-    }
-
-    serde::forward_to_deserialize_any! {
-        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf option
-        unit unit_struct newtype_struct seq tuple tuple_struct map struct identifier ignored_any
-    }
-}
-
-impl<'de, A: MapAccess<'de>> EnumAccess<'de> for Keyed<'_, A> {
-    type Error = A::Error;
-    type Variant = Self;
-
-    fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, Self), A::Error> {
-        use serde::de::IntoDeserializer;
-        let key: de::value::StrDeserializer<'_, A::Error> = self.key.into_deserializer();
-        Ok((seed.deserialize(key)?, self))
-    }
-}
-
-impl<'de, A: MapAccess<'de>> VariantAccess<'de> for Keyed<'_, A> {
-    type Error = A::Error;
-
-    fn unit_variant(self) -> Result<(), A::Error> {
-        self.map.next_value()
-    }
-
-    fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, A::Error> {
+    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, A::Error> {
         self.map.next_value_seed(seed)
-    }
-
-    fn tuple_variant<V: Visitor<'de>>(self, _: usize, visitor: V) -> Result<V::Value, A::Error> {
-        self.map.next_value_seed(Content {
-            visitor,
-            fields: &[],
-        })
-    }
-
-    fn struct_variant<V: Visitor<'de>>(
-        self,
-        fields: &'static [&'static str],
-        visitor: V,
-    ) -> Result<V::Value, A::Error> {
-        self.map.next_value_seed(Content { visitor, fields })
-    }
-}
-
-struct Content<V> {
-    visitor: V,
-    fields: &'static [&'static str],
-}
-
-impl<'de, V: Visitor<'de>> DeserializeSeed<'de> for Content<V> {
-    type Value = V::Value;
-
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<V::Value, D::Error> {
-        if self.fields.is_empty() {
-            return deserializer.deserialize_seq(self.visitor);
-        }
-        deserializer.deserialize_struct("fault", self.fields, self.visitor)
     }
 }
 

@@ -15,10 +15,10 @@ use ordeal_nemesis::Fault;
 use ordeal_system::System;
 use ordeal_system::injector::Layer;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
-use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
+use serde::de::{self, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Serialize};
 
-use super::entry::{FaultEntry, When};
+use super::entry::{CheckedKey, FaultEntry, When};
 
 /// The default interval for each fault of a group. Every fault occurs in a run of half a minute.
 const EVERY: &str = "6s ± 3s";
@@ -142,18 +142,14 @@ impl<'de> Visitor<'de> for ListOrGroup {
         Ok(Faults(group.entries(&When::default())))
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut seq: A) -> Result<Faults, A::Error> {
-        let mut entries = Vec::new();
-        while let Some(entry) = seq.next_element()? {
-            entries.push(entry);
-        }
-        Ok(Faults(entries))
+    fn visit_seq<A: SeqAccess<'de>>(self, seq: A) -> Result<Faults, A::Error> {
+        Vec::deserialize(de::value::SeqAccessDeserializer::new(seq)).map(Faults)
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Faults, A::Error> {
         let mut group = None;
         let mut when = When::default();
-        while let Some(key) = map.next_key_seed(GroupKey)? {
+        while let Some(key) = map.next_key_seed(CheckedKey(check_group_key))? {
             if key == "use" {
                 group = Some(map.next_value::<Group>()?);
             } else {
@@ -169,39 +165,16 @@ impl<'de> Visitor<'de> for ListOrGroup {
     }
 }
 
-/// Reads a key next to `use`. Rejects unknown keys here, where their position is known.
-struct GroupKey;
-
-impl<'de> DeserializeSeed<'de> for GroupKey {
-    type Value = String;
-
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<String, D::Error> {
-        deserializer.deserialize_str(self)
+fn check_group_key(key: &str) -> Result<(), String> {
+    if key == "use" || When::KEYS.contains(&key) {
+        return Ok(());
     }
-}
-
-impl Visitor<'_> for GroupKey {
-    type Value = String;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("`use`, or a key of the schedule")
-    }
-
-    fn visit_str<E: de::Error>(self, key: &str) -> Result<String, E> {
-        if key == "use" || When::KEYS.contains(&key) {
-            return Ok(key.to_owned());
-        }
-        if Fault::KINDS.contains(&key) {
-            return Err(E::custom(format!(
-                "`faults:` is a list; write `- ` before `{key}` and indent its other keys"
-            )));
-        }
-        let keys: Vec<String> = When::KEYS.iter().map(|key| format!("`{key}`")).collect();
-        let keys = keys.join(", ");
-        Err(E::custom(format!(
-            "unknown key `{key}`, expected one of `use`, {keys}"
-        )))
-    }
+    Err(if Fault::KINDS.contains(&key) {
+        format!("`faults:` is a list; write `- ` before `{key}` and indent its other keys")
+    } else {
+        let keys = When::KEYS.join("`, `");
+        format!("unknown key `{key}`, expected one of `use`, `{keys}`")
+    })
 }
 
 impl JsonSchema for Faults {

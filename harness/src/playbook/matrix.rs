@@ -171,11 +171,8 @@ impl<'de> Deserialize<'de> for Seeds {
                 Err(E::invalid_value(de::Unexpected::Unsigned(count), &self))
             }
 
-            fn visit_seq<A: de::SeqAccess<'de>>(self, mut seq: A) -> Result<Seeds, A::Error> {
-                let mut seeds = Vec::new();
-                while let Some(seed) = seq.next_element()? {
-                    seeds.push(seed);
-                }
+            fn visit_seq<A: de::SeqAccess<'de>>(self, seq: A) -> Result<Seeds, A::Error> {
+                let seeds = Vec::<u64>::deserialize(de::value::SeqAccessDeserializer::new(seq))?;
                 if seeds.is_empty() {
                     return Err(de::Error::custom("expected at least one seed"));
                 }

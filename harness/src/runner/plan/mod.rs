@@ -26,11 +26,11 @@ use crate::playbook::matrix::Cell;
 use crate::playbook::{self, FAULTS_MAX, FaultEntry, Faults, Loaded, Until, When};
 use crate::record::{Mark, Part, Phases, RunRecord};
 use crate::store::RunFolder;
-use crate::verdict::{FaultRecord, Results, Settled};
+use crate::verdict::{FaultRecord, Results};
 use checks::{check_names, founders, is_certainly_unknown, system};
 
 /// Duration of a fault without `for:`.
-const DEFAULT_DURATION: &str = "5s";
+const DEFAULT_DURATION: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone)]
 pub struct Plan {
@@ -74,7 +74,7 @@ impl Plan {
         Plan::of(loaded, seed)
     }
 
-    /// Checks a system file on its own, for three nodes, and that all files exist that it uploads.
+    /// Checks a system file on its own, for three nodes, and that the files it uploads exist.
     pub fn check_system(file: &Path) -> Result<(), YamlError> {
         let source = Source::read(file)?;
         let system = compile(&source, &BTreeMap::new(), placeholders(3, 3))?;
@@ -145,7 +145,7 @@ impl Plan {
             file: folder.file("playbook.yaml"),
             text,
         };
-        let mut loaded = playbook::parse(source).map_err(anyhow::Error::new)?;
+        let mut loaded = playbook::parse(source)?;
         loaded.parameters = record.parameters;
         let current = record.system["file"].as_str();
         if let Some(file) = current.filter(|file| Path::new(file).is_file()) {
@@ -159,14 +159,19 @@ impl Plan {
         let kinds: Vec<&str> = entries.map(|entry| entry.fault.kind()).collect();
         let expected = &mut loaded.playbook.expect.faults;
         expected.retain(|kind, _| kinds.contains(&kind.as_str()));
-        let loaded = loaded.written_again().map_err(anyhow::Error::new)?;
-        Plan::of(loaded, record.seed).map_err(anyhow::Error::new)
+        Ok(Plan::of(loaded.written_again()?, record.seed)?)
     }
 
     /// The entry that repeats a fault. None if it was skipped, or was the step of an operator.
     pub fn replayed_fault(record: &FaultRecord) -> Option<FaultEntry> {
         let settled = record.settled.clone()?;
-        (!matches!(settled.fault, Fault::Manual(_))).then(|| entry(settled))
+        let span = |nanos| Span(Duration::from_nanos(nanos));
+        let entry = FaultEntry {
+            fault: settled.fault,
+            when: When::once(span(settled.at_ns), span(settled.lasts_ns)),
+            is_of_group: false,
+        };
+        (!matches!(entry.fault, Fault::Manual(_))).then_some(entry)
     }
 
     /// Writes the playbook with everything that it needs into the run's folder.
@@ -209,7 +214,7 @@ impl Plan {
         Ok(digests)
     }
 
-    /// Checks that all files exist that the run uploads, and the client program.
+    /// Checks that the client program and all files to upload exist.
     pub fn check_files(&self, kind: Kind) -> Result<(), YamlError> {
         let checked = self
             .systems()
@@ -452,17 +457,7 @@ fn placeholders(nodes: usize, founders: usize) -> Vec<Node> {
 
 fn plan_faults(loaded: &Loaded, seed: u64) -> Vec<PlannedFault> {
     let playbook = &loaded.playbook;
-    let schedules: Vec<Schedule> = playbook
-        .faults
-        .iter()
-        .map(|entry| {
-            let mut schedule = schedule(&entry.when);
-            if entry.fault.is_instant() {
-                schedule.lasts = (Duration::ZERO, Duration::ZERO);
-            }
-            schedule
-        })
-        .collect();
+    let schedules: Vec<Schedule> = playbook.faults.iter().map(schedule).collect();
     // Faults that wait for an event are planned without regard to `faults_at_once`.
     let plan = |with_event: bool, at_once| {
         let mut schedules = schedules.clone();
@@ -478,34 +473,17 @@ fn plan_faults(loaded: &Loaded, seed: u64) -> Vec<PlannedFault> {
     faults
 }
 
-/// A playbook entry that repeats an injected fault.
-fn entry(settled: Settled) -> FaultEntry {
-    let span = |nanos| Span(Duration::from_nanos(nanos));
-    let lasts = JitteredSpan {
-        mean: span(settled.lasts_ns),
-        jitter: Span::default(),
-    };
-    let when = When {
-        at: vec![span(settled.at_ns)],
-        lasts: Some(lasts),
-        ..When::default()
-    };
-    FaultEntry {
-        fault: settled.fault,
-        when,
-        is_of_group: false,
-    }
-}
-
-fn schedule(when: &When) -> Schedule {
+fn schedule(FaultEntry { fault, when, .. }: &FaultEntry) -> Schedule {
     let parts = |span: JitteredSpan| (span.mean.0, span.jitter.0);
-    let lasts = when
-        .lasts
-        .unwrap_or_else(|| DEFAULT_DURATION.parse().expect("a valid duration"));
+    let lasts = match when.lasts {
+        _ if fault.is_instant() => (Duration::ZERO, Duration::ZERO),
+        Some(lasts) => parts(lasts),
+        None => (DEFAULT_DURATION, Duration::ZERO),
+    };
     Schedule {
         every: when.every.map(parts),
         at: when.at.iter().map(|at| at.0).collect(),
-        lasts: parts(lasts),
+        lasts,
         chance: when.chance.map_or(1.0, |chance| chance.0),
         times: when.times.unwrap_or(u32::MAX),
     }
