@@ -113,20 +113,15 @@ fn check_size(playbook: &Playbook, source: &Source) -> Result<(), YamlError> {
 
 fn check_load(load: &Load, source: &Source, path: &[Step]) -> Result<(), YamlError> {
     let at = |key: &str| [path, &[key.into()]].concat();
-    for f in load.mix.keys() {
-        if !load.kind.functions().iter().any(|(known, _)| known == f) {
-            let known: Vec<&str> = load.kind.functions().iter().map(|(f, _)| *f).collect();
-            let mut mistake = source.error(
-                &[&at("mix")[..], &[f.as_str().into()]].concat(),
-                format!(
-                    "the workload `{}` has no operation `{f}`, expected one of {}",
-                    load.kind.name(),
-                    list(&known)
-                ),
-            );
-            mistake.hint = nearest(f, known.into_iter()).map(|n| format!("did you mean `{n}`?"));
-            return Err(mistake);
-        }
+    let kind = load.kind.name();
+    let known: Vec<&str> = load.kind.functions().iter().map(|(f, _)| *f).collect();
+    if let Some(f) = load.mix.keys().find(|f| !known.contains(&f.as_str())) {
+        let all = list(&known);
+        let message =
+            format!("the workload `{kind}` has no operation `{f}`, expected one of {all}");
+        let mut error = source.error(&[&at("mix")[..], &[f.as_str().into()]].concat(), message);
+        error.hint = nearest(f, known.into_iter()).map(|n| format!("did you mean `{n}`?"));
+        return Err(error);
     }
     if !load.mix.is_empty() && load.mix.values().all(|weight| *weight == 0) {
         return Err(source.error(&at("mix"), "at least one weight must be above 0"));
@@ -137,8 +132,7 @@ fn check_load(load: &Load, source: &Source, path: &[Step]) -> Result<(), YamlErr
         .map_err(|why: String| source.error(&at("check"), why))?;
     if let Some(f) = load.kind.needs(load).find(|f| !model.understands(f)) {
         let message = format!(
-            "the model `{model}` does not know the operation `{f}` of the workload `{}`",
-            load.kind.name()
+            "the model `{model}` does not know the operation `{f}` of the workload `{kind}`"
         );
         return Err(source.error(&at("check"), message));
     }
@@ -153,10 +147,7 @@ fn check_load(load: &Load, source: &Source, path: &[Step]) -> Result<(), YamlErr
         }
     }
     if load.readers.is_some() && load.kind.reading().is_none() {
-        let message = format!(
-            "the workload `{}` has no read-only operation",
-            load.kind.name()
-        );
+        let message = format!("the workload `{kind}` has no read-only operation");
         return Err(source.error(&at("readers"), message));
     }
     if load
@@ -198,27 +189,21 @@ fn check_expect(playbook: &Playbook, source: &Source) -> Result<(), YamlError> {
             "unknown fault `{kind}`, expected one of {}",
             list(Fault::KINDS)
         );
-        return Err(source.error(
-            &["expect".into(), "available".into(), "despite".into()],
-            message,
-        ));
+        let path = ["expect", "available", "despite"].map(Step::from);
+        return Err(source.error(&path, message));
     }
     let loads = playbook.workloads.iter();
     let known: Vec<&str> = loads.flat_map(|load| load.kind.needs(load)).collect();
     let ok = &playbook.expect.ok;
-    for (part, least) in [
+    for (part, minimums) in [
         ("before", &ok.before),
         ("during", &ok.during),
         ("after", &ok.after),
     ] {
-        if let Some(f) = least.keys().find(|f| !known.contains(&f.as_str())) {
-            return Err(source.error(
-                &["expect".into(), "ok".into(), part.into(), f.as_str().into()],
-                format!(
-                    "no workload has an operation `{f}`, expected one of {}",
-                    list(&known)
-                ),
-            ));
+        if let Some(f) = minimums.keys().find(|f| !known.contains(&f.as_str())) {
+            let known = list(&known);
+            let message = format!("no workload has an operation `{f}`, expected one of {known}");
+            return Err(source.error(&["expect", "ok", part, f].map(Step::from), message));
         }
     }
     Ok(())
@@ -282,13 +267,9 @@ pub(crate) fn check_faults(
     let kinds: Vec<&str> = kinds.collect();
     let mut expected = playbook.expect.faults.keys();
     if let Some(kind) = expected.find(|kind| !kinds.contains(&kind.as_str())) {
-        return Err(source.error(
-            &["expect".into(), "faults".into(), kind.as_str().into()],
-            format!(
-                "this playbook has no fault `{kind}`; its faults: {}",
-                list(&kinds)
-            ),
-        ));
+        let kinds = list(&kinds);
+        let message = format!("this playbook has no fault `{kind}`; its faults: {kinds}");
+        return Err(source.error(&["expect", "faults", kind].map(Step::from), message));
     }
     Ok(())
 }

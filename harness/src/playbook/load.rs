@@ -149,7 +149,7 @@ fn included(source: &Source, at: usize, name: &str, depth: usize) -> Result<Sour
         return Err(source.error(&here, message));
     }
     let file = source.file.parent().unwrap_or(Path::new("")).join(name);
-    Source::read(&file).map_err(|mistake| source.error(&here, mistake.to_string()))
+    Source::read(&file).map_err(|error| source.error(&here, error.to_string()))
 }
 
 /// Appends the keys of included playbooks that the including one lacks. Appending text preserves

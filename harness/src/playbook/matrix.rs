@@ -324,12 +324,8 @@ impl LoadedMatrix {
             }
         }
         for (at, single) in self.matrix.runs.iter().enumerate() {
-            let own = single
-                .set
-                .iter()
-                .map(|(name, value)| (name.clone(), value.to_string()));
             let choice = Choice {
-                set: own.chain(set.clone()).collect(),
+                set: as_text(&single.set).chain(set.clone()).collect(),
                 ..Choice::default()
             };
             let here = ["runs".into(), at.into(), "playbook".into()];
@@ -346,44 +342,33 @@ impl LoadedMatrix {
             ..Choice::default()
         }];
         for (name, values) in &self.matrix.set {
-            choices = self
-                .product(choices, values, &["set".into(), name.as_str().into()])?
-                .map(|(mut choice, value)| {
-                    choice.labels.insert(name.clone(), value.to_string());
-                    choice.set.insert(name.clone(), value.to_string());
-                    choice
-                })
-                .collect();
+            let path = ["set".into(), name.as_str().into()];
+            choices = self.product(&choices, values, &path, |choice, value| {
+                choice.labels.insert(name.clone(), value.to_string());
+                choice.set.insert(name.clone(), value.to_string());
+            })?;
         }
         for (axis, variants) in &self.matrix.axes {
             let path = ["axes".into(), axis.as_str().into()];
             let variants: Vec<_> = variants.iter().collect();
-            choices = self
-                .product(choices, &variants, &path)?
-                .map(|(mut choice, (label, variant))| {
-                    choice.labels.insert(axis.clone(), (*label).clone());
-                    let values = variant
-                        .set
-                        .iter()
-                        .map(|(name, value)| (name.clone(), value.to_string()));
-                    choice.set.extend(values);
-                    choice
-                        .variants
-                        .push(([&path[..], &[label.as_str().into()]].concat(), *variant));
-                    choice
-                })
-                .collect();
+            choices = self.product(&choices, &variants, &path, |choice, &(label, variant)| {
+                choice.labels.insert(axis.clone(), label.clone());
+                choice.set.extend(as_text(&variant.set));
+                let path = ["axes", axis, label].map(Step::from);
+                choice.variants.push((path.to_vec(), variant));
+            })?;
         }
         Ok(choices)
     }
 
     /// Combines every choice with every value of another axis.
-    fn product<'a, 'v, V>(
+    fn product<'a, V>(
         &self,
-        choices: Vec<Choice<'a>>,
-        values: &'v [V],
+        choices: &[Choice<'a>],
+        values: &[V],
         path: &[Step],
-    ) -> Result<impl Iterator<Item = (Choice<'a>, &'v V)>, YamlError> {
+        add: impl Fn(&mut Choice<'a>, &V),
+    ) -> Result<Vec<Choice<'a>>, YamlError> {
         if values.is_empty() {
             return Err(self.source.error(path, "expected at least one value"));
         }
@@ -391,25 +376,26 @@ impl LoadedMatrix {
             let message = format!("more than {COMBINATIONS_MAX} combinations");
             return Err(self.source.error(path, message));
         }
-        Ok(choices
-            .into_iter()
-            .flat_map(move |choice| values.iter().map(move |value| (choice.clone(), value))))
+        let mut product = Vec::new();
+        for choice in choices {
+            for value in values {
+                let mut choice = choice.clone();
+                add(&mut choice, value);
+                product.push(choice);
+            }
+        }
+        Ok(product)
     }
 
     /// Loads a playbook and applies a combination to it.
     fn apply(&self, here: &[Step], name: &str, choice: &Choice<'_>) -> Result<Loaded, YamlError> {
-        let file = self
-            .source
-            .file
-            .parent()
-            .unwrap_or(Path::new(""))
-            .join(name);
+        let file = self.source.file.with_file_name(name);
         let file = if file.is_file() {
             &file
         } else {
             Path::new(name)
         };
-        let mut loaded = load(file, &choice.set).map_err(|mistake| self.nested(here, &mistake))?;
+        let mut loaded = load(file, &choice.set).map_err(|error| self.nested(here, &error))?;
         let Some((last, _)) = choice.variants.last() else {
             return Ok(loaded);
         };
@@ -417,15 +403,19 @@ impl LoadedMatrix {
             variant.change(&mut loaded.playbook);
         }
         let checked = loaded.written_again();
-        checked.map_err(|mistake| self.nested(last, &mistake))
+        checked.map_err(|error| self.nested(last, &error))
     }
 
     /// An error in a playbook after the matrix has changed it.
-    fn nested(&self, path: &[Step], mistake: &YamlError) -> YamlError {
+    fn nested(&self, path: &[Step], error: &YamlError) -> YamlError {
         let place = self.source.place(path);
         let message = "the resulting playbook has an error".to_owned();
-        self.source.at(place, message, Some(mistake.to_string()))
+        self.source.at(place, message, Some(error.to_string()))
     }
+}
+
+fn as_text(set: &BTreeMap<String, Scalar>) -> impl Iterator<Item = (String, String)> {
+    set.iter().map(|(name, it)| (name.clone(), it.to_string()))
 }
 
 impl Variant {

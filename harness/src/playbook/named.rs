@@ -18,7 +18,7 @@ pub fn find(wanted: &Path) -> Result<PathBuf, YamlError> {
     if wanted.is_file() {
         return Ok(wanted.to_owned());
     }
-    let mistake = |message: String, hint: String| YamlError {
+    let failure = |message: String, hint: String| YamlError {
         file: wanted.to_owned(),
         place: None,
         line_text: String::new(),
@@ -26,36 +26,36 @@ pub fn find(wanted: &Path) -> Result<PathBuf, YamlError> {
         hint: Some(hint),
     };
     let text = wanted.to_string_lossy();
-    let found = called(&text);
+    let found = matching(&text);
     match found[..] {
         [name] => {
             let folder = shipped::folder().map_err(|error| {
                 let message = format!("cannot write the playbook to disk: {error}");
-                mistake(message, "set XDG_CACHE_HOME to a writable folder".into())
+                failure(message, "set XDG_CACHE_HOME to a writable folder".into())
             })?;
             Ok(folder.join(format!("{name}.yaml")))
         }
         [] => {
             let stem = text.trim_start_matches("playbooks/");
             let stem = stem.trim_end_matches(".yaml");
-            let near = called(stem).first().copied();
+            let near = matching(stem).first().copied();
             let hint = match near.or_else(|| nearest(stem, names())) {
                 Some(name) => {
                     format!("the playbook `{name}` comes with ordeal; give only its name")
                 }
                 None => "`ordeal playbook list` shows the playbooks that come with ordeal".into(),
             };
-            Err(mistake("no such file".into(), hint))
+            Err(failure("no such file".into(), hint))
         }
         _ => {
             let message = format!("{} playbooks have this name", found.len());
-            Err(mistake(message, format!("use one of {}", found.join(", "))))
+            Err(failure(message, format!("use one of {}", found.join(", "))))
         }
     }
 }
 
 /// The playbook of this name, or else all playbooks whose name ends in it.
-fn called(text: &str) -> Vec<&'static str> {
+fn matching(text: &str) -> Vec<&'static str> {
     if let Some(name) = names().find(|name| *name == text) {
         return vec![name];
     }

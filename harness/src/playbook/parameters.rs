@@ -151,8 +151,8 @@ mod tests {
     #[test]
     fn an_unknown_parameter_is_reported_with_its_position() {
         let source = source("parameters: {rate: 5}\nx: ${rat}\n");
-        let mistake = substitute(&source, &values("rate", "5"));
-        insta::assert_snapshot!(mistake.unwrap_err(), @r"
+        let error = substitute(&source, &values("rate", "5"));
+        insta::assert_snapshot!(error.unwrap_err(), @r"
         p.yaml:2:4: unknown parameter `rat`
           |
         2 | x: ${rat}
