@@ -15,13 +15,12 @@ use ordeal_system::generator::{Completion, Generator, Invocation, Pace, Slot};
 use ordeal_system::turns::next_turn;
 use ordeal_system::workload::Kind;
 use ordeal_system::{Answer, ClientFailure, Connection, Outcome};
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::sync::{SetOnce, watch};
 use tokio::task::JoinSet;
 
 use crate::recorder::{Line, Recorder};
-use crate::tally::{CompletedOp, Tally};
+use crate::tally::{Measurement, Tally};
 
 /// A client of the system under test.
 #[derive(Debug)]
@@ -32,7 +31,7 @@ pub struct Worker {
     pub processes: u64,
     /// Index of the node that this worker belongs to.
     pub home: usize,
-    /// Index of the node that it calls. This is another one if its own is not the leader.
+    /// Index of the node that it calls. Differs from `home` while it follows the leader.
     pub node: usize,
     /// The names of all nodes.
     pub nodes: Arc<[Arc<str>]>,
@@ -57,9 +56,9 @@ pub struct Worker {
 pub enum Following {
     /// It stays with its node.
     Never,
-    /// It goes on with the leader. No node has refused an operation yet.
+    /// It follows the leader. No node has refused an operation yet.
     Ready,
-    /// It goes on with the leader, and tries another node if that one does not answer. Has the number
+    /// It follows the leader, and tries another node if that one does not answer. Has the number
     /// of failures in a row.
     Active(u32),
 }
@@ -86,24 +85,12 @@ pub trait Sink: Send + Sync {
     }
 }
 
-/// The facts about a completed operation that are counted, but are not part of the history.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub struct Measurement {
-    workload: usize,
-    /// Index of the worker's own node.
-    home: usize,
-    outcome: Outcome,
-    is_read_only: bool,
-    refused: bool,
-    latency: Duration,
-}
-
 /// The history and the counts of a run.
 #[derive(Debug)]
 pub struct Recording {
     pub recorder: Arc<Recorder>,
     pub tally: Arc<Tally>,
-    /// Set by the first client that failed for good. All workers stop then.
+    /// Set by the first client that failed permanently. All workers stop then.
     pub failure: SetOnce<String>,
 }
 
@@ -114,22 +101,6 @@ impl Recording {
             tally: Arc::clone(tally),
             failure: SetOnce::new(),
         })
-    }
-
-    /// Counts a completion.
-    pub fn count(&self, time_ns: u64, line: Line<'_>, measurement: Measurement) {
-        self.tally.count(&CompletedOp {
-            workload: measurement.workload,
-            f: line.f,
-            key: line.key.or(line.value[0][1].as_str()).unwrap_or_default(),
-            outcome: measurement.outcome,
-            error: line.error,
-            node: measurement.home,
-            is_read_only: measurement.is_read_only,
-            refused: measurement.refused,
-            latency: measurement.latency,
-            time_ns,
-        });
     }
 }
 
@@ -143,7 +114,8 @@ impl Sink for Recording {
     }
 
     fn complete(&self, line: Line<'_>, measurement: Measurement) -> Duration {
-        self.count(self.recorder.record(line), line, measurement);
+        let time_ns = self.recorder.record(line);
+        self.tally.count(time_ns, line, measurement);
         Duration::ZERO
     }
 
@@ -295,7 +267,7 @@ impl Worker {
             home: self.home,
             is_read_only: invocation.is_read_only(),
             outcome,
-            // A worker that stays with its node does not expect more than the way to the leader.
+            // For a worker that stays with its node, a redirect is the best a follower can do.
             refused: self.following == Following::Never
                 && answer.refusal.is_some_and(|it| it.leader.is_some()),
             latency: start.elapsed(),

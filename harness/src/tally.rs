@@ -9,6 +9,8 @@ use ordeal_system::{Outcome, UNREADABLE_VALUE};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
+use crate::recorder::Line;
+
 /// Number of distinct errors that are counted separately.
 const ERRORS_MAX: usize = 32;
 
@@ -18,7 +20,7 @@ const ERRORS_MAX: usize = 32;
 const CLIENT_ENDS_MAX: u64 = 10;
 const OPERATIONS_PER_CLIENT_END: u64 = 10;
 
-/// Longest latency that is recorded as it is: ten minutes.
+/// Latencies are capped at ten minutes.
 const LATENCY_US_MAX: u64 = 600_000_000;
 
 /// The part of a run that an operation is counted for.
@@ -35,32 +37,26 @@ pub enum Period {
     Final,
 }
 
-/// A completed operation.
-#[derive(Debug)]
-pub struct CompletedOp<'a> {
+/// The facts about a completed operation that are counted, but are not part of the history.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct Measurement {
     /// Index of the workload.
     pub workload: usize,
-    pub f: &'a str,
-    /// Its key, or the first one of a transaction. Empty if it has none.
-    pub key: &'a str,
     pub is_read_only: bool,
     pub outcome: Outcome,
-    pub error: Option<&'a str>,
-    /// Index of the client's node.
-    pub node: usize,
-    /// The node refused the operation as it should: it named the leader.
+    /// Index of the worker's own node.
+    pub home: usize,
+    /// The node refused the operation and named the leader.
     pub refused: bool,
     /// Time since the operation was due or, without a rate, since it was invoked.
     pub latency: Duration,
-    /// Nanoseconds since the start of the run.
-    pub time_ns: u64,
 }
 
 /// The counts of a run, shared by its workers.
 #[derive(Debug)]
 pub struct Tally(Mutex<Counts>);
 
-/// What has been counted so far. Times are nanoseconds since the start of the run.
+/// The counts so far. Times are nanoseconds since the start of the run.
 #[derive(Debug, Default, Clone)]
 pub struct Counts {
     period: Period,
@@ -69,7 +65,7 @@ pub struct Counts {
     longest_gap_ns: u64,
     /// End of the final heal.
     healed_ns: Option<u64>,
-    /// For each node, the first time after the final heal that it did what it should.
+    /// For each node, its first success or redirect to the leader after the final heal.
     recovered_ns: Vec<Option<u64>>,
     /// How often a client program ended and had to be restarted.
     pub client_ends: u64,
@@ -156,16 +152,14 @@ impl Tally {
         self.lock().recovered_ns[node] = Some(0);
     }
 
-    pub fn count(&self, completion: &CompletedOp<'_>) {
+    pub fn count(&self, time_ns: u64, line: Line<'_>, op: Measurement) {
         let mut counts = self.lock();
-        counts.count(completion);
+        counts.count(time_ns, line, op);
         counts.waiters.retain(|waiter| {
-            if waiter.f == completion.f
-                && waiter.outcome == completion.outcome
-                && waiter.nodes.contains(&completion.node)
+            if waiter.f == line.f && waiter.outcome == op.outcome && waiter.nodes.contains(&op.home)
             {
                 // Fails if an earlier operation has matched.
-                let _ = waiter.found.try_send(completion.node);
+                let _ = waiter.found.try_send(op.home);
             }
             !waiter.found.is_closed()
         });
@@ -218,28 +212,28 @@ impl Tally {
 }
 
 impl Counts {
-    fn count(&mut self, completion: &CompletedOp<'_>) {
-        let &CompletedOp {
-            f, error, time_ns, ..
-        } = completion;
+    fn count(&mut self, time_ns: u64, line: Line<'_>, op: Measurement) {
+        let Line { f, error, .. } = line;
         let outcomes = self
             .outcomes
-            .entry((self.period, completion.workload, f.to_owned()));
-        outcomes.or_default().count(completion.outcome);
+            .entry((self.period, op.workload, f.to_owned()));
+        outcomes.or_default().count(op.outcome);
         if let Some(error) = error {
             self.unreadable += u64::from(error.starts_with(UNREADABLE_VALUE));
             let known = self.errors.contains_key(error) || self.errors.len() < ERRORS_MAX;
             let word = if known { error } else { "other errors" };
             *self.errors.entry(word.to_owned()).or_default() += 1;
         }
-        self.count_write(completion);
-        let is_ok = completion.outcome == Outcome::Ok;
+        self.count_write(time_ns, f, op);
+        let is_ok = op.outcome == Outcome::Ok;
         if self.period == Period::Final {
-            let key = (completion.workload, completion.key.to_owned());
+            // A transaction counts for its first key.
+            let key = line.key.or(line.value[0][1].as_str()).unwrap_or_default();
+            let key = (op.workload, key.to_owned());
             *self.final_reads.entry(key).or_default() |= is_ok;
         }
-        if (is_ok || completion.refused) && self.healed_ns.is_some_and(|healed| time_ns > healed) {
-            let first = &mut self.recovered_ns[completion.node];
+        if (is_ok || op.refused) && self.healed_ns.is_some_and(|healed| time_ns > healed) {
+            let first = &mut self.recovered_ns[op.home];
             *first = Some(first.map_or(time_ns, |first| first.min(time_ns)));
         }
         if !is_ok {
@@ -256,25 +250,25 @@ impl Counts {
             self.latencies_us.insert(f.to_owned(), histogram);
         }
         let histogram = self.latencies_us.get_mut(f).expect("inserted above");
-        histogram.saturating_record(completion.latency.as_micros() as u64);
+        histogram.saturating_record(op.latency.as_micros() as u64);
     }
 
-    fn count_write(&mut self, completion: &CompletedOp<'_>) {
-        if completion.is_read_only || self.period == Period::Final {
+    fn count_write(&mut self, time_ns: u64, f: &str, op: Measurement) {
+        if op.is_read_only || self.period == Period::Final {
             return;
         }
-        let second = (completion.time_ns / 1_000_000_000) as usize;
+        let second = (time_ns / 1_000_000_000) as usize;
         if self.writes.len() <= second {
             self.writes.resize(second + 1, Outcomes::default());
         }
         // An available system refuses these, too, if their condition does not hold.
-        let is_conditional = matches!(completion.f, "cas" | "acquire" | "dequeue");
-        if !is_conditional || completion.outcome != Outcome::Fail {
-            self.writes[second].count(completion.outcome);
+        let is_conditional = matches!(f, "cas" | "acquire" | "dequeue");
+        if !is_conditional || op.outcome != Outcome::Fail {
+            self.writes[second].count(op.outcome);
             self.workload_writes
-                .entry(completion.workload)
+                .entry(op.workload)
                 .or_default()
-                .count(completion.outcome);
+                .count(op.outcome);
         }
     }
 
@@ -335,20 +329,23 @@ impl Counts {
 
 #[cfg(test)]
 mod tests {
+    use ordeal_checker::history::{Process, Type};
+    use serde_json::Value;
+
     use super::*;
 
-    fn completion(outcome: Outcome, node: usize, time_ns: u64) -> CompletedOp<'static> {
-        CompletedOp {
+    fn read() -> Line<'static> {
+        Line::of(Process::Client(0), Type::Ok, "read", &Value::Null)
+    }
+
+    fn measured(outcome: Outcome, home: usize) -> Measurement {
+        Measurement {
             workload: 0,
             is_read_only: true,
-            f: "read",
-            key: "",
             outcome,
-            error: None,
-            node,
+            home,
             refused: false,
             latency: Duration::from_millis(1),
-            time_ns,
         }
     }
 
@@ -356,10 +353,9 @@ mod tests {
     fn latencies_keep_three_significant_digits() {
         let tally = Tally::new(1);
         for millis in 1..=1_000 {
-            tally.count(&CompletedOp {
-                latency: Duration::from_millis(millis),
-                ..completion(Outcome::Ok, 0, millis)
-            });
+            let mut op = measured(Outcome::Ok, 0);
+            op.latency = Duration::from_millis(millis);
+            tally.count(millis, read(), op);
         }
         let counts = tally.counts();
         let at = |quantile| counts.latencies_us["read"].value_at_quantile(quantile);
@@ -376,10 +372,8 @@ mod tests {
             ("a", Outcome::Fail),
             ("b", Outcome::Fail),
         ] {
-            tally.count(&CompletedOp {
-                key,
-                ..completion(outcome, 0, 5)
-            });
+            let key = Some(key);
+            tally.count(5, Line { key, ..read() }, measured(outcome, 0));
         }
         assert_eq!(tally.counts().keys_read(0), (2, 1));
     }
@@ -388,7 +382,7 @@ mod tests {
     fn client_programs_may_end_now_and_then() {
         let tally = Tally::new(1);
         for _ in 0..200 {
-            tally.count(&completion(Outcome::Ok, 0, 5));
+            tally.count(5, read(), measured(Outcome::Ok, 0));
         }
         assert!((0..20).all(|_| !tally.client_ended()));
         assert!(tally.client_ended());
@@ -400,9 +394,9 @@ mod tests {
     #[test]
     fn an_outage_can_last_until_the_end_of_the_run() {
         let tally = Tally::new(1);
-        tally.count(&completion(Outcome::Ok, 0, 5));
-        tally.count(&completion(Outcome::Fail, 0, 90));
-        tally.count(&completion(Outcome::Ok, 0, 25));
+        tally.count(5, read(), measured(Outcome::Ok, 0));
+        tally.count(90, read(), measured(Outcome::Fail, 0));
+        tally.count(25, read(), measured(Outcome::Ok, 0));
         tally.close(100);
         assert_eq!(tally.counts().longest_outage(), Duration::from_nanos(75));
     }
@@ -410,25 +404,24 @@ mod tests {
     #[test]
     fn recovery_takes_as_long_as_the_slowest_member() {
         let tally = Tally::new(2);
-        tally.count(&completion(Outcome::Ok, 0, 5));
+        tally.count(5, read(), measured(Outcome::Ok, 0));
         tally.healed(10);
-        tally.count(&completion(Outcome::Ok, 0, 12));
+        tally.count(12, read(), measured(Outcome::Ok, 0));
         assert_eq!(tally.counts().recovery(), None);
-        tally.count(&completion(Outcome::Info, 1, 15));
-        tally.count(&completion(Outcome::Ok, 1, 40));
-        tally.count(&completion(Outcome::Ok, 1, 50));
+        tally.count(15, read(), measured(Outcome::Info, 1));
+        tally.count(40, read(), measured(Outcome::Ok, 1));
+        tally.count(50, read(), measured(Outcome::Ok, 1));
         assert_eq!(tally.counts().recovery(), Some(Duration::from_nanos(30)));
         let tally = Tally::new(2);
         tally.healed(10);
-        tally.count(&completion(Outcome::Ok, 0, 12));
-        tally.count(&CompletedOp {
-            refused: true,
-            ..completion(Outcome::Fail, 1, 14)
-        });
+        tally.count(12, read(), measured(Outcome::Ok, 0));
+        let mut op = measured(Outcome::Fail, 1);
+        op.refused = true;
+        tally.count(14, read(), op);
         assert_eq!(tally.counts().recovery(), Some(Duration::from_nanos(4)));
         let tally = Tally::new(2);
         tally.healed(10);
-        tally.count(&completion(Outcome::Ok, 0, 12));
+        tally.count(12, read(), measured(Outcome::Ok, 0));
         tally.exclude_from_recovery(1);
         assert_eq!(tally.counts().recovery(), Some(Duration::from_nanos(2)));
     }

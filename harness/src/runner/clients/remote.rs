@@ -100,11 +100,9 @@ impl ClientHost {
     }
 
     async fn record(&mut self, recording: &Recording, stop: &watch::Receiver<bool>) -> Result<()> {
-        let recorder = &recording.recorder;
+        let (recorder, tally) = (&recording.recorder, &recording.tally);
         let insert = |at: Timestamp, op: &Op| {
-            recording
-                .tally
-                .note_clock_uncertainty(at.time_ns, at.uncertainty_ns);
+            tally.note_clock_uncertainty(at.time_ns, at.uncertainty_ns);
             recorder.insert(at.time_ns, Line::from(op));
         };
         loop {
@@ -122,7 +120,7 @@ impl ClientHost {
                 Event::Invoked(at, op) => insert(at, &op),
                 Event::Completed(at, op, measurement) => {
                     insert(at, &op);
-                    recording.count(at.time_ns, Line::from(&op), measurement);
+                    tally.count(at.time_ns, Line::from(&op), measurement);
                 }
                 Event::Failed(failure) => {
                     recording.fail(failure.map(|why| format!("client host {}: {why}", self.name)));

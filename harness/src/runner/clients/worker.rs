@@ -15,10 +15,11 @@ use tokio::sync::watch;
 use super::clock::{Clock, RoundTrip};
 use super::local;
 use super::protocol::{Assignment, Event, FOLDER, Tick, Timestamp};
-use crate::interpreter::{Measurement, Sink, run_workers};
+use crate::interpreter::{Sink, run_workers};
 use crate::playbook;
 use crate::recorder::Line;
 use crate::runner::plan::Plan;
+use crate::tally::Measurement;
 
 /// The pause between two round trips.
 const TICK_INTERVAL: Duration = Duration::from_millis(10);
