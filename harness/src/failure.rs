@@ -104,9 +104,8 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::verdict::Figures;
 
-    /// The results of transactions that ran one after the other, on lists.
+    /// The results of transactions on lists, which ran all at once or one after the other.
     fn results(overlapping: bool, txns: &[Value]) -> Results {
         let mut history = History::new();
         let invoke =
@@ -124,20 +123,8 @@ mod tests {
             }
         }
         let report = check(&history, &Options::new(models::list_append::MODEL));
-        let property = Property {
-            name: "append: strict-serializable".into(),
-            verdict: report.verdict,
-            reason: String::new(),
-            report,
-        };
-        Results::new(
-            vec![property],
-            vec![],
-            vec![],
-            Figures::default(),
-            vec![],
-            None,
-        )
+        let property = Property::from_report("append: strict-serializable", report);
+        Results::unfinished(false).with_properties(vec![property])
     }
 
     /// A transaction as it was invoked, without the results of its reads.

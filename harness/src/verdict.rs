@@ -76,14 +76,17 @@ pub struct Violation {
 
 impl Property {
     pub fn new(name: &str, verdict: Verdict, reason: Option<String>) -> Property {
+        let mut report = Report::new(name, verdict);
+        report.reason = reason;
+        Property::from_report(name, report)
+    }
+
+    pub fn from_report(name: &str, report: Report) -> Property {
         Property {
             name: name.into(),
-            verdict,
-            reason: reason.clone().unwrap_or_default(),
-            report: Report {
-                reason,
-                ..Report::new(name, verdict)
-            },
+            verdict: report.verdict,
+            reason: report.reason.clone().unwrap_or_default(),
+            report,
         }
     }
 
@@ -191,7 +194,7 @@ pub struct GaugeSummary {
 }
 
 /// A planned fault and its outcome. Times are nanoseconds since the start of the run.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct FaultRecord {
     pub id: u64,
     /// Index of the playbook's fault entry. None for an operator's command.
@@ -309,16 +312,8 @@ impl Results {
         } else {
             "the harness was killed"
         };
-        let killed = Some(why.to_owned());
-        let figures = Figures::default();
-        Results::new(
-            Vec::new(),
-            Vec::new(),
-            Vec::new(),
-            figures,
-            Vec::new(),
-            killed,
-        )
+        let why = Some(why.to_owned());
+        Results::new(vec![], vec![], vec![], Figures::default(), vec![], why)
     }
 
     /// The same results with another failure of the harness.
@@ -403,14 +398,8 @@ fn plain_name(anomaly: &str) -> &str {
 
 /// `is_complete` is true if the run had its full time and met its coverage goals.
 fn decide(properties: &[Property], is_complete: bool, harness_ok: bool) -> (Verdict, u8) {
-    let held = if properties.is_empty() {
-        Verdict::Unknown
-    } else {
-        properties
-            .iter()
-            .fold(Verdict::Valid, |all, one| all.and(one.verdict))
-    };
-    match held {
+    let verdicts = properties.iter().map(|property| property.verdict);
+    match verdicts.reduce(Verdict::and).unwrap_or(Verdict::Unknown) {
         Verdict::Invalid => (Verdict::Invalid, 1),
         _ if !harness_ok => (Verdict::Unknown, 3),
         Verdict::Valid if is_complete => (Verdict::Valid, 0),

@@ -80,7 +80,6 @@ pub(super) fn judge(
 #[cfg(test)]
 mod tests {
     use ordeal_control::yaml::units::Span;
-    use serde_json::json;
 
     use super::*;
 
@@ -92,15 +91,18 @@ mod tests {
             info: u64::from(c == '-'),
         };
         let writes: Vec<Outcomes> = seconds.chars().map(outcomes).collect();
-        let fault = json!({
-            "id": 0, "kind": fault, "targets": [], "start_ns": SECOND_NS, "end_ns": 3 * SECOND_NS,
-            "description": "", "installed": true, "healed": true,
-        });
+        let fault = FaultRecord {
+            kind: fault.into(),
+            start_ns: SECOND_NS,
+            end_ns: Some(3 * SECOND_NS),
+            installed: true,
+            ..FaultRecord::default()
+        };
         let promise = Availability {
             within: Span::seconds(3),
             despite: vec!["partition".into()],
         };
-        judge(&promise, &writes, &[serde_json::from_value(fault).unwrap()]).verdict
+        judge(&promise, &writes, &[fault]).verdict
     }
 
     #[test]

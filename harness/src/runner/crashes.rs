@@ -194,16 +194,19 @@ pub(super) fn patterns(own: &[String]) -> Vec<String> {
     patterns
 }
 
-/// Decides if the system crashed. `errors` has the lines of each node's log that reveal an error, and
-/// `memory_kills` those of its kernel about processes that it killed for lack of memory.
-pub(super) fn judge(
-    expected: &Crashes,
-    exits: &[DaemonExit],
-    errors: &BTreeMap<String, Vec<String>>,
-    searches: &[LogSearch],
-    memory_kills: &BTreeMap<String, Vec<String>>,
-    faults: &[FaultRecord],
-) -> Property {
+/// Signs of crashes, collected during and after a run.
+#[derive(Debug, Default)]
+pub(super) struct Evidence {
+    pub(super) exits: Vec<DaemonExit>,
+    /// Lines in the log of each node that reveal an error in the program.
+    pub(super) errors: BTreeMap<String, Vec<String>>,
+    pub(super) searches: Vec<LogSearch>,
+    /// Lines in the kernel log of each node about processes killed for lack of memory.
+    pub(super) memory_kills: BTreeMap<String, Vec<String>>,
+}
+
+/// Decides if the system crashed.
+pub(super) fn judge(expected: &Crashes, seen: &Evidence, faults: &[FaultRecord]) -> Property {
     // The fault that explains why a daemon ended between two times.
     let explained = |node: &String, from_ns: u64, until_ns: u64| {
         let causes = faults
@@ -211,49 +214,43 @@ pub(super) fn judge(
             .filter(|it| it.start_ns <= until_ns && may_end(it, node, from_ns, faults));
         causes.min_by_key(|it| !excuses_errors(it, from_ns))
     };
-    let mut found: Vec<(Verdict, String, &str)> = Vec::new();
-    for exit in exits {
+    let mut found: Vec<(Verdict, String, String)> = Vec::new();
+    for exit in &seen.exits {
         let seconds = exit.time_ns as f64 / 1e9;
         let how = describe(exit.code);
         let text = format!("{} ended by itself at {seconds:.1} s: {how}", exit.node);
-        found.push(match explained(&exit.node, exit.time_ns, exit.time_ns) {
-            Some(fault) if !excuses_errors(fault, exit.time_ns) && is_error(exit.code) => (
-                Verdict::Unknown,
-                format!("{text}, after `{}`", fault.description),
-                &exit.log,
-            ),
+        let (verdict, text) = match explained(&exit.node, exit.time_ns, exit.time_ns) {
+            Some(fault) if !excuses_errors(fault, exit.time_ns) && is_error(exit.code) => {
+                let text = format!("{text}, after `{}`", fault.description);
+                (Verdict::Unknown, text)
+            }
             Some(fault) => {
                 let text = format!("{text}, which the fault `{}` explains", fault.kind);
-                (Verdict::Valid, text, &exit.log)
+                (Verdict::Valid, text)
             }
-            None if is_error(exit.code) && !reports_shortage(&exit.log) => {
-                (Verdict::Invalid, text, &exit.log)
-            }
-            None => (Verdict::Unknown, text, &exit.log),
-        });
+            None if is_error(exit.code) && !reports_shortage(&exit.log) => (Verdict::Invalid, text),
+            None => (Verdict::Unknown, text),
+        };
+        found.push((verdict, text, exit.log.clone()));
     }
-    let memory_kills: Vec<(&String, String)> = memory_kills
-        .iter()
-        .map(|(node, lines)| (node, lines.join("\n")))
-        .collect();
-    for (node, lines) in &memory_kills {
+    for (node, lines) in &seen.memory_kills {
         let verdict = match explained(node, 0, u64::MAX) {
             Some(_) => Verdict::Valid,
             None => Verdict::Unknown,
         };
         let text = format!("the kernel of {node} killed a process because memory ran out");
-        found.push((verdict, text, lines));
+        found.push((verdict, text, lines.join("\n")));
     }
-    for (node, logged) in errors {
+    for (node, logged) in &seen.errors {
         for (index, error) in logged.iter().enumerate() {
-            let (from_ns, until_ns) = logged_between(searches, node, index);
+            let (from_ns, until_ns) = logged_between(&seen.searches, node, index);
             let verdict = match explained(node, from_ns, until_ns) {
                 Some(fault) if excuses_errors(fault, from_ns) => Verdict::Valid,
                 None if !reports_shortage(&logged.join("\n")) => Verdict::Invalid,
                 _ => Verdict::Unknown,
             };
             let text = format!("{node} reported an error in the program");
-            found.push((verdict, text, error.as_str()));
+            found.push((verdict, text, error.clone()));
         }
     }
     let verdict = match expected {
@@ -273,18 +270,13 @@ pub(super) fn judge(
             report.explanation.push(format!("log: {line}"));
         }
     }
-    Property {
-        name: CRASHES.into(),
-        verdict,
-        reason: report.reason.clone().unwrap_or_default(),
-        report,
-    }
+    Property::from_report(CRASHES, report)
 }
 
 /// Unmet goals for the nodes that never came back from a power cut. A daemon may end when its disk
 /// fails, but must start again from the data that it had synced. `unready` has the members that were not
 /// ready at the end of the run.
-pub(super) fn never_back(unready: &[String], faults: &[FaultRecord]) -> Vec<Coverage> {
+pub(super) fn never_recovered(unready: &[String], faults: &[FaultRecord]) -> Vec<Coverage> {
     let only_lost_power = |node: &&String| {
         let mut causes = faults
             .iter()
@@ -383,28 +375,22 @@ mod tests {
 
     fn fault(kind: &str, target: &str, start_ns: u64) -> FaultRecord {
         FaultRecord {
-            id: 0,
-            entry: None,
             kind: kind.into(),
             targets: vec![target.into()],
             start_ns,
-            end_ns: None,
-            description: String::new(),
-            grudge: ordeal_nemesis::Grudge::new(),
             installed: true,
-            healed: true,
-            settled: None,
+            ..FaultRecord::default()
         }
     }
 
     fn verdict(exits: &[DaemonExit], errors: &[&str], faults: &[FaultRecord]) -> Verdict {
         let lines = errors.iter().map(|line| (*line).to_owned()).collect();
-        let errors = BTreeMap::from([("n2".to_owned(), lines)]);
-        let errors = errors
-            .into_iter()
-            .filter(|it: &(_, Vec<_>)| !it.1.is_empty());
-        let none = BTreeMap::new();
-        judge(&Crashes::None, exits, &errors.collect(), &[], &none, faults).verdict
+        let seen = Evidence {
+            exits: exits.to_vec(),
+            errors: BTreeMap::from([("n2".to_owned(), lines)]),
+            ..Evidence::default()
+        };
+        judge(&Crashes::None, &seen, faults).verdict
     }
 
     fn change(name: &str, targets: &[&str], minute: u64) -> FaultRecord {
@@ -469,8 +455,8 @@ mod tests {
     #[test]
     fn a_logged_error_is_only_excused_by_a_fault_of_its_time() {
         let faults = [change("remove", &["n2"], 2), change("add", &["n2"], 4)];
-        let errors = BTreeMap::from([("n2".to_owned(), vec!["panic: x".to_owned()])]);
-        let none = BTreeMap::new();
+        let mut seen = Evidence::default();
+        seen.errors.insert("n2".into(), vec!["panic: x".into()]);
         for (first_seen, expected) in [
             (1, Verdict::Invalid),
             (3, Verdict::Valid),
@@ -482,7 +468,8 @@ mod tests {
                 end_ns: minute * MINUTE_NS + 1,
                 counts: BTreeMap::from([("n2".to_owned(), usize::from(minute >= first_seen))]),
             });
-            let property = judge(&Crashes::None, &[], &errors, &searches, &none, &faults);
+            seen.searches = searches.into();
+            let property = judge(&Crashes::None, &seen, &faults);
             assert_eq!(property.verdict, expected, "{first_seen}");
         }
     }
@@ -525,16 +512,16 @@ mod tests {
     #[test]
     fn a_node_must_come_back_from_a_power_cut_unless_its_data_was_damaged() {
         let faults = [fault("power-cut", "n2", 1), fault("damage", "n2", 2)];
-        assert_eq!(never_back(&["n2".into()], &faults[..1]).len(), 1);
-        assert_eq!(never_back(&["n2".into()], &faults).len(), 0);
+        assert_eq!(never_recovered(&["n2".into()], &faults[..1]).len(), 1);
+        assert_eq!(never_recovered(&["n2".into()], &faults).len(), 0);
     }
 
     #[test]
     fn a_child_process_that_the_kernel_killed_leaves_the_verdict_open() {
         let line = "Out of memory: Killed process 123 (postgres)".to_owned();
-        let kills = BTreeMap::from([("n2".to_owned(), vec![line])]);
-        let judge =
-            |faults: &[_]| judge(&Crashes::None, &[], &BTreeMap::new(), &[], &kills, faults);
+        let mut seen = Evidence::default();
+        seen.memory_kills.insert("n2".into(), vec![line]);
+        let judge = |faults: &[_]| judge(&Crashes::None, &seen, faults);
         assert_eq!(judge(&[]).verdict, Verdict::Unknown);
         assert!(judge(&[]).reason.contains("killed a process"));
         assert_eq!(judge(&[fault("memory", "n2", 1)]).verdict, Verdict::Valid);

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ordeal_nemesis::{Fault, Grudge, Installed, Leaders, Nemesis, NemesisError};
+use ordeal_control::journal::Journal;
+use ordeal_nemesis::{Fault, Installed, Leaders, Nemesis, NemesisError};
 use ordeal_system::generator::{self, PlannedFault};
 use ordeal_system::{Members, Node, Probes};
 use serde_json::json;
@@ -14,10 +15,9 @@ use super::ending::Ending;
 use super::events::Events;
 use super::manual_steps::ManualSteps;
 use super::triggered::Triggered;
-use super::{Plan, Progress};
+use super::{Deployed, Progress, RunContext};
 use crate::playbook::{FaultEntry, Until};
 use crate::recorder::Recorder;
-use crate::tally::Tally;
 use crate::verdict::{FaultRecord, Settled};
 
 /// How often `after:` and `until:` conditions are checked.
@@ -89,7 +89,7 @@ impl Clock {
 }
 
 /// Finds the leaders, for faults with the target `leader`.
-pub(super) fn leaders(probes: &Arc<Probes>) -> Leaders {
+fn leaders(probes: &Arc<Probes>) -> Leaders {
     let probes = Arc::clone(probes);
     Arc::new(move || {
         let probes = Arc::clone(&probes);
@@ -98,23 +98,31 @@ pub(super) fn leaders(probes: &Arc<Probes>) -> Leaders {
 }
 
 impl FaultScheduler {
-    pub(super) fn new(
-        plan: &Plan,
-        nemesis: Nemesis,
-        probes: Arc<Probes>,
-        members: Option<Arc<Members>>,
-        tally: Arc<Tally>,
-    ) -> FaultScheduler {
+    pub(super) fn new(context: &RunContext<'_>, deployed: &Deployed) -> anyhow::Result<Self> {
+        let plan = context.plan;
+        let Deployed {
+            control,
+            deployment,
+            probes,
+            tally,
+        } = deployed.clone();
+        let system = Arc::clone(&plan.system);
+        let members = Members::new(system.clone(), probes.clone(), Some(deployment.clone()));
+        let members = members.map_err(anyhow::Error::msg)?.map(Arc::new);
+        let journal = Journal::create(context.folder.path(), &plan.hosts_of(context.cluster))?;
+        let daemons = deployment.daemons().clone();
         let members_change = plan.members_change();
-        let nemesis = nemesis.with_members(members.clone(), members_change);
+        let nemesis = Nemesis::new(control, journal, daemons, leaders(&probes))
+            .with_deployment(deployment, Arc::clone(&probes))
+            .with_members(members.clone(), members_change);
         let nemesis = Arc::new(nemesis.with_system(&plan.system));
         let events = Events {
             nemesis: Arc::clone(&nemesis),
-            system: Arc::clone(&plan.system),
+            system,
             probes,
             tally,
         };
-        FaultScheduler {
+        Ok(FaultScheduler {
             nemesis,
             conditions: Conditions::new(events, members),
             triggered: Vec::new(),
@@ -127,7 +135,7 @@ impl FaultScheduler {
             changing: Vec::new(),
             records: Vec::new(),
             errors: Vec::new(),
-        }
+        })
     }
 
     /// Closes the nemesis and returns the records of all faults.
@@ -297,8 +305,7 @@ impl FaultScheduler {
         for fault in ended {
             let (planned, ended) = fault.end().await;
             if let Err(error) = ended.disarmed {
-                self.errors
-                    .push(format!("cannot remove a trigger: {}", chain(&error)));
+                self.errors.push(chain("cannot remove a trigger", &error));
             }
             let Some(attempt) = ended.attempt else {
                 let after = self.entries[planned.entry]
@@ -356,8 +363,7 @@ impl FaultScheduler {
             self.heal_one(recorder, &fault).await;
         }
         for error in self.conditions.finish().await {
-            self.errors
-                .push(format!("cannot wait for an event: {}", chain(&error)));
+            self.errors.push(chain("cannot wait for an event", &error));
         }
         self.heal_rest().await;
     }
@@ -366,8 +372,7 @@ impl FaultScheduler {
     pub(super) async fn heal_rest(&mut self) {
         for healed in self.nemesis.heal_all().await {
             if let Err(error) = healed {
-                self.errors
-                    .push(format!("cannot heal all faults: {}", chain(&error)));
+                self.errors.push(chain("cannot heal all faults", &error));
             }
         }
     }
@@ -378,14 +383,8 @@ impl FaultScheduler {
             id: self.records.len() as u64,
             entry: Some(planned.entry),
             kind: self.entries[planned.entry].fault.kind().into(),
-            targets: Vec::new(),
             start_ns: recorder.now_ns(),
-            end_ns: None,
-            description: String::new(),
-            grudge: Grudge::new(),
-            installed: false,
-            healed: false,
-            settled: None,
+            ..FaultRecord::default()
         }
     }
 
@@ -444,12 +443,12 @@ impl FaultScheduler {
         let installed = match result {
             Ok(installed) => installed,
             Err(error) => {
-                record.description = format!("not installed: {}", chain(&error));
+                record.description = chain("not installed", &error);
                 recorder.nemesis(&format!("failed-{kind}"), &json!(record.description));
                 // Bad timing, such as a pause of a node that is down, only lowers the coverage.
                 if !error.is_only_bad_timing() {
                     self.errors
-                        .push(format!("cannot install {kind}: {}", chain(&error)));
+                        .push(chain(&format!("cannot install {kind}"), &error));
                 } else if !matches!(error, NemesisError::Members(_)) {
                     // Unlike a change that the system was asked for, this one cannot take effect later.
                     record.end_ns = Some(record.start_ns);
@@ -532,7 +531,7 @@ impl FaultScheduler {
             }
             Err(error) => self
                 .errors
-                .push(format!("cannot heal {kind}: {}", chain(&error))),
+                .push(chain(&format!("cannot heal {kind}"), &error)),
         }
     }
 }
@@ -544,8 +543,8 @@ fn why_late(condition: Option<Condition>) -> String {
     }
 }
 
-/// An error and its causes on one line.
-fn chain(error: &dyn std::error::Error) -> String {
-    let causes = std::iter::successors(error.source(), |cause| cause.source());
-    causes.fold(error.to_string(), |all, cause| format!("{all}: {cause}"))
+/// What failed, the error and its causes, on one line.
+fn chain(what: &str, error: &NemesisError) -> String {
+    let causes = anyhow::Chain::new(error);
+    causes.fold(what.to_owned(), |all, cause| format!("{all}: {cause}"))
 }

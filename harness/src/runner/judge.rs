@@ -49,20 +49,12 @@ pub fn judge(run: &Path, parts: &[Part]) -> Result<Vec<Property>> {
         .filter_map(|part| task(part, parts).ok())
         .collect();
     let mut reports = check_source(source, &tasks).with_context(what)?;
-    let properties = parts.iter().map(|part| {
-        let (name, report) = match options(part) {
-            Ok(options) => (
-                property_name(part, &options),
-                doubt_durability(reports.remove(0)),
-            ),
-            Err(why) => (part.kind.clone(), Report::unknown(part.model.name, why)),
-        };
-        Property {
-            name,
-            verdict: report.verdict,
-            reason: report.reason.clone().unwrap_or_default(),
-            report,
+    let properties = parts.iter().map(|part| match options(part) {
+        Ok(options) => {
+            let report = doubt_durability(reports.remove(0));
+            Property::from_report(&property_name(part, &options), report)
         }
+        Err(why) => Property::from_report(&part.kind, Report::unknown(part.model.name, why)),
     });
     Ok(properties.collect())
 }

@@ -26,7 +26,6 @@ mod replicas;
 mod trial;
 mod triggered;
 
-use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::{Instant, SystemTime};
@@ -38,10 +37,8 @@ use ordeal_checker::history::segments;
 use ordeal_control::Control;
 use ordeal_control::cluster::{Cluster, Kind};
 use ordeal_control::daemon::{Daemon, State};
-use ordeal_control::journal::Journal;
 use ordeal_control::operator_log::RunRegistration;
-use ordeal_nemesis::Nemesis;
-use ordeal_system::{Deployment, Members, Node, Probes};
+use ordeal_system::{Deployment, Node, Probes};
 use tokio::sync::watch;
 
 pub use bench::{BenchFigures, BenchOptions, bench};
@@ -57,7 +54,7 @@ use crate::record::{Phases, RunRecord};
 use crate::recorder::Recorder;
 use crate::store::RunFolder;
 use crate::tally::{Period, Tally};
-use crate::verdict::{DaemonExit, FaultRecord, Figures, GaugeSeries, Property, Results};
+use crate::verdict::{FaultRecord, Figures, GaugeSeries, Property, Results};
 use clients::Clients;
 use fault_scheduler::FaultScheduler;
 use flight_recorder::FlightRecorder;
@@ -84,6 +81,15 @@ impl RunContext<'_> {
     }
 }
 
+/// Handles to the running system.
+#[derive(Clone)]
+struct Deployed {
+    control: Arc<Control>,
+    deployment: Arc<Deployment>,
+    probes: Arc<Probes>,
+    tally: Arc<Tally>,
+}
+
 /// Observations collected during a run, apart from its history.
 #[derive(Debug, Default)]
 struct RunOutcome {
@@ -96,14 +102,9 @@ struct RunOutcome {
     phases: Phases,
     history_began: Option<String>,
     gauges: GaugeSeries,
-    daemon_exits: Vec<DaemonExit>,
+    crashes: crashes::Evidence,
     /// The members that did not become ready after the final heal.
     unready: Vec<String>,
-    /// Lines in the log of each node that reveal an error in the program.
-    logged_errors: BTreeMap<String, Vec<String>>,
-    log_searches: Vec<crashes::LogSearch>,
-    /// Lines in the log of each node's kernel about processes that it killed for lack of memory.
-    memory_kills: BTreeMap<String, Vec<String>>,
     /// The comparison of the nodes' data.
     replicas: Option<Property>,
     invariants: Option<Property>,
@@ -170,22 +171,12 @@ pub async fn run(context: RunContext<'_>) -> Result<(RunRecord, Results)> {
         let judging = tokio::task::spawn_blocking(move || judge::judge(&path, &parts));
         let judged = judging.await.context("the check panicked");
         let mut properties = outcome.collect(judged.flatten()).unwrap_or_default();
-        properties.push(crashes::judge(
-            &plan.loaded.playbook.expect.crashes,
-            &outcome.daemon_exits,
-            &outcome.logged_errors,
-            &outcome.log_searches,
-            &outcome.memory_kills,
-            &outcome.faults,
-        ));
+        let (expect, faults) = (&plan.loaded.playbook.expect, &outcome.faults);
+        properties.push(crashes::judge(&expect.crashes, &outcome.crashes, faults));
         properties.extend(outcome.invariants.take());
         properties.extend(outcome.replicas.take());
-        if let Some(promise) = &plan.loaded.playbook.expect.available {
-            properties.push(availability::judge(
-                promise,
-                &tally.counts().writes,
-                &outcome.faults,
-            ));
+        if let Some(promise) = &expect.available {
+            properties.push(availability::judge(promise, &tally.counts().writes, faults));
         }
         properties
     } else {
@@ -199,9 +190,9 @@ pub async fn run(context: RunContext<'_>) -> Result<(RunRecord, Results)> {
         ));
     }
     let mut coverage = coverage::measure(&plan.loaded, &tally, &outcome.faults);
-    coverage.extend(crashes::never_back(&outcome.unready, &outcome.faults));
+    coverage.extend(crashes::never_recovered(&outcome.unready, &outcome.faults));
     let figures = Figures {
-        daemon_exits: outcome.daemon_exits,
+        daemon_exits: outcome.crashes.exits,
         ..Figures::new(&tally, seconds, outcome.gauges)
     };
     if interrupted.is_none() && outcome.errors.is_empty() {
@@ -242,12 +233,7 @@ async fn execute(
     tally: &Arc<Tally>,
     outcome: &mut RunOutcome,
 ) -> Result<()> {
-    let RunContext {
-        plan,
-        folder,
-        progress,
-        ..
-    } = context;
+    let (plan, folder, progress) = (context.plan, context.folder, context.progress);
     let started = Instant::now();
     progress.phase("connect");
     let control = Control::connect(&plan.hosts_of(context.cluster)).await?;
@@ -272,7 +258,15 @@ async fn execute(
     };
     record.versions.extend(deployment.package_versions().await);
     let result = match deployed {
-        Some(Ok(())) => test(context, &control, &deployment, &probes, tally, outcome).await,
+        Some(Ok(())) => {
+            let deployed = Deployed {
+                control: Arc::clone(&control),
+                deployment: Arc::clone(&deployment),
+                probes,
+                tally: Arc::clone(tally),
+            };
+            test(context, &deployed, outcome).await
+        }
         Some(Err(error)) => Err(error.context("cannot deploy the system")),
         None => Ok(()),
     };
@@ -286,8 +280,8 @@ async fn execute(
         .is_none();
     let patterns = crashes::patterns(&plan.system.definition.daemon.crash_log);
     let errors = outcome.collect(deployment.search_logs(&patterns).await);
-    outcome.logged_errors = errors.unwrap_or_default();
-    outcome.memory_kills = deployment.memory_kills(started.elapsed()).await;
+    outcome.crashes.errors = errors.unwrap_or_default();
+    outcome.crashes.memory_kills = deployment.memory_kills(started.elapsed()).await;
     outcome.collect(deployment.fetch_logs(&folder.file("logs")).await);
     let began = outcome.history_began.as_deref();
     outcome.collect(messages.finish(context, &deployment, record, began).await);
@@ -324,11 +318,8 @@ async fn stop_others(context: &RunContext<'_>) -> Result<()> {
     if running.is_empty() {
         return Ok(());
     }
-    let (name, list, words) = (
-        &system.definition.name,
-        running.join(", "),
-        running.join(" "),
-    );
+    let name = &system.definition.name;
+    let (list, words) = (running.join(", "), running.join(" "));
     bail!(
         "{name} is running on {list}, which the run does not use, and could join the cluster under \
          test; stop it with `ordeal cluster stop {words} --force`"
@@ -338,44 +329,11 @@ async fn stop_others(context: &RunContext<'_>) -> Result<()> {
 /// Tests the deployed system, and heals all faults whatever happens.
 async fn test(
     context: &RunContext<'_>,
-    control: &Arc<Control>,
-    deployment: &Arc<Deployment>,
-    probes: &Arc<Probes>,
-    tally: &Arc<Tally>,
+    deployed: &Deployed,
     outcome: &mut RunOutcome,
 ) -> Result<()> {
-    let RunContext { plan, folder, .. } = context;
-    let members = Members::new(
-        Arc::clone(&plan.system),
-        Arc::clone(probes),
-        Some(Arc::clone(deployment)),
-    );
-    let members = members.map_err(anyhow::Error::msg)?.map(Arc::new);
-    let nemesis = Nemesis::new(
-        Arc::clone(control),
-        Journal::create(folder.path(), &plan.hosts_of(context.cluster))?,
-        deployment.daemons().clone(),
-        fault_scheduler::leaders(probes),
-    )
-    .with_deployment(Arc::clone(deployment), Arc::clone(probes));
-    let registration = RunRegistration::new(context.cluster, folder.path())?;
-    let actions = OperatorActions::new(registration);
-    let mut scheduler = FaultScheduler::new(
-        plan,
-        nemesis,
-        Arc::clone(probes),
-        members,
-        Arc::clone(tally),
-    );
-    let running = run_workloads(
-        context,
-        deployment,
-        &mut scheduler,
-        actions,
-        probes,
-        tally,
-        outcome,
-    );
+    let mut scheduler = FaultScheduler::new(context, deployed)?;
+    let running = run_workloads(context, deployed, &mut scheduler, outcome);
     let result = AssertUnwindSafe(running).catch_unwind().await;
     scheduler.heal_rest().await;
     outcome.errors.extend(scheduler.take_errors());
@@ -386,19 +344,13 @@ async fn test(
 /// Runs the clients and the nemesis, from the first operation to the final reads.
 async fn run_workloads(
     context: &RunContext<'_>,
-    deployment: &Arc<Deployment>,
+    deployed: &Deployed,
     scheduler: &mut FaultScheduler,
-    actions: OperatorActions,
-    probes: &Arc<Probes>,
-    tally: &Arc<Tally>,
     outcome: &mut RunOutcome,
 ) -> Result<()> {
-    let RunContext {
-        plan,
-        folder,
-        progress,
-        ..
-    } = context;
+    let (plan, folder, progress) = (context.plan, context.folder, context.progress);
+    let (deployment, probes, tally) = (&deployed.deployment, &deployed.probes, &deployed.tally);
+    let registration = RunRegistration::new(context.cluster, folder.path())?;
     scheduler
         .prepare()
         .await
@@ -427,7 +379,8 @@ async fn run_workloads(
         plan.loaded.playbook.faults.0.clone(),
         ended.clone(),
     ));
-    let actions = tokio::spawn(actions.record(Arc::clone(&recorder), ended));
+    let actions = OperatorActions::default().record(registration, Arc::clone(&recorder), ended);
+    let actions = tokio::spawn(actions);
     let (stop, stopped) = watch::channel(false);
     let recording = Recording::new(&recorder, tally);
     let syncing = tokio::spawn(sync(Arc::clone(&recording), ending.clone()));
@@ -484,8 +437,8 @@ async fn run_workloads(
         outcome.invariants = invariants.map(InvariantCheck::finish);
     }
     end.send_replace(true);
-    outcome.daemon_exits = exits.await.unwrap_or_default();
-    outcome.log_searches = searches.await.unwrap_or_default();
+    outcome.crashes.exits = exits.await.unwrap_or_default();
+    outcome.crashes.searches = searches.await.unwrap_or_default();
     outcome.faults.extend(actions.await.unwrap_or_default());
     outcome.phases.end(&recorder);
     syncing.abort();

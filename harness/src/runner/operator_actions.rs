@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use ordeal_control::operator_log::{Event, Outcome, RunRegistration};
 use ordeal_control::wall_clock::unix_ns;
-use ordeal_nemesis::Grudge;
 use serde_json::json;
 use tokio::sync::watch;
 
@@ -19,25 +18,17 @@ pub(super) const BY_HAND: &str = "by hand";
 /// How often the operator log is read.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct OperatorActions {
-    registration: RunRegistration,
     active: BTreeMap<u64, FaultRecord>,
     finished: Vec<FaultRecord>,
 }
 
 impl OperatorActions {
-    pub(super) fn new(registration: RunRegistration) -> Self {
-        Self {
-            registration,
-            active: BTreeMap::new(),
-            finished: Vec::new(),
-        }
-    }
-
     /// Records actions until `end` becomes true. Returns a record for each.
     pub(super) async fn record(
         mut self,
+        mut registration: RunRegistration,
         recorder: Arc<Recorder>,
         mut end: watch::Receiver<bool>,
     ) -> Vec<FaultRecord> {
@@ -45,7 +36,7 @@ impl OperatorActions {
             let ended = tokio::time::timeout(POLL_INTERVAL, end.wait_for(|end| *end))
                 .await
                 .is_ok();
-            for event in self.registration.new_events() {
+            for event in registration.new_events() {
                 self.record_event(event, &recorder);
             }
             if ended {
@@ -65,16 +56,12 @@ impl OperatorActions {
             recorder.nemesis("start-by-hand", &value);
             let record = FaultRecord {
                 id: event.id,
-                entry: None,
                 kind: BY_HAND.into(),
-                targets: Vec::new(),
                 start_ns: at_ns,
-                end_ns: None,
                 description: event.command,
-                grudge: Grudge::new(),
                 installed: true,
                 healed: true,
-                settled: None,
+                ..FaultRecord::default()
             };
             self.active.insert(event.id, record);
             return;
