@@ -69,7 +69,11 @@ impl RunFolder {
 
     /// Points the link `latest` at the run.
     pub fn make_latest(&self) -> Result<()> {
-        point_latest(self.path.parent().unwrap_or(&self.path), &self.name())
+        let latest = self.path.with_file_name("latest");
+        let new = latest.with_file_name(format!(".latest.{}", std::process::id()));
+        std::os::unix::fs::symlink(self.name(), &new)
+            .and_then(|()| fs::rename(&new, &latest))
+            .with_context(|| format!("cannot update the link {}", latest.display()))
     }
 
     /// Opens a run by its path, its name, a unique part of its name, or `latest`.
@@ -328,14 +332,6 @@ fn copy_shared(from: &Path, to: &Path, shared: &Path) -> std::io::Result<()> {
         let _ = fs::hard_link(to, shared);
     }
     Ok(())
-}
-
-fn point_latest(store: &Path, name: &str) -> Result<()> {
-    let latest = store.join("latest");
-    let new = store.join(format!(".latest.{}", std::process::id()));
-    std::os::unix::fs::symlink(name, &new)
-        .and_then(|()| fs::rename(&new, &latest))
-        .with_context(|| format!("cannot update the link {}", latest.display()))
 }
 
 #[cfg(test)]

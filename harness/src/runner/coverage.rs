@@ -16,9 +16,9 @@ use crate::verdict::{Coverage, FaultRecord};
 pub(super) fn measure(loaded: &Loaded, tally: &Tally, faults: &[FaultRecord]) -> Vec<Coverage> {
     let expect = &loaded.playbook.expect;
     let counts = tally.counts();
-    let line = |path: &[Step]| {
-        let path = [&["expect".into()], path].concat();
-        loaded.source.place(&path).map(|place| place.line)
+    let line = |keys: &[&str]| {
+        let path = ["expect"].into_iter().chain(keys.iter().copied());
+        line_of(loaded, &path.map(Step::from).collect::<Vec<_>>())
     };
     let total = counts.total();
     let mut all = vec![Coverage::at_least(
@@ -34,19 +34,15 @@ pub(super) fn measure(loaded: &Loaded, tally: &Tally, faults: &[FaultRecord]) ->
     ];
     for (name, period, goals) in periods {
         for (f, wanted) in goals {
-            let line = line(&["ok".into(), name.into(), f.as_str().into()]);
+            let line = line(&["ok", name, f]);
             let what = format!("ok {f} {name} the faults");
-            all.push(Coverage::at_least(
-                what,
-                *wanted,
-                counts.sum(|when, _, name| when == period && name == f).ok,
-                line,
-            ));
+            let got = counts.sum(|when, _, name| when == period && name == f).ok;
+            all.push(Coverage::at_least(what, *wanted, got, line));
         }
     }
     for (kind, wanted) in &expect.faults {
         let installed = faults.iter().filter(|it| it.installed && it.kind == *kind);
-        let line = line(&["faults".into(), kind.as_str().into()]);
+        let line = line(&["faults", kind]);
         all.push(Coverage::at_least(
             format!("{kind} installed"),
             *wanted,
@@ -69,7 +65,7 @@ pub(super) fn measure(loaded: &Loaded, tally: &Tally, faults: &[FaultRecord]) ->
     }
     all.extend(never_installed(loaded, faults));
     if let Some(wanted) = expect.recovery {
-        let line = line(&["recovery".into()]);
+        let line = line(&["recovery"]);
         all.push(within(
             "recovery on every node",
             wanted,
@@ -78,7 +74,7 @@ pub(super) fn measure(loaded: &Loaded, tally: &Tally, faults: &[FaultRecord]) ->
         ));
     }
     if let Some(wanted) = expect.outage {
-        let line = line(&["outage".into()]);
+        let line = line(&["outage"]);
         let got = Some(counts.longest_outage());
         all.push(within("longest time without success", wanted, got, line));
     }
@@ -86,7 +82,7 @@ pub(super) fn measure(loaded: &Loaded, tally: &Tally, faults: &[FaultRecord]) ->
         && let Some(&got) = counts.clock_uncertainty_ns.iter().max()
     {
         let got = Duration::from_nanos(got);
-        let line = line(&["clock_uncertainty".into()]);
+        let line = line(&["clock_uncertainty"]);
         all.push(Coverage {
             got: json!(format!("{got:.1?}")),
             ..within(
@@ -104,22 +100,22 @@ pub(super) fn measure(loaded: &Loaded, tally: &Tally, faults: &[FaultRecord]) ->
             wanted: json!(format!("at most {share}")),
             got: json!(format!("{:.2}%", got * 100.0)),
             met: got <= share.0,
-            line: line(&["errors".into(), word.as_str().into()]),
+            line: line(&["errors", word]),
         });
     }
     all
 }
 
-/// Goals for the functions and final reads that were tried, but not once succeeded. A system that refuses
+/// Goals for the functions and final reads that were tried, but never succeeded. A system that refuses
 /// all writes, or never comes back after the faults, has a consistent history that proves nothing.
 fn never_succeeded(loaded: &Loaded, counts: &Counts) -> Vec<Coverage> {
     let mut goals = Vec::new();
     for (at, load) in loaded.playbook.workloads.iter().enumerate() {
-        let place = loaded.source.place(&["workloads".into(), at.into()]);
-        let line = place.map(|it| it.line);
+        let kind = load.kind.name();
+        let line = line_of(loaded, &["workloads".into(), at.into()]);
         let mut require = |what: &str, outcomes: Outcomes| {
             if outcomes.ok == 0 && outcomes.total() > 0 {
-                let name = format!("ok {what} of the workload {}", load.kind.name());
+                let name = format!("ok {what} of the workload {kind}");
                 goals.push(Coverage::at_least(name, 1, 0, line));
             }
         };
@@ -139,42 +135,29 @@ fn never_succeeded(loaded: &Loaded, counts: &Counts) -> Vec<Coverage> {
         // A `dequeue` may fail because the queue is empty. The model notices a queue that was not drained.
         let (tried, read) = counts.keys_read(at);
         if load.kind != Kind::Queue && read < tried {
-            let name = format!(
-                "keys with ok final reads of the workload {}",
-                load.kind.name()
-            );
+            let name = format!("keys with ok final reads of the workload {kind}");
             goals.push(Coverage::at_least(name, tried, read, line));
         }
     }
     goals
 }
 
-/// Goals for the playbook's fault entries that were planned, but not once installed.
-fn never_installed<'a>(
-    loaded: &'a Loaded,
-    faults: &'a [FaultRecord],
-) -> impl Iterator<Item = Coverage> + 'a {
-    loaded
-        .playbook
-        .faults
-        .iter()
-        .enumerate()
-        .filter_map(|(at, entry)| {
-            let planned = faults.iter().filter(|fault| fault.entry == Some(at));
-            if planned.clone().any(|fault| fault.installed) || planned.count() == 0 {
-                return None;
-            }
-            let line = loaded
-                .source
-                .place(&["faults".into(), at.into()])
-                .map(|place| place.line);
-            Some(Coverage::at_least(
-                format!("{} installed at least once", entry.fault.kind()),
-                1,
-                0,
-                line,
-            ))
-        })
+/// Goals for the playbook's fault entries that were planned, but never installed.
+fn never_installed(loaded: &Loaded, faults: &[FaultRecord]) -> Vec<Coverage> {
+    let mut goals = Vec::new();
+    for (at, entry) in loaded.playbook.faults.iter().enumerate() {
+        let mut planned = faults.iter().filter(|it| it.entry == Some(at)).peekable();
+        if planned.peek().is_some() && planned.all(|fault| !fault.installed) {
+            let name = format!("{} installed at least once", entry.fault.kind());
+            let line = line_of(loaded, &["faults".into(), at.into()]);
+            goals.push(Coverage::at_least(name, 1, 0, line));
+        }
+    }
+    goals
+}
+
+fn line_of(loaded: &Loaded, path: &[Step]) -> Option<usize> {
+    Some(loaded.source.place(path)?.line)
 }
 
 fn within(name: &str, wanted: Span, got: Option<Duration>, line: Option<usize>) -> Coverage {

@@ -55,20 +55,14 @@ impl Events {
                 .map(|node| node.name.clone())
                 .collect(),
         };
-        if let Some((source, pattern)) = until
-            .on_node(&self.system)
-            .map_err(NemesisError::BadOptions)?
-        {
-            return self
-                .arm(
-                    Trigger {
-                        source,
-                        pattern,
-                        freeze,
-                    },
-                    names,
-                )
-                .await;
+        let on_node = until.on_node(&self.system);
+        if let Some((source, pattern)) = on_node.map_err(NemesisError::BadOptions)? {
+            let trigger = Trigger {
+                source,
+                pattern,
+                freeze,
+            };
+            return self.arm(trigger, names).await;
         }
         let (events, until) = (self.clone(), until.clone());
         let event = async move {

@@ -146,8 +146,8 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn a_violation_is_found_while_the_history_is_written() {
+    #[tokio::test]
+    async fn a_violation_is_found_while_the_history_is_written() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("history.jsonl");
         let mut file = File::create(&path).unwrap();
@@ -170,9 +170,7 @@ mod tests {
         write(Op::new(0, Type::Invoke, "write", 1));
         write(Op::new(1, Type::Invoke, "read", ()));
         write(Op::new(1, Type::Ok, "read", 2));
-        let mut runtime = tokio::runtime::Builder::new_current_thread();
-        let runtime = runtime.enable_time().build().unwrap();
-        runtime.block_on(ending.sleep(Duration::from_secs(30)));
+        ending.sleep(Duration::from_secs(30)).await;
         assert!(
             matches!(&ending.causes()[..], [Cause::Violation(reason)] if reason.contains("no order"))
         );

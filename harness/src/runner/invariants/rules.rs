@@ -120,29 +120,20 @@ impl Group {
         if trusts_disk && before.state.disk == now.state.disk {
             let (old, new) = (&before.state, &now.state);
             let same_term = old.synced_term.is_some() && old.synced_term == new.synced_term;
-            results.push((
-                "term-lost",
-                decreased("synced term", |it| it.synced_term, &before, now),
-            ));
+            let lost = decreased("synced term", |it| it.synced_term, &before, now);
+            results.push(("term-lost", lost));
             if same_term {
-                results.push((
-                    "vote-lost",
-                    vote_changed(|it| &it.synced_vote, &before, now),
-                ));
+                let lost = vote_changed(|it| &it.synced_vote, &before, now);
+                results.push(("vote-lost", lost));
             }
         }
         // While it shuts down, etcd's Raft library reports an empty state.
         if before.connection != now.connection || now.state.term == 0 {
             return results;
         }
-        results.push((
-            "term-decreased",
-            decreased("term", |it| Some(it.term), &before, now),
-        ));
-        results.push((
-            "commit-decreased",
-            decreased("commit index", |it| it.commit, &before, now),
-        ));
+        let term = decreased("term", |it| Some(it.term), &before, now);
+        let commit = decreased("commit index", |it| it.commit, &before, now);
+        results.extend([("term-decreased", term), ("commit-decreased", commit)]);
         if before.state.term == now.state.term {
             results.push(("vote-changed", vote_changed(|it| &it.vote, &before, now)));
             if before.state.is_leader() && now.state.is_leader() {
