@@ -1,10 +1,10 @@
 //! Checks the hosts of a cluster.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use ordeal_control::cluster::{Access, Cluster};
-use ordeal_control::{Call, Control, ControlError, Session};
+use ordeal_control::{Call, Control, ControlError, Session, wall_clock};
 
 use super::{Finding, Grade};
 
@@ -16,12 +16,12 @@ const OFFSET_MAX_MS: i128 = 200;
 /// Checks all hosts in parallel. Call [`Cluster::enter`] first.
 pub async fn examine_hosts(cluster: &Cluster) -> Result<Vec<Finding>, ControlError> {
     let (control, errors) = Control::connect_reachable(cluster).await?;
-    let unreached = errors.iter().map(|error| {
+    let unreachable = errors.iter().map(|error| {
         let text = error.to_string();
         let (found, fix) = text.rsplit_once("; ").unwrap_or((&text, ""));
         Finding::bad(error.host().unwrap_or("ssh"), "ssh", found, fix)
     });
-    let mut findings: Vec<Finding> = unreached.collect();
+    let mut findings: Vec<Finding> = unreachable.collect();
     let examining = control.sessions().map(|session| examine(session));
     for (session, examined) in control.sessions().zip(join_all(examining).await) {
         match examined {
@@ -92,25 +92,17 @@ fn finding(place: &str, line: &str) -> Option<Finding> {
 /// Measures the offset between the host's clock and the local clock. Assumes that a response takes
 /// half of the round trip.
 async fn clock_offset(session: &Session) -> Result<Finding, ControlError> {
-    let before = SystemTime::now();
+    let (before, before_ns) = (Instant::now(), wall_clock::unix_ns());
     let output = session.run(["date", "+%s%N"]).await?.stdout;
-    let round_trip = before.elapsed().unwrap_or_default();
-    let middle = before + round_trip / 2;
-    let local = middle
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default()
-        .as_nanos()
-        .cast_signed();
+    let round_trip = before.elapsed();
+    let local = i128::from(before_ns) + round_trip.as_nanos().cast_signed() / 2;
     let remote: i128 = output.trim().parse().unwrap_or_default();
     let offset_ms = (remote - local) / 1_000_000;
     let found = format!(
         "{offset_ms:+} ms from the local clock (± {} ms)",
         round_trip.as_millis() / 2
     );
-    Ok(if offset_ms.abs() > OFFSET_MAX_MS {
-        let fix = format!("on {}, run `timedatectl set-ntp true`", session.name());
-        Finding::limited(session.name(), "clock offset", found, fix)
-    } else {
-        Finding::good(session.name(), "clock offset", found)
-    })
+    let fix = format!("on {}, run `timedatectl set-ntp true`", session.name());
+    let finding = Finding::limited(session.name(), "clock offset", found, fix);
+    Ok(finding.only_if(offset_ms.abs() > OFFSET_MAX_MS))
 }

@@ -31,7 +31,7 @@ const TRIALS: [(&str, &str, &str); 3] = [
         "clock faults",
         r#"serve {}; $injector add 1 '{"clock": {"jump_ms": 3600000}}'
         shifted=$($injector exec date +%s); $injector check; test "$shifted" -gt "$(date +%s)""#,
-        "they need x86-64 and ptrace; the clocks of virtual machines can jump without",
+        "they need x86-64 and ptrace; the clocks of virtual machines can jump without them",
     ),
     (
         "message faults",

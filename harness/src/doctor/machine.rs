@@ -9,6 +9,7 @@ use std::time::Instant;
 use ordeal_control::cluster::{ClusterError, Kind, lab};
 use ordeal_control::{packages, programs};
 use ordeal_system::find_program;
+use rustix::process::{Resource, getrlimit};
 
 use super::Finding;
 use crate::stderr::note;
@@ -181,16 +182,8 @@ fn lab_size(sysctl: impl Fn(&str) -> Option<String>) -> Finding {
 /// Runs a script in new namespaces, so that nothing needs to be undone.
 fn run_isolated(script: &str) -> Result<(), String> {
     let output = Command::new("unshare")
-        .args([
-            "--net",
-            "--pid",
-            "--mount",
-            "--uts",
-            "--ipc",
-            "--fork",
-            "--kill-child",
-        ])
-        .args(["sh", "-c", script])
+        .args(["--net", "--pid", "--mount", "--uts", "--ipc"])
+        .args(["--fork", "--kill-child", "sh", "-c", script])
         .env("PATH", programs::PATH)
         .output()
         .map_err(|error| format!("cannot run unshare: {error}"))?;
@@ -207,22 +200,10 @@ fn run_isolated(script: &str) -> Result<(), String> {
 }
 
 fn open_files() -> Finding {
-    let limits = fs::read_to_string("/proc/self/limits").unwrap_or_default();
-    let line = limits
-        .lines()
-        .find_map(|line| line.strip_prefix("Max open files"));
-    let hard = line
-        .and_then(|line| line.split_whitespace().nth(1))
-        .unwrap_or("unknown");
-    match hard.parse::<u64>() {
-        Ok(number) if number < 4096 => Finding::bad(
-            HERE,
-            "open files",
-            format!("at most {number}"),
-            "ulimit -Hn 65536",
-        ),
-        _ => Finding::good(HERE, "open files", format!("at most {hard}")),
-    }
+    let hard = getrlimit(Resource::Nofile).maximum;
+    let found = hard.map_or("unlimited".to_owned(), |hard| format!("at most {hard}"));
+    let is_low = hard.is_some_and(|hard| hard < 4096);
+    Finding::bad(HERE, "open files", found, "ulimit -Hn 65536").only_if(is_low)
 }
 
 /// Checks free space and fsync latency of the disk that lab nodes use.
@@ -236,30 +217,14 @@ fn disk() -> Vec<Finding> {
     if let Ok(stat) = rustix::fs::statvfs(folder) {
         let free_mb = stat.f_bavail * stat.f_frsize / (1 << 20);
         let found = format!("{free_mb} MB free in {}", folder.display());
-        findings.push(if free_mb < 1024 {
-            Finding::bad(
-                HERE,
-                "disk space",
-                found,
-                "free some space; a run may need a gigabyte",
-            )
-        } else {
-            Finding::good(HERE, "disk space", found)
-        });
+        let fix = "free some space; a run may need a gigabyte";
+        findings.push(Finding::bad(HERE, "disk space", found, fix).only_if(free_mb < 1024));
     }
     match sync_latency_us(folder) {
         Ok(us) => {
             let found = format!("a synced write takes {us} µs (median of 20)");
-            findings.push(if us > 50_000 {
-                Finding::limited(
-                    HERE,
-                    "disk latency",
-                    found,
-                    "increase election timeouts, because slow writes may trigger elections",
-                )
-            } else {
-                Finding::good(HERE, "disk latency", found)
-            });
+            let fix = "increase election timeouts, because slow writes may trigger elections";
+            findings.push(Finding::limited(HERE, "disk latency", found, fix).only_if(us > 50_000));
         }
         Err(error) => findings.push(Finding::bad(
             HERE,

@@ -66,4 +66,12 @@ impl Finding {
             ..Self::limited(place, subject, found, fix)
         }
     }
+
+    /// Keeps the grade and the fix if there is a problem. Otherwise the finding is good.
+    fn only_if(mut self, is_problem: bool) -> Self {
+        if !is_problem {
+            (self.grade, self.fix) = (Grade::Good, None);
+        }
+        self
+    }
 }
