@@ -106,8 +106,8 @@ pub(super) fn measure(loaded: &Loaded, tally: &Tally, faults: &[FaultRecord]) ->
     all
 }
 
-/// Goals for the functions and final reads that were tried, but never succeeded. A system that refuses
-/// all writes, or never comes back after the faults, has a consistent history that proves nothing.
+/// Goals for the functions and final reads that were tried, but never succeeded. A system that
+/// refuses all writes, or never recovers, has a consistent history that proves nothing.
 fn never_succeeded(loaded: &Loaded, counts: &Counts) -> Vec<Coverage> {
     let mut goals = Vec::new();
     for (at, load) in loaded.playbook.workloads.iter().enumerate() {

@@ -33,7 +33,7 @@ impl Ending {
         self.0.borrow().clone()
     }
 
-    pub fn has_come(&self) -> bool {
+    pub fn is_requested(&self) -> bool {
         !self.0.borrow().is_empty()
     }
 

@@ -191,7 +191,7 @@ impl FaultScheduler {
         let mut manual_steps = ManualSteps::new(self.conditions.clone());
         let mut planned = std::mem::take(&mut self.plan).into_iter().peekable();
         let mut deadline = lasts;
-        while !ending.has_come() {
+        while !ending.is_requested() {
             let next_end = self.active.iter().map(|fault| fault.ends).min();
             let next_start = planned.peek().map(|fault| fault.at);
             let is_polling = deadline > lasts
@@ -244,11 +244,11 @@ impl FaultScheduler {
             }
         }
         self.finish_triggered(recorder, clock, true).await;
-        if !ending.has_come() {
+        if !ending.is_requested() {
             self.waiting.extend(planned.map(|fault| (fault, None)));
         }
         for (planned, condition) in std::mem::take(&mut self.waiting) {
-            let reason = if ending.has_come() {
+            let reason = if ending.is_requested() {
                 "the run ended early".into()
             } else {
                 why_late(condition)

@@ -67,7 +67,7 @@ impl ManualSteps {
 
         let begin = Instant::now();
         let result = loop {
-            if ending.has_come() {
+            if ending.is_requested() {
                 break Err("interrupted");
             }
             if begin.elapsed() >= timeout {

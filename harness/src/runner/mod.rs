@@ -427,7 +427,7 @@ async fn run_workloads(
     outcome.phases.enter("final", &recorder);
     progress.phase("final reads");
     tally.enter(Period::Final);
-    if !ending.has_come() {
+    if !ending.is_requested() {
         outcome.unready = wait_ready(probes, members.iter().map(|at| &nodes[*at])).await;
     }
     if !context.is_taken_over() {
