@@ -11,8 +11,7 @@ use ordeal_control::cluster::Kind;
 use serde::Serialize;
 
 use super::{Context, Exit, UsageError, launch};
-pub(super) use crate::campaign::CampaignRun;
-use crate::campaign::without_repeats;
+use crate::campaign::{CampaignRun, without_repeats};
 use crate::playbook::matrix::Cell;
 use crate::record::RunRecord;
 use crate::runner::{Plan, Progress};
@@ -34,8 +33,9 @@ pub(super) struct Campaign {
 }
 
 /// The verdicts and median figures of all runs of one combination.
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Serialize)]
 struct Group {
+    labels: BTreeMap<String, String>,
     runs: usize,
     valid: usize,
     invalid: usize,
@@ -222,49 +222,36 @@ impl<'a> Clock<'a> {
 
     /// The estimated time for the remaining runs, in whole seconds.
     fn left(&self, at: usize) -> Duration {
-        let beyond = self.began.elapsed().saturating_sub(self.planned);
-        let beyond = beyond.checked_div(self.done).unwrap_or_default();
+        let overhead = self.began.elapsed().saturating_sub(self.planned);
+        let overhead = overhead.checked_div(self.done).unwrap_or_default();
         let left = &self.cells[at..];
         let planned: Duration = left.iter().map(|cell| cell.planned().0).sum();
-        Duration::from_secs((planned + beyond * left.len() as u32).as_secs())
+        Duration::from_secs((planned + overhead * left.len() as u32).as_secs())
     }
 }
 
 /// The JSON output of a campaign.
 #[derive(Debug, Serialize)]
 pub(super) struct Summary<'a> {
-    combinations: Vec<Combination<'a>>,
+    combinations: Vec<Group>,
     runs: &'a [CampaignRun],
-}
-
-#[derive(Debug, Serialize)]
-struct Combination<'a> {
-    labels: &'a BTreeMap<String, String>,
-    #[serde(flatten)]
-    group: Group,
 }
 
 impl<'a> Summary<'a> {
     pub(super) fn of(finished: &'a [CampaignRun]) -> Self {
-        let combinations = grouped(finished)
-            .into_iter()
-            .map(|(labels, group)| Combination { labels, group });
         Summary {
-            combinations: combinations.collect(),
+            combinations: grouped(finished),
             runs: finished,
         }
     }
 }
 
-fn grouped(finished: &[CampaignRun]) -> BTreeMap<&BTreeMap<String, String>, Group> {
+fn grouped(finished: &[CampaignRun]) -> Vec<Group> {
     let mut groups: BTreeMap<&BTreeMap<String, String>, Vec<&CampaignRun>> = BTreeMap::new();
     for one in finished {
         groups.entry(&one.labels).or_default().push(one);
     }
-    let grouped = groups
-        .into_iter()
-        .map(|(labels, runs)| (labels, Group::of(&runs)));
-    grouped.collect()
+    groups.values().map(|runs| Group::of(runs)).collect()
 }
 
 impl Group {
@@ -280,6 +267,7 @@ impl Group {
             Some((f.clone(), both))
         });
         Group {
+            labels: runs[0].labels.clone(),
             runs: runs.len(),
             valid: found(Verdict::Valid),
             invalid: found(Verdict::Invalid),
@@ -342,8 +330,8 @@ pub(super) fn table(finished: &[CampaignRun]) -> Table {
         "found",
     ];
     let mut table = super::table::table(names.iter().map(|name| name.as_str()).chain(figures));
-    for (labels, group) in grouped(finished) {
-        let of = |name: &&String| labels.get(*name).cloned().unwrap_or_default();
+    for group in grouped(finished) {
+        let of = |name: &&String| group.labels.get(*name).cloned().unwrap_or_default();
         table.add_row(names.iter().map(of).chain(group.row()));
     }
     table
@@ -383,13 +371,9 @@ impl Stored {
 /// # Errors
 /// Fails if there are none, with the names of the campaigns that the store has.
 pub(super) fn recorded(store: &Path, name: &str) -> anyhow::Result<(Vec<CampaignRun>, usize)> {
-    let Stored {
-        runs: finished,
-        of,
-        other_campaigns: names,
-    } = Stored::read(store, name)?;
-    if finished.is_empty() {
-        let names: Vec<String> = names.into_iter().collect();
+    let stored = Stored::read(store, name)?;
+    if stored.runs.is_empty() {
+        let names = Vec::from_iter(stored.other_campaigns);
         let known = if names.is_empty() {
             "no campaigns found".to_owned()
         } else {
@@ -398,7 +382,7 @@ pub(super) fn recorded(store: &Path, name: &str) -> anyhow::Result<(Vec<Campaign
         let message = format!("unknown campaign {name} in {}: {known}", store.display());
         return Err(UsageError(message).into());
     }
-    Ok((finished, of))
+    Ok((stored.runs, stored.of))
 }
 
 /// The number of planned runs without results.

@@ -62,7 +62,7 @@ pub(super) struct Check {
     #[arg(long, value_name = "N", allow_hyphen_values = true)]
     total: Option<i64>,
 
-    /// Bank accounts that every read must have, as alice,bob [default: any]
+    /// Bank accounts that every read must have, such as alice,bob [default: any]
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     accounts: Option<Vec<String>>,
 
@@ -98,7 +98,7 @@ pub(super) struct Reading {
           require_equals = true)]
     independent: Option<bool>,
 
-    /// Rename functions, as write-set=add,read-set-all=read
+    /// Rename functions, such as write-set=add,read-set-all=read
     #[arg(long, value_name = "OLD=NEW", value_delimiter = ',', value_parser = renaming)]
     map: Vec<(String, String)>,
 }
@@ -422,7 +422,7 @@ fn budget(text: &str) -> Result<Budget, String> {
             budget.memory_bytes = bytes;
         } else {
             budget.time = humantime::parse_duration(part).map_err(|_| {
-                format!("expected a duration as 60s or a size as 2GB, found {part:?}")
+                format!("expected a duration like 60s or a size like 2GB, found {part:?}")
             })?;
         }
     }

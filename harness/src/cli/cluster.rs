@@ -24,7 +24,7 @@ use crate::operator::daemons::Verb;
     ordeal cluster restart                 one node at a time\n  \
     ordeal cluster upgrade --binary target/release/ordeal-node\n  \
     ordeal cluster logs n2 --lines 50\n  \
-    ordeal cluster backup friday.tgz       only with raft-node, as restore and recover\n  \
+    ordeal cluster backup friday.tgz       raft-node only, like restore and recover\n  \
     ordeal cluster backup friday.tgz --verify\n  \
     ordeal cluster restore friday.tgz n2   to the host with the same number; then others join\n  \
     ordeal cluster recover n2 --force      continue with one survivor after losing a majority\n\n\

@@ -32,7 +32,7 @@ use crate::operator::daemons::Verb;
 use crate::operator::raft_node::{Group, RaftNode, Status};
 
 /// Timeout for packing, transferring and unpacking.
-const LIMIT: Duration = Duration::from_secs(1800);
+const TIMEOUT: Duration = Duration::from_secs(1800);
 /// How long a node may take to apply all committed entries.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The size of one transfer.
@@ -116,7 +116,7 @@ impl Command<'_> {
             other => bail!("the daemon on {} is not running ({other:?})", host.name),
         };
         let begin = Instant::now();
-        let pack = Call::script(PACK, [pid.as_str(), data]).limit(LIMIT);
+        let pack = Call::script(PACK, [pid.as_str(), data]).limit(TIMEOUT);
         let packed = session.run_with(pack).await?;
         let paused_s = begin.elapsed().as_secs_f64();
         let remote = format!("{data}.backup.tgz");
@@ -134,9 +134,9 @@ impl Command<'_> {
             bytes: packed.len() as u64,
             sha256: sha256(&packed),
         };
-        let beside = manifest_of(file);
-        fs::write(&beside, serde_json::to_vec_pretty(&manifest)?)
-            .with_context(|| format!("cannot write {}", beside.display()))?;
+        let manifest_file = manifest_of(file);
+        fs::write(&manifest_file, serde_json::to_vec_pretty(&manifest)?)
+            .with_context(|| format!("cannot write {}", manifest_file.display()))?;
         let (name, file) = (&host.name, file.display());
         let text = format!(
             "{file}: {:.1} MB from {name}, which was paused for {paused_s:.1} s; restore it with \
@@ -307,7 +307,7 @@ async fn fetch(session: &Session, remote: &str, bytes: u64) -> anyhow::Result<Ve
     let chunk_bytes = CHUNK_BYTES.to_string();
     for chunk in 0..bytes.div_ceil(CHUNK_BYTES) {
         let chunk = chunk.to_string();
-        let call = Call::script(CHUNK, [remote, &chunk, &chunk_bytes]).limit(LIMIT);
+        let call = Call::script(CHUNK, [remote, &chunk, &chunk_bytes]).limit(TIMEOUT);
         let sent = session.run_with(call).await?;
         content.extend(
             BASE64
@@ -336,23 +336,24 @@ pub(super) struct Backup {
 impl Backup {
     /// Reads a backup and its manifest.
     pub(super) fn read(file: &Path) -> anyhow::Result<Self> {
-        let beside = manifest_of(file);
+        let manifest_file = manifest_of(file);
         let read = |file: &Path| {
             fs::read(file)
                 .map_err(|error| UsageError(format!("cannot read {}: {error}", file.display())))
         };
-        let manifest: Manifest = serde_json::from_slice(&read(&beside)?).map_err(|error| {
-            UsageError(format!(
-                "{} does not describe a backup: {error}",
-                beside.display()
-            ))
-        })?;
+        let manifest: Manifest =
+            serde_json::from_slice(&read(&manifest_file)?).map_err(|error| {
+                UsageError(format!(
+                    "{} does not describe a backup: {error}",
+                    manifest_file.display()
+                ))
+            })?;
         let content = read(file)?;
         if sha256(&content) != manifest.sha256 {
             let file = file.display();
             return Err(Refused(format!(
                 "{file} is damaged: its digest differs from the one in {}",
-                beside.display()
+                manifest_file.display()
             ))
             .into());
         }
@@ -373,7 +374,7 @@ impl Backup {
             .await?;
         let unpack = "set -e; mkdir -p -- \"$2\"; tar -C \"$2\" -xzf \"$1\"; rm -f -- \"$1\"";
         session
-            .run_with(Call::script(unpack, [packed.as_str(), data]).limit(LIMIT))
+            .run_with(Call::script(unpack, [packed.as_str(), data]).limit(TIMEOUT))
             .await?;
         make_only_voter(operator, host, daemon).await.map(drop)
     }

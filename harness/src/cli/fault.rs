@@ -10,7 +10,7 @@ use clap::Args;
 use clap::builder::PossibleValuesParser;
 use futures::FutureExt;
 use ordeal_control::Control;
-use ordeal_control::cluster::{self, Cluster, Host};
+use ordeal_control::cluster::{self, Cluster};
 use ordeal_control::daemon::Daemon;
 use ordeal_control::journal::Journal;
 use ordeal_control::lock::{ClusterLock, Use};
@@ -92,9 +92,8 @@ impl FaultVerb {
             return Err(UsageError(format!("unknown node {name}: expected one of {nodes}")).into());
         }
         cluster.enter()?;
-        let hosts: Vec<&Host> = cluster.hosts.iter().collect();
         let system = system_of(&cluster, self.system.as_deref());
-        let system = system_on(&system, &BTreeMap::new(), &hosts)?;
+        let system = system_on(&system, &BTreeMap::new(), &cluster)?;
         fault.fill_defaults(&system);
         if matches!(fault, Fault::Command(_))
             && let Some(why) = fault.obstacle(&system)

@@ -6,13 +6,15 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use clap::Args;
 use comfy_table::{Table, presets};
-use minijinja::{AutoEscape, Environment, context};
+use minijinja::context;
 use ordeal_checker::Verdict;
 use serde::Serialize;
 
-use super::campaign::{self, Campaign, CampaignRun};
+use super::campaign::{self, Campaign};
 use super::{Context, Exit, UsageError, table};
+use crate::campaign::CampaignRun;
 use crate::playbook::matrix::{self, Cell};
+use crate::report::render_template;
 
 /// The name of the campaign, and of its file in `playbooks/campaigns/`.
 const NAME: &str = "gallery";
@@ -208,10 +210,10 @@ fn row(runs: &[&CampaignRun]) -> Row {
     let worst = runs.iter().find(|run| run.verdict == Verdict::Invalid);
     let worst = worst.or_else(|| runs.iter().find(|run| run.verdict == Verdict::Unknown));
     let shown = worst.unwrap_or(&first);
-    let like_it = runs.iter().filter(|run| run.verdict == shown.verdict);
+    let same_verdict = runs.iter().filter(|run| run.verdict == shown.verdict);
     let mut verdict = shown.verdict.name().to_owned();
     if runs.len() > 1 {
-        verdict = format!("{verdict} in {} of {}", like_it.count(), runs.len());
+        verdict = format!("{verdict} in {} of {}", same_verdict.count(), runs.len());
     }
     if unexpected > 0 {
         verdict = format!("{verdict}, expected {}", first.expected.name());
@@ -259,10 +261,7 @@ fn terminal(finished: &[CampaignRun]) -> Table {
 
 /// A web page that loads nothing. All texts are escaped.
 fn page(rows: &[Row]) -> anyhow::Result<String> {
-    let mut environment = Environment::new();
-    environment.set_auto_escape_callback(|_| AutoEscape::Html);
     let rows = minijinja::Value::from(minijinja::value::Serde(rows));
     let values = context! { header => HEADER, rows, verdict_column => VERDICT_COLUMN };
-    let page = environment.render_named_str("gallery.html", include_str!("gallery.html"), values);
-    page.context("cannot render the page")
+    Ok(render_template(include_str!("gallery.html"), values)?)
 }

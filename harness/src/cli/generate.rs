@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
+use clap::Args;
 use clap::builder::PossibleValuesParser;
-use clap::{Args, ValueEnum};
 use ordeal_checker::history::History;
 use ordeal_checker::history::generate::Isolation::StrictSerializable;
 use ordeal_checker::history::generate::{Anomaly, Object, Recipe, generate_parts, plants};
@@ -13,8 +13,8 @@ use super::UsageError;
 #[derive(Debug, Args)]
 pub(super) struct Generate {
     /// Kind of object, or of transactions
-    #[arg(long, value_enum, default_value_t = ModelName::Register)]
-    model: ModelName,
+    #[arg(long, default_value = "register", value_parser = MODELS.map(|(name, _)| name))]
+    model: String,
     /// Number of operations or transactions
     #[arg(long, default_value_t = 1000)]
     ops: usize,
@@ -48,20 +48,19 @@ pub(super) struct Generate {
     pub(super) output: PathBuf,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum ModelName {
-    Register,
-    Kv,
-    Queue,
-    Stack,
-    PriorityQueue,
-    Set,
-    Counter,
-    AppendLog,
-    Mutex,
-    ListAppend,
-    RwRegister,
-}
+const MODELS: [(&str, Object); 11] = [
+    ("register", Object::Register),
+    ("kv", Object::Kv),
+    ("queue", Object::Queue),
+    ("stack", Object::Stack),
+    ("priority-queue", Object::PriorityQueue),
+    ("set", Object::Set),
+    ("counter", Object::Counter),
+    ("append-log", Object::AppendLog),
+    ("mutex", Object::Mutex),
+    ("list-append", Object::ListAppend(StrictSerializable)),
+    ("rw-register", Object::RwRegister(StrictSerializable)),
+];
 
 /// The anomalies of single objects.
 const ANOMALIES: [(&str, Anomaly); 3] = [
@@ -79,19 +78,8 @@ fn anomalies() -> Vec<&'static str> {
 impl Generate {
     /// The history, one part after another.
     pub(super) fn parts(&self) -> Result<Box<dyn Iterator<Item = History>>, UsageError> {
-        let object = match self.model {
-            ModelName::Register => Object::Register,
-            ModelName::Kv => Object::Kv,
-            ModelName::Queue => Object::Queue,
-            ModelName::Stack => Object::Stack,
-            ModelName::PriorityQueue => Object::PriorityQueue,
-            ModelName::Set => Object::Set,
-            ModelName::Counter => Object::Counter,
-            ModelName::AppendLog => Object::AppendLog,
-            ModelName::Mutex => Object::Mutex,
-            ModelName::ListAppend => Object::ListAppend(StrictSerializable),
-            ModelName::RwRegister => Object::RwRegister(StrictSerializable),
-        };
+        let model = MODELS.into_iter().find(|(name, _)| *name == self.model);
+        let (_, object) = model.expect("clap accepts only these names");
         Ok(Box::new(generate_parts(&self.recipe(object)?)))
     }
 

@@ -8,10 +8,10 @@ use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use ordeal_checker::history::{self, Format, History, Process, Type, Writer};
 use serde::Serialize;
-use serde_json::Value;
 
 use super::check::{Reading, find, read};
 use super::generate::Generate;
+use super::kv::json_or_string;
 use super::{Context, Exit, UsageError};
 use crate::stderr::note;
 
@@ -176,10 +176,7 @@ impl Input {
 
 impl Filter {
     fn apply(&self, history: &History) -> History {
-        let key = self
-            .key
-            .as_ref()
-            .map(|text| serde_json::from_str(text).unwrap_or_else(|_| Value::from(text.as_str())));
+        let key = self.key.as_deref().map(json_or_string);
         history.filtered(|op| {
             key.as_ref().is_none_or(|key| *key == op.key)
                 && self.f.as_ref().is_none_or(|f| *f == op.f)
@@ -227,7 +224,6 @@ fn stats(history: &History) -> Stats {
     };
     let mut processes = std::collections::HashSet::new();
     let mut keys = std::collections::HashSet::new();
-    let mut counts: BTreeMap<(String, &'static str), usize> = BTreeMap::new();
     for row in history.rows() {
         stats.seconds = stats.seconds.max(row.time as f64 / 1e9);
         if row.process == Process::Nemesis {
@@ -238,12 +234,8 @@ fn stats(history: &History) -> Stats {
         if row.type_ == Type::Invoke && !row.key.is_null() {
             keys.insert(row.key);
         }
-        *counts
-            .entry((row.f.to_owned(), row.type_.name()))
-            .or_default() += 1;
-    }
-    for ((f, type_), count) in counts {
-        stats.functions.entry(f).or_default().insert(type_, count);
+        let types = stats.functions.entry(row.f.to_owned()).or_default();
+        *types.entry(row.type_.name()).or_default() += 1;
     }
     stats.processes = processes.len();
     stats.keys = keys.len();

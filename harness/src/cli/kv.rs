@@ -114,7 +114,10 @@ impl Kv {
     pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
         if let Action::Watch { key, prefix, every } = &self.action {
             let target = self.system.open(context)?;
-            let watched = Watched::new(key.as_deref(), prefix.as_deref());
+            let watched = match key {
+                Some(key) => Watched::Key(key),
+                None => Watched::Prefix(prefix.as_deref().unwrap_or_default()),
+            };
             let node = async || self.node(&target).await;
             context.block_on(watched.watch(context, *every, node))?;
             return Ok(Exit::Valid);
@@ -266,7 +269,7 @@ impl Action {
 }
 
 /// A value as JSON, or else as a string.
-fn json_or_string(text: &str) -> Value {
+pub(super) fn json_or_string(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|_| Value::String(text.to_owned()))
 }
 

@@ -24,14 +24,7 @@ pub(super) enum Watched<'a> {
 /// The values and revisions of keys.
 type Items = BTreeMap<String, (u64, Value)>;
 
-impl<'a> Watched<'a> {
-    pub(super) fn new(key: Option<&'a str>, prefix: Option<&'a str>) -> Self {
-        match key {
-            Some(key) => Self::Key(key),
-            None => Self::Prefix(prefix.unwrap_or_default()),
-        }
-    }
-
+impl Watched<'_> {
     /// Prints the current items and then every change, until it is interrupted. If a node fails, asks
     /// for another one.
     pub(super) async fn watch(

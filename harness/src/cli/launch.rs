@@ -17,7 +17,6 @@ use crate::report::Report;
 use crate::runner::{self, Cause, Ending, Plan, Progress, RunContext};
 use crate::stderr::note;
 use crate::store::RunFolder;
-use crate::verdict::Results;
 
 /// The size of the separate disk of each node, for faults that need one.
 const DISK_MB: u32 = 512;
@@ -258,15 +257,11 @@ async fn listen(interrupt: watch::Sender<Option<&'static str>>) {
 pub(super) fn show(context: &Context, report: &Report) -> anyhow::Result<Exit> {
     let results = report.results();
     let printed = context.print(results, report.terminal(context.color));
-    context.conclude(exit(results), printed)
-}
-
-/// The exit code for the results of a run.
-pub(super) fn exit(results: &Results) -> Exit {
-    match results.exit_code {
+    let exit = match results.exit_code {
         0 => Exit::Valid,
         1 => Exit::Invalid,
         2 => Exit::Unknown,
         _ => Exit::Harness,
-    }
+    };
+    context.conclude(exit, printed)
 }

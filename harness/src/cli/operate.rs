@@ -73,9 +73,8 @@ impl SystemOptions {
         let parameters: BTreeMap<String, Value> = ports
             .filter_map(|(name, port)| Some((name.to_owned(), port?.into())))
             .collect();
-        let hosts: Vec<&Host> = cluster.hosts.iter().collect();
         Ok(Target {
-            system: system_on(&name, &parameters, &hosts)?,
+            system: system_on(&name, &parameters, &cluster)?,
             name,
             parameters,
             cluster,
@@ -88,8 +87,7 @@ impl Target {
     pub(super) fn with(&self, parameter: &str, value: Value) -> anyhow::Result<Arc<System>> {
         let mut parameters = self.parameters.clone();
         parameters.insert(parameter.to_owned(), value);
-        let hosts: Vec<&Host> = self.cluster.hosts.iter().collect();
-        system_on(&self.name, &parameters, &hosts)
+        system_on(&self.name, &parameters, &self.cluster)
     }
 
     /// The system for these hosts only, or with some that will join the others.
@@ -98,13 +96,13 @@ impl Target {
     }
 }
 
-/// A system, compiled for some hosts.
+/// A system, compiled for all hosts of a cluster.
 pub(super) fn system_on(
     system: &str,
     parameters: &BTreeMap<String, Value>,
-    hosts: &[&Host],
+    cluster: &Cluster,
 ) -> anyhow::Result<Arc<System>> {
-    let nodes = hosts.iter().map(|host| node(host, false));
+    let nodes = cluster.hosts.iter().map(|host| node(host, false));
     compile(system, parameters, nodes.collect())
 }
 

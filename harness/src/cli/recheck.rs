@@ -44,7 +44,7 @@ impl Recheck {
             part.level = self.level.or(part.level);
         }
         if store::is_running(folder.path()) {
-            bail!("{} is still running; wait for its end", folder.name());
+            bail!("{} is still running; wait for it to finish", folder.name());
         }
         let results = if folder.file("results.json").is_file() {
             folder.read_json("results.json")?

@@ -88,20 +88,12 @@ impl Runs {
     }
 
     fn list(&self, context: &Context) -> anyhow::Result<()> {
-        let mut rows = Vec::new();
-        for folder in store::list(&context.store)? {
-            let row = row(&folder);
-            let verdict_fits = self
-                .verdict
-                .as_ref()
-                .is_none_or(|verdict| *verdict == row.verdict);
-            let name_fits = self
-                .name
-                .as_ref()
-                .is_none_or(|name| row.run.contains(name.as_str()));
-            if verdict_fits && name_fits {
-                rows.push(row);
-            }
+        let mut rows: Vec<Row> = store::list(&context.store)?.iter().map(row).collect();
+        if let Some(verdict) = &self.verdict {
+            rows.retain(|row| row.verdict == *verdict);
+        }
+        if let Some(name) = &self.name {
+            rows.retain(|row| row.run.contains(name.as_str()));
         }
         let mut table = table(["run", "verdict", "operations", "faults", "seed"]);
         for row in &rows {

@@ -48,14 +48,9 @@ pub(super) fn list() -> Vec<Listed> {
 
 pub(super) fn table(listed: &[Listed]) -> comfy_table::Table {
     let mut table = super::table::table(["name", "system", "about"]);
-    for Listed {
-        name,
-        about,
-        system,
-    } in listed
-    {
-        let system = system.as_deref().unwrap_or("(campaign)");
-        table.add_row([name, system, about]);
+    for entry in listed {
+        let system = entry.system.as_deref().unwrap_or("(campaign)");
+        table.add_row([entry.name, system, entry.about.as_str()]);
     }
     table
 }

@@ -27,17 +27,28 @@ pub(super) struct Shrink {
     #[arg(default_value = "latest")]
     run: String,
 
+    #[command(flatten)]
+    effort: Effort,
+}
+
+/// The limits of a search.
+#[derive(Debug, Clone, Copy, Args)]
+pub(super) struct Effort {
     /// Number of attempts before a smaller plan is considered passing
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u32).range(1..))]
-    tries: u32,
+    pub(super) tries: u32,
 
     /// Maximum number of runs during the search
     #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u32).range(1..))]
-    runs: u32,
+    pub(super) runs: u32,
 
     /// Number of runs of the smallest plan, to measure how often it fails
     #[arg(long, default_value_t = 3)]
-    confirm: u32,
+    pub(super) confirm: u32,
+
+    /// No smaller plan is tried after this.
+    #[arg(skip)]
+    pub(super) deadline: Option<Instant>,
 }
 
 impl Shrink {
@@ -51,12 +62,7 @@ impl Shrink {
         let plan = Plan::replay(&recorded)?;
         let cluster = launch::RunCluster::prepare(context, [&plan], false, &progress)?;
         let before = size(&plan, &results);
-        let effort = Effort {
-            tries: self.tries,
-            runs: self.runs,
-            confirm: self.confirm,
-            deadline: None,
-        };
+        let effort = self.effort;
         let shrunk = shrink(context, &cluster, &progress, &recorded, failure, effort);
         cluster.release(&progress)?;
         let (shrunk, plan) = shrunk?;
@@ -81,16 +87,6 @@ impl Shrink {
         context.print(&shrunk, text)?;
         Ok(Exit::Valid)
     }
-}
-
-/// The limits of a search; see the options of [`Shrink`].
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Effort {
-    pub(super) tries: u32,
-    pub(super) runs: u32,
-    pub(super) confirm: u32,
-    /// No smaller plan is tried after this.
-    pub(super) deadline: Option<Instant>,
 }
 
 /// The smallest run that failed, and how often its plan failed when it was repeated.

@@ -47,13 +47,15 @@ impl Folder {
         }
     }
 
+    pub(super) fn absolute(&self) -> PathBuf {
+        let path = self.path.canonicalize();
+        path.unwrap_or_else(|_| self.path.clone())
+    }
+
     /// The name of the run, as `ordeal` commands take it: the name of its folder.
     pub(super) fn name(&self) -> String {
-        let path = self
-            .path
-            .canonicalize()
-            .unwrap_or_else(|_| self.path.clone());
-        path.file_name()
+        self.absolute()
+            .file_name()
             .unwrap_or_default()
             .to_string_lossy()
             .into_owned()

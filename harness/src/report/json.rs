@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::Report;
 use super::circumstances::Circumstances;
-use super::series::Series;
+use super::series::{Series, quantile_us};
 use crate::verdict::Property;
 
 /// The report on a run. Times are nanoseconds since the start of the run.
@@ -93,14 +93,12 @@ struct Operations {
 impl Operations {
     fn new(series: &Series) -> Self {
         let latency = series.latency();
-        let quantile =
-            |quantile| (!latency.is_empty()).then(|| latency.value_at_quantile(quantile));
         Self {
             ok: series.outcomes.ok,
             fail: series.outcomes.fail,
             info: series.outcomes.info,
-            p50_us: quantile(0.5),
-            p99_us: quantile(0.99),
+            p50_us: quantile_us(&latency, 0.5),
+            p99_us: quantile_us(&latency, 0.99),
         }
     }
 

@@ -40,31 +40,21 @@ pub(super) fn render(report: &Report) -> String {
         report.timeline.end_ns as f64 / 1e9,
         escape(&report.folder.run.started),
     );
-    for Case {
-        class,
-        name,
-        problem,
-    } in cases
-    {
-        let head = format!(
-            "<testcase classname=\"ordeal.{class}\" name=\"{}\"",
-            escape(&name)
+    for case in cases {
+        let (class, name) = (case.class, escape(&case.name));
+        let _ = write!(
+            xml,
+            "<testcase classname=\"ordeal.{class}\" name=\"{name}\""
         );
-        let _ = match problem {
-            None => writeln!(xml, "{head}/>"),
-            Some(Problem::Failure(why)) => writeln!(
-                xml,
-                "{head}><failure message=\"{0}\">{0}</failure></testcase>",
-                escape(&why)
-            ),
-            Some(Problem::Error(why)) => {
-                writeln!(
-                    xml,
-                    "{head}><error message=\"{0}\">{0}</error></testcase>",
-                    escape(&why)
-                )
+        let (tag, why) = match case.problem {
+            Some(Problem::Failure(why)) => ("failure", escape(&why)),
+            Some(Problem::Error(why)) => ("error", escape(&why)),
+            None => {
+                xml.push_str("/>\n");
+                continue;
             }
         };
+        let _ = writeln!(xml, "><{tag} message=\"{why}\">{why}</{tag}></testcase>");
     }
     xml.push_str("</testsuite>\n</testsuites>\n");
     xml

@@ -11,7 +11,7 @@ use super::folder::Folder;
 
 const BYTES_MAX: usize = 700_000;
 const LINE_BYTES_MAX: usize = 600;
-/// A timestamp stands within this many bytes from the start of its line.
+/// A timestamp must be within this many bytes of the start of its line.
 const PREFIX_BYTES: usize = 64;
 
 /// Rows of time, node and text. Empty for runs that did not record when their history began.

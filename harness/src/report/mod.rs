@@ -218,7 +218,10 @@ fn moments(results: &Results, nodes: &Nodes) -> Moments {
 }
 
 /// Renders HTML or SVG, and escapes all values.
-fn render_template(source: &str, values: minijinja::Value) -> Result<String, ReportError> {
+pub(crate) fn render_template(
+    source: &str,
+    values: minijinja::Value,
+) -> Result<String, ReportError> {
     let mut environment = minijinja::Environment::new();
     environment.set_auto_escape_callback(|_| minijinja::AutoEscape::Html);
     Ok(environment.render_str(source, values)?)

@@ -18,7 +18,7 @@ use super::faults::FaultView;
 use super::folder::{Folder, rows, text};
 use super::page_data::{PageData, fitting};
 use super::proof::{Proof, proofs};
-use super::series::Series;
+use super::series::{Series, quantile_text};
 use super::summary::Summary;
 use super::timeline::Timeline;
 use super::{Report, ReportError, render_template};
@@ -123,7 +123,7 @@ pub(super) fn render(report: &Report, hosting: Hosting) -> Result<String, Report
         playbook: clip(&folder.playbook, PLAYBOOK_BYTES_MAX),
         metadata: rows(&metadata, &["name", "seed", "phases", "playbook"]),
         again: again(folder),
-        folder: shell_word(&absolute(folder).to_string_lossy()),
+        folder: shell_word(&folder.absolute().to_string_lossy()),
     };
     let values = minijinja::Value::from(minijinja::value::Serde(&page));
     render_template(include_str!("templates/page.html"), values)
@@ -166,18 +166,13 @@ struct Page<'a> {
     folder: String,
 }
 
-fn absolute(folder: &Folder) -> std::path::PathBuf {
-    let path = folder.path.canonicalize();
-    path.unwrap_or_else(|_| folder.path.clone())
-}
-
 /// The command that repeats the run. It works in any folder.
 fn again(folder: &Folder) -> String {
     let playbook = if folder.playbook.contains(MASK) {
         // Secret parameters are not stored.
         format!("{} --set NAME=VALUE", shell_word(&folder.run.playbook))
     } else {
-        shell_word(&absolute(folder).join("playbook.yaml").to_string_lossy())
+        shell_word(&folder.absolute().join("playbook.yaml").to_string_lossy())
     };
     let on = match folder.run.cluster["selector"].as_str() {
         None | Some("lab") => String::new(),
@@ -304,19 +299,9 @@ fn fault_row<'a>(fault: &'a FaultView, timeline: &Timeline) -> FaultRow<'a> {
 fn series_row((name, series): (&String, &Series)) -> [String; 7] {
     let Outcomes { ok, fail, info } = series.outcomes;
     let latency = series.latency();
-    let [p50, p99, max] = [0.5, 0.99, 1.0].map(|quantile| match latency.len() {
-        0 => "–".to_owned(),
-        _ => duration_us(latency.value_at_quantile(quantile) as f64),
-    });
-    [
-        name.clone(),
-        count(ok),
-        count(fail),
-        count(info),
-        p50,
-        p99,
-        max,
-    ]
+    let [p50, p99, max] = [0.5, 0.99, 1.0].map(|quantile| quantile_text(&latency, quantile));
+    let [ok, fail, info] = [ok, fail, info].map(count);
+    [name.clone(), ok, fail, info, p50, p99, max]
 }
 
 #[derive(Debug, Serialize)]

@@ -7,6 +7,7 @@ use hdrhistogram::Histogram;
 use ordeal_checker::history::Type;
 use serde::Serialize;
 
+use super::axis::duration_us;
 use super::operation::Operation;
 use crate::tally::Outcomes;
 
@@ -108,11 +109,7 @@ impl Series {
                 .map(|bucket| Some(us(bucket)? as f64 / 1e6))
                 .collect()
         };
-        let quantiles = |quantile| {
-            latencies(&|Bucket { latency, .. }| {
-                (!latency.is_empty()).then(|| latency.value_at_quantile(quantile))
-            })
-        };
+        let quantiles = |quantile| latencies(&|bucket| quantile_us(&bucket.latency, quantile));
         Columns {
             ok: rates(|outcomes| outcomes.ok),
             fail: rates(|outcomes| outcomes.fail),
@@ -123,6 +120,15 @@ impl Series {
             wait: latencies(&|bucket| bucket.wait_us),
         }
     }
+}
+
+pub(super) fn quantile_us(latency: &Histogram<u32>, quantile: f64) -> Option<u64> {
+    (!latency.is_empty()).then(|| latency.value_at_quantile(quantile))
+}
+
+/// A quantile with its unit, or a dash if no operation succeeded.
+pub(super) fn quantile_text(latency: &Histogram<u32>, quantile: f64) -> String {
+    quantile_us(latency, quantile).map_or_else(|| "–".to_owned(), |us| duration_us(us as f64))
 }
 
 pub(super) fn one(outcome: Type) -> Outcomes {

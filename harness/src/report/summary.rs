@@ -6,12 +6,13 @@ use std::collections::BTreeSet;
 use ordeal_checker::Verdict;
 use serde::Serialize;
 
-use super::axis::{clip, count, duration_ns, duration_us, moment_ns, short};
+use super::axis::{clip, count, duration_ns, moment_ns, short};
 use super::circumstances::Circumstances;
 use super::faults::FaultView;
 use super::folder::Folder;
 use super::nodes::Nodes;
 use super::operation::CONDITION_ERRORS;
+use super::series::quantile_text;
 use super::timeline::Timeline;
 use crate::verdict::{GaugeSummary, Property, Results, STILL_RUNNING};
 
@@ -216,13 +217,7 @@ fn figures(timeline: &Timeline) -> Vec<Figure> {
     let total = timeline.total();
     let latency = timeline.all.latency();
     let figure = |name, value: String, note: String| Figure { name, value, note };
-    let quantile = |quantile| {
-        if latency.is_empty() {
-            "–".to_owned()
-        } else {
-            duration_us(latency.value_at_quantile(quantile) as f64)
-        }
-    };
+    let quantile = |quantile| quantile_text(&latency, quantile);
     let conditions_false = timeline.conditions_false();
     let answered = 100.0 * (total.ok + conditions_false) as f64 / total.total().max(1) as f64;
     let worked_ns = timeline.worked_ns.min(timeline.end_ns);

@@ -138,20 +138,10 @@ fn figures(a: &Results, b: &Results) -> Vec<Difference> {
     if let (Some(a), Some(b)) = (a.recovery_ms, b.recovery_ms) {
         all.push(number("recovery", a, b, " ms"));
     }
-    for (f, latency) in &a.latency {
-        if let Some(other) = b.latency.get(f) {
-            all.push(number(
-                &format!("{f} p50"),
-                latency.p50_ms,
-                other.p50_ms,
-                " ms",
-            ));
-            all.push(number(
-                &format!("{f} p99"),
-                latency.p99_ms,
-                other.p99_ms,
-                " ms",
-            ));
+    for (f, a) in &a.latency {
+        if let Some(b) = b.latency.get(f) {
+            all.push(number(&format!("{f} p50"), a.p50_ms, b.p50_ms, " ms"));
+            all.push(number(&format!("{f} p99"), a.p99_ms, b.p99_ms, " ms"));
         }
     }
     all

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::record::{Mark, RunRecord};
 use crate::store::{self, RunFolder};
-use crate::verdict::Figures;
+use crate::verdict::{Figures, Harness};
 
 /// A run of the store.
 #[derive(Debug, Clone, Serialize)]
@@ -43,7 +43,7 @@ pub(super) struct RunSummary {
 struct Head {
     verdict: Verdict,
     properties: Vec<PropertyHead>,
-    harness: HarnessHead,
+    harness: Harness,
     figures: Figures,
     #[serde(default)]
     interrupted: Option<String>,
@@ -54,11 +54,6 @@ struct PropertyHead {
     name: String,
     verdict: Verdict,
     reason: String,
-}
-
-#[derive(Debug, Deserialize)]
-struct HarnessHead {
-    errors: Vec<String>,
 }
 
 /// All runs of a store, the newest first.
