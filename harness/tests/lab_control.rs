@@ -7,7 +7,7 @@ use std::fs;
 use std::time::Duration;
 
 use futures::future::join_all;
-use lab::Lab;
+use lab::{Lab, assert_contains};
 use ordeal_control::cluster::{Access, Cluster, Host, Ssh};
 use ordeal_control::daemon::{Daemon, State};
 use ordeal_control::{Call, ConnectProblem, Control, ControlError, Session};
@@ -21,6 +21,16 @@ fn daemon(name: &str, script: &str) -> Daemon {
         log: "/var/log/test.log".into(),
         pidfile: Daemon::pidfile_of(name),
     }
+}
+
+async fn status(daemon: &Daemon, session: &Session) -> State {
+    daemon.status(session).await.expect("a status")
+}
+
+async fn assert_no_process(session: &Session, pattern: &str) {
+    let found = session.attempt(Call::new(["pgrep", "-fx", pattern])).await;
+    let found = found.expect("it runs");
+    assert_eq!(found.code, Some(1), "still running: {}", found.stdout);
 }
 
 async fn stdout(session: &Session, argv: &[&str]) -> String {
@@ -47,16 +57,7 @@ fn commands_are_quoted_concurrent_and_limited_in_time_and_output() {
         let call = Call::new(["sleep", "77"]).limit(Duration::from_millis(200));
         let error = n1.run_with(call).await.expect_err("it takes too long");
         assert!(matches!(error, ControlError::Timeout { .. }), "{error}");
-        let left = n1
-            .attempt(Call::new(["pgrep", "-fx", "sleep 77"]))
-            .await
-            .expect("it runs");
-        assert_eq!(
-            left.code,
-            Some(1),
-            "the command is still running: {}",
-            left.stdout
-        );
+        assert_no_process(n1, "sleep 77").await;
 
         let error = n1
             .run(["cat", "/dev/zero"])
@@ -66,11 +67,7 @@ fn commands_are_quoted_concurrent_and_limited_in_time_and_output() {
 
         let error = n1.run(["sh", "-c", "echo no such luck >&2; exit 5"]).await;
         let message = error.expect_err("it fails").to_string();
-        assert!(
-            message.contains("n1")
-                && message.contains("exit 5")
-                && message.contains("no such luck")
-        );
+        assert_contains(&message, &["n1", "exit 5", "no such luck"]);
         let killed = n1
             .attempt(Call::new(["sh", "-c", "kill -9 $$"]))
             .await
@@ -149,30 +146,18 @@ fn a_daemon_outlives_the_connection_and_dies_with_its_group() {
         drop(control);
         let control = Control::connect(cluster).await.expect("again");
         let n1 = control.host("n1");
-        assert_eq!(daemon.status(n1).await.expect("it is asked"), started);
+        assert_eq!(status(&daemon, n1).await, started);
         let message = "until grep -x 'good day' /var/log/test.log; do sleep 0.01; done";
         assert_eq!(stdout(n1, &["sh", "-c", message]).await, "good day\n");
 
         daemon.pause(n1).await.expect("it stops");
         assert!(matches!(daemon.status(n1).await, Ok(State::Paused(_))));
         daemon.resume(n1).await.expect("it goes on");
-        assert_eq!(daemon.status(n1).await.expect("it is asked"), started);
+        assert_eq!(status(&daemon, n1).await, started);
 
         daemon.kill(n1).await.expect("it dies");
-        assert_eq!(
-            daemon.status(n1).await.expect("it is asked"),
-            State::Stopped
-        );
-        let left = n1
-            .attempt(Call::new(["pgrep", "-fx", "sleep 1111"]))
-            .await
-            .expect("it runs");
-        assert_eq!(
-            left.code,
-            Some(1),
-            "processes of the group are left: {}",
-            left.stdout
-        );
+        assert_eq!(status(&daemon, n1).await, State::Stopped);
+        assert_no_process(n1, "sleep 1111").await;
         daemon
             .kill(n1)
             .await
@@ -202,8 +187,7 @@ fn children_in_sessions_of_their_own_are_paused_and_killed() {
         daemon.resume(n1).await.expect("it goes on");
         assert_eq!(state().await, "S");
         daemon.kill(n1).await.expect("it dies");
-        let left = n1.attempt(Call::new(["pgrep", "-fx", "sleep 222."])).await;
-        assert_eq!(left.expect("it runs").stdout, "");
+        assert_no_process(n1, "sleep 222.").await;
     });
 }
 
@@ -245,12 +229,9 @@ fn another_process_with_the_same_pid_is_not_signalled() {
         n1.write_file(&ours.pidfile, stale, 0o644)
             .await
             .expect("it is written");
-        assert_eq!(ours.status(n1).await.expect("it is asked"), State::Stopped);
+        assert_eq!(status(&ours, n1).await, State::Stopped);
         ours.kill(n1).await.expect("nothing to kill");
-        assert_eq!(
-            other.status(n1).await.expect("it is asked"),
-            State::Running(pid)
-        );
+        assert_eq!(status(&other, n1).await, State::Running(pid));
     });
 }
 
@@ -267,12 +248,8 @@ fn failures_to_stop_or_start_a_daemon_are_reported() {
         let deaf = "until [ -e /var/lib/test/deaf ]; do sleep 0.01; done";
         n1.run(["sh", "-c", deaf]).await.expect("it begins");
         let error = stubborn.stop(n1, Duration::from_millis(300)).await;
-        assert!(
-            error
-                .expect_err("it does not end")
-                .to_string()
-                .contains("timed out")
-        );
+        let error = error.expect_err("it does not end").to_string();
+        assert_contains(&error, &["timed out"]);
         stubborn.kill(n1).await.expect("it dies");
 
         let polite = daemon("polite", "exec sleep 1000");
@@ -281,10 +258,7 @@ fn failures_to_stop_or_start_a_daemon_are_reported() {
             .stop(n1, Duration::from_secs(5))
             .await
             .expect("it ends");
-        assert_eq!(
-            polite.status(n1).await.expect("it is asked"),
-            State::Stopped
-        );
+        assert_eq!(status(&polite, n1).await, State::Stopped);
 
         let mut missing = daemon("missing", "");
         missing.argv = vec!["/opt/no/such/program".into()];
@@ -293,7 +267,7 @@ fn failures_to_stop_or_start_a_daemon_are_reported() {
             .await
             .expect_err("it is not there")
             .to_string();
-        assert!(error.contains("/opt/no/such/program"), "{error}");
+        assert_contains(&error, &["/opt/no/such/program"]);
     });
 }
 
@@ -304,14 +278,22 @@ fn ssh_of(host: &mut Host) -> &mut Ssh {
     }
 }
 
-/// Changes the connection options, and returns the resulting problem and advice.
-async fn problem(cluster: &Cluster, change: impl Fn(&mut Ssh)) -> (ConnectProblem, String) {
+/// Connects with changed options, and asserts the problem and a part of the advice.
+async fn assert_problem(
+    cluster: &Cluster,
+    change: impl Fn(&mut Ssh),
+    expected: ConnectProblem,
+    hint: &str,
+) {
     let mut cluster = cluster.clone();
     cluster.hosts.iter_mut().map(ssh_of).for_each(change);
     match Control::connect(&cluster).await {
         Err(ControlError::Connect {
             problem, advice, ..
-        }) => (problem, advice),
+        }) => {
+            assert_eq!(problem, expected, "{advice}");
+            assert_contains(&advice, &[hint]);
+        }
         other => panic!("{other:?}"),
     }
 }
@@ -354,39 +336,26 @@ fn connection_errors_are_classified_and_suggest_a_fix() {
         let open = std::os::unix::fs::PermissionsExt::from_mode(0o644);
         fs::set_permissions(&open_key, open).expect("it is opened");
 
-        let found = problem(cluster, |ssh| ssh.known_hosts = place("none")).await;
-        assert!(
-            found.0 == ConnectProblem::HostKeyUnknown && found.1.contains("ssh-keyscan"),
-            "{found:?}"
-        );
-        let found = problem(cluster, |ssh| ssh.known_hosts = place("swapped")).await;
-        assert!(
-            found.0 == ConnectProblem::HostKeyChanged && found.1.contains("-R"),
-            "{found:?}"
-        );
-        let found = problem(cluster, |ssh| ssh.identity = place("other")).await;
-        assert!(
-            found.0 == ConnectProblem::Denied && found.1.contains("ssh-copy-id"),
-            "{found:?}"
-        );
-        let found = problem(cluster, |ssh| ssh.identity = place("open")).await;
-        assert!(
-            found.0 == ConnectProblem::KeyTooOpen && found.1.contains("chmod 600"),
-            "{found:?}"
-        );
-        let found = problem(cluster, |ssh| ssh.identity = place("missing")).await;
-        assert_eq!(found.0, ConnectProblem::KeyMissing, "{found:?}");
-        let found = problem(cluster, |ssh| ssh.port = Some(2222)).await;
-        assert!(
-            found.0 == ConnectProblem::Refused && found.1.contains("2222"),
-            "{found:?}"
-        );
-        let found = problem(cluster, |ssh| ssh.host = "10.99.0.1".into()).await;
-        assert_eq!(found.0, ConnectProblem::Unreachable, "{found:?}");
-        let found = problem(cluster, |ssh| {
-            ssh.host = "no-such-host.invalid".into();
-        })
-        .await;
-        assert_eq!(found.0, ConnectProblem::Unresolved, "{found:?}");
+        for (file, problem, hint) in [
+            ("none", ConnectProblem::HostKeyUnknown, "ssh-keyscan"),
+            ("swapped", ConnectProblem::HostKeyChanged, "-R"),
+        ] {
+            assert_problem(cluster, |ssh| ssh.known_hosts = place(file), problem, hint).await;
+        }
+        for (file, problem, hint) in [
+            ("other", ConnectProblem::Denied, "ssh-copy-id"),
+            ("open", ConnectProblem::KeyTooOpen, "chmod 600"),
+            ("missing", ConnectProblem::KeyMissing, ""),
+        ] {
+            assert_problem(cluster, |ssh| ssh.identity = place(file), problem, hint).await;
+        }
+        for (host, problem) in [
+            ("10.99.0.1", ConnectProblem::Unreachable),
+            ("no-such-host.invalid", ConnectProblem::Unresolved),
+        ] {
+            assert_problem(cluster, |ssh| ssh.host = host.into(), problem, "").await;
+        }
+        let closed_port = |ssh: &mut Ssh| ssh.port = Some(2222);
+        assert_problem(cluster, closed_port, ConnectProblem::Refused, "2222").await;
     });
 }

@@ -12,8 +12,8 @@ use ordeal_control::yaml::source::Source;
 use ordeal_nemesis::NemesisError;
 use ordeal_system::{Node, System, compile};
 
-use lab::Lab;
-use lab::scene::Scene;
+use lab::scene::with_scene;
+use lab::{Lab, assert_contains};
 
 async fn sh(session: &Session, script: &str) -> String {
     session
@@ -46,11 +46,7 @@ async fn assert_clean(session: &Session) {
 
 #[test]
 fn faults_of_processor_and_memory_are_healed() {
-    let Some(lab) = Lab::up("work", 2) else {
-        return;
-    };
-    lab.with_control(async |cluster, control| {
-        let mut scene = Scene::new(cluster, control).await;
+    with_scene(Lab::up("work", 2), async |_, mut scene| {
         let n1 = scene.control.host("n1").clone();
         let before = scene.state("n1").await;
 
@@ -110,19 +106,18 @@ fn faults_of_processor_and_memory_are_healed() {
 
 #[test]
 fn some_packets_between_nodes_are_lost() {
-    let Some(lab) = Lab::up("loss", 2) else {
-        return;
-    };
-    lab.with_control(async |cluster, control| {
-        let mut scene = Scene::new(cluster, control).await;
+    with_scene(Lab::up("loss", 2), async |_, mut scene| {
         let n1 = scene.control.host("n1").clone();
-        let loss = scene.install(r#"{"loss": {"on": "n1", "share": "60%"}}"#).await;
-        assert!(sh(&n1, "iptables -S").await.contains("statistic --mode random --probability 0.6"));
+        let loss = scene
+            .install(r#"{"loss": {"on": "n1", "share": "60%"}}"#)
+            .await;
+        let rules = sh(&n1, "iptables -S").await;
+        assert_contains(&rules, &["statistic --mode random --probability 0.6"]);
         // Twenty connections of several packets each: it is practically impossible that none fails.
         let connect = "for n in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20; do \
              (timeout 1 bash -c '</dev/tcp/n2/22' 2>/dev/null && echo connected || echo failed) & done; wait";
         let said = sh(&n1, connect).await;
-        assert!(said.contains("failed"), "{said}");
+        assert_contains(&said, &["failed"]);
         let healed = scene.nemesis.heal(loss.id).await.expect("heal");
         assert!(healed.dropped_packets > 0);
         let patient = connect.replace("timeout 1 ", "timeout 20 ");
@@ -134,11 +129,7 @@ fn some_packets_between_nodes_are_lost() {
 
 #[test]
 fn packets_are_delayed_if_the_kernel_supports_it() {
-    let Some(lab) = Lab::up("netem", 2) else {
-        return;
-    };
-    lab.with_control(async |cluster, control| {
-        let mut scene = Scene::new(cluster, control).await;
+    with_scene(Lab::up("netem", 2), async |_, mut scene| {
         let n1 = scene.control.host("n1").clone();
         let connect = "start=$(date +%s%N); timeout 5 bash -c '</dev/tcp/n2/22'; \
                        echo $((($(date +%s%N) - start) / 1000000))";
@@ -156,10 +147,7 @@ fn packets_are_delayed_if_the_kernel_supports_it() {
             }
             Err(NemesisError::Unsupported { said, .. }) => {
                 lab::skip("delay, reorder, duplicate, rate", &said);
-                assert!(
-                    said.contains("netem") && said.contains("modprobe"),
-                    "{said}"
-                );
+                assert_contains(&said, &["netem", "modprobe"]);
             }
             Err(error) => panic!("{error}"),
         }
@@ -171,32 +159,37 @@ fn packets_are_delayed_if_the_kernel_supports_it() {
 
 #[test]
 fn disk_faults_fill_the_disk_and_discard_unsynced_writes() {
-    let Some(lab) = Lab::up_with("disk", 2, &["--disk", "64"]) else {
-        return;
-    };
-    lab.with_control(async |cluster, control| {
-        let mut scene = Scene::new(cluster, control).await;
+    let lab = Lab::up_with("disk", 2, &["--disk", "64"]);
+    with_scene(lab, async |_, mut scene| {
         let n1 = scene.control.host("n1").clone();
         let full = scene.install(r#"{"full-disk": {"on": "n1"}}"#).await;
         let write = "head -c 100000 /dev/zero >/var/lib/idle/data && sync /var/lib/idle/data";
-        let said = n1.run(["sh", "-c", write]).await.expect_err("no space is left").to_string();
-        assert!(said.contains("No space left"), "{said}");
+        let said = n1
+            .run(["sh", "-c", write])
+            .await
+            .expect_err("no space is left")
+            .to_string();
+        assert_contains(&said, &["No space left"]);
         scene.nemesis.heal(full.id).await.expect("heal");
         sh(&n1, write).await;
 
-        sh(&n1, "echo kept >/var/lib/idle/synced; sync -f /var/lib/idle/synced; echo lost >/var/lib/idle/unsynced").await;
+        let files = "cd /var/lib/idle; echo kept >synced; sync -f synced; echo lost >unsynced";
+        sh(&n1, files).await;
         match scene.attempt(r#"{"power-cut": {"on": "n1"}}"#).await {
             Ok(cut) => {
-                assert!(cut.description.contains("are lost"), "{}", cut.description);
+                assert_contains(&cut.description, &["are lost"]);
                 assert_eq!(scene.state("n1").await, State::Stopped);
                 assert_eq!(sh(&n1, "cat /var/lib/idle/synced").await, "kept\n");
-                assert_eq!(sh(&n1, "cat /var/lib/idle/unsynced 2>/dev/null || :").await, "");
+                assert_eq!(
+                    sh(&n1, "cat /var/lib/idle/unsynced 2>/dev/null || :").await,
+                    ""
+                );
                 scene.nemesis.heal(cut.id).await.expect("heal");
                 assert!(matches!(scene.state("n1").await, State::Running(_)));
             }
             Err(NemesisError::Unsupported { said, .. }) => {
                 lab::skip("power-cut", &said);
-                assert!(said.contains("xfs_io"), "{said}");
+                assert_contains(&said, &["xfs_io"]);
             }
             Err(error) => panic!("{error}"),
         }
@@ -230,15 +223,12 @@ operations: {}
 
 #[test]
 fn a_daemon_does_not_outlive_its_disk_in_a_power_cut() {
-    let Some(lab) = Lab::up_with("outlive", 1, &["--disk", "64"]) else {
-        return;
-    };
     // The variable makes the writer one of the daemon's processes.
     let writer = "ORDEAL_DAEMON=$(ls /run/ordeal/daemons/*.pid) setsid -f sh -c '
             while echo 1<>/var/lib/idle/data; do :; done; echo >/tmp/outlived' >/dev/null 2>&1
         until [ -e /var/lib/idle/data ]; do sleep 0.01; done";
-    lab.with_control(async |cluster, control| {
-        let mut scene = Scene::new(cluster, control).await;
+    let lab = Lab::up_with("outlive", 1, &["--disk", "64"]);
+    with_scene(lab, async |_, mut scene| {
         let n1 = scene.control.host("n1").clone();
         sh(&n1, writer).await;
         match scene.attempt(r#"{"power-cut": {"on": "n1"}}"#).await {
@@ -255,29 +245,40 @@ fn a_daemon_does_not_outlive_its_disk_in_a_power_cut() {
 
 #[test]
 fn damage_changes_one_file_and_kills_the_daemon() {
-    let Some(lab) = Lab::up("damage", 1) else {
-        return;
-    };
-    lab.with_control(async |cluster, control| {
-        let mut scene = Scene::new(cluster, control).await;
+    with_scene(Lab::up("damage", 1), async |_, mut scene| {
         let n1 = scene.control.host("n1").clone();
-        scene.nemesis = scene.nemesis.with_system(&std::sync::Arc::new(idle_system()));
+        scene.nemesis = scene
+            .nemesis
+            .with_system(&std::sync::Arc::new(idle_system()));
         sh(&n1, "cd /var/lib/idle; head -c 1000 /dev/zero >old; sleep 0.02; head -c 1000 /dev/zero >'the log'").await;
-        let cut = scene.install(r#"{"damage": {"files": "/var/lib/idle/*", "bytes": 300}}"#).await;
-        assert!(cut.description.contains("from 1000 to 700"), "{}", cut.description);
-        assert_eq!(sh(&n1, "cd /var/lib/idle; stat -c %s old 'the log'").await, "1000\n700\n");
+        let cut = scene
+            .install(r#"{"damage": {"files": "/var/lib/idle/*", "bytes": 300}}"#)
+            .await;
+        assert_contains(&cut.description, &["from 1000 to 700"]);
+        assert_eq!(
+            sh(&n1, "cd /var/lib/idle; stat -c %s old 'the log'").await,
+            "1000\n700\n"
+        );
         assert_eq!(scene.state("n1").await, State::Stopped);
         scene.nemesis.heal(cut.id).await.expect("heal");
-        let flip = scene.install(r#"{"damage": {"files": "/var/lib/idle/*", "how": "flip"}}"#).await;
-        assert!(flip.description.contains("one bit"), "{}", flip.description);
-        assert_eq!(sh(&n1, "tr -d '\\0' <'/var/lib/idle/the log' | wc -c").await, "1\n");
+        let flip = scene
+            .install(r#"{"damage": {"files": "/var/lib/idle/*", "how": "flip"}}"#)
+            .await;
+        assert_contains(&flip.description, &["one bit"]);
+        assert_eq!(
+            sh(&n1, "tr -d '\\0' <'/var/lib/idle/the log' | wc -c").await,
+            "1\n"
+        );
         scene.nemesis.heal(flip.id).await.expect("heal");
         sh(&n1, "ln -s /var/log /var/lib/idle/link").await;
-        let linked = scene.attempt(r#"{"damage": {"files": "/var/lib/idle/link/idle.log"}}"#).await;
-        assert!(linked.expect_err("refused").to_string().contains("is outside"));
-        let none = scene.attempt(r#"{"damage": {"files": "/var/lib/idle/no/such/*"}}"#).await;
-        assert!(none.expect_err("no file").to_string().contains("/no/such/*"));
-        assert!(matches!(scene.state("n1").await, State::Running(_)), "the daemon was started again");
+        let linked = r#"{"damage": {"files": "/var/lib/idle/link/idle.log"}}"#;
+        assert_contains(&scene.error(linked).await, &["is outside"]);
+        let none = r#"{"damage": {"files": "/var/lib/idle/no/such/*"}}"#;
+        assert_contains(&scene.error(none).await, &["/no/such/*"]);
+        assert!(
+            matches!(scene.state("n1").await, State::Running(_)),
+            "the daemon was started again"
+        );
         assert_clean(&n1).await;
         scene.nemesis.close().await;
     });
@@ -285,11 +286,7 @@ fn damage_changes_one_file_and_kills_the_daemon() {
 
 #[test]
 fn faults_that_would_harm_the_machine_are_rejected() {
-    let Some(lab) = Lab::up("refused", 1) else {
-        return;
-    };
-    lab.with_control(async |cluster, control| {
-        let mut scene = Scene::new(cluster, control).await;
+    with_scene(Lab::up("refused", 1), async |_, mut scene| {
         let n1 = scene.control.host("n1").clone();
         for fault in [
             r#"{"clock": {"by": "10s"}}"#,
@@ -311,11 +308,7 @@ fn faults_that_would_harm_the_machine_are_rejected() {
 
 #[test]
 fn a_fault_made_of_commands_is_verified_and_healed() {
-    let Some(lab) = Lab::up("command", 1) else {
-        return;
-    };
-    lab.with_control(async |cluster, control| {
-        let mut scene = Scene::new(cluster, control).await;
+    with_scene(Lab::up("command", 1), async |_, mut scene| {
         let n1 = scene.control.host("n1").clone();
         let fault = |install: &str| {
             format!(
@@ -328,11 +321,8 @@ fn a_fault_made_of_commands_is_verified_and_healed() {
         assert!(n1.run(["test", "-e", "/tmp/a b"]).await.is_ok());
         scene.nemesis.heal(installed.id).await.expect("heal");
         assert!(n1.run(["test", "-e", "/tmp/a b"]).await.is_err());
-        let error = scene
-            .attempt(&fault(r#"["true"]"#))
-            .await
-            .expect_err("it does nothing");
-        assert!(error.to_string().contains("no effect"), "{error}");
+        let error = scene.error(&fault(r#"["true"]"#)).await;
+        assert_contains(&error, &["no effect"]);
         scene.nemesis.close().await;
     });
 }

@@ -3,9 +3,9 @@
 mod lab;
 
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 
-use lab::{Lab, ordeal, scene, succeed};
+use lab::{Lab, assert_contains, ordeal, scene, succeed};
 use serde_json::json;
 use tempfile::TempDir;
 
@@ -29,8 +29,7 @@ impl Scene {
 
     /// Injects a fault for an hour, and waits until it is active.
     fn inject(&self, kind: &str, what: &str, is_active: impl Fn(&Self) -> bool) -> Child {
-        let child = Command::new(env!("CARGO_BIN_EXE_ordeal"))
-            .args(["fault", kind, what, "--for", "1h"])
+        let child = lab::command(&["fault", kind, what, "--for", "1h"])
             .args(["--on", &self.lab.selector(), "--store"])
             .arg(self.store.path())
             .stderr(Stdio::null())
@@ -40,34 +39,29 @@ impl Scene {
         child
     }
 
-    fn print(&self, node: &str, command: &[&str]) -> String {
-        String::from_utf8(self.lab.exec(node, command).stdout).expect("text")
-    }
-
     fn is_cut(&self) -> bool {
         ["n1", "n2", "n3"]
             .iter()
-            .all(|node| self.print(node, &["iptables", "-S"]).contains("DROP"))
+            .all(|node| self.lab.stdout(node, &["iptables", "-S"]).contains("DROP"))
     }
 
     /// True if no firewall rules and no pending undo scripts are left.
     fn is_healed(&self) -> bool {
         ["n1", "n2", "n3"].iter().all(|node| {
-            !self.print(node, &["iptables", "-S"]).contains("ORDEAL")
-                && self.print(node, &["ls", "/run/ordeal/undo"]).is_empty()
+            let rules = self.lab.stdout(node, &["iptables", "-S"]);
+            let undo = self.lab.stdout(node, &["ls", "/run/ordeal/undo"]);
+            !rules.contains("ORDEAL") && undo.is_empty()
         })
     }
 
     fn is_paused(&self) -> bool {
-        self.print("n1", &["ps", "-o", "state=", "-C", "sleep"])
+        self.lab
+            .stdout("n1", &["ps", "-o", "state=", "-C", "sleep"])
             .contains('T')
     }
 
     fn has_daemon(&self) -> bool {
-        self.lab
-            .exec("n1", &["pgrep", "-x", "-f", "sleep 1000"])
-            .status
-            .success()
+        self.lab.exec_ok("n1", &["pgrep", "-x", "-f", "sleep 1000"])
     }
 
     fn heal(&self) -> String {
@@ -85,24 +79,15 @@ fn watchdogs_heal_the_faults_of_a_killed_harness() {
     };
     let mut rules = scene.inject("partition", SPLIT, Scene::is_cut);
     let mut pause = scene.inject("pause", "n1", Scene::is_paused);
-    rules
-        .kill()
-        .and_then(|()| rules.wait())
-        .expect("it is killed");
-    pause
-        .kill()
-        .and_then(|()| pause.wait())
-        .expect("it is killed");
+    lab::kill(&mut rules);
+    lab::kill(&mut pause);
     assert!(scene.is_cut() && scene.is_paused());
     lab::wait_until("the faults are healed", || {
         scene.is_healed() && !scene.is_paused()
     });
     // The journal still lists the faults. `heal` finds nothing to undo and marks them as healed.
     let message = scene.heal();
-    assert!(
-        message.contains("healed: n1 | n2 | n3") && message.contains("healed: n1 paused"),
-        "{message}"
-    );
+    assert_contains(&message, &["healed: n1 | n2 | n3", "healed: n1 paused"]);
     assert!(!message.contains("undone: "), "{message}");
     assert!(scene.heal().contains("nothing to heal"));
 }
@@ -119,16 +104,11 @@ fn heal_undoes_the_faults_of_a_killed_harness() {
     let store = scene.store.path().to_str().expect("text");
     let output = ordeal(&["heal", "--store", store]);
     let message = String::from_utf8(output.stderr).expect("text");
-    assert!(message.contains("in progress"), "{message}");
+    assert_contains(&message, &["in progress"]);
     assert!(scene.is_cut());
 
-    rules
-        .kill()
-        .and_then(|()| rules.wait())
-        .expect("it is killed");
-    kill.kill()
-        .and_then(|()| kill.wait())
-        .expect("it is killed");
+    lab::kill(&mut rules);
+    lab::kill(&mut kill);
     let message = scene.heal();
     assert!(scene.is_healed(), "{message}");
     assert!(
@@ -145,10 +125,7 @@ fn stopping_a_lab_heals_its_faults() {
         return;
     };
     let mut rules = scene.inject("partition", SPLIT, Scene::is_cut);
-    rules
-        .kill()
-        .and_then(|()| rules.wait())
-        .expect("it is killed");
+    lab::kill(&mut rules);
     scene.lab.succeed(&["lab", "down"]);
     assert!(scene.heal().contains("healed: "));
     assert!(scene.heal().contains("nothing to heal"));

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use lab::{Lab, ordeal, processes_in, succeed};
+use lab::{Lab, assert_contains, processes_in};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
@@ -84,24 +84,13 @@ fn two_labs_are_independent() {
     };
     assert!(one.namespaces().is_disjoint(&two.namespaces()));
     one.exec("n1", &["touch", "/var/lib/mark"]);
-    assert!(
-        one.exec("n1", &["test", "-e", "/var/lib/mark"])
-            .status
-            .success()
-    );
+    assert!(one.exec_ok("n1", &["test", "-e", "/var/lib/mark"]));
     for (lab, node) in [(&one, "n2"), (&two, "n1")] {
-        assert!(
-            !lab.exec(node, &["test", "-e", "/var/lib/mark"])
-                .status
-                .success()
-        );
+        assert!(!lab.exec_ok(node, &["test", "-e", "/var/lib/mark"]));
     }
     let namespaces = one.namespaces();
     assert_nothing_is_left(&one, &namespaces);
-    assert!(
-        two.exec("n2", &["true"]).status.success(),
-        "the other lab died too"
-    );
+    assert!(two.exec_ok("n2", &["true"]), "the other lab died too");
 }
 
 #[test]
@@ -109,11 +98,9 @@ fn a_node_is_isolated_from_the_machine() {
     let Some(lab) = Lab::up("host", 2) else {
         return;
     };
-    let print =
-        |node, command: &[&str]| String::from_utf8(lab.exec(node, command).stdout).expect("text");
-    assert_eq!(print("n2", &["hostname"]).trim(), "n2");
-    assert_eq!(print("n2", &["cat", "/proc/1/comm"]).trim(), "ordeal");
-    assert!(print("n1", &["cat", "/etc/hosts"]).contains("10.77.0.2 n2"));
+    assert_eq!(lab.stdout("n2", &["hostname"]).trim(), "n2");
+    assert_eq!(lab.stdout("n2", &["cat", "/proc/1/comm"]).trim(), "ordeal");
+    assert_contains(&lab.stdout("n1", &["cat", "/etc/hosts"]), &["10.77.0.2 n2"]);
     let refused: [&[&str]; 4] = [
         &["touch", "/usr/bin/mark"],
         &["touch", "/etc/mark"],
@@ -121,11 +108,11 @@ fn a_node_is_isolated_from_the_machine() {
         &["sh", "-c", "echo 1 > /proc/sys/kernel/panic"],
     ];
     for command in refused {
-        assert!(!lab.exec("n1", command).status.success(), "{command:?}");
+        assert!(!lab.exec_ok("n1", command), "{command:?}");
     }
     lab.exec("n1", &["iptables", "-N", "OWN"]);
-    assert!(print("n1", &["iptables", "-S"]).contains("-N OWN"));
-    assert!(!print("n2", &["iptables", "-S"]).contains("-N OWN"));
+    assert!(lab.stdout("n1", &["iptables", "-S"]).contains("-N OWN"));
+    assert!(!lab.stdout("n2", &["iptables", "-S"]).contains("-N OWN"));
 }
 
 /// Kills some processes of a lab, then stops it and asserts that nothing is left.
@@ -136,7 +123,7 @@ fn killed_then_down(test: &str, victim: impl Fn(&str) -> bool) {
     let daemon = "trap '' TERM HUP; setsid sleep 1000 & sleep 1000";
     for node in ["n1", "n2"] {
         let script = format!("({daemon}) </dev/null >/dev/null 2>&1 & iptables -N ORDEAL");
-        assert!(lab.exec(node, &["sh", "-c", &script]).status.success());
+        assert!(lab.exec_ok(node, &["sh", "-c", &script]));
     }
     let namespaces = lab.namespaces();
     let victims: Vec<_> = lab
@@ -174,13 +161,11 @@ fn nothing_is_left_after_up_was_killed_halfway() {
     };
     lab.succeed(&["lab", "down"]);
     for delay_ms in [5, 20, 40, 60] {
-        let mut up = Command::new(env!("CARGO_BIN_EXE_ordeal"))
-            .args(["lab", "up", "--name", &lab.name])
+        let mut up = lab::command(&["lab", "up", "--name", &lab.name])
             .spawn()
             .expect("ordeal runs");
         std::thread::sleep(Duration::from_millis(delay_ms));
-        up.kill().expect("it can be killed");
-        up.wait().expect("it ends");
+        lab::kill(&mut up);
         let namespaces = lab.namespaces();
         assert_nothing_is_left(&lab, &namespaces);
     }
@@ -194,26 +179,21 @@ fn a_broken_lab_is_rebuilt() {
     let victim = lab.inits().into_iter().find(|init| init.0 == "node 2");
     kill(Pid::from_raw(victim.expect("n2 is up").1), Signal::SIGKILL).expect("it lives");
     lab.succeed(&["lab", "up", "--nodes", "2"]);
-    assert!(lab.exec("n2", &["true"]).status.success());
+    assert!(lab.exec_ok("n2", &["true"]));
 }
 
 #[test]
 fn errors_suggest_what_to_do() {
-    let message = |code: i32, arguments: &[&str]| {
-        let output = ordeal(arguments);
-        assert_eq!(output.status.code(), Some(code), "{arguments:?}");
-        String::from_utf8(output.stderr).expect("text")
-    };
-    assert!(message(64, &["lab", "up", "--name", "No Name"]).contains("a-z, 0-9"));
-    assert!(message(64, &["lab", "up", "--nodes", "251"]).contains("1 to 250"));
-    assert!(
-        message(
-            3,
-            &["lab", "exec", "--name", "never-up", "n1", "--", "true"]
-        )
-        .contains("lab up")
-    );
-    assert!(succeed(&["lab", "status", "--name", "never-up"]).contains("lab up"));
+    for (line, code, advice) in [
+        ("lab up --nodes 251", 64, "1 to 250"),
+        ("lab exec --name never-up n1 -- true", 3, "lab up"),
+        ("lab status --name never-up", 0, "lab up"),
+    ] {
+        let message = lab::exits_with(code, lab::command(&[]).args(line.split(' ')));
+        assert_contains(&message, &[advice]);
+    }
+    let message = lab::exits_with(64, &mut lab::command(&["lab", "up", "--name", "No Name"]));
+    assert_contains(&message, &["a-z, 0-9"]);
 }
 
 #[test]

@@ -2,10 +2,9 @@
 
 mod lab;
 
-use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
-use lab::{Lab, ordeal};
+use lab::{Lab, assert_contains, ordeal};
 use serde_json::Value;
 
 const GROWS: &str = "\
@@ -90,21 +89,12 @@ faults:
   - {pause: n1, at: [2s, 4s], for: 100ms}
 ";
 
-fn results(store: &Path) -> Value {
-    let file = store.join("latest/results.json");
-    serde_json::from_slice(&std::fs::read(file).expect("results")).expect("JSON")
-}
-
-/// Runs a playbook on a lab. Returns the exit code, stderr and the results.
-fn run(lab: &Lab, playbook: &str) -> (Option<i32>, String, Value) {
+/// Runs a playbook on a lab, asserts the exit code, and returns the results.
+fn run(lab: &Lab, playbook: &str, code: i32) -> Value {
     let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("p.yaml");
-    std::fs::write(&file, playbook).expect("written");
-    let (file, store) = (file.to_str(), folder.path().to_str());
-    let (file, store) = (file.expect("text"), store.expect("text"));
-    let output = ordeal(&["run", file, "--on", &lab.selector(), "--store", store]);
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    (output.status.code(), said, results(folder.path()))
+    std::fs::write(folder.path().join("p.yaml"), playbook).expect("written");
+    lab.run(folder.path(), "run p.yaml --store store", code);
+    lab::read_json(&folder.path().join("store/latest/results.json"))
 }
 
 fn described(results: &Value, kind: &str) -> Vec<String> {
@@ -120,8 +110,7 @@ fn a_register_stays_linearizable_while_members_change() {
     let Some(lab) = Lab::up("grows", 3) else {
         return;
     };
-    let (code, said, results) = run(&lab, GROWS);
-    assert_eq!(code, Some(0), "{said}\n{results:#}");
+    let results = run(&lab, GROWS, 0);
     let changes = described(&results, "membership");
     assert!(changes[1].contains("after: voters n1 n2 n3"), "{changes:?}");
     assert!(changes[2].contains("removed"), "{changes:?}");
@@ -137,9 +126,8 @@ fn a_fault_waits_for_its_condition_or_is_skipped() {
     let Some(lab) = Lab::up("waits", 3) else {
         return;
     };
-    let (code, said, results) = run(&lab, WAITS);
     // A planned fault that is never installed is a missed coverage goal.
-    assert_eq!(code, Some(2), "{said}\n{results:#}");
+    let results = run(&lab, WAITS, 2);
     let start = |kind: &str| {
         let faults = results["faults"].as_array().expect("faults");
         let fault = faults.iter().find(|fault| fault["kind"] == kind);
@@ -155,8 +143,7 @@ fn an_entry_that_has_had_no_turn_gets_one_in_overtime() {
     let Some(lab) = Lab::up("overtime", 1) else {
         return;
     };
-    let (code, said, results) = run(&lab, SLOW);
-    assert_eq!(code, Some(0), "{said}\n{results:#}");
+    let results = run(&lab, SLOW, 0);
     let pauses = described(&results, "pause");
     assert_eq!(pauses[1..], ["skipped: earlier faults took too long"]);
 }
@@ -173,11 +160,8 @@ fn manual_changes_are_recorded_in_the_history_and_the_report() {
     let playbook = store.path().join("p.yaml");
     std::fs::write(&playbook, BY_HAND).expect("written");
     let command = |arguments: &[&str]| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_ordeal"));
-        command
-            .args(arguments)
-            .args(["--on", &lab.selector(), "--store"])
-            .arg(store.path());
+        let mut command = lab.command(arguments);
+        command.arg("--store").arg(store.path());
         command
             .env("XDG_STATE_HOME", home.path())
             .stdin(Stdio::null());
@@ -192,23 +176,13 @@ fn manual_changes_are_recorded_in_the_history_and_the_report() {
     lab::wait_until("the step begins", || {
         std::fs::read_to_string(&history).is_ok_and(|text| text.contains("start-manual"))
     });
-    let added = command(&["members", "add", "n3"])
-        .output()
-        .expect("ordeal runs");
-    assert!(
-        added.status.success(),
-        "{}",
-        String::from_utf8_lossy(&added.stderr)
-    );
+    lab::exits_with(0, &mut command(&["members", "add", "n3"]));
     let ended = run.wait_with_output().expect("it ends");
     let said = String::from_utf8_lossy(&ended.stderr);
     assert_eq!(ended.status.code(), Some(0), "{said}");
-    assert!(
-        said.contains("ACTION REQUIRED: add n3") && said.contains("n3: not a member yet"),
-        "{said}"
-    );
+    assert_contains(&said, &["ACTION REQUIRED: add n3", "n3: not a member yet"]);
 
-    let results = results(store.path());
+    let results = lab::read_json(&store.path().join("latest/results.json"));
     assert!(described(&results, "manual")[0].contains("(3 voters)"));
     let by_hand = described(&results, "by hand");
     assert!(by_hand[0].starts_with("members add n3"), "{by_hand:?}");
@@ -227,10 +201,7 @@ fn a_manual_step_without_a_condition_needs_a_terminal() {
     let output = ordeal(&["run", playbook.to_str().expect("text"), "--on", "lab:never"]);
     assert_eq!(output.status.code(), Some(64));
     let said = String::from_utf8_lossy(&output.stderr);
-    assert!(
-        said.contains("p.yaml:8:") && said.contains("until: {voters: 4}"),
-        "{said}"
-    );
+    assert_contains(&said, &["p.yaml:8:", "until: {voters: 4}"]);
 }
 
 #[test]
@@ -245,5 +216,5 @@ fn changes_that_the_system_does_not_support_are_refused() {
     let output = ordeal(&["playbook", "lint", playbook.to_str().expect("text")]);
     assert_eq!(output.status.code(), Some(64));
     let said = lab::text_of(&output);
-    assert!(said.contains("does not define how a node joins"), "{said}");
+    assert_contains(&said, &["does not define how a node joins"]);
 }

@@ -2,17 +2,15 @@
 
 mod lab;
 
-use lab::Lab;
-use lab::scene::Scene;
+use lab::scene::with_scene;
+use lab::{Lab, assert_contains};
 use ordeal_control::daemon::State;
-use ordeal_nemesis::{Fault, NemesisError};
+use ordeal_nemesis::NemesisError;
 
 /// True if a node can connect to another's SSH port within a number of seconds.
 fn connects(lab: &Lab, node: &str, other: &str, timeout: &str) -> bool {
     let connect = format!("exec 3<>/dev/tcp/{other}/22");
-    lab.exec(node, &["timeout", timeout, "bash", "-c", &connect])
-        .status
-        .success()
+    lab.exec_ok(node, &["timeout", timeout, "bash", "-c", &connect])
 }
 
 /// Waits long enough even for a busy machine.
@@ -25,36 +23,32 @@ fn is_cut(lab: &Lab, node: &str, other: &str) -> bool {
 }
 
 fn rules(lab: &Lab, node: &str) -> String {
-    String::from_utf8(lab.exec(node, &["iptables", "-S"]).stdout).expect("text")
+    lab.stdout(node, &["iptables", "-S"])
 }
 
 #[test]
 fn a_partition_cuts_only_its_own_links() {
-    let Some(lab) = Lab::up("cuts", 3) else {
-        return;
-    };
-    lab.with_control(async |cluster, control| {
-        let mut scene = Scene::new(cluster, control).await;
-        let before = rules(&lab, "n1");
+    with_scene(Lab::up("cuts", 3), async |lab, mut scene| {
+        let before = rules(lab, "n1");
         let leader = scene.install(r#"{"partition": "leader"}"#).await;
         assert_eq!(leader.description, "n1 n3 | n2");
         assert_eq!(scene.outstanding(), 1);
-        assert!(is_cut(&lab, "n1", "n2") && is_cut(&lab, "n2", "n3"));
-        assert!(reaches(&lab, "n1", "n3") && reaches(&lab, "control", "n2"));
+        assert!(is_cut(lab, "n1", "n2") && is_cut(lab, "n2", "n3"));
+        assert!(reaches(lab, "n1", "n3") && reaches(lab, "control", "n2"));
 
         let link = scene
             .install(r#"{"partition": {"shape": "link", "groups": [["n1"], ["n3"]]}}"#)
             .await;
-        assert!(is_cut(&lab, "n1", "n3"));
+        assert!(is_cut(lab, "n1", "n3"));
         let healed = scene.nemesis.heal(leader.id).await.expect("heal");
         assert!(healed.dropped_packets > 0, "{healed:?}");
         assert!(
-            reaches(&lab, "n1", "n2") && is_cut(&lab, "n1", "n3"),
+            reaches(lab, "n1", "n2") && is_cut(lab, "n1", "n3"),
             "only the first partition is healed"
         );
         scene.nemesis.heal(link.id).await.expect("heal");
-        assert!(reaches(&lab, "n1", "n3"));
-        assert_eq!(rules(&lab, "n1"), before);
+        assert!(reaches(lab, "n1", "n3"));
+        assert_eq!(rules(lab, "n1"), before);
         assert_eq!(scene.outstanding(), 0);
         scene.nemesis.close().await;
     });
@@ -62,11 +56,7 @@ fn a_partition_cuts_only_its_own_links() {
 
 #[test]
 fn a_partition_can_be_repeated_exactly() {
-    let Some(lab) = Lab::up("shapes", 5) else {
-        return;
-    };
-    lab.with_control(async |cluster, control| {
-        let mut scene = Scene::new(cluster, control).await;
+    with_scene(Lab::up("shapes", 5), async |lab, mut scene| {
         let shapes = [
             "one", "minority", "majority", "halves", "ring", "bridge", "random", "one-way", "link",
         ];
@@ -81,9 +71,9 @@ fn a_partition_can_be_repeated_exactly() {
                 healed.expect("heal");
             }
         }
-        for node in cluster.hosts.iter().map(|host| &host.name) {
+        for node in scene.daemons.keys() {
             assert!(
-                !rules(&lab, node).contains("ORDEAL"),
+                !rules(lab, node).contains("ORDEAL"),
                 "rules are left on {node}"
             );
         }
@@ -93,11 +83,7 @@ fn a_partition_can_be_repeated_exactly() {
 
 #[test]
 fn killed_stopped_and_paused_daemons_run_again_after_the_heal() {
-    let Some(lab) = Lab::up("daemons", 3) else {
-        return;
-    };
-    lab.with_control(async |cluster, control| {
-        let mut scene = Scene::new(cluster, control).await;
+    with_scene(Lab::up("daemons", 3), async |lab, mut scene| {
         for (fault, during) in [
             (r#"{"kill": "leader"}"#, State::Stopped),
             (r#"{"stop": "leader"}"#, State::Stopped),
@@ -122,29 +108,22 @@ fn killed_stopped_and_paused_daemons_run_again_after_the_heal() {
         }
         // Several faults together never stop a majority by accident.
         scene.install(r#"{"kill": "minority"}"#).await;
-        let minority: Fault = serde_json::from_str(r#"{"pause": "minority"}"#).expect("a fault");
-        let error = scene.nemesis.install(&minority, &mut scene.rng).await;
+        let error = scene.attempt(r#"{"pause": "minority"}"#).await;
         assert!(error.expect_err("no minority is left").is_only_bad_timing());
-        let unknown: Fault = serde_json::from_str(r#"{"kill": "n7"}"#).expect("a fault");
-        let error = scene.nemesis.install(&unknown, &mut scene.rng).await;
+        let error = scene.attempt(r#"{"kill": "n7"}"#).await;
         assert!(matches!(error, Err(NemesisError::UnknownNode { .. })));
         for healed in scene.nemesis.heal_all().await {
             healed.expect("heal");
         }
         assert_eq!(scene.outstanding(), 0);
         scene.nemesis.close().await;
-        let left = String::from_utf8(lab.exec("n1", &["ls", "/run/ordeal/undo"]).stdout);
-        assert_eq!(left.expect("text"), "");
+        assert_eq!(lab.stdout("n1", &["ls", "/run/ordeal/undo"]), "");
     });
 }
 
 #[test]
 fn a_daemon_runs_again_when_the_last_fault_that_stops_it_is_healed() {
-    let Some(lab) = Lab::up("held", 1) else {
-        return;
-    };
-    lab.with_control(async |cluster, control| {
-        let mut scene = Scene::new(cluster, control).await;
+    with_scene(Lab::up("held", 1), async |_, mut scene| {
         // A restart stays active, but does not keep the daemon down.
         let restart = scene.install(r#"{"restart": {}}"#).await;
         for fault in [r#"{"kill": "n1"}"#, r#"{"pause": "n1"}"#] {
@@ -163,37 +142,28 @@ fn a_daemon_runs_again_when_the_last_fault_that_stops_it_is_healed() {
 
 #[test]
 fn a_partly_installed_fault_is_undone() {
-    let Some(lab) = Lab::up("whole", 3) else {
-        return;
-    };
-    lab.with_control(async |cluster, control| {
-        let mut scene = Scene::new(cluster, control).await;
+    with_scene(Lab::up("whole", 3), async |lab, mut scene| {
         scene.nemesis.prepare().await.expect("prepare");
         // Break iptables on n3.
         lab.exec(
             "n3",
             &["mount", "--bind", "/bin/false", "/usr/sbin/iptables"],
         );
-        let fault: Fault = serde_json::from_str(r#"{"partition": "leader"}"#).expect("a fault");
-        let error = scene.nemesis.install(&fault, &mut scene.rng).await;
+        let error = scene.attempt(r#"{"partition": "leader"}"#).await;
         let error = error.expect_err("iptables fails on n3").to_string();
-        assert!(error.contains("n3"), "{error}");
-        assert!(!rules(&lab, "n1").contains("ORDEAL") && reaches(&lab, "n1", "n2"));
+        assert_contains(&error, &["n3"]);
+        assert!(!rules(lab, "n1").contains("ORDEAL") && reaches(lab, "n1", "n2"));
     });
 }
 
 #[test]
 fn a_partition_that_a_firewall_reload_removed_is_reported() {
-    let Some(lab) = Lab::up("flushed", 3) else {
-        return;
-    };
-    lab.with_control(async |cluster, control| {
-        let mut scene = Scene::new(cluster, control).await;
+    with_scene(Lab::up("flushed", 3), async |lab, mut scene| {
         let partition = scene.install(r#"{"partition": "leader"}"#).await;
         lab.exec("n3", &["iptables", "--flush"]);
         let error = scene.nemesis.heal(partition.id).await;
         let error = error.expect_err("it ended early").to_string();
-        assert!(error.contains("n3"), "{error}");
-        assert!(!rules(&lab, "n3").contains("ORDEAL"));
+        assert_contains(&error, &["n3"]);
+        assert!(!rules(lab, "n3").contains("ORDEAL"));
     });
 }

@@ -4,7 +4,6 @@ mod lab;
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
 use std::process::Command;
 
 /// Runs the script `$2` as the user `tester`, whose line in `/etc/subuid` is `$1`.
@@ -27,7 +26,7 @@ fn as_user(range: &str, script: &str) -> (Option<i32>, String) {
     let folder = tempfile::tempdir_in("/tmp").expect("a folder");
     fs::set_permissions(folder.path(), Permissions::from_mode(0o755)).expect("it is ours");
     for name in ["ordeal", "ordeal-node"] {
-        let program = Path::new(env!("CARGO_BIN_EXE_ordeal")).with_file_name(name);
+        let program = lab::built(name);
         fs::copy(program, folder.path().join(name)).expect("the workspace is built");
     }
     let output = Command::new("unshare")
@@ -77,8 +76,5 @@ fn a_user_without_subordinate_ids_is_told_what_to_do() {
     }
     let (code, output) = as_user("", "ordeal run quickstart");
     assert_eq!(code, Some(3), "{output}");
-    assert!(
-        output.contains("sudo") && output.contains("usermod"),
-        "{output}"
-    );
+    lab::assert_contains(&output, &["sudo", "usermod"]);
 }

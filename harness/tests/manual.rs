@@ -86,7 +86,7 @@ fn follow(page: &str, lab: &Lab) -> Result<(), String> {
 }
 
 fn run(line: &str, folder: &Path, lab: &Lab) -> Result<(), String> {
-    let programs = Path::new(env!("CARGO_BIN_EXE_ordeal")).with_file_name("");
+    let programs = lab::built("");
     let path = std::env::var("PATH").unwrap_or_default();
     let output = Command::new("bash")
         .args(["-c", line])

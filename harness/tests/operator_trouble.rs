@@ -5,12 +5,12 @@ mod lab;
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::PermissionsExt;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use lab::load::{Load, contents, state_hash};
-use lab::verbs::{done, forced, json, refused, three, typed};
-use lab::{Lab, wait_until};
+use lab::verbs::{done, exits, forced, json, refused, three, typed};
+use lab::{Lab, assert_contains, wait_until};
 use serde_json::Value;
 
 fn leader(lab: &Lab) -> String {
@@ -78,7 +78,7 @@ fn nothing_acknowledged_is_lost_while_an_operator_changes_every_node() {
     let before_backup = load.acknowledged();
     done(&lab, &["cluster", "backup", backup]);
     let verified = done(&lab, &["cluster", "backup", backup, "--verify"]);
-    assert!(verified.contains("is complete"), "{verified}");
+    assert_contains(&verified, &["is complete"]);
 
     // Writes that only the lost majority has would be lost, as the command says. So the survivor gets
     // them first.
@@ -128,13 +128,13 @@ fn a_restored_node_never_runs_beside_its_old_cluster() {
     for force in [&[][..], &["--force"]] {
         let arguments = [&["cluster", "restore", file, "n2"], force].concat();
         let why = refused(&lab, &arguments, &lab.name);
-        assert!(why.contains("a daemon is running on n1, n3"), "{why}");
+        assert_contains(&why, &["a daemon is running on n1, n3"]);
     }
 
     // Stopped, they still have data that could bring the old cluster back.
     forced(&lab, &["cluster", "stop", "n1", "n3"]);
     let why = refused(&lab, &["cluster", "restore", file, "n2"], &lab.name);
-    assert!(why.contains("still data on n1, n3"), "{why}");
+    assert_contains(&why, &["still data on n1, n3"]);
     let steps = forced(&lab, &["cluster", "restore", file, "n2"]);
     let old = typed(&lab, &["cluster", "start", "n1", "n3"], "");
     assert_ne!(old.status.code(), Some(0), "they have their old data");
@@ -155,7 +155,7 @@ fn removed_members_are_left_out_by_every_command() {
     done(&lab, &["members", "add", "n4"]);
     done(&lab, &["kv", "put", "a", "1"]);
     let removed = done(&lab, &["members", "remove", "n1"]);
-    assert!(removed.contains("ordeal cluster wipe n1"), "{removed}");
+    assert_contains(&removed, &["ordeal cluster wipe n1"]);
 
     assert_eq!(json(&lab, &["kv", "get", "a"])["value"], 1);
     let status = json(&lab, &["cluster", "status"]);
@@ -189,12 +189,7 @@ fn a_voter_that_lost_its_data_has_no_vote_until_it_is_readmitted() {
     let Some(lab) = three("novote", 3) else {
         return;
     };
-    let health = |code: i32| {
-        let output = typed(&lab, &["cluster", "health"], "");
-        let text = String::from_utf8_lossy(&output.stdout).into_owned();
-        assert_eq!(output.status.code(), Some(code), "{text}");
-        text
-    };
+    let health = |code| exits(&lab, &["cluster", "health"], code);
     assert!(health(0).starts_with("healthy"));
     forced(&lab, &["cluster", "wipe", "n3"]);
     assert!(health(1).contains("n3 does not respond"));
@@ -203,12 +198,9 @@ fn a_voter_that_lost_its_data_has_no_vote_until_it_is_readmitted() {
 
     assert!(health(1).contains("ordeal members readmit n3"));
     let status = done(&lab, &["cluster", "status"]);
-    assert!(
-        status.contains("no vote") && status.contains("survives no failure"),
-        "{status}"
-    );
+    assert_contains(&status, &["no vote", "survives no failure"]);
     let why = refused(&lab, &["cluster", "pause", "n2"], "");
-    assert!(why.contains("1 of 3 voters reachable with a vote"), "{why}");
+    assert_contains(&why, &["1 of 3 voters reachable with a vote"]);
 
     done(&lab, &["members", "readmit", "n3"]);
     assert!(health(0).contains("survives 1 failure"));
@@ -225,19 +217,11 @@ fn a_program_that_does_not_work_is_rolled_back() {
     let program = folder.path().join("ordeal-node");
     std::fs::write(&program, "#!/bin/sh\necho no such flag; exit 3\n").expect("written");
     std::fs::set_permissions(&program, PermissionsExt::from_mode(0o755)).expect("executable");
-    let upgrade = [
-        "cluster",
-        "upgrade",
-        "--binary",
-        program.to_str().expect("text"),
-    ];
-    let failed = typed(&lab, &upgrade, "");
-    let said = String::from_utf8_lossy(&failed.stderr);
-    assert_eq!(failed.status.code(), Some(3));
+    let program = program.to_str().expect("text");
+    let said = exits(&lab, &["cluster", "upgrade", "--binary", program], 3);
     let expected = ["no such flag", "runs the old program again", "not upgraded"];
-    assert!(expected.iter().all(|text| said.contains(text)), "{said}");
-    let health = typed(&lab, &["cluster", "health"], "");
-    assert_eq!(health.status.code(), Some(0), "{said}");
+    assert_contains(&said, &expected);
+    exits(&lab, &["cluster", "health"], 0);
 }
 
 #[test]
@@ -246,9 +230,9 @@ fn an_interrupted_addition_says_how_to_continue() {
         return;
     };
     let why = refused(&lab, &["members", "promote", "n4"], "");
-    assert!(why.contains("n4 is not a learner"), "{why}");
+    assert_contains(&why, &["n4 is not a learner"]);
     let planned = done(&lab, &["members", "add", "n4", "--dry-run"]);
-    assert!(planned.contains("nothing was changed"), "{planned}");
+    assert_contains(&planned, &["nothing was changed"]);
 
     done(&lab, &["cluster", "deploy", "--join", "n4"]);
     done(&lab, &["members", "add-learner", "n4"]);
@@ -258,8 +242,8 @@ fn an_interrupted_addition_says_how_to_continue() {
     let load = Load::start(&lab);
     load.resume();
     load.pause();
-    let mut adding = Command::new(env!("CARGO_BIN_EXE_ordeal"))
-        .args(["members", "promote", "n4", "--on", &lab.selector()])
+    let mut adding = lab
+        .command(&["members", "promote", "n4"])
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
@@ -280,16 +264,12 @@ fn an_interrupted_addition_says_how_to_continue() {
         let handled = handled.next().expect("a line").trim();
         u64::from_str_radix(handled, 16).expect("a mask") & 2 != 0
     });
-    let pid = nix::unistd::Pid::from_raw(adding.id().cast_signed());
-    nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGINT).expect("it runs");
+    lab::signal(&adding, nix::sys::signal::Signal::SIGINT);
     lines.for_each(drop);
     let output = adding.wait_with_output().expect("it ends");
     let said = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(2), "{said}");
-    assert!(
-        said.contains("ordeal members promote n4") && said.contains("remove n4"),
-        "{said}"
-    );
+    assert_contains(&said, &["ordeal members promote n4", "remove n4"]);
 }
 
 #[test]
@@ -298,7 +278,7 @@ fn a_deployment_over_running_nodes_asks_once() {
         return;
     };
     let why = refused(&lab, &["cluster", "deploy"], "");
-    assert!(why.contains("a daemon is running on n1, n2, n3"), "{why}");
+    assert_contains(&why, &["a daemon is running on n1, n2, n3"]);
     // `forced` confirms only once.
     forced(&lab, &["cluster", "deploy"]);
 }
@@ -311,22 +291,15 @@ fn a_cluster_keeps_its_data_over_a_reboot_of_its_hosts() {
     done(&lab, &["kv", "put", "a", "1"]);
     forced(&lab, &["cluster", "kill"]);
     for node in ["n1", "n2", "n3"] {
-        assert!(
-            lab.exec(node, &["rm", "-r", "/run/ordeal"])
-                .status
-                .success()
-        );
+        assert!(lab.exec_ok(node, &["rm", "-r", "/run/ordeal"]));
     }
-    assert_eq!(
-        typed(&lab, &["cluster", "health"], "").status.code(),
-        Some(2)
-    );
+    exits(&lab, &["cluster", "health"], 2);
     for deploy in [
         &["cluster", "deploy"][..],
         &["cluster", "deploy", "--join", "n1"],
     ] {
         let why = refused(&lab, deploy, "");
-        assert!(why.contains("the data on n1"), "{why}");
+        assert_contains(&why, &["the data on n1"]);
     }
     done(&lab, &["cluster", "start"]);
     wait_until("the key is back", || {
@@ -339,16 +312,8 @@ fn a_voter_that_is_cut_off_does_not_count() {
     let Some(lab) = three("cut-off", 3) else {
         return;
     };
-    let cut = [
-        "iptables",
-        "-A",
-        "INPUT",
-        "-s",
-        "10.77.0.1,10.77.0.2",
-        "-j",
-        "DROP",
-    ];
-    assert!(lab.exec("n3", &cut).status.success());
+    let cut = "iptables -A INPUT -s 10.77.0.1,10.77.0.2 -j DROP";
+    assert!(lab.exec_ok("n3", &["sh", "-c", cut]));
     wait_until("the cluster is degraded", || {
         let health = typed(&lab, &["cluster", "health"], "");
         let text = String::from_utf8_lossy(&health.stdout);
@@ -356,7 +321,7 @@ fn a_voter_that_is_cut_off_does_not_count() {
     });
     for harmful in [["cluster", "stop", "n2"], ["members", "remove", "n2"]] {
         let why = refused(&lab, &harmful, "");
-        assert!(why.contains("the quorum would be lost"), "{why}");
+        assert_contains(&why, &["the quorum would be lost"]);
     }
 }
 
@@ -369,8 +334,8 @@ fn a_run_protects_its_lab_and_heal_names_what_a_killed_one_leaves() {
     let playbook = "{name: idle, system: {use: raft-node}, nodes: 1, time: {during: 5m},
                      workloads: [{kind: register, clients: 1, rate: 5/s}]}";
     std::fs::write(folder.path().join("idle.yaml"), playbook).expect("written");
-    let mut run = Command::new(env!("CARGO_BIN_EXE_ordeal"))
-        .args(["run", "idle.yaml", "--on", &lab.selector()])
+    let mut run = lab
+        .command(&["run", "idle.yaml"])
         .current_dir(&folder)
         .spawn()
         .expect("ordeal runs");
@@ -379,14 +344,11 @@ fn a_run_protects_its_lab_and_heal_names_what_a_killed_one_leaves() {
         store.join("latest/history.jsonl").exists()
     });
     let why = refused(&lab, &["lab", "down"], "");
-    assert!(why.contains("in use by `ordeal run"), "{why}");
+    assert_contains(&why, &["in use by `ordeal run"]);
 
-    run.kill().and_then(|()| run.wait()).expect("it is killed");
+    lab::kill(&mut run);
     let left = lab::succeed(&["heal", "--store", store.to_str().expect("text")]);
-    assert!(
-        left.contains("raft-node is still running") && left.contains("ordeal lab down"),
-        "{left}"
-    );
+    assert_contains(&left, &["raft-node is still running", "ordeal lab down"]);
 }
 
 #[test]
@@ -400,10 +362,7 @@ fn a_hanging_ssh_server_delays_the_status_only_by_seconds() {
     let start = Instant::now();
     let status = done(&lab, &["cluster", "status"]);
     assert!(start.elapsed() < Duration::from_secs(10), "{status}");
-    assert!(
-        status.contains("no SSH") && status.contains("survives 1 failure"),
-        "{status}"
-    );
+    assert_contains(&status, &["no SSH", "survives 1 failure"]);
 }
 
 #[test]
@@ -426,8 +385,7 @@ fn scripts_get_json_and_distinct_exit_codes() {
     done(&lab, &["cluster", "pause", "n3"]);
     assert_eq!(answer(&["kv", "put", "a", "2", "--node", "n3"]).0, Some(2));
 
-    let node = Command::new(env!("CARGO_BIN_EXE_ordeal"))
-        .args(["lab", "exec", "n2", "--", "hostname"])
+    let node = lab::command(&["lab", "exec", "n2", "--", "hostname"])
         .env("ORDEAL_ON", lab.selector())
         .output()
         .expect("ordeal runs");
@@ -440,8 +398,8 @@ fn kv_watch_prints_changes() {
         return;
     };
     done(&lab, &["kv", "put", "user/a", "1"]);
-    let mut watch = Command::new(env!("CARGO_BIN_EXE_ordeal"))
-        .args(["kv", "watch", "--prefix", "user/", "--on", &lab.selector()])
+    let mut watch = lab
+        .command(&["kv", "watch", "--prefix", "user/"])
         .stdout(Stdio::piped())
         .spawn()
         .expect("ordeal runs");
@@ -456,7 +414,6 @@ fn kv_watch_prints_changes() {
         typed(&lab, &["kv", "del", "user/a"], "").status.success()
     });
     assert_eq!(next(), "user/a\t(deleted)");
-    let pid = nix::unistd::Pid::from_raw(watch.id().cast_signed());
-    nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGINT).expect("it runs");
+    lab::signal(&watch, nix::sys::signal::Signal::SIGINT);
     assert!(watch.wait().expect("it ends").success());
 }

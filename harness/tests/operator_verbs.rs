@@ -4,10 +4,10 @@ mod lab;
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
-use lab::Lab;
-use lab::verbs::{done, forced, json, refused, three, typed};
+use lab::verbs::{done, exits, forced, json, refused, three, typed};
+use lab::{Lab, assert_contains};
 
 #[test]
 fn data_survives_membership_changes() {
@@ -17,7 +17,7 @@ fn data_survives_membership_changes() {
     done(&lab, &["kv", "put", "greeting", "\"hello\""]);
 
     let silent = refused(&lab, &["members", "add", "n4"], "");
-    assert!(silent.contains("deploy --join n4"), "{silent}");
+    assert_contains(&silent, &["deploy --join n4"]);
     done(&lab, &["cluster", "deploy", "n4", "--join"]);
     let secret = |node| {
         let print = "cd /var/lib/ordeal; stat -c %a secret; cat secret";
@@ -26,16 +26,16 @@ fn data_survives_membership_changes() {
     assert!(secret("n1").starts_with(b"600\n"));
     assert_eq!(secret("n1"), secret("n4"));
     let added = done(&lab, &["members", "add", "n4"]);
-    assert!(
-        added.contains("after   voters n1 n2 n3 n4; 4 of 4 voters reachable, 3 required"),
-        "{added}"
+    assert_contains(
+        &added,
+        &["after   voters n1 n2 n3 n4; 4 of 4 voters reachable, 3 required"],
     );
     let steps = [
         "add n4 as a learner",
         "wait for n4 to catch up",
         "promote n4",
     ];
-    assert!(steps.iter().all(|step| added.contains(step)), "{added}");
+    assert_contains(&added, &steps);
 
     done(&lab, &["members", "transfer", "n1"]);
     let leaves = done(&lab, &["members", "remove", "n1"]);
@@ -43,9 +43,9 @@ fn data_survives_membership_changes() {
         leaves.contains("transfer leadership to"),
         "a leader transfers leadership first: {leaves}"
     );
-    assert!(
-        leaves.contains("after   voters n2 n3 n4; 3 of 3 voters reachable, 2 required"),
-        "{leaves}"
+    assert_contains(
+        &leaves,
+        &["after   voters n2 n3 n4; 3 of 3 voters reachable, 2 required"],
     );
 
     done(&lab, &["members", "demote", "n2"]);
@@ -69,9 +69,9 @@ fn commands_that_would_lose_the_quorum_are_refused() {
         return;
     };
     let majority = refused(&lab, &["cluster", "kill", "n1", "n2"], "");
-    assert!(
-        majority.contains("1 of 3 voters reachable, 2 required; use --force to override"),
-        "{majority}"
+    assert_contains(
+        &majority,
+        &["1 of 3 voters reachable, 2 required; use --force to override"],
     );
 
     done(&lab, &["cluster", "kill", "n1"]);
@@ -81,14 +81,14 @@ fn commands_that_would_lose_the_quorum_are_refused() {
         "one is down already: {second}"
     );
     let removal = refused(&lab, &["members", "remove", "n3"], "");
-    assert!(removal.contains("1 of 2 voters reachable"), "{removal}");
+    assert_contains(&removal, &["1 of 2 voters reachable"]);
     let unconfirmed = refused(&lab, &["members", "remove", "n3", "--force"], "yes");
     assert!(unconfirmed.contains("warning:") && unconfirmed.contains("nothing was changed"));
 
     // The one that is down is the one to remove.
     done(&lab, &["members", "remove", "n1"]);
     let gone = refused(&lab, &["members", "remove", "n1"], "");
-    assert!(gone.contains("n1 is not a member"), "{gone}");
+    assert_contains(&gone, &["n1 is not a member"]);
 }
 
 #[test]
@@ -107,17 +107,14 @@ fn data_survives_a_rolling_restart() {
     );
     done(&lab, &["kv", "cas", "a/1", "1", "10"]);
     let stale = refused(&lab, &["kv", "cas", "a/1", "1", "11"], "");
-    assert!(stale.contains("it did not happen"), "{stale}");
+    assert_contains(&stale, &["it did not happen"]);
 
     let status = done(&lab, &["cluster", "status"]);
-    assert!(
-        status.contains("leader") && status.contains("survives 1 failure"),
-        "{status}"
-    );
+    assert_contains(&status, &["leader", "survives 1 failure"]);
     assert!(done(&lab, &["cluster", "logs", "n1", "--lines", "3"]).contains("==> n1"));
 
     let wipe = refused(&lab, &["cluster", "wipe", "n1"], "");
-    assert!(wipe.contains("all data on n1 will be deleted"), "{wipe}");
+    assert_contains(&wipe, &["all data on n1 will be deleted"]);
     forced(&lab, &["cluster", "wipe", "n1"]);
 }
 
@@ -129,21 +126,13 @@ fn a_running_cluster_is_upgraded_and_manual_faults_find_its_leader() {
     done(&lab, &["kv", "put", "a", "1"]);
     let folder = tempfile::tempdir().expect("a folder");
     let program = folder.path().join("ordeal-node");
-    let node = Path::new(env!("CARGO_BIN_EXE_ordeal")).with_file_name("ordeal-node");
+    let node = lab::built("ordeal-node");
     std::fs::copy(node, &program).expect("copied");
-    let upgraded = done(
-        &lab,
-        &[
-            "cluster",
-            "upgrade",
-            "--binary",
-            program.to_str().expect("text"),
-        ],
-    );
+    let program = program.to_str().expect("text");
+    let upgraded = done(&lab, &["cluster", "upgrade", "--binary", program]);
     assert_eq!(upgraded.matches("running").count(), 3, "{upgraded}");
     assert_eq!(json(&lab, &["kv", "get", "a"])["value"], 1);
-    let nothing = typed(&lab, &["cluster", "upgrade", "--binary", "no/such"], "");
-    assert_eq!(nothing.status.code(), Some(64));
+    exits(&lab, &["cluster", "upgrade", "--binary", "no/such"], 64);
 
     let leader = json(&lab, &["members", "list"])["leader"].to_string();
     let store = folder.path().to_str().expect("text");
@@ -160,15 +149,8 @@ fn watch_updates_until_it_is_interrupted() {
     let Some(lab) = three("watch", 3) else {
         return;
     };
-    let mut watch = Command::new(env!("CARGO_BIN_EXE_ordeal"))
-        .args([
-            "cluster",
-            "watch",
-            "--every",
-            "100ms",
-            "--on",
-            &lab.selector(),
-        ])
+    let mut watch = lab
+        .command(&["cluster", "watch", "--every", "100ms"])
         .stdout(Stdio::piped())
         .spawn()
         .expect("ordeal runs");
@@ -178,8 +160,7 @@ fn watch_updates_until_it_is_interrupted() {
         .map_while(Result::ok)
         .filter(|line| line.trim_start().starts_with("node "));
     assert_eq!(heads.take(2).count(), 2, "the table is repeated");
-    let pid = nix::unistd::Pid::from_raw(watch.id().cast_signed());
-    nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGINT).expect("it runs");
+    lab::signal(&watch, nix::sys::signal::Signal::SIGINT);
     lines.for_each(drop);
     assert!(watch.wait().expect("it ends").success());
 }
@@ -198,15 +179,8 @@ fn rebalance_spreads_leadership_over_the_voters() {
         .replace("groups: 1\n", "groups: 4\n")
         .replace("flags: []", "flags: [--no-rebalance]");
     std::fs::write(&four, four_groups).expect("written");
-    done(
-        &lab,
-        &[
-            "cluster",
-            "deploy",
-            "--system",
-            four.to_str().expect("text"),
-        ],
-    );
+    let four = four.to_str().expect("text");
+    done(&lab, &["cluster", "deploy", "--system", four]);
     for group in ["0", "1", "2", "3"] {
         done(&lab, &["members", "transfer", "n1", "--group", group]);
     }
@@ -225,13 +199,13 @@ fn a_lost_majority_is_recovered_from_one_survivor() {
     };
     done(&lab, &["kv", "put", "kept", "\"yes\""]);
     let healthy = refused(&lab, &["cluster", "recover", "n1", "--force"], &lab.name);
-    assert!(healthy.contains("the cluster has a quorum"), "{healthy}");
+    assert_contains(&healthy, &["the cluster has a quorum"]);
 
     forced(&lab, &["cluster", "kill", "n2", "n3"]);
     let warned = refused(&lab, &["cluster", "recover", "n1"], "");
-    assert!(warned.contains("may bring back a majority"), "{warned}");
+    assert_contains(&warned, &["may bring back a majority"]);
     let alone = forced(&lab, &["cluster", "recover", "n1"]);
-    assert!(alone.contains("n1 is the only voter"), "{alone}");
+    assert_contains(&alone, &["n1 is the only voter"]);
     assert_eq!(json(&lab, &["kv", "get", "kept"])["value"], "yes");
 
     // The others come back as new nodes only.
@@ -260,24 +234,20 @@ fn a_backup_has_all_committed_data_and_founds_a_new_cluster() {
     let file = file.to_str().expect("text");
     done(&lab, &["kv", "put", "before", "1"]);
     done(&lab, &["cluster", "backup", file, "--node", "n2"]);
-    let there = typed(&lab, &["cluster", "backup", file], "");
-    assert_eq!(there.status.code(), Some(64), "a backup is not overwritten");
+    // A backup is not overwritten.
+    exits(&lab, &["cluster", "backup", file], 64);
     done(&lab, &["kv", "put", "after", "2"]);
 
     let living = refused(&lab, &["cluster", "restore", file, "n2", "n3"], "");
-    assert!(living.contains("a daemon is running"), "{living}");
-    let other = typed(&lab, &["cluster", "restore", file, "n1"], "");
-    assert_eq!(
-        other.status.code(),
-        Some(64),
-        "the backup is another node's"
-    );
+    assert_contains(&living, &["a daemon is running"]);
+    // The backup is another node's.
+    exits(&lab, &["cluster", "restore", file, "n1"], 64);
     forced(&lab, &["cluster", "wipe"]);
     let next = done(&lab, &["cluster", "restore", file, "n2", "n3"]);
-    assert!(next.contains("ordeal members add n3"), "{next}");
+    assert_contains(&next, &["ordeal members add n3"]);
     assert_eq!(json(&lab, &["kv", "get", "before"])["value"], 1);
     let absent = refused(&lab, &["kv", "get", "after"], "");
-    assert!(absent.contains("not_found"), "{absent}");
+    assert_contains(&absent, &["not_found"]);
     done(&lab, &["cluster", "deploy", "--join", "n3"]);
     done(&lab, &["members", "add", "n3"]);
     assert_eq!(
@@ -293,12 +263,11 @@ fn commands_work_on_the_cluster_chosen_with_use() {
     };
     let home = tempfile::tempdir().expect("a folder");
     let ordeal = |arguments: &[&str]| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_ordeal"));
-        command
-            .args(arguments)
+        let output = lab::command(arguments)
             .env("XDG_STATE_HOME", home.path())
-            .env_remove("ORDEAL_ON");
-        let output = command.output().expect("ordeal runs");
+            .env_remove("ORDEAL_ON")
+            .output()
+            .expect("ordeal runs");
         (
             output.status.code(),
             String::from_utf8_lossy(&output.stdout).into_owned(),
@@ -314,7 +283,7 @@ fn commands_work_on_the_cluster_chosen_with_use() {
     assert_eq!(with_system("no-such-system"), Some(64));
     assert_eq!(with_system("etcd"), Some(0));
     let (_, status) = ordeal(&["cluster", "status", "--json"]);
-    assert!(status.contains("\"system\": \"etcd\""), "{status}");
+    assert_contains(&status, &["\"system\": \"etcd\""]);
     assert_eq!(ordeal(&["use", "--forget"]).0, Some(0));
     assert!(ordeal(&["use"]).1.contains("no cluster selected"));
 }
@@ -359,10 +328,7 @@ fn status_and_members_work_on_etcd() {
 
     done(&lab, &["cluster", "kill", "n1"]);
     let second = refused(&lab, &["cluster", "kill", "n2"], "");
-    assert!(
-        second.contains("2 of 4 voters reachable, 3 required"),
-        "{second}"
-    );
+    assert_contains(&second, &["2 of 4 voters reachable, 3 required"]);
     done(&lab, &["members", "remove", "n1"]);
     let members = json(&lab, &["members", "list"]);
     assert_eq!(
@@ -370,18 +336,10 @@ fn status_and_members_work_on_etcd() {
         serde_json::json!([2, 3, 4])
     );
 
-    let unsupported = |arguments: &[&str]| {
-        let output = typed(&lab, arguments, "");
-        assert_eq!(output.status.code(), Some(64));
-        String::from_utf8_lossy(&output.stderr).into_owned()
-    };
-    let demote = unsupported(&["members", "demote", "n2"]);
-    assert!(
-        demote.contains("`etcd` does not support `demote`"),
-        "{demote}"
-    );
-    let kv = unsupported(&["kv", "get", "a"]);
-    assert!(kv.contains("only works with `raft-node`"), "{kv}");
+    let demote = exits(&lab, &["members", "demote", "n2"], 64);
+    assert_contains(&demote, &["`etcd` does not support `demote`"]);
+    let kv = exits(&lab, &["kv", "get", "a"], 64);
+    assert_contains(&kv, &["only works with `raft-node`"]);
 }
 
 #[test]

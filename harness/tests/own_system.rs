@@ -5,14 +5,12 @@ mod lab;
 use std::path::Path;
 use std::process::{Command, Output};
 
-use lab::{Lab, text_of};
+use lab::{Lab, assert_contains, text_of};
 use serde_json::Value;
 
 /// Runs `ordeal` in a folder.
 fn ordeal(folder: &Path, arguments: &[&str]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_ordeal"));
-    command
-        .args(arguments)
+    lab::command(arguments)
         .current_dir(folder)
         .output()
         .expect("ordeal runs")
@@ -46,11 +44,8 @@ fn a_new_system_works_at_once_in_every_language() {
         let exec = language.map_or(vec![], |language| vec!["--exec", language]);
         let new = ordeal(&folder, &[&["new", "system", "my-db"][..], &exec].concat());
         assert!(new.status.success(), "{name}: {}", text_of(&new));
-        let lint = ordeal(
-            &folder,
-            &["playbook", "lint", "my-db-test.yaml", "my-db.yaml"],
-        );
-        assert!(lint.status.success(), "{name}: {}", text_of(&lint));
+        let lint = ["playbook", "lint", "my-db-test.yaml", "my-db.yaml"];
+        lab::exits_with(0, lab::command(&lint).current_dir(&folder));
         let tried = ordeal(
             &folder,
             &["try", "my-db.yaml", "--json", "--on", &lab.selector()],
@@ -86,17 +81,11 @@ fn an_answer_in_the_wrong_format_is_named_before_any_run() {
         text.replace("value: json.value", "value: json.value | string"),
     )
     .expect("ours");
-    let tried = ordeal(top.path(), &["try", "my-db.yaml", "--on", &lab.selector()]);
-    assert_eq!(tried.status.code(), Some(3), "{}", text_of(&tried));
-    assert!(
-        text_of(&tried).contains("expected a number or null"),
-        "{}",
-        text_of(&tried)
-    );
+    let said = lab.run(top.path(), "try my-db.yaml", 3);
+    assert_contains(&said, &["expected a number or null"]);
 
     std::fs::write(&file, text.replace("json.value", "json.renamed")).expect("ours");
-    let tried = ordeal(top.path(), &["try", "my-db.yaml", "--on", &lab.selector()]);
-    assert_eq!(tried.status.code(), Some(3), "{}", text_of(&tried));
+    lab.run(top.path(), "try my-db.yaml", 3);
 }
 
 #[test]
@@ -124,7 +113,6 @@ fn a_cluster_that_does_not_settle_is_redeployed_as_often_as_its_file_allows() {
     let once = format!("once: {{redeploy: 1, settle: [[sh, -c, '{fails_three_times}']]}}");
     std::fs::write(&file, text + &once).expect("ours");
     for code in [3, 0] {
-        let tried = ordeal(top.path(), &["try", "my-db.yaml", "--on", &lab.selector()]);
-        assert_eq!(tried.status.code(), Some(code), "{}", text_of(&tried));
+        lab.run(top.path(), "try my-db.yaml", code);
     }
 }

@@ -66,20 +66,13 @@ fn the_example_system_compiles_and_has_at_most_sixty_lines() {
     system.expect("it compiles");
 }
 
-/// Reads a playbook with its system, as `ordeal run` does before it touches anything.
-fn assert_valid(playbook: &Path) {
-    if let Err(mistake) = Plan::read(playbook, &BTreeMap::new(), Some(1)) {
-        panic!("{}: {mistake}", playbook.display());
-    }
-}
-
 #[test]
 fn the_example_playbook_is_valid() {
     let folder = tempfile::tempdir().expect("a folder");
     let playbook = folder.path().join("leader-cut-off.yaml");
     std::fs::write(&playbook, yaml_with("README.md", "name: leader-cut-off"))
         .expect("the folder is ours");
-    assert_valid(&playbook);
+    Plan::read(&playbook, &BTreeMap::new(), Some(1)).unwrap_or_else(|error| panic!("{error}"));
 }
 
 #[test]
@@ -99,6 +92,5 @@ fn the_example_system_passes_its_playbook() {
     let copy = folder.path().join("my-server");
     std::fs::copy(server, &copy).expect("the folder is ours");
     std::fs::set_permissions(&copy, std::fs::Permissions::from_mode(0o755)).expect("it is ours");
-    let mut run = lab::command(&["run", "mine.yaml", "--seed", "1", "--on", &lab.selector()]);
-    lab::exits_with(0, run.args(["--store", "store"]).current_dir(folder.path()));
+    lab.run(folder.path(), "run mine.yaml --seed 1 --store store", 0);
 }

@@ -11,7 +11,7 @@ use std::sync::mpsc::{Receiver, channel};
 
 use serde_json::{Value, json};
 
-use lab::Lab;
+use lab::{Lab, assert_contains};
 
 const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 const RELEASE: &str = concat!(
@@ -66,36 +66,36 @@ fn a_release_works_with_dpkg_github_and_gitlab() {
     }
     let folder = tempfile::tempdir().expect("a folder");
     let folder = folder.path();
-    let check = |script: &str| assert_exit(&mut shell(folder, script), 0);
+    let check = |script: &str| lab::exits_with(0, &mut shell(folder, script));
     check(PACK);
     check(INSTALL_AND_REMOVE);
     check(CHECK_OUT);
     let (api, comments) = serve_comments();
 
-    assert_exit(&mut github_step(folder, &lab, &api), 0);
+    lab::exits_with(0, &mut github_step(folder, &lab, &api));
     check(
         "grep -x verdict=valid output && grep short summary && ls ordeal-report/runs/*/report.html",
     );
     let (request, text) = comments.try_recv().expect("a comment");
     assert_eq!(request, "POST /repos/user/db/issues/7/comments");
-    assert!(text.contains("Ordeal: valid"), "{text}");
+    assert_contains(&text, &["Ordeal: valid"]);
 
     // The next commit loses all writes. The store still has the first run, as with a cache.
     check(r"sed -i '/values\[self.path\] = value/d' db-server");
-    assert_exit(&mut gitlab_job(folder, &lab, &api), 1);
+    lab::exits_with(1, &mut gitlab_job(folder, &lab, &api));
     check("test -f ordeal-report/runs/*/junit.xml && test -f ordeal-report/site/index.html");
     let (request, text) = comments.try_recv().expect("a comment");
     assert_eq!(request, "PUT /projects/3/merge_requests/7/notes/42");
-    assert!(text.contains("Ordeal: invalid"), "{text}");
+    assert_contains(&text, &["Ordeal: invalid"]);
 
     // A damaged download is not used, and earlier runs are not reported in its place.
     check(r#"truncate --size +1 "$RELEASE"/*.tar.gz"#);
-    assert_exit(&mut github_step(folder, &lab, &api), 3);
+    lab::exits_with(3, &mut github_step(folder, &lab, &api));
     check("grep -x verdict=error output && rmdir ordeal-report/runs");
 }
 
 fn shell(folder: &Path, script: &str) -> Command {
-    let built = Path::new(env!("CARGO_BIN_EXE_ordeal")).with_file_name("");
+    let built = lab::built("");
     let mut command = Command::new("bash");
     command
         .args(["-ec", script])
@@ -107,17 +107,6 @@ fn shell(folder: &Path, script: &str) -> Command {
         .env("BUILT", built);
     command.envs([("REPOSITORY", REPOSITORY), ("RELEASE", RELEASE)]);
     command
-}
-
-#[track_caller]
-fn assert_exit(command: &mut Command, code: i32) {
-    let output = command.output().expect("bash runs");
-    assert_eq!(
-        output.status.code(),
-        Some(code),
-        "{command:?}\n{}",
-        lab::text_of(&output)
-    );
 }
 
 fn read_yaml(file: &str) -> Value {

@@ -13,6 +13,7 @@ mod site;
 use std::path::Path;
 
 use fixture::{Broken, Plan};
+use lab::assert_contains;
 
 fn report(folder: &Path, format: &str) -> String {
     let folder = folder.to_str().expect("text");
@@ -37,11 +38,8 @@ fn every_format_names_the_node_and_the_fault() {
 #[test]
 fn a_loss_names_the_first_fault_after_the_write() {
     let text = report(&Plan::broken("loss", Broken::LostItem).write(), "text");
-    assert!(text.contains("acknowledged the enqueue at 5 s."), "{text}");
-    assert!(
-        text.contains("Fault 1 (kill on n2) began 1 s after the write."),
-        "{text}"
-    );
+    assert_contains(&text, &["acknowledged the enqueue at 5 s."]);
+    assert_contains(&text, &["Fault 1 (kill on n2) began 1 s after the write."]);
 }
 
 #[test]
@@ -95,8 +93,7 @@ fn low_coverage_and_harness_errors_do_not_pass() {
 fn a_fault_that_was_not_installed_is_not_counted() {
     let folder = Plan::new("missed").write();
     let file = folder.join("results.json");
-    let written = std::fs::read(&file).expect("results");
-    let mut results: serde_json::Value = serde_json::from_slice(&written).expect("JSON");
+    let mut results = lab::read_json(&file);
     let faults = results["faults"].as_array_mut().expect("faults");
     faults[0]["installed"] = false.into();
     faults[0]["healed"] = false.into();
@@ -108,7 +105,7 @@ fn a_fault_that_was_not_installed_is_not_counted() {
         text.contains(&format!("during {installed} faults")),
         "{text}"
     );
-    assert!(text.contains(", 1 not installed"), "{text}");
+    assert_contains(&text, &[", 1 not installed"]);
     let page = report(&folder, "html");
     assert!(page.contains("id=\"fault-1\""), "it is in the table");
 }
@@ -121,20 +118,13 @@ fn a_violation_is_reported_although_the_harness_failed() {
         ..Plan::new("both")
     };
     let text = report(&plan.write(), "text");
-    assert!(
-        text.contains("INVALID") && text.contains("ordeal heal latest"),
-        "{text}"
-    );
+    assert_contains(&text, &["INVALID", "ordeal heal latest"]);
 }
 
 #[test]
 fn text_from_the_history_is_escaped() {
     const ATTACK: &str = "</script><img src=x onerror=alert(1)>'\"{{7*7}}\x1b[2J";
-    let folder = Plan {
-        broken: Broken::StaleRead,
-        ..Plan::new("hostile")
-    }
-    .write();
+    let folder = Plan::broken("hostile", Broken::StaleRead).write();
     for file in ["history.jsonl", "results.json", "run.json"] {
         let path = folder.join(file);
         let text = std::fs::read_to_string(&path).expect("the fixture wrote it");
@@ -181,16 +171,14 @@ fn a_run_that_was_killed_can_be_reported_and_checked_but_is_never_valid() {
         {\"index\":2,\"time\":3,\"process\":1,\"ty";
     std::fs::write(folder.join("history.jsonl"), history).expect("the folder is ours");
     let text = report(&folder, "text");
-    assert!(text.contains("INTERRUPTED"), "{text}");
-    assert!(text.contains("ordeal recheck"), "{text}");
+    assert_contains(&text, &["INTERRUPTED", "ordeal recheck"]);
     let text = lab::exits_with(2, lab::command(&["recheck", "--no-color"]).arg(&folder));
-    assert!(text.contains("INTERRUPTED"), "{text}");
-    assert!(text.contains("1 property held"), "{text}");
+    assert_contains(&text, &["INTERRUPTED", "1 property held"]);
 }
 
 #[test]
 fn a_folder_without_a_run_is_a_usage_error() {
     let mut command = lab::command(&["report", env!("CARGO_TARGET_TMPDIR")]);
     let text = lab::exits_with(64, &mut command);
-    assert!(text.contains("not the folder of a run"), "{text}");
+    assert_contains(&text, &["not the folder of a run"]);
 }

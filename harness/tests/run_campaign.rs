@@ -4,7 +4,6 @@ mod lab;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use lab::Lab;
 use serde_json::Value;
@@ -14,8 +13,7 @@ fn matrix() -> PathBuf {
 }
 
 fn ordeal(arguments: &[&str], store: &Path) -> Value {
-    let output = Command::new(env!("CARGO_BIN_EXE_ordeal"))
-        .args(arguments)
+    let output = lab::command(arguments)
         .arg("--json")
         .arg("--store")
         .arg(store)

@@ -2,8 +2,9 @@
 //!
 //! The containers have an empty image and this machine's `/usr`, so no registry is needed.
 
+mod lab;
+
 use std::fs;
-use std::io::Write;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::process::Command;
 
@@ -114,11 +115,7 @@ impl Podman {
             .env("PATH", format!("{}:/usr/sbin:/usr/bin", folder.display()))
             .output()
             .expect("it runs");
-        let text = [output.stdout, output.stderr].concat();
-        (
-            output.status.code(),
-            String::from_utf8_lossy(&text).into_owned(),
-        )
+        (output.status.code(), lab::text_of(&output))
     }
 
     fn assert_ordeal(&self, line: &str, code: i32, expected: &str) {
@@ -141,10 +138,7 @@ impl Drop for Podman {
 fn containers_are_hosts_like_any_other() {
     let podman = match Podman::start() {
         Ok(podman) => podman,
-        Err(why) => {
-            let _ = writeln!(std::io::stdout(), "SKIPPED containers: {why}");
-            return;
-        }
+        Err(why) => return lab::skip("containers", &why),
     };
     podman.assert_ordeal("run partition.yaml --on compose.yaml", 1, "no errors");
     let (_, rules) = podman.run("podman", &["exec", "db_a_1", "/sbin/iptables", "-S"]);

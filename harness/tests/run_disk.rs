@@ -17,8 +17,7 @@ fn run(playbook: &str, expected: i32) {
         return;
     }
     let folder = tempfile::tempdir().expect("a folder");
-    let mut run = lab::command(&["run", playbook, "--seed", "1", "--on", &lab.selector()]);
-    lab::exits_with(expected, run.current_dir(folder.path()));
+    lab.run(folder.path(), &format!("run {playbook} --seed 1"), expected);
 }
 
 #[test]

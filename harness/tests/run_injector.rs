@@ -6,7 +6,7 @@
 mod lab;
 
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use lab::Lab;
@@ -30,19 +30,6 @@ const LEFTOVERS: &str =
     "grep ordeal-disk /proc/mounts; iptables-save | grep ORDEAL; ls /run/ordeal/undo
     ls -d /run/ordeal/injector /run/ordeal/daemons/*.launcher
     ps -eo state=,comm= | grep -E '^[Tt] |^[^Z] ordeal-injector'";
-
-fn ordeal(lab: &Lab, folder: &Path, arguments: &[&str]) -> Child {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_ordeal"));
-    command
-        .args(arguments)
-        .args(["--on", &lab.selector()])
-        .current_dir(folder);
-    command
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("ordeal runs")
-}
 
 /// Waits until a run has recorded this many lines after its first fault, or has ended.
 fn wait_for_history(run: &mut Child, store: &Path, lines: usize) {
@@ -71,7 +58,13 @@ fn nothing_is_left_after_a_kill_at_a_random_moment() {
         let folder = tempfile::tempdir().unwrap();
         let folder = folder.path();
         std::fs::write(folder.join("test.yaml"), PLAYBOOK).unwrap();
-        let mut run = ordeal(&lab, folder, &["run", "test.yaml", "--store", "store"]);
+        let mut run = lab
+            .command(&["run", "test.yaml", "--store", "store"])
+            .current_dir(folder)
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
         let line = rand::random_range(2..60);
         wait_for_history(&mut run, &folder.join("store"), line);
         let was_killed = if victim == "harness" {
@@ -83,9 +76,7 @@ fn nothing_is_left_after_a_kill_at_a_random_moment() {
                 "serve" => "/run/ordeal/injector/pid",
                 _ => "/run/ordeal/helpers/*-1",
             };
-            lab.exec("n1", &["sh", "-c", script, pidfile])
-                .status
-                .success()
+            lab.exec_ok("n1", &["sh", "-c", script, pidfile])
         };
         let output = run.wait_with_output().unwrap();
         println!(
@@ -99,10 +90,7 @@ fn nothing_is_left_after_a_kill_at_a_random_moment() {
         if was_killed && victim != "harness" {
             assert_eq!(output.status.code(), Some(3), "{output:?}");
         }
-        let healed = ordeal(&lab, folder, &["heal", "--force", "--store", "store"])
-            .wait_with_output()
-            .unwrap();
-        assert!(healed.status.success(), "{healed:?}");
+        lab.run(folder, "heal --force --store store", 0);
         for node in ["n1", "n2"] {
             let left = lab.exec(node, &["sh", "-c", LEFTOVERS]).stdout;
             assert_eq!(String::from_utf8_lossy(&left), "", "on {node}");
@@ -130,13 +118,7 @@ faults:
 ";
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("test.yaml"), playbook).unwrap();
-    let run = ordeal(
-        &lab,
-        folder.path(),
-        &["run", "test.yaml", "--store", "store"],
-    );
-    let output = run.wait_with_output().unwrap();
-    assert_eq!(output.status.code(), Some(2), "{output:?}");
+    lab.run(folder.path(), "run test.yaml --store store", 2);
     let results = std::fs::read_to_string(folder.path().join("store/latest/results.json")).unwrap();
     for expected in [
         "condition never met: the log line",

@@ -18,9 +18,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::{Mutex, MutexGuard};
 
-use lab::Lab;
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use lab::{Lab, assert_contains};
+use nix::sys::signal::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -74,8 +73,7 @@ impl Scene {
     }
 
     fn partitioned_with(&self, stderr: Stdio) -> Child {
-        let playbook = self.store.path().join("long.yaml");
-        std::fs::write(&playbook, LONG).expect("written");
+        let playbook = self.write("long.yaml", LONG);
         let mut run = self.command(&["run", playbook.to_str().expect("text")]);
         let run = run.stdout(Stdio::null()).stderr(stderr);
         let mut run = run.spawn().expect("ordeal runs");
@@ -98,9 +96,20 @@ impl Scene {
         })
     }
 
+    /// Writes a file into the store, and returns its path.
+    fn write(&self, name: &str, text: &str) -> PathBuf {
+        let file = self.store.path().join(name);
+        std::fs::write(&file, text).expect("written");
+        file
+    }
+
+    /// Reads a file of the latest run.
+    fn read(&self, name: &str) -> String {
+        std::fs::read_to_string(self.store.path().join("latest").join(name)).expect(name)
+    }
+
     fn results(&self) -> Value {
-        let file = self.store.path().join("latest/results.json");
-        serde_json::from_slice(&std::fs::read(file).expect("results")).expect("JSON")
+        serde_json::from_str(&self.read("results.json")).expect("JSON")
     }
 }
 
@@ -129,8 +138,7 @@ fn a_correct_cluster_is_valid() {
     };
     // A slow test machine needs longer to recover.
     let text = std::fs::read_to_string(playbook("quickstart.yaml")).expect("it is shipped");
-    let file = scene.store.path().join("short.yaml");
-    std::fs::write(&file, text.replace("recovery: 5s", "recovery: 30s")).expect("written");
+    let file = scene.write("short.yaml", &text.replace("recovery: 5s", "recovery: 30s"));
     let short = ["--set", "during=12s", "--set", "after=3s"];
     let output = scene.run(&file, &short);
     let results = scene.results();
@@ -161,8 +169,7 @@ fn a_run_with_a_kill_and_a_partition_works_on_a_hundred_nodes() {
     let Some(scene) = Scene::new("hundred", 100) else {
         return;
     };
-    let file = scene.store.path().join("hundred.yaml");
-    std::fs::write(&file, HUNDRED).expect("written");
+    let file = scene.write("hundred.yaml", HUNDRED);
     assert_eq!(scene.run(&file, &[]).status.code(), Some(0));
 }
 
@@ -173,7 +180,6 @@ fn nodes_of_an_earlier_cluster_do_not_join_the_one_under_test() {
     };
     let mut deploy = scene.command(&["cluster", "deploy"]);
     assert!(deploy.status().expect("ordeal runs").success());
-    let playbook = scene.store.path().join("part.yaml");
     let text = "\
 name: part
 system: {use: raft-node}
@@ -182,7 +188,7 @@ time: {before: 1s, during: 3s, after: 1s}
 workloads: [{kind: register, clients: 1n}]
 faults: [{partition: leader, at: 0s, for: 2s}]
 ";
-    std::fs::write(&playbook, text).expect("written");
+    let playbook = scene.write("part.yaml", text);
     assert_eq!(scene.run(&playbook, &[]).status.code(), Some(0));
     let left = scene.lab.exec("n5", &["pgrep", "ordeal-node"]);
     assert!(!left.status.success(), "it was stopped");
@@ -195,16 +201,14 @@ fn a_stale_read_ends_the_run_early() {
     };
     // Would take ten minutes without a violation.
     let text = std::fs::read_to_string(playbook("canary/stale-reads.yaml")).expect("it is shipped");
-    let file = scene.store.path().join("long.yaml");
-    std::fs::write(&file, text.replace("during: 20s", "during: 10m")).expect("written");
+    let file = scene.write("long.yaml", &text.replace("during: 20s", "during: 10m"));
     let output = scene.run(&file, &["--stop-on-violation"]);
     assert_eq!(output.status.code(), Some(1));
     let results = scene.results();
     assert_eq!(results["harness"]["ok"], true, "{}", results["harness"]);
     let report = &results["properties"][0]["report"];
     assert!(!report["counterexample"].as_array().expect("ops").is_empty());
-    let run = scene.store.path().join("latest/run.json");
-    let run: Value = serde_json::from_slice(&std::fs::read(run).expect("run.json")).expect("JSON");
+    let run: Value = serde_json::from_str(&scene.read("run.json")).expect("JSON");
     assert!(run["ended_early"].is_string(), "{run}");
     let phases = run["phases"].as_array().expect("phases");
     let worked = phases
@@ -224,7 +228,7 @@ fn an_interrupted_run_is_healed_and_checked_but_not_valid() {
     };
     for signal in [Signal::SIGHUP, Signal::SIGINT, Signal::SIGTERM] {
         let mut run = scene.partitioned();
-        kill(Pid::from_raw(run.id().cast_signed()), signal).expect("it runs");
+        lab::signal(&run, signal);
         assert_eq!(run.wait().expect("it ends").code(), Some(2), "{signal}");
         assert!(!scene.is_cut());
         let results = scene.results();
@@ -232,8 +236,7 @@ fn an_interrupted_run_is_healed_and_checked_but_not_valid() {
         assert_eq!(results["properties"][0]["verdict"], "valid");
         let interrupted = results["interrupted"].as_str().expect("text");
         assert!(interrupted.starts_with(signal.as_str()), "{interrupted}");
-        let page = std::fs::read_to_string(scene.store.path().join("latest/report.html"));
-        assert!(page.expect("a report").contains("Interrupted"));
+        assert!(scene.read("report.html").contains("Interrupted"));
     }
 }
 
@@ -248,7 +251,7 @@ fn a_run_survives_a_closed_stderr() {
     let reading = std::thread::spawn(move || BufReader::new(reader).read_line(&mut line));
     let mut run = scene.partitioned_with(writer.into());
     reading.join().expect("no panic").expect("a line");
-    kill(Pid::from_raw(run.id().cast_signed()), Signal::SIGINT).expect("it runs");
+    lab::signal(&run, Signal::SIGINT);
     assert_eq!(run.wait().expect("it ends").code(), Some(2));
     assert!(!scene.is_cut());
 }
@@ -292,27 +295,21 @@ fn only_operators_may_use_the_cluster_of_a_run() {
     ] {
         let said = String::from_utf8_lossy(&refused.stderr);
         assert_eq!(refused.status.code(), Some(code), "{said}");
-        assert!(said.contains("in use by `ordeal run"), "{said}");
+        assert_contains(&said, &["in use by `ordeal run"]);
     }
     assert!(scene.is_cut());
     // With another node cut off, the pause costs the quorum and must be confirmed.
-    let answer = scene.store.path().join("answer");
-    std::fs::write(&answer, format!("{}\n", scene.lab.name)).expect("written");
+    let answer = scene.write("answer", &format!("{}\n", scene.lab.name));
     for verb in [&["pause", "--force"][..], &["resume"]] {
         let mut command = scene.command(&["cluster"]);
         command.stdin(std::fs::File::open(&answer).expect("it exists"));
-        let done = command.args(verb).arg("n1").output();
-        let done = done.expect("ordeal runs");
-        assert!(done.status.success(), "{done:?}");
+        lab::exits_with(0, command.args(verb).arg("n1"));
     }
     // The lock of a killed harness is free at once.
-    run.kill().expect("it runs");
-    run.wait().expect("it ends");
-    let healed = scene.command(&["heal"]).output().expect("ordeal runs");
-    assert!(healed.status.success(), "{healed:?}");
+    lab::kill(&mut run);
+    lab::exits_with(0, &mut scene.command(&["heal"]));
     assert!(!scene.is_cut());
-    let history = std::fs::read_to_string(scene.store.path().join("latest/history.jsonl"));
-    assert!(history.expect("a history").contains("\"type\":\"invoke\""));
+    assert!(scene.read("history.jsonl").contains("\"type\":\"invoke\""));
 }
 
 #[test]
@@ -325,9 +322,6 @@ fn an_invalid_playbook_does_not_start_a_lab() {
     let output = lab::ordeal(&["run", file.to_str().expect("text"), "--on", &on]);
     assert_eq!(output.status.code(), Some(64));
     let said = String::from_utf8_lossy(&output.stderr);
-    assert!(
-        said.contains("p.yaml:7:5") && said.contains("did you mean `partition`?"),
-        "{said}"
-    );
+    assert_contains(&said, &["p.yaml:7:5", "did you mean `partition`?"]);
     assert!(!lab::succeed(&["lab", "status"]).contains(&lab));
 }

@@ -6,6 +6,7 @@ mod lab;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use lab::assert_contains;
 use ordeal::playbook::matrix;
 use ordeal::runner::Plan;
 
@@ -31,23 +32,13 @@ fn all(folder: &Path, found: &mut Vec<PathBuf>) {
 }
 
 #[test]
-fn every_playbook_of_this_repository_is_valid() {
+fn every_playbook_is_valid_and_makes_the_same_plan_when_written_back() {
     let mut found = Vec::new();
     all(&playbooks(), &mut found);
     assert!(found.len() > 1);
     for file in found {
-        if let Err(mistake) = Plan::read(&file, &BTreeMap::new(), Some(1)) {
-            panic!("{mistake}");
-        }
-    }
-}
-
-#[test]
-fn a_playbook_that_is_written_back_makes_the_same_plan() {
-    let mut found = Vec::new();
-    all(&playbooks(), &mut found);
-    for file in found {
-        let plan = Plan::read(&file, &BTreeMap::new(), Some(7)).unwrap();
+        let plan = Plan::read(&file, &BTreeMap::new(), Some(7));
+        let plan = plan.unwrap_or_else(|mistake| panic!("{mistake}"));
         let again = plan.loaded.written_again();
         let again = again.unwrap_or_else(|mistake| panic!("{}\n{mistake}", file.display()));
         let again = Plan::of(again, 7).unwrap();
@@ -143,7 +134,7 @@ fn an_unknown_target_is_an_error() {
         "kill: one, at: 1s, after: {caught-up: n9}",
     ] {
         let said = mistake(&format!("{HEAD}faults: [{{{wrong}}}]\n"));
-        assert!(said.contains("unknown node `n9`"), "{said}");
+        assert_contains(&said, &["unknown node `n9`"]);
     }
 }
 
@@ -232,6 +223,6 @@ fn a_template_that_grows_without_bound_is_stopped() {
         assert_ne!(text, etcd);
         std::fs::write(&file, text).unwrap();
         let error = lab::exits_with(64, lab::command(&["playbook", "lint"]).arg(&file));
-        assert!(error.contains("more than 1024 MiB of memory"), "{error}");
+        assert_contains(&error, &["more than 1024 MiB of memory"]);
     }
 }

@@ -7,19 +7,7 @@ mod lab;
 use std::path::Path;
 use std::process::Command;
 
-use lab::Lab;
-
-fn ordeal(store: &Path, arguments: &[&str]) -> (Option<i32>, String) {
-    let output = Command::new(env!("CARGO_BIN_EXE_ordeal"))
-        .args(arguments)
-        .arg("--store")
-        .arg(store)
-        // Shipped playbooks need no files of the repository.
-        .current_dir(store)
-        .output();
-    let output = output.expect("ordeal runs");
-    (output.status.code(), lab::text_of(&output))
-}
+use lab::{Lab, assert_contains};
 
 /// True if `PostgreSQL` and its client library are installed. Prints what is missing otherwise.
 fn is_installed() -> bool {
@@ -42,27 +30,15 @@ fn repeatable_read_is_snapshot_isolation_and_no_more() {
     let Some(lab) = Lab::up("postgresql", 1) else {
         return;
     };
-    let store = tempfile::tempdir().expect("a folder");
-    let on = lab.selector();
-    let run = ["run", "postgresql/snapshot-isolation", "--on", &on];
-    let (code, said) = ordeal(store.path(), &[&run[..], &["--set", "during=10s"]].concat());
-    assert_eq!(code, Some(0), "{said}");
+    // Shipped playbooks need no files from the repository.
+    let folder = tempfile::tempdir().expect("a folder");
+    let ordeal = |line, code| lab.run(folder.path(), line, code);
+    ordeal("run postgresql/snapshot-isolation --set during=10s", 0);
+    let said = ordeal("check latest", 0);
+    assert_contains(&said, &["list-append (snapshot-isolation)"]);
 
-    let (code, said) = ordeal(store.path(), &["check", "latest"]);
-    assert_eq!(code, Some(0), "{said}");
-    assert!(said.contains("list-append (snapshot-isolation)"), "{said}");
-
-    let (code, said) = ordeal(
-        store.path(),
-        &["recheck", "latest", "--level", "serializable"],
-    );
-    assert_eq!(code, Some(1), "{said}");
-    assert!(
-        said.contains("not serializable") && said.contains("G2-item"),
-        "{said}"
-    );
-    assert!(
-        said.contains("snapshot-isolation"),
-        "what still holds: {said}"
-    );
+    let said = ordeal("recheck latest --level serializable", 1);
+    assert_contains(&said, &["not serializable", "G2-item"]);
+    // It also names the level that still holds.
+    assert_contains(&said, &["snapshot-isolation"]);
 }

@@ -3,16 +3,8 @@
 mod lab;
 
 use std::fs;
-use std::path::Path;
 
-use lab::Lab;
-
-/// Runs `ordeal` in a folder, asserts its exit code, and returns all its output.
-fn ordeal(lab: &Lab, folder: &Path, line: &str, code: i32) -> String {
-    let mut command = lab::command(&line.split(' ').collect::<Vec<_>>());
-    command.args(["--on", &lab.selector()]).current_dir(folder);
-    lab::exits_with(code, &mut command)
-}
+use lab::{Lab, assert_contains};
 
 #[test]
 fn the_gallery_shows_that_redis_loses_writes_unless_it_syncs_them() {
@@ -20,8 +12,7 @@ fn the_gallery_shows_that_redis_loses_writes_unless_it_syncs_them() {
         return;
     };
     let folder = tempfile::tempdir().expect("a folder");
-    ordeal(
-        &lab,
+    lab.run(
         folder.path(),
         "gallery appendfsync --seed 1 --output table.md",
         0,
@@ -56,13 +47,10 @@ fn an_upgrade_that_ends_a_node_is_not_valid_and_spares_the_others() {
           - {upgrade: {on: n3, with: {flags: [--timeouts, auto]}}, at: 0s}
           - {upgrade: {with: {flags: [--no-such-flag]}}, at: 3s}";
     fs::write(folder.path().join("upgrade.yaml"), playbook).expect("written");
-    ordeal(&lab, folder.path(), "run upgrade.yaml", 2);
+    lab.run(folder.path(), "run upgrade.yaml", 2);
     let results = fs::read_to_string(folder.path().join("store/latest/results.json"));
     let results = results.expect("results");
-    assert!(
-        results.contains("n1 ended before it was ready; n2 was left out"),
-        "{results}"
-    );
+    assert_contains(&results, &["n1 ended before it was ready; n2 was left out"]);
     let command = lab.exec("n3", &["cat", "/run/ordeal/daemons/raft-node.pid.start"]);
     assert!(
         command.stdout.ends_with(b"--timeouts\0auto\0"),
@@ -74,8 +62,8 @@ fn an_upgrade_that_ends_a_node_is_not_valid_and_spares_the_others() {
         playbook.replace("flags", "flag"),
     )
     .expect("written");
-    let error = ordeal(&lab, folder.path(), "run typo.yaml", 64);
-    assert!(error.contains("did you mean `flags`?"), "{error}");
+    let error = lab.run(folder.path(), "run typo.yaml", 64);
+    assert_contains(&error, &["did you mean `flags`?"]);
 }
 
 #[test]
@@ -84,14 +72,9 @@ fn a_port_in_use_is_a_failure_of_the_harness_and_leaves_no_daemon() {
         return;
     };
     let folder = tempfile::tempdir().expect("a folder");
-    let error = ordeal(
-        &lab,
-        folder.path(),
-        "run quickstart --set system.peer_port=22",
-        3,
-    );
-    assert!(error.contains("in use"), "{error}");
-    assert!(!lab.exec("n1", &["pgrep", "ordeal-node"]).status.success());
+    let error = lab.run(folder.path(), "run quickstart --set system.peer_port=22", 3);
+    assert_contains(&error, &["in use"]);
+    assert!(!lab.exec_ok("n1", &["pgrep", "ordeal-node"]));
 }
 
 #[test]
@@ -104,16 +87,13 @@ fn a_system_that_understands_no_request_is_a_failure_of_the_harness() {
                      time: {before: 1s, during: 1s, after: 1s},
                      workloads: [{kind: register, rate: 20/s, mix: {read: 1}}]}";
     fs::write(folder.path().join("old.yaml"), playbook).expect("written");
-    let error = ordeal(&lab, folder.path(), "run old.yaml", 3);
-    assert!(error.contains("no operation succeeded"), "{error}");
+    let error = lab.run(folder.path(), "run old.yaml", 3);
+    assert_contains(&error, &["no operation succeeded"]);
 }
 
 #[test]
 fn the_safe_rows_of_the_gallery_are_those_that_must_be_valid() {
-    let output = lab::command(&["gallery", "--safe", "--list"])
-        .output()
-        .expect("ordeal runs");
-    let text = lab::text_of(&output);
+    let text = lab::succeed(&["gallery", "--safe", "--list"]);
     assert!(text.contains("etcd") && !text.contains("invalid"), "{text}");
 }
 
@@ -140,7 +120,7 @@ fn a_user_defined_fault_may_run_in_the_background_and_is_healed_if_it_never_bega
     for (install, code) in [("sleep 600 & touch /run/backup", 0), ("false", 3)] {
         let text = playbook.replace("INSTALL", install);
         fs::write(folder.path().join("own.yaml"), text).expect("written");
-        ordeal(&lab, folder.path(), "run own.yaml", code);
+        lab.run(folder.path(), "run own.yaml", code);
         let left = lab.exec("n1", &["ls", "/run/ordeal/commands"]);
         assert!(left.stdout.is_empty(), "{left:?}");
     }

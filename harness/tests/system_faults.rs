@@ -9,7 +9,7 @@ use std::path::Path;
 use ordeal::runner::Plan;
 use serde_json::json;
 
-use lab::Lab;
+use lab::{Lab, assert_contains};
 
 const NODE: &str = include_str!("../../playbooks/systems/raft-node.yaml");
 
@@ -64,14 +64,14 @@ fn the_playbook_overrides_the_system_file() {
 #[test]
 fn an_unknown_name_is_refused_with_the_known_ones() {
     let mistake = planned(FAULTS, "restore").expect_err("a mistake");
-    assert!(mistake.contains("expected one of slow-backup"), "{mistake}");
+    assert_contains(&mistake, &["expected one of slow-backup"]);
 }
 
 #[test]
 fn a_wrong_template_is_a_mistake_in_the_system_file() {
     let faults = FAULTS.replace("node.name", "node.nmae");
     let mistake = planned(&faults, "slow-backup").expect_err("a mistake");
-    assert!(mistake.contains("system.yaml"), "{mistake}");
+    assert_contains(&mistake, &["system.yaml"]);
 }
 
 #[test]
@@ -90,14 +90,12 @@ fn the_fault_works_in_a_run_in_its_replay_and_by_hand() {
         ),
         ("fault command restore --system ./system.yaml", 64),
     ] {
-        let mut command = lab::command(&line.split(' ').collect::<Vec<_>>());
-        command.args(["--on", &lab.selector()]);
-        lab::exits_with(code, command.current_dir(folder.path()));
+        lab.run(folder.path(), line, code);
     }
     for node in ["n1", "n2"] {
         let log = lab.exec(node, &["cat", "/run/backups"]);
         let expected = format!("{node}:7555\n{node}:7555\n{node}:7100\n");
         assert_eq!(String::from_utf8_lossy(&log.stdout), expected);
-        assert!(!lab.exec(node, &["ls", "/run/backup"]).status.success());
+        assert!(!lab.exec_ok(node, &["ls", "/run/backup"]));
     }
 }

@@ -67,6 +67,21 @@ fn assert_none(rule: &str, offenders: impl IntoIterator<Item = String>) {
     );
 }
 
+/// Fails with all lines that break a rule.
+fn assert_no_line(
+    rule: &str,
+    files: impl IntoIterator<Item = Source>,
+    breaks: impl Fn(&str) -> bool,
+) {
+    let mut offenders = Vec::new();
+    for Source { path, text } in files {
+        for (at, line) in text.lines().enumerate().filter(|it| breaks(it.1)) {
+            offenders.push(format!("{path}:{}: {}", at + 1, line.trim()));
+        }
+    }
+    assert_none(rule, offenders);
+}
+
 #[test]
 fn source_files_have_at_most_600_lines() {
     assert_none(
@@ -115,22 +130,12 @@ fn no_path_or_registry_of_one_machine_is_committed() {
         ["npmjs", ".org"].concat(),
         ["deb.debian", ".org"].concat(),
     ];
-    let offenders = sources()
-        .into_iter()
-        .filter(|source| source.path != "Cargo.lock");
-    let offenders = offenders.flat_map(|source| {
-        let found: Vec<String> = source
-            .text
-            .lines()
-            .enumerate()
-            .filter(|(_, line)| foreign.iter().any(|word| line.contains(word)))
-            // Vagrant's guests have this user by convention.
-            .filter(|(_, line)| !line.contains(&["/home", "/vagrant/"].concat()))
-            .map(|(number, line)| format!("{}:{}: {}", source.path, number + 1, line.trim()))
-            .collect();
-        found
-    });
-    assert_none("these lines only work on one machine", offenders);
+    let files = sources().into_iter().filter(|it| it.path != "Cargo.lock");
+    // Vagrant's guests have this user by convention.
+    let vagrant = ["/home", "/vagrant/"].concat();
+    let is_foreign =
+        |line: &str| foreign.iter().any(|word| line.contains(word)) && !line.contains(&vagrant);
+    assert_no_line("these lines only work on one machine", files, is_foreign);
 }
 
 #[test]
@@ -140,17 +145,8 @@ fn no_unfinished_code_is_committed() {
         ["FIX", "ME"].concat(),
         ["unimplemented", "!("].concat(),
     ];
-    assert_none(
-        "finish it or remove it",
-        rust().into_iter().flat_map(|source| {
-            let unfinished = |line: &&str| marks.iter().any(|mark| line.contains(mark.as_str()));
-            let lines: Vec<&str> = source.text.lines().filter(unfinished).collect();
-            lines
-                .into_iter()
-                .map(|l| format!("{}: {}", source.path, l.trim()))
-                .collect::<Vec<_>>()
-        }),
-    );
+    let is_marked = |line: &str| marks.iter().any(|mark| line.contains(mark));
+    assert_no_line("finish it or remove it", rust(), is_marked);
 }
 
 /// The workspace's own crates that a crate depends on, by kind of dependency.
@@ -248,22 +244,11 @@ fn pure_layers_have_no_side_effects() {
     for (folder, forbidden) in table {
         let files = rust().into_iter();
         let files = files.filter(|source| source.path.starts_with(folder));
-        assert_none(
-            &format!("{folder} may not use {}", forbidden.join(", ")),
-            files.flat_map(|source| offences(&source, forbidden)),
-        );
+        let rule = format!("{folder} may not use {}", forbidden.join(", "));
+        assert_no_line(&rule, files, |line| {
+            !line.trim_start().starts_with("//") && forbidden.iter().any(|word| line.contains(word))
+        });
     }
-}
-
-/// Lines of code, without comments, that contain one of the words.
-fn offences(source: &Source, words: &[&str]) -> Vec<String> {
-    let code = source
-        .text
-        .lines()
-        .filter(|line| !line.trim_start().starts_with("//"));
-    code.filter(|line| words.iter().any(|word| line.contains(word)))
-        .map(|line| format!("{}: {}", source.path, line.trim()))
-        .collect()
 }
 
 /// The folders of all crates.

@@ -10,9 +10,12 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::io::Write;
 use std::os::unix::fs::MetadataExt;
-use std::process::{Command, Output};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Output};
 use std::time::{Duration, Instant};
 
+use nix::sys::signal::Signal;
+use nix::unistd::Pid;
 use ordeal_control::Control;
 use ordeal_control::cluster::{self, Cluster};
 
@@ -28,11 +31,38 @@ pub(crate) fn ordeal(arguments: &[&str]) -> Output {
 }
 
 /// Runs a command, asserts its exit code, and returns its stdout and stderr.
+#[track_caller]
 pub(crate) fn exits_with(code: i32, command: &mut Command) -> String {
     let output = command.output().expect("the command runs");
     let text = text_of(&output);
     assert_eq!(output.status.code(), Some(code), "{command:?}: {text}");
     text
+}
+
+#[track_caller]
+pub(crate) fn assert_contains(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "{part:?} is missing from:\n{text}");
+    }
+}
+
+/// The path of another program of this build.
+pub(crate) fn built(program: &str) -> PathBuf {
+    Path::new(env!("CARGO_BIN_EXE_ordeal")).with_file_name(program)
+}
+
+pub(crate) fn read_json(file: &Path) -> serde_json::Value {
+    serde_json::from_slice(&fs::read(file).expect("the file exists")).expect("JSON")
+}
+
+/// Kills a process and waits for it to exit.
+pub(crate) fn kill(child: &mut Child) {
+    child.kill().expect("it runs");
+    child.wait().expect("it ends");
+}
+
+pub(crate) fn signal(child: &Child, signal: Signal) {
+    nix::sys::signal::kill(Pid::from_raw(child.id().cast_signed()), signal).expect("it runs");
 }
 
 pub(crate) fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
@@ -121,6 +151,30 @@ impl Lab {
     pub(crate) fn exec(&self, node: &str, command: &[&str]) -> Output {
         let lab = ["lab", "exec", "--name", &self.name, node, "--"];
         ordeal(&[&lab, command].concat())
+    }
+
+    /// Runs a command on a node, and returns true if it succeeds.
+    pub(crate) fn exec_ok(&self, node: &str, command: &[&str]) -> bool {
+        self.exec(node, command).status.success()
+    }
+
+    /// Runs a command on a node, and returns its stdout.
+    pub(crate) fn stdout(&self, node: &str, command: &[&str]) -> String {
+        String::from_utf8(self.exec(node, command).stdout).expect("text")
+    }
+
+    /// A command for `ordeal` with this lab as its cluster.
+    pub(crate) fn command(&self, arguments: &[&str]) -> Command {
+        let mut command = command(arguments);
+        command.args(["--on", &self.selector()]);
+        command
+    }
+
+    /// Runs `ordeal` on this lab in a folder, asserts its exit code, and returns all its output.
+    #[track_caller]
+    pub(crate) fn run(&self, folder: &Path, line: &str, code: i32) -> String {
+        let arguments: Vec<&str> = line.split(' ').collect();
+        exits_with(code, self.command(&arguments).current_dir(folder))
     }
 
     pub(crate) fn selector(&self) -> String {

@@ -13,6 +13,17 @@ use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use tempfile::TempDir;
 
+use super::Lab;
+
+/// Runs a test with a scene in a lab, unless the test was skipped and there is no lab.
+pub(crate) fn with_scene(lab: Option<Lab>, test: impl AsyncFnOnce(&Lab, Scene)) {
+    let Some(lab) = lab else { return };
+    lab.with_control(async |cluster, control| {
+        let scene = Scene::new(cluster, control).await;
+        test(&lab, scene).await;
+    });
+}
+
 /// A daemon that only sleeps.
 pub(crate) fn idle() -> Daemon {
     Daemon {
@@ -35,7 +46,7 @@ pub(crate) struct Scene {
 }
 
 impl Scene {
-    pub(crate) async fn new(cluster: &Cluster, control: Control) -> Self {
+    async fn new(cluster: &Cluster, control: Control) -> Self {
         let control = Arc::new(control);
         let mut daemons = BTreeMap::new();
         for session in control.sessions() {
@@ -62,6 +73,11 @@ impl Scene {
     pub(crate) async fn attempt(&mut self, fault: &str) -> Result<Installed, NemesisError> {
         let fault: Fault = serde_json::from_str(fault).expect("a fault");
         self.nemesis.install(&fault, &mut self.rng).await
+    }
+
+    /// The error of a fault that must fail to install.
+    pub(crate) async fn error(&mut self, fault: &str) -> String {
+        self.attempt(fault).await.expect_err(fault).to_string()
     }
 
     pub(crate) async fn state(&self, node: &str) -> State {

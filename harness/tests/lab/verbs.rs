@@ -1,15 +1,14 @@
 //! Runs the operator's commands on a lab with a cluster.
 
 use std::io::Write;
-use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::{Output, Stdio};
 
 use super::{Lab, stdout_of};
 
 /// A lab with a cluster on its first three hosts. None if there is no root or no node to deploy; the
 /// reason is printed.
 pub(crate) fn three(test: &str, nodes: u16) -> Option<Lab> {
-    let node = Path::new(env!("CARGO_BIN_EXE_ordeal")).with_file_name("ordeal-node");
+    let node = super::built("ordeal-node");
     if !node.is_file() {
         super::skip(test, "ordeal-node is not built; run `cargo build`");
         return None;
@@ -19,10 +18,10 @@ pub(crate) fn three(test: &str, nodes: u16) -> Option<Lab> {
     Some(lab)
 }
 
+/// Runs a command, and types an answer in case it asks for confirmation.
 pub(crate) fn typed(lab: &Lab, arguments: &[&str], answer: &str) -> Output {
-    let mut child = Command::new(env!("CARGO_BIN_EXE_ordeal"))
-        .args(arguments)
-        .args(["--on", &lab.selector()])
+    let mut child = lab
+        .command(arguments)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -44,6 +43,12 @@ pub(crate) fn forced(lab: &Lab, arguments: &[&str]) -> String {
 /// The output of a command that succeeds.
 pub(crate) fn done(lab: &Lab, arguments: &[&str]) -> String {
     stdout_of(arguments, typed(lab, arguments, ""))
+}
+
+/// Asserts the exit code of a command, and returns all its output.
+#[track_caller]
+pub(crate) fn exits(lab: &Lab, arguments: &[&str], code: i32) -> String {
+    super::exits_with(code, &mut lab.command(arguments))
 }
 
 /// The error of a command that is refused, or whose answer is no.

@@ -4,9 +4,9 @@ use std::fmt::Write as _;
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 
-use serde_json::{Value, json};
+use serde_json::json;
 use tempfile::TempDir;
 
 use crate::browser::Browser;
@@ -22,8 +22,7 @@ struct Server {
 impl Server {
     fn start() -> Self {
         let store = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a folder");
-        let mut process = Command::new(env!("CARGO_BIN_EXE_ordeal"))
-            .args(["serve", "--listen", "127.0.0.1:0", "--store"])
+        let mut process = crate::lab::command(&["serve", "--listen", "127.0.0.1:0", "--store"])
             .arg(store.path())
             .stderr(Stdio::piped())
             .spawn()
@@ -49,8 +48,7 @@ impl Server {
     /// Adds a run of the campaign `bugs` that is expected to find a bug.
     fn add_to_campaign(&self, plan: &Plan, bug: &str) {
         let file = self.add(plan).join("run.json");
-        let mut run: Value =
-            serde_json::from_slice(&fs::read(&file).expect("a run")).expect("JSON");
+        let mut run = crate::lab::read_json(&file);
         run["mark"] = json!({"campaign": "bugs", "number": 1, "of": 2, "labels": {"bug": bug},
             "expected": "invalid"});
         fs::write(file, run.to_string()).expect("the folder is ours");

@@ -7,7 +7,6 @@ use serde_json::Value;
 use super::Scene;
 
 fn playbook(scene: &Scene) -> PathBuf {
-    let file = scene.store.path().join("remote.yaml");
     let text = "\
 name: remote
 parameters: {reads: index, during: 2s}
@@ -19,8 +18,7 @@ workloads: [{kind: register, clients: 12, readers: 6, keys: 3, rate: 600/s}]
 faults: [{partition: one, at: 0s, for: '${during}'}]
 expect: {clock_uncertainty: 1s}
 ";
-    std::fs::write(&file, text).expect("written");
-    file
+    scene.write("remote.yaml", text)
 }
 
 #[test]
@@ -30,8 +28,7 @@ fn clients_on_several_hosts_pass_a_sound_cluster_and_catch_a_broken_one() {
     };
     let file = playbook(&scene);
     assert_eq!(scene.run(&file, &[]).status.code(), Some(0));
-    let history = std::fs::read_to_string(scene.store.path().join("latest/history.jsonl"));
-    let history = history.expect("a history");
+    let history = scene.read("history.jsonl");
     let ops = history
         .lines()
         .map(|line| serde_json::from_str::<Value>(line).expect("JSON"));

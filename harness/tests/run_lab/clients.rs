@@ -1,6 +1,5 @@
 //! Client programs that are broken: never the system's fault, and never valid.
 
-use std::path::PathBuf;
 use std::process::Output;
 
 use super::Scene;
@@ -23,15 +22,9 @@ workloads: [{kind: WORKLOAD, clients: 1}]
 
 /// Runs a workload with a client program.
 fn run(scene: &Scene, workload: &str, client: &[&str]) -> Output {
-    let folder = scene.store.path();
-    let write = |file: &str, text: String| -> PathBuf {
-        let file = folder.join(file);
-        std::fs::write(&file, text).expect("written");
-        file
-    };
     let client = serde_json::to_string(client).expect("JSON");
-    write("system.yaml", SYSTEM.replace("CLIENT", &client));
-    let playbook = write("clients.yaml", PLAYBOOK.replace("WORKLOAD", workload));
+    scene.write("system.yaml", &SYSTEM.replace("CLIENT", &client));
+    let playbook = scene.write("clients.yaml", &PLAYBOOK.replace("WORKLOAD", workload));
     scene.run(&playbook, &[])
 }
 
@@ -91,8 +84,7 @@ fn a_client_program_that_ends_now_and_then_is_restarted() {
     assert!(restarts.as_u64() > Some(1), "{restarts}");
     let text = String::from_utf8_lossy(&output.stdout);
     assert!(text.contains("Client restarts"), "{text}");
-    let log = scene.store.path().join("latest/logs/client-0.log");
-    let log = std::fs::read_to_string(log).expect("it wrote to stderr");
+    let log = scene.read("logs/client-0.log");
     assert!(log.starts_with("that is enough"), "{log}");
 }
 

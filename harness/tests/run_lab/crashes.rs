@@ -34,12 +34,10 @@ fn a_node_that_crashes_makes_the_run_invalid_unless_that_is_allowed() {
         ("exec sleep 1000", "none", Some(0)),
     ];
     for (script, crashes, expected) in table {
-        let folder = scene.store.path();
         let system = SYSTEM.replace("SCRIPT", &script.replace('\\', "\\\\"));
-        std::fs::write(folder.join("system.yaml"), system).expect("written");
-        let playbook = folder.join("crashing.yaml");
+        scene.write("system.yaml", &system);
         let text = PLAYBOOK.replace("CRASHES", crashes);
-        std::fs::write(&playbook, text).expect("written");
+        let playbook = scene.write("crashing.yaml", &text);
         let output = scene.run(&playbook, &[]);
         let results = scene.results();
         assert_eq!(
@@ -48,8 +46,7 @@ fn a_node_that_crashes_makes_the_run_invalid_unless_that_is_allowed() {
             "{script}: {}",
             results["properties"]
         );
-        let history = std::fs::read_to_string(folder.join("latest/history.jsonl"));
-        let is_recorded = history.expect("recorded").contains("daemon-ended");
+        let is_recorded = scene.read("history.jsonl").contains("daemon-ended");
         assert_eq!(is_recorded, script.starts_with("sleep 2"), "{script}");
     }
 }

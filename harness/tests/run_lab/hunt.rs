@@ -1,7 +1,5 @@
 //! A hunt finds a bug that no client can see, and remembers it.
 
-use std::path::Path;
-
 use serde_json::Value;
 
 use super::Scene;
@@ -17,17 +15,13 @@ faults: [{kill: all, at: 0s, for: 100ms}]
 
 #[test]
 fn a_hunt_finds_a_broken_invariant_and_resumes() {
-    if !Path::new(env!("CARGO_BIN_EXE_ordeal"))
-        .with_file_name("ordeal-node-bugs")
-        .is_file()
-    {
+    if !crate::lab::built("ordeal-node-bugs").is_file() {
         return crate::lab::skip("hunt", "ordeal-node-bugs is not built");
     }
     let Some(scene) = Scene::new("hunt", 2) else {
         return;
     };
-    let playbook = scene.store.path().join("forgetful.yaml");
-    std::fs::write(&playbook, FORGETFUL).expect("written");
+    let playbook = scene.write("forgetful.yaml", FORGETFUL);
     let hunt = |time: &str| -> Value {
         let mut command = scene.command(&["hunt", "--json", "--confirm", "1", "--for", time]);
         let output = command.arg(&playbook).output().expect("ordeal runs");

@@ -42,13 +42,11 @@ expect: {recovery: 4s}
 
 /// Runs the playbook, and returns the number of operations, and of those that succeeded.
 fn run(scene: &Scene, follow: bool) -> [f64; 2] {
-    let folder = scene.store.path();
     let server = Path::new(env!("CARGO_MANIFEST_DIR")).join("../playbooks/new/my-server.py");
     let system = SYSTEM.replace("SERVER", &server.display().to_string());
-    std::fs::write(folder.join("system.yaml"), system).expect("written");
-    let playbook = folder.join("refusing.yaml");
+    scene.write("system.yaml", &system);
     let text = PLAYBOOK.replace("FOLLOW", &follow.to_string());
-    std::fs::write(&playbook, text).expect("written");
+    let playbook = scene.write("refusing.yaml", &text);
     let output = scene.run(&playbook, &[]);
     let results = scene.results();
     assert_eq!(output.status.code(), Some(0), "{}", results["coverage"]);
