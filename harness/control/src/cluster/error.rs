@@ -2,6 +2,7 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::process::Output;
 
 use crate::yaml::source::YamlError;
 
@@ -74,6 +75,16 @@ impl ClusterError {
             what,
             source: source.into(),
         }
+    }
+
+    /// Fails unless a program has run and succeeded.
+    pub(crate) fn check(program: &str, output: io::Result<Output>) -> Result<(), Self> {
+        let output = output.map_err(Self::io(format!("cannot run {program}")))?;
+        if output.status.success() {
+            return Ok(());
+        }
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        Err(Self::failed(format!("{program} failed"), stderr.trim()))
     }
 
     pub(crate) fn failed(what: impl Into<String>, detail: impl Into<String>) -> Self {

@@ -66,7 +66,7 @@ pub enum Access {
 }
 
 /// SSH connection options. Those that are `None` use the defaults of `ssh`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ssh {
     pub host: String,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -120,13 +120,7 @@ impl Ssh {
     pub(crate) fn to(host: &str) -> Self {
         Self {
             host: host.to_owned(),
-            user: None,
-            port: None,
-            identity: None,
-            known_hosts: None,
-            jump: None,
-            config: None,
-            options: Vec::new(),
+            ..Self::default()
         }
     }
 }

@@ -28,9 +28,7 @@ pub(super) fn open() -> Result<Cluster, ClusterError> {
         ));
     }
     let known_hosts = known_hosts(&folder, &machines)?;
-    let is_provisioned = machines
-        .first()
-        .is_some_and(|(_, ssh)| accepts_provisioned_user(ssh, &known_hosts));
+    let is_provisioned = accepts_provisioned_user(&machines[0].1, &known_hosts);
     for (_, ssh) in &mut machines {
         ssh.known_hosts = Some(known_hosts.clone());
         if is_provisioned {
@@ -190,23 +188,14 @@ fn known_hosts(folder: &Path, machines: &[(String, Ssh)]) -> Result<PathBuf, Clu
 /// True if a machine has the user created by our provisioning. Otherwise Vagrant's user is used.
 fn accepts_provisioned_user(ssh: &Ssh, known_hosts: &Path) -> bool {
     let mut command = Command::new("ssh");
-    command.args([
-        "-o",
-        "BatchMode=yes",
-        "-o",
-        "IdentitiesOnly=yes",
-        "-o",
-        "ConnectTimeout=30",
-    ]);
     command
+        .args(["-o", "BatchMode=yes"])
+        .args(["-o", "IdentitiesOnly=yes"])
+        .args(["-o", "ConnectTimeout=30"])
         .arg("-o")
-        .arg(format!("UserKnownHostsFile={}", known_hosts.display()));
-    command.args([
-        "-p",
-        &ssh.port.unwrap_or(22).to_string(),
-        "-l",
-        PROVISIONED_USER,
-    ]);
+        .arg(format!("UserKnownHostsFile={}", known_hosts.display()))
+        .args(["-p", &ssh.port.unwrap_or(22).to_string()])
+        .args(["-l", PROVISIONED_USER]);
     if let Some(key) = &ssh.identity {
         command.arg("-i").arg(key);
     }

@@ -47,7 +47,7 @@ struct Inventory {
 impl Inventory {
     fn of(hosts: Vec<Entry>) -> Self {
         Self {
-            hosts: hosts.into_iter().map(Line::Entry).collect(),
+            hosts: hosts.into_iter().map(Line).collect(),
             ..Self::default()
         }
     }
@@ -55,10 +55,7 @@ impl Inventory {
 
 /// A host name, or a host with options.
 #[derive(Clone, Debug)]
-enum Line {
-    Name(String),
-    Entry(Entry),
-}
+struct Line(Entry);
 
 /// Not derived: an untagged enum would lose the position of errors inside an entry.
 impl<'de> Deserialize<'de> for Line {
@@ -72,11 +69,14 @@ impl<'de> Deserialize<'de> for Line {
             }
 
             fn visit_str<E: de::Error>(self, name: &str) -> Result<Line, E> {
-                Ok(Line::Name(name.to_owned()))
+                Ok(Line(Entry {
+                    name: name.to_owned(),
+                    ..Entry::default()
+                }))
             }
 
             fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Line, A::Error> {
-                Entry::deserialize(MapAccessDeserializer::new(map)).map(Line::Entry)
+                Entry::deserialize(MapAccessDeserializer::new(map)).map(Line)
             }
         }
         deserializer.deserialize_any(LineVisitor)
@@ -105,15 +105,13 @@ pub(super) fn open(path: &Path) -> Result<Cluster, ClusterError> {
         path: path.to_owned(),
         what,
     };
-    let is_yaml = ["yaml", "yml"].map(|end| path.extension() == Some(end.as_ref()));
-    let inventory = if is_yaml == [false, false] && text.trim_start().starts_with('{') {
-        ansible::from_listing(&text)
-            .map(Inventory::of)
-            .map_err(invalid)?
-    } else if is_yaml == [false, false] && ansible::is_ini(&text) {
-        ansible::from_ini(&text)
-            .map(Inventory::of)
-            .map_err(invalid)?
+    let is_yaml = path
+        .extension()
+        .is_some_and(|it| it == "yaml" || it == "yml");
+    let inventory = if !is_yaml && text.trim_start().starts_with('{') {
+        Inventory::of(ansible::from_listing(&text).map_err(invalid)?)
+    } else if !is_yaml && ansible::is_ini(&text) {
+        Inventory::of(ansible::from_ini(&text).map_err(invalid)?)
     } else {
         let source = Source {
             file: path.to_owned(),
@@ -178,14 +176,7 @@ fn hosts(inventory: &Inventory, folder: &Path) -> Result<Vec<Host>, String> {
     }
     let in_folder = |path: &Option<PathBuf>| path.as_ref().map(|path| folder.join(in_home(path)));
     let mut hosts = Vec::new();
-    for (line, id) in inventory.hosts.iter().zip(1..) {
-        let host = match line {
-            Line::Name(name) => Entry {
-                name: name.clone(),
-                ..Entry::default()
-            },
-            Line::Entry(entry) => entry.clone(),
-        };
+    for (Line(host), id) in inventory.hosts.iter().cloned().zip(1..) {
         let ssh = host
             .ssh
             .or_else(|| host.address.clone())
@@ -232,16 +223,12 @@ pub(super) fn check_unique(hosts: &[Host]) -> Result<(), String> {
 
 /// Resolves a host name, preferring IPv4.
 pub(super) fn resolve(name: &str) -> Result<IpAddr, String> {
-    if let Ok(address) = name.parse() {
-        return Ok(address);
-    }
     let found = (name, 0).to_socket_addrs();
     let found =
         found.map_err(|error| format!("cannot resolve {name}: {error}; set its `address:`"))?;
-    let mut all: Vec<IpAddr> = found.map(|address| address.ip()).collect();
-    all.sort_by_key(IpAddr::is_ipv6);
-    all.first()
-        .copied()
+    found
+        .map(|address| address.ip())
+        .min_by_key(IpAddr::is_ipv6)
         .ok_or_else(|| format!("cannot resolve {name}: no address found"))
 }
 

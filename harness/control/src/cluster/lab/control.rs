@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
-use nix::sys::wait::{WaitStatus, waitpid};
+use nix::sys::wait::waitpid;
 use nix::unistd::{Pid, setsid};
 
 use super::processes::{self, Step};
@@ -46,7 +46,7 @@ pub(super) fn keep(lab: &Lab, nodes: u16) -> Result<(), ClusterError> {
     let hosts = lab.run().join("hosts");
     fs::write(&hosts, super::hosts(nodes)).map_err(ClusterError::path("write", &hosts))?;
     bind(&hosts, Path::new("/etc/hosts"))?;
-    forbid_ipv6();
+    disable_ipv6();
     ip(&format!(
         "link set lo up\n\
          link add {BRIDGE} address {} type bridge\n\
@@ -128,7 +128,7 @@ pub(super) fn mount_proc() -> Result<(), ClusterError> {
 }
 
 /// Disables IPv6 in this network, because link-local addresses would bypass partitions.
-pub(super) fn forbid_ipv6() {
+pub(super) fn disable_ipv6() {
     for scope in ["all", "default"] {
         // The file is missing if the kernel has no IPv6.
         let _ = fs::write(format!("/proc/sys/net/ipv6/conf/{scope}/disable_ipv6"), "1");
@@ -156,20 +156,5 @@ pub(super) fn ip(commands: &str) -> Result<(), ClusterError> {
         .expect("stdin is piped")
         .write_all(commands.as_bytes())
         .map_err(ClusterError::io("cannot run ip"))?;
-    let output = child
-        .wait_with_output()
-        .map_err(ClusterError::io("cannot run ip"))?;
-    if output.status.success() {
-        return Ok(());
-    }
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    Err(ClusterError::failed("ip failed", stderr.trim()))
-}
-
-/// Waits until any child exits, and returns its process id.
-pub(super) fn reap() -> Option<Pid> {
-    match waitpid(None::<Pid>, None) {
-        Ok(WaitStatus::Exited(pid, _) | WaitStatus::Signaled(pid, ..)) => Some(pid),
-        _ => None,
-    }
+    ClusterError::check("ip", child.wait_with_output())
 }

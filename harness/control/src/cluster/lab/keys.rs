@@ -1,6 +1,5 @@
 //! SSH keys of a lab: a host key for each node, a client key, and the `known_hosts` file.
 
-use std::fmt::Write as _;
 use std::fs;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -17,29 +16,17 @@ pub(super) fn generate(folder: &Path, nodes: u16) -> Result<(), ClusterError> {
         .map(|name| generate_one(folder, name))
         .collect::<Result<Vec<_>, _>>()?;
     for child in children {
-        let output = child
-            .wait_with_output()
-            .map_err(ClusterError::io("cannot wait for ssh-keygen"))?;
-        if !output.status.success() {
-            let stderr = String::from_utf8_lossy(&output.stderr);
-            return Err(ClusterError::failed("ssh-keygen failed", stderr.trim()));
-        }
+        ClusterError::check("ssh-keygen", child.wait_with_output())?;
     }
-    let mut known_hosts = String::new();
+    let mut known_hosts = Vec::new();
     for (id, key) in (1..).zip(&host_keys) {
         let path = folder.join(format!("{key}.pub"));
         let public = fs::read_to_string(&path).map_err(ClusterError::path("read", &path))?;
-        writeln!(
-            known_hosts,
-            "{},{} {}",
-            node_name(id),
-            node_address(id),
-            public.trim()
-        )
-        .expect("writing to a string cannot fail");
+        let (name, address) = (node_name(id), node_address(id));
+        known_hosts.push(format!("{name},{address} {}\n", public.trim()));
     }
     let path = folder.join("known_hosts");
-    fs::write(&path, known_hosts).map_err(ClusterError::path("write", &path))
+    fs::write(&path, known_hosts.concat()).map_err(ClusterError::path("write", &path))
 }
 
 fn generate_one(folder: &Path, name: &str) -> Result<Child, ClusterError> {

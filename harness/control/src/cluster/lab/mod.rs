@@ -43,6 +43,7 @@ use std::time::{Duration, Instant};
 use nix::sched::CloneFlags;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::stat::{Mode, umask};
+use nix::unistd::Pid;
 use serde::{Deserialize, Serialize};
 
 use super::{Access, Cluster, ClusterError, Host, Kind, Ssh};
@@ -177,7 +178,7 @@ impl Lab {
             .map(|id| NodeStatus {
                 name: node_name(id),
                 address: node_address(id),
-                init: processes::node(&inits, &node_name(id)),
+                init: processes::node(&inits, id),
             })
             .collect();
         Some(Status {
@@ -360,7 +361,7 @@ fn tear_down(lab: &Lab) -> Result<bool, ClusterError> {
         found |= !left.is_empty();
         for init in &left {
             // It may already have died with its keeper.
-            let _ = kill(init.process(), Signal::SIGKILL);
+            let _ = kill(Pid::from_raw(init.pid), Signal::SIGKILL);
         }
         thread::sleep(POLL);
     }

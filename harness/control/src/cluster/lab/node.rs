@@ -11,8 +11,9 @@ use nix::errno::Errno;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::statvfs::{FsFlags, statvfs};
+use nix::sys::wait::wait;
 
-use super::control::{bind, forbid_ipv6, ip, make_namespaces, mount_proc, reap};
+use super::control::{bind, disable_ipv6, ip, make_namespaces, mount_proc};
 use super::processes::{self, Step};
 use super::{ClusterError, Lab, mac_address, neighbours, node_address, node_name};
 use crate::programs::PATH;
@@ -48,7 +49,7 @@ pub(super) fn enter(lab: &Lab, id: u16) -> Result<(), ClusterError> {
             | CloneFlags::CLONE_NEWUTS
             | CloneFlags::CLONE_NEWIPC,
     )?;
-    forbid_ipv6();
+    disable_ipv6();
     // Process 1 is the keeper here, so this puts the other end of the link into its network.
     ip(&format!(
         "link set lo up\n\
@@ -88,10 +89,10 @@ pub(super) fn init(lab: &Lab, id: u16) -> Result<(), ClusterError> {
     for folder in ["/run/sshd", "/run/lock", ETC] {
         fs::create_dir_all(folder).map_err(ClusterError::path("create", Path::new(folder)))?;
     }
-    own_file("hosts", &super::hosts(record.nodes), 0o644)?;
-    own_file("hostname", &format!("{}\n", node_name(id)), 0o644)?;
-    own_file("resolv.conf", "# A lab has no name server.\n", 0o644)?;
-    own_file("shadow", &shadow(&passwd), 0o600)?;
+    override_etc("hosts", &super::hosts(record.nodes), 0o644)?;
+    override_etc("hostname", &format!("{}\n", node_name(id)), 0o644)?;
+    override_etc("resolv.conf", "# A lab has no name server.\n", 0o644)?;
+    override_etc("shadow", &shadow(&passwd), 0o600)?;
     write(&in_etc("host_key"), &host_key, 0o600)?;
     write(&in_etc("authorized_keys"), &client_key, 0o600)?;
     write(&in_etc("sshd_config"), &sshd_config(id), 0o600)?;
@@ -102,7 +103,8 @@ pub(super) fn init(lab: &Lab, id: u16) -> Result<(), ClusterError> {
 fn serve() -> Result<(), ClusterError> {
     let mut sshd = start_sshd()?;
     loop {
-        if reap().is_some_and(|pid| pid.as_raw() as u32 == sshd.id()) {
+        let reaped = wait().ok().and_then(|status| status.pid());
+        if reaped.is_some_and(|pid| pid.as_raw() as u32 == sshd.id()) {
             thread::sleep(Duration::from_millis(100));
             sshd = start_sshd()?;
         }
@@ -230,13 +232,8 @@ fn run(program: &str, options: &[&str], paths: &[&Path]) -> Result<(), ClusterEr
         .args(options)
         .args(paths)
         .env("PATH", PATH)
-        .output()
-        .map_err(ClusterError::io(format!("cannot run {program}")))?;
-    if output.status.success() {
-        return Ok(());
-    }
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    Err(ClusterError::failed(program, stderr.trim()))
+        .output();
+    ClusterError::check(program, output)
 }
 
 fn make_read_only(place: &Path) -> Result<(), ClusterError> {
@@ -266,7 +263,7 @@ fn mount_new(
 }
 
 /// Replaces a file in `/etc` with the node's own version.
-fn own_file(name: &str, text: &str, mode: u32) -> Result<(), ClusterError> {
+fn override_etc(name: &str, text: &str, mode: u32) -> Result<(), ClusterError> {
     let place = Path::new("/etc").join(name);
     if !place.exists() {
         // `resolv.conf` may be a link into `/run`, which is empty now.

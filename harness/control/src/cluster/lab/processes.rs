@@ -5,13 +5,12 @@
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
-use std::path::PathBuf;
 use std::process::Command;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, geteuid};
 
-use super::{ClusterError, node_name};
+use super::ClusterError;
 
 /// The hidden command that runs a [`Step`].
 const VERB: &str = "lab-init";
@@ -58,26 +57,13 @@ pub(super) struct Init {
     argument: String,
 }
 
-impl Init {
-    pub(super) fn process(&self) -> Pid {
-        Pid::from_raw(self.pid)
-    }
-
-    /// The inode of its network namespace.
-    fn network(&self) -> Option<u64> {
-        network(&self.pid.to_string())
-    }
-}
-
 /// A command that runs a step with this binary.
 pub(super) fn command(step: Step, lab: &str, argument: &str) -> Result<Command, ClusterError> {
-    let mut command = Command::new(binary()?);
+    let binary = std::env::current_exe()
+        .map_err(ClusterError::io("cannot find the path of this program"))?;
+    let mut command = Command::new(binary);
     command.args([VERB, step.name(), lab, argument]);
     Ok(command)
-}
-
-fn binary() -> Result<PathBuf, ClusterError> {
-    std::env::current_exe().map_err(ClusterError::io("cannot find the path of this program"))
 }
 
 /// All running processes of a lab.
@@ -109,18 +95,16 @@ fn is_own(pid: &str) -> bool {
 }
 
 /// The process id of a node's init.
-pub(super) fn node(inits: &[Init], name: &str) -> Option<i32> {
-    let is_it = |init: &&Init| {
-        init.step == Step::Node && init.argument.parse().map(node_name).as_deref() == Ok(name)
-    };
-    inits.iter().find(is_it).map(|init| init.pid)
+pub(super) fn node(inits: &[Init], id: u16) -> Option<i32> {
+    let is_node = |init: &&Init| init.step == Step::Node && init.argument.parse::<u16>() == Ok(id);
+    inits.iter().find(is_node).map(|init| init.pid)
 }
 
 /// Kills SSH connections that a killed harness left behind in the control network. They would keep
 /// the network namespace alive until they time out.
 pub(super) fn end_ssh_masters(inits: &[Init]) {
     let keeper = inits.iter().find(|init| init.step == Step::Control);
-    let Some(lab_network) = keeper.and_then(Init::network) else {
+    let Some(lab_network) = keeper.and_then(|keeper| network(&keeper.pid.to_string())) else {
         return;
     };
     for pid in pids().filter(|pid| network(pid) == Some(lab_network)) {
