@@ -102,15 +102,18 @@ pub enum JournalError {
     Busy(PathBuf),
 }
 
+impl JournalError {
+    fn io(verb: &'static str, path: &Path, source: io::Error) -> Self {
+        let path = path.to_owned();
+        Self::Io { path, verb, source }
+    }
+}
+
 impl Journal {
     /// Creates and locks the journal in a run's folder.
     pub fn create(folder: &Path, cluster: &Cluster) -> Result<Self, JournalError> {
         let path = folder.join(FILE);
-        let failed = |source| JournalError::Io {
-            path: path.clone(),
-            verb: "create",
-            source,
-        };
+        let failed = |source| JournalError::io("create", &path, source);
         let file = File::create(&path).map_err(failed)?;
         file.lock().map_err(failed)?;
         // Without this fsync, the file may be missing from the folder after a crash.
@@ -133,11 +136,7 @@ impl Journal {
     /// Opens the journal of a harness that was killed, to record what is healed.
     pub fn resume(path: &Path) -> Result<(Self, Outstanding), JournalError> {
         let outstanding = read(path)?;
-        let failed = |source| JournalError::Io {
-            path: path.to_owned(),
-            verb: "open",
-            source,
-        };
+        let failed = |source| JournalError::io("open", path, source);
         let file = File::options().append(true).open(path).map_err(failed)?;
         if file.try_lock().is_err() {
             return Err(JournalError::Busy(path.to_owned()));
@@ -176,21 +175,13 @@ impl Journal {
         self.file
             .write_all(&bytes)
             .and_then(|()| self.file.sync_data())
-            .map_err(|source| JournalError::Io {
-                path: self.path.clone(),
-                verb: "write",
-                source,
-            })
+            .map_err(|source| JournalError::io("write", &self.path, source))
     }
 }
 
 /// Reads the faults left to heal. An incomplete last line is ignored: its fault was not installed.
 pub fn read(path: &Path) -> Result<Outstanding, JournalError> {
-    let failed = |source| JournalError::Io {
-        path: path.to_owned(),
-        verb: "read",
-        source,
-    };
+    let failed = |source| JournalError::io("read", path, source);
     let mut lines = BufReader::new(File::open(path).map_err(failed)?);
     let mut found = None;
     let mut faults = BTreeMap::new();
@@ -211,12 +202,8 @@ pub fn read(path: &Path) -> Result<Outstanding, JournalError> {
             Line::Healed { id } => drop(faults.remove(&id)),
         }
     }
-    let (tag, cluster) = found.ok_or_else(|| {
-        failed(io::Error::new(
-            io::ErrorKind::UnexpectedEof,
-            "the file is empty",
-        ))
-    })?;
+    let empty = || io::Error::new(io::ErrorKind::UnexpectedEof, "the file is empty");
+    let (tag, cluster) = found.ok_or_else(empty).map_err(failed)?;
     let faults = faults.into_values().collect();
     Ok(Outstanding {
         tag,

@@ -203,19 +203,11 @@ impl Daemon {
     ) -> Result<State, ControlError> {
         let start = [verb.to_owned(), self.pidfile.clone()];
         let call = Call::script(SCRIPT, start.into_iter().chain(arguments));
-        let output = session.run_with(call).await.map_err(|error| match error {
-            ControlError::Failed {
-                host,
-                status,
-                output,
-                ..
-            } => ControlError::Failed {
-                host,
-                command: format!("{verb} {}", self.name),
-                status,
-                output,
-            },
-            other => other,
+        let output = session.run_with(call).await.map_err(|mut error| {
+            if let ControlError::Failed { command, .. } = &mut error {
+                *command = format!("{verb} {}", self.name);
+            }
+            error
         })?;
         let (word, pid) = output.stdout.trim().split_once(' ').unwrap_or_default();
         Ok(match (word, pid.parse()) {

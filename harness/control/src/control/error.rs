@@ -169,6 +169,10 @@ impl ConnectProblem {
 }
 
 impl ControlError {
+    pub(super) fn local(what: String) -> impl FnOnce(io::Error) -> Self {
+        move |source| Self::Local { what, source }
+    }
+
     /// Classifies the error of a failed connection.
     pub(super) fn connect(host: &Host, error: &openssh::Error) -> Self {
         let source = std::error::Error::source(error);
@@ -251,19 +255,15 @@ mod tests {
 
     #[test]
     fn ssh_output_is_classified() {
-        assert_eq!(
-            ConnectProblem::classify("root@10.0.0.1: Permission denied (publickey)."),
-            ConnectProblem::Denied
-        );
-        assert_eq!(
-            ConnectProblem::classify(
-                "No ED25519 host key is known for x and you have requested strict checking.\nHost key verification failed."
-            ),
-            ConnectProblem::HostKeyUnknown
-        );
-        assert_eq!(
-            ConnectProblem::classify("kex_exchange_identification: read: reset"),
-            ConnectProblem::Other
-        );
+        use ConnectProblem::{Denied, HostKeyUnknown, Other};
+        let unknown = "No ED25519 host key is known for x and you have requested strict checking.\n\
+                       Host key verification failed.";
+        for (output, problem) in [
+            ("root@10.0.0.1: Permission denied (publickey).", Denied),
+            (unknown, HostKeyUnknown),
+            ("kex_exchange_identification: read: reset", Other),
+        ] {
+            assert_eq!(ConnectProblem::classify(output), problem, "{output}");
+        }
     }
 }

@@ -31,6 +31,7 @@ pub struct Call {
     argv: Vec<String>,
     stdin: Vec<u8>,
     limit: Duration,
+    /// Run as the login user instead of root.
     without_sudo: bool,
 }
 
@@ -68,13 +69,6 @@ impl Call {
     #[must_use]
     pub fn limit(mut self, limit: Duration) -> Self {
         self.limit = limit;
-        self
-    }
-
-    /// Runs the command as the login user instead of root.
-    #[must_use]
-    fn without_sudo(mut self) -> Self {
-        self.without_sudo = true;
         self
     }
 
@@ -149,7 +143,8 @@ impl Session {
             channels: Semaphore::new(CHANNELS),
         };
         let script = "id -u; id -un; echo \"${SSH_CONNECTION%% *}\"";
-        let call = Call::script(script, [] as [&str; 0]).without_sudo();
+        let mut call = Call::new(["sh", "-c", script]);
+        call.without_sudo = true;
         let output = session.run_with(call).await?.stdout;
         let mut lines = output.lines();
         session.login.is_root = lines.next() == Some("0");

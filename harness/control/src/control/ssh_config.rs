@@ -3,7 +3,6 @@
 //! A file supports options that the `openssh` crate does not. The user's own configuration is
 //! ignored unless the inventory includes it.
 
-use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use super::ControlError;
@@ -12,17 +11,17 @@ use crate::cluster::{Host, Ssh};
 /// Writes the configuration for a host into a folder.
 pub(super) fn write(host: &Host, ssh: &Ssh, folder: &Path) -> Result<PathBuf, ControlError> {
     let path = folder.join(format!("{}.conf", host.id));
-    std::fs::write(&path, text(host, ssh)?).map_err(|source| ControlError::Local {
-        what: format!("cannot write {}", path.display()),
-        source,
-    })?;
+    std::fs::write(&path, text(host, ssh)?).map_err(ControlError::local(format!(
+        "cannot write {}",
+        path.display()
+    )))?;
     Ok(path)
 }
 
 fn text(host: &Host, ssh: &Ssh) -> Result<String, ControlError> {
     checked(host, "host name", &ssh.host)?;
     // `ssh` uses the first value of an option.
-    let mut text = String::from("Host *\n  StrictHostKeyChecking yes\n  BatchMode yes\n");
+    let mut lines = vec!["Host *\n  StrictHostKeyChecking yes\n  BatchMode yes".to_owned()];
     for (name, value) in &ssh.options {
         if !name.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
             return Err(bad_value(host, "option", name));
@@ -31,11 +30,12 @@ fn text(host: &Host, ssh: &Ssh) -> Result<String, ControlError> {
         if value.is_empty() || value.contains(char::is_control) {
             return Err(bad_value(host, "option", value));
         }
-        writeln!(text, "  {name} {value}").expect("writing to a string cannot fail");
+        lines.push(format!("  {name} {value}"));
     }
-    text.push_str(
+    lines.push(
         "  ConnectTimeout 10\n  ServerAliveInterval 5\n  ServerAliveCountMax 3\n  \
-         LogLevel ERROR\n  ForwardAgent no\n",
+         LogLevel ERROR\n  ForwardAgent no"
+            .to_owned(),
     );
     let known_hosts = ssh
         .known_hosts
@@ -54,8 +54,7 @@ fn text(host: &Host, ssh: &Ssh) -> Result<String, ControlError> {
     ];
     for (name, value) in options {
         if let Some(value) = value {
-            writeln!(text, "  {name} \"{}\"", checked(host, name, &value)?)
-                .expect("writing to a string cannot fail");
+            lines.push(format!("  {name} \"{}\"", checked(host, name, &value)?));
         }
     }
     if let Some(jump) = &ssh.jump {
@@ -66,28 +65,23 @@ fn text(host: &Host, ssh: &Ssh) -> Result<String, ControlError> {
         }
         // The connection to the jump host reads this file, too, and must skip this section.
         let name = ssh.host.rsplit('@').next().unwrap_or_default();
-        writeln!(text, "Host \"{name}\"\n  ProxyJump {jump}")
-            .expect("writing to a string cannot fail");
+        lines.push(format!("Host \"{name}\"\n  ProxyJump {jump}"));
     }
     if let Some(port) = ssh.port {
-        writeln!(text, "  Port {port}").expect("writing to a string cannot fail");
+        lines.push(format!("  Port {port}"));
     }
     if let Some(path) = &ssh.config {
         let path = path.display().to_string();
-        writeln!(
-            text,
-            "Host *\nInclude \"{}\"",
-            checked(host, "configuration", &path)?
-        )
-        .expect("writing to a string cannot fail");
+        let path = checked(host, "configuration", &path)?;
+        lines.push(format!("Host *\nInclude \"{path}\""));
     }
-    Ok(text)
+    Ok(lines.join("\n") + "\n")
 }
 
 /// Rejects a value that could add other options to the file.
 fn checked<'a>(host: &Host, what: &'static str, value: &'a str) -> Result<&'a str, ControlError> {
-    let unfit = |letter: char| letter.is_control() || letter == '"';
-    if value.is_empty() || value.starts_with('-') || value.contains(unfit) {
+    let is_forbidden = |letter: char| letter.is_control() || letter == '"';
+    if value.is_empty() || value.starts_with('-') || value.contains(is_forbidden) {
         return Err(bad_value(host, what, value));
     }
     Ok(value)

@@ -59,6 +59,14 @@ pub struct Place {
     pub column: usize,
 }
 
+impl Place {
+    fn of(error: &serde_yaml::Error) -> Option<Place> {
+        let location = error.location()?;
+        let (line, column) = (location.line(), location.column());
+        Some(Place { line, column })
+    }
+}
+
 /// An error in a YAML file, displayed with its position.
 #[derive(Debug, Clone, thiserror::Error)]
 pub struct YamlError {
@@ -139,16 +147,14 @@ impl Source {
             message,
             hint: None,
         };
-        let size = std::fs::metadata(file)
-            .map_err(|error| failed(format!("cannot read the file: {error}")))?
-            .len();
+        let unreadable = |error: std::io::Error| failed(format!("cannot read the file: {error}"));
+        let size = std::fs::metadata(file).map_err(unreadable)?.len();
         if size > TEXT_BYTES_MAX as u64 {
             return Err(failed(format!(
                 "file too large: {size} bytes, at most {TEXT_BYTES_MAX} are allowed"
             )));
         }
-        let text = std::fs::read_to_string(file)
-            .map_err(|error| failed(format!("cannot read the file: {error}")))?;
+        let text = std::fs::read_to_string(file).map_err(unreadable)?;
         Ok(Source {
             file: file.to_owned(),
             text,
@@ -188,21 +194,13 @@ impl Source {
         if !error.to_string().contains(FOUND) {
             return None;
         }
-        let location = error.location()?;
-        Some(Place {
-            line: location.line(),
-            column: location.column(),
-        })
+        Place::of(&error)
     }
 
     fn explain(&self, error: &serde_yaml::Error) -> YamlError {
-        let place = error.location().map(|l| Place {
-            line: l.line(),
-            column: l.column(),
-        });
         let full = error.to_string();
         let message = without_rust_terms(full.split(" at line ").next().unwrap_or(&full));
-        let place = self.duplicate_key(&message).or(place);
+        let place = self.duplicate_key(&message).or_else(|| Place::of(error));
         let indented_by_tab = || {
             let line = self.text.lines().nth(place?.line - 1)?;
             let hint = "indent YAML with spaces, not tabs";
@@ -304,14 +302,14 @@ fn suggestion(message: &str) -> Option<String> {
 /// The closest candidate, if `given` looks like a misspelling of it.
 pub fn nearest<'a>(given: &str, candidates: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     candidates
-        .map(|candidate| (edits(given, candidate), candidate))
+        .map(|candidate| (edit_distance(given, candidate), candidate))
         .filter(|(distance, candidate)| *distance <= candidate.chars().count().max(6) / 3)
         .min_by_key(|(distance, _)| *distance)
         .map(|(_, candidate)| candidate)
 }
 
 /// The Levenshtein distance of two words.
-fn edits(a: &str, b: &str) -> usize {
+fn edit_distance(a: &str, b: &str) -> usize {
     let b: Vec<char> = b.chars().take(64).collect();
     let mut row: Vec<usize> = (0..=b.len()).collect();
     for (i, from) in a.chars().take(64).enumerate() {
