@@ -31,10 +31,8 @@ pub async fn heal_outstanding(
                 .iter()
                 .any(|error| error.host() == Some(host))
     };
-    let (_, gone): (Vec<_>, Vec<_>) = outstanding
-        .faults
-        .into_iter()
-        .partition(|fault| fault.hosts.iter().any(unhealed));
+    let mut gone = outstanding.faults;
+    gone.retain(|fault| !fault.hosts.iter().any(unhealed));
     for fault in &gone {
         journal.healed(fault.id)?;
     }

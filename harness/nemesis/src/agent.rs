@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
 use tracing::warn;
 
-use super::{NemesisError, Undone};
+use super::{Healed, NemesisError};
 
 const SCRIPT: &str = include_str!("agent.sh");
 const PATH: &str = "/run/ordeal/agent";
@@ -71,17 +71,17 @@ impl<'a> Agent<'a> {
         let all = [verb, &fault]
             .into_iter()
             .chain(arguments.iter().map(String::as_str));
-        let said = self
+        let output = self
             .call(&all.collect::<Vec<_>>())
             .await
             .map_err(agent_error)?;
-        if verb == "drop" && !said.is_empty() {
+        if verb == "drop" && !output.is_empty() {
             return Err(NemesisError::Ineffective {
                 host: self.session.name().to_owned(),
-                said: format!("it still reaches {}", said.trim().replace('\n', " ")),
+                said: format!("it still reaches {}", output.trim().replace('\n', " ")),
             });
         }
-        Ok(said.lines().map(str::to_owned).collect())
+        Ok(output.lines().map(str::to_owned).collect())
     }
 
     /// Returns an error with the reason if this host does not support a command.
@@ -99,8 +99,8 @@ impl<'a> Agent<'a> {
 
     /// Starts a daemon again. Returns false if another fault keeps it down.
     pub(super) async fn start_daemon(&self, id: u64, pidfile: &str) -> Result<bool, ControlError> {
-        let said = self.call(&["start", &self.fault(id), pidfile]).await?;
-        Ok(said.trim() != "held")
+        let output = self.call(&["start", &self.fault(id), pidfile]).await?;
+        Ok(output.trim() != "held")
     }
 
     /// Records that a fault is active, and that there is nothing to undo.
@@ -108,23 +108,24 @@ impl<'a> Agent<'a> {
         self.call(&["clear", &self.fault(id)]).await.map(drop)
     }
 
-    /// Undoes a fault on this host and verifies that it is gone.
-    pub(super) async fn heal(&self, id: u64) -> Result<Undone, NemesisError> {
-        let said = self.call(&["heal", &self.fault(id)]).await?;
-        if said.lines().any(|line| line == "absent") {
-            return Ok(Undone::AlreadyGone);
+    /// Undoes a fault on this host and verifies that it is gone. `None` if it was already gone.
+    pub(super) async fn heal(&self, id: u64) -> Result<Option<Healed>, NemesisError> {
+        let output = self.call(&["heal", &self.fault(id)]).await?;
+        if output.lines().any(|line| line == "absent") {
+            return Ok(None);
         }
         let total = |word: &str| {
-            let numbers = said
+            let numbers = output
                 .lines()
                 .filter_map(|line| line.strip_prefix(word)?.parse().ok());
             numbers.reduce(u64::saturating_add)
         };
-        Ok(Undone::Healed {
+        Ok(Some(Healed {
+            id,
             dropped_packets: total("dropped ").unwrap_or(0),
             overflow: total("overflow ").unwrap_or(0),
             affected: total("affected "),
-        })
+        }))
     }
 
     /// Waits until a trigger fires on this host, and describes the event.
@@ -139,12 +140,8 @@ impl<'a> Agent<'a> {
 
     /// Undoes all faults with this tag on this host and returns their IDs.
     pub(super) async fn heal_all(&self) -> Result<Vec<String>, ControlError> {
-        let said = self.call(&["heal-all", self.tag]).await?;
-        Ok(said.lines().map(str::to_owned).collect())
-    }
-
-    pub(super) async fn stop_watchdog(&self) -> Result<(), ControlError> {
-        self.call(&["unwatch", self.tag]).await.map(drop)
+        let output = self.call(&["heal-all", self.tag]).await?;
+        Ok(output.lines().map(str::to_owned).collect())
     }
 }
 
@@ -207,7 +204,7 @@ impl Watchdogs {
                 session,
                 tag: &self.tag,
             };
-            if let Err(error) = agent.stop_watchdog().await {
+            if let Err(error) = agent.call(&["unwatch", agent.tag]).await {
                 warn!(host = session.name(), %error, "failed to stop a watchdog; it will time out");
             }
         });

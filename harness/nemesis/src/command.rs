@@ -51,13 +51,13 @@ impl Command {
         [&self.0.install, &self.0.verify, &self.0.heal]
     }
 
-    fn is_of_system(&self) -> bool {
+    fn is_from_system_file(&self) -> bool {
         self.own_commands().into_iter().all(Vec::is_empty)
     }
 
     /// Templates are rendered only here, so a stored fault has no addresses and no secrets.
     fn commands(&self, system: Option<&System>, host: &str) -> Result<Vec<Vec<String>>, String> {
-        if !self.is_of_system() {
+        if !self.is_from_system_file() {
             return Ok(self.own_commands().into_iter().cloned().collect());
         }
         let system = system.ok_or("it has no commands")?;
@@ -78,7 +78,7 @@ impl FaultKind for Command {
 
     fn fill_defaults(&mut self, system: &System) {
         let defined = system.definition.faults.get(&self.0.name);
-        let defined = defined.filter(|_| self.is_of_system());
+        let defined = defined.filter(|_| self.is_from_system_file());
         if self.0.on.is_none() {
             let word = defined.and_then(|fault| fault.on.as_deref());
             self.0.on = Some(word.map_or(Target::One, Target::of_word));
@@ -86,7 +86,7 @@ impl FaultKind for Command {
     }
 
     fn check_options(&self) -> Result<(), String> {
-        if !self.is_of_system() && self.own_commands().into_iter().any(Vec::is_empty) {
+        if !self.is_from_system_file() && self.own_commands().into_iter().any(Vec::is_empty) {
             return Err("`install`, `verify` and `heal` must each have a command".into());
         }
         Ok(())

@@ -99,7 +99,7 @@ impl FaultKind for Damage {
     }
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
-        self.check_confined(&view.data)
+        self.check_confined(view.data())
             .map_err(NemesisError::BadOptions)?;
         let targets = self.on.settle(view, rng)?;
         let how = match self.how {
@@ -113,7 +113,7 @@ impl FaultKind for Damage {
                         self.files.clone(),
                         self.by.0.as_secs_f64().to_string(),
                     ];
-                    arguments.extend_from_slice(&view.data);
+                    arguments.extend_from_slice(view.data());
                     Ok(Action::AgentKill("rollback", arguments))
                 });
             }
@@ -128,7 +128,7 @@ impl FaultKind for Damage {
                 position_per_mille.to_string(),
                 self.bytes.to_string(),
             ];
-            arguments.extend_from_slice(&view.data);
+            arguments.extend_from_slice(view.data());
             Ok(Action::AgentKill("damage", arguments))
         })
     }

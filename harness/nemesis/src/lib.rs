@@ -50,6 +50,7 @@ mod upgrade;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
@@ -57,7 +58,6 @@ use ordeal_control::cluster::Kind;
 use ordeal_control::daemon::Daemon;
 use ordeal_control::journal::{Entry, Journal};
 use ordeal_control::{Control, Session};
-use ordeal_injector::Pattern;
 use ordeal_system::{ChangeStep, Members, System, injector};
 use parking_lot::Mutex;
 use rand::Rng;
@@ -89,9 +89,6 @@ pub struct Nemesis {
     control: Arc<Control>,
     daemons: BTreeMap<String, Daemon>,
     leaders: Leaders,
-    message_kinds: BTreeMap<String, Pattern>,
-    /// The system's data folders.
-    data: Vec<String>,
     system: Option<Arc<System>>,
     members: Option<Arc<Members>>,
     /// True if the members can change during the run, so that targets depend on the current ones.
@@ -100,7 +97,7 @@ pub struct Nemesis {
     tag: String,
     journal: Mutex<Journal>,
     active: Mutex<BTreeMap<u64, Plan>>,
-    next_id: Mutex<u64>,
+    next_id: AtomicU64,
     watchdogs: OnceCell<Watchdogs>,
 }
 
@@ -142,8 +139,6 @@ impl Nemesis {
             tag: journal.tag().to_owned(),
             control,
             daemons,
-            message_kinds: BTreeMap::new(),
-            data: Vec::new(),
             system: None,
             leaders,
             members: None,
@@ -151,7 +146,7 @@ impl Nemesis {
             members_change: false,
             journal: Mutex::new(journal),
             active: Mutex::default(),
-            next_id: Mutex::new(1),
+            next_id: AtomicU64::new(1),
             watchdogs: OnceCell::new(),
         }
     }
@@ -168,10 +163,6 @@ impl Nemesis {
     #[must_use]
     pub fn with_system(mut self, system: &Arc<System>) -> Self {
         self.system = Some(Arc::clone(system));
-        self.data.clone_from(&system.definition.data);
-        if let Ok(messages) = system.messages() {
-            self.message_kinds = messages.kinds.clone();
-        }
         self
     }
 
@@ -245,7 +236,7 @@ impl Nemesis {
             .map_err(NemesisError::BadOptions)?;
         let view = View {
             there,
-            ..self.view(fault, rng).await?
+            ..self.view(fault, rng).await
         };
         let mut settled = fault.clone();
         let plan = settled.as_kind_mut().plan(&view, rng)?;
@@ -264,11 +255,7 @@ impl Nemesis {
 
     /// Journals a plan and executes it. Returns its ID, and notes for its description.
     async fn execute(&self, plan: &Plan) -> Result<(u64, Vec<String>), NemesisError> {
-        let id = {
-            let mut next = self.next_id.lock();
-            *next += 1;
-            *next - 1
-        };
+        let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         self.activate(id, plan)?;
         let actions = plan
             .actions
@@ -362,33 +349,21 @@ impl Nemesis {
         let undoing = hosts
             .iter()
             .map(async |host| self.agent(host).heal(id).await);
-        let (mut healed, mut early, mut failed) = (
-            Healed {
-                id,
-                ..Healed::default()
-            },
-            Vec::new(),
-            None,
-        );
+        let mut healed = Healed {
+            id,
+            ..Healed::default()
+        };
+        let mut early = Vec::new();
         for (host, undone) in hosts.iter().zip(join_all(undoing).await) {
-            match undone {
-                Ok(Undone::Healed {
-                    dropped_packets,
-                    overflow,
-                    affected,
-                }) => {
-                    healed.dropped_packets += dropped_packets;
-                    healed.overflow += overflow;
-                    if let Some(affected) = affected {
-                        *healed.affected.get_or_insert(0) += affected;
-                    }
-                }
-                Ok(Undone::AlreadyGone) => early.push(host.clone()),
-                Err(error) => failed = failed.or(Some(error)),
+            let Some(undone) = undone? else {
+                early.push(host.clone());
+                continue;
+            };
+            healed.dropped_packets += undone.dropped_packets;
+            healed.overflow += undone.overflow;
+            if let Some(affected) = undone.affected {
+                *healed.affected.get_or_insert(0) += affected;
             }
-        }
-        if let Some(error) = failed {
-            return Err(error);
         }
         self.active.lock().remove(&id);
         if let Err(error) = self.journal.lock().healed(id) {
@@ -399,9 +374,8 @@ impl Nemesis {
 
     /// Heals all active faults, the newest first.
     pub async fn heal_all(&self) -> Vec<Result<Healed, NemesisError>> {
-        let ids: Vec<u64> = self.active.lock().keys().rev().copied().collect();
         let mut all = Vec::new();
-        for id in ids {
+        for id in self.active().into_iter().rev() {
             all.push(self.heal(id).await);
         }
         all
@@ -419,7 +393,7 @@ impl Nemesis {
         }
     }
 
-    async fn view(&self, fault: &Fault, rng: &mut impl Rng) -> Result<View, NemesisError> {
+    async fn view(&self, fault: &Fault, rng: &mut impl Rng) -> View {
         let active = self.active.lock().clone();
         let down = active
             .values()
@@ -442,7 +416,7 @@ impl Nemesis {
         } else {
             Vec::new()
         };
-        Ok(View {
+        View {
             nodes: self.control.names().to_vec(),
             addresses: self
                 .control
@@ -460,15 +434,13 @@ impl Nemesis {
             grudges,
             down,
             there: None,
-            message_kinds: self.message_kinds.clone(),
-            data: self.data.clone(),
             system: self.system.clone(),
             pidfiles: self
                 .daemons
                 .iter()
                 .map(|(host, daemon)| (host.clone(), daemon.pidfile.clone()))
                 .collect(),
-        })
+        }
     }
 
     async fn await_leaders(&self) -> Vec<String> {
@@ -564,17 +536,6 @@ impl Nemesis {
             }
         }
     }
-}
-
-/// The result of undoing a fault on one host.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Undone {
-    Healed {
-        dropped_packets: u64,
-        overflow: u64,
-        affected: Option<u64>,
-    },
-    AlreadyGone,
 }
 
 impl fmt::Debug for Nemesis {

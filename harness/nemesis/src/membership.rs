@@ -47,7 +47,7 @@ fn is_default(join: &Join) -> bool {
 
 /// A membership change written as a map.
 #[derive(Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
+#[serde(remote = "Membership", deny_unknown_fields)]
 struct Map {
     #[serde(rename = "do")]
     change: Change,
@@ -113,10 +113,7 @@ impl Membership {
             return Err(NemesisError::Unsafe(why.unwrap_or_default()));
         };
         Ok(Plan {
-            targets: [Some(target.clone()), new.clone()]
-                .into_iter()
-                .flatten()
-                .collect(),
+            targets: std::iter::once(target).chain(&new).cloned().collect(),
             description: self.description(target, new.as_deref(), &now),
             steps: self.steps(target, new.as_deref(), &now),
             ..Plan::default()
@@ -174,16 +171,6 @@ impl Membership {
         };
         format!("{done}; before: {now}")
     }
-
-    /// The same change with its nodes fixed.
-    fn settle(&mut self, plan: &Plan) {
-        // `leader` stays: a replay changes whichever node leads then.
-        if self.on != Some(Target::Leader) {
-            let target = plan.targets.first();
-            self.on = target.map(|name| Target::Names(vec![name.clone()]));
-        }
-        self.with = plan.targets.get(1).cloned();
-    }
 }
 
 impl FaultKind for Membership {
@@ -208,11 +195,8 @@ impl FaultKind for Membership {
     }
 
     fn names(&self) -> Vec<String> {
-        let on = match &self.on {
-            Some(Target::Names(names)) => names.clone(),
-            _ => Vec::new(),
-        };
-        on.into_iter().chain(self.with.clone()).collect()
+        let on = self.on.iter().flat_map(Target::names);
+        on.chain(self.with.clone()).collect()
     }
 
     fn targets_leader(&self) -> bool {
@@ -233,7 +217,12 @@ impl FaultKind for Membership {
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
         let plan = self.choose_change(view, rng)?;
-        self.settle(&plan);
+        // `leader` stays: a replay changes whichever node leads then.
+        if self.on != Some(Target::Leader) {
+            let target = plan.targets.first();
+            self.on = target.map(|name| Target::Names(vec![name.clone()]));
+        }
+        self.with = plan.targets.get(1).cloned();
         Ok(plan)
     }
 }
@@ -270,20 +259,7 @@ impl<'de> Deserialize<'de> for Membership {
             }
 
             fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Membership, A::Error> {
-                let Map {
-                    change,
-                    on,
-                    with,
-                    join,
-                    unsafely,
-                } = Map::deserialize(MapAccessDeserializer::new(map))?;
-                Ok(Membership {
-                    change,
-                    on,
-                    with,
-                    join,
-                    unsafely,
-                })
+                Map::deserialize(MapAccessDeserializer::new(map))
             }
         }
         deserializer.deserialize_any(MembershipVisitor)

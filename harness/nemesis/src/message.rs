@@ -137,10 +137,12 @@ impl FaultKind for Message {
                 .collect::<Result<_, _>>()
         };
         let kind = self.kind.as_ref().map(|kind| {
-            let pattern = view.message_kinds.get(kind).cloned();
-            pattern.ok_or_else(|| {
-                NemesisError::BadOptions(format!("unknown kind of message `{kind}`"))
-            })
+            let pattern = view
+                .system
+                .as_ref()
+                .and_then(|it| it.message_kind(kind).ok());
+            let unknown = || NemesisError::BadOptions(format!("unknown kind of message `{kind}`"));
+            pattern.cloned().ok_or_else(unknown)
         });
         let action = Action::inject(&Rule::Message(MessageRule {
             from: addresses(&from)?,
@@ -156,12 +158,7 @@ impl FaultKind for Message {
         let targets: Vec<String> = ends.cloned().collect();
         Ok(Plan {
             description: self.describe(&from, &to),
-            actions: targets
-                .iter()
-                .map(|node| (node.clone(), action.clone()))
-                .collect(),
-            targets,
-            ..Plan::default()
+            ..Plan::on_each(targets, "", |_| Ok(action.clone()))?
         })
     }
 }

@@ -290,7 +290,7 @@ impl<'de> Visitor<'de> for PartitionVisitor {
 
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Partition, A::Error> {
         #[derive(Deserialize)]
-        #[serde(rename_all = "kebab-case", deny_unknown_fields)]
+        #[serde(remote = "Partition", rename_all = "kebab-case", deny_unknown_fields)]
         struct Options {
             shape: Shape,
             #[serde(default)]
@@ -300,13 +300,9 @@ impl<'de> Visitor<'de> for PartitionVisitor {
             #[serde(default)]
             grudge: Grudge,
         }
-        let Options {
-            shape,
-            groups,
-            one_way,
-            grudge,
-        } = Options::deserialize(MapAccessDeserializer::new(map))?;
-        if shape == Shape::Groups && groups.len() < 2 && grudge.is_empty() {
+        let partition = Options::deserialize(MapAccessDeserializer::new(map))?;
+        let (shape, groups) = (partition.shape, &partition.groups);
+        if shape == Shape::Groups && groups.len() < 2 && partition.grudge.is_empty() {
             return Err(de::Error::custom(
                 "`groups` needs at least two sides, such as `groups: [[n1, n2], [n3]]`",
             ));
@@ -316,12 +312,7 @@ impl<'de> Visitor<'de> for PartitionVisitor {
                 "`link` needs two ends, such as `groups: [[n1], [n2]]`",
             ));
         }
-        Ok(Partition {
-            shape,
-            groups,
-            one_way,
-            grudge,
-        })
+        Ok(partition)
     }
 }
 

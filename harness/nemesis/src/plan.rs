@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ordeal_injector::{Pattern, Rule};
+use ordeal_injector::Rule;
 use ordeal_system::{Change, ChangeStep, Configuration, System};
 
 use super::NemesisError;
@@ -32,9 +32,6 @@ pub(crate) struct View {
     pub(crate) pidfiles: BTreeMap<String, String>,
     /// The node on which the event of `after` has happened.
     pub(crate) there: Option<String>,
-    pub(crate) message_kinds: BTreeMap<String, Pattern>,
-    /// The system's data folders.
-    pub(crate) data: Vec<String>,
     pub(crate) system: Option<Arc<System>>,
 }
 
@@ -100,10 +97,18 @@ impl View {
         })
     }
 
+    /// The system's data folders.
+    pub(crate) fn data(&self) -> &[String] {
+        match &self.system {
+            Some(system) => &system.definition.data,
+            None => &[],
+        }
+    }
+
     /// The folder that a fault names, or else the system's first data folder.
     pub(crate) fn folder_or_data<'a>(&'a self, folder: Option<&'a String>) -> &'a str {
         folder
-            .or(self.data.first())
+            .or(self.data().first())
             .map_or("/var/lib", String::as_str)
     }
 

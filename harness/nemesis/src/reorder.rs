@@ -37,12 +37,7 @@ impl FaultKind for Reorder {
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
         let (delay, share) = (netem::span(self.by), netem::percent(self.share));
         let done = format!("sending all but {} of packets {} late", self.share, self.by);
-        netem::plan(
-            &mut self.on,
-            &format!("delay {delay} reorder {share}"),
-            &done,
-            view,
-            rng,
-        )
+        let netem = format!("delay {delay} reorder {share}");
+        netem::plan(&mut self.on, &netem, &done, view, rng)
     }
 }

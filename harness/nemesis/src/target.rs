@@ -72,21 +72,6 @@ impl Target {
         }
     }
 
-    fn word(&self) -> Option<&'static str> {
-        Some(match self {
-            Self::One => "one",
-            Self::Minority => "minority",
-            Self::Majority => "majority",
-            Self::All => "all",
-            Self::Leader => "leader",
-            Self::Leaders => "leaders",
-            Self::Followers => "followers",
-            Self::Learners => "learners",
-            Self::There => "there",
-            Self::Names(_) => return None,
-        })
-    }
-
     /// The nodes that the target mentions by name.
     pub fn names(&self) -> Vec<String> {
         match self {
@@ -155,11 +140,8 @@ impl Target {
             Self::There => vec![view.there()?.to_owned()],
             Self::Names(names) => names.clone(),
         };
-        if let Some(name) = chosen.iter().find(|name| !view.nodes.contains(name)) {
-            return Err(NemesisError::UnknownNode {
-                name: name.clone(),
-                nodes: view.nodes.join(", "),
-            });
+        for name in &chosen {
+            view.address(name)?;
         }
         if chosen.is_empty() {
             return Err(NemesisError::NoTarget(self.to_string()));
@@ -172,10 +154,18 @@ impl Target {
 
 impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Names(names) => f.write_str(&names.join(" ")),
-            other => f.write_str(other.word().expect("every other target is a word")),
-        }
+        f.write_str(match self {
+            Self::One => "one",
+            Self::Minority => "minority",
+            Self::Majority => "majority",
+            Self::All => "all",
+            Self::Leader => "leader",
+            Self::Leaders => "leaders",
+            Self::Followers => "followers",
+            Self::Learners => "learners",
+            Self::There => "there",
+            Self::Names(names) => return f.write_str(&names.join(" ")),
+        })
     }
 }
 

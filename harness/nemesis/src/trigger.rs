@@ -17,7 +17,7 @@ impl Nemesis {
         rng: &mut impl Rng,
     ) -> Result<Vec<String>, NemesisError> {
         // The view for any fault with this target has what the choice needs.
-        let view = self.view(&Fault::Pause(Pause(target.clone())), rng).await?;
+        let view = self.view(&Fault::Pause(Pause(target.clone())), rng).await;
         target.choose(&view, rng)
     }
 
