@@ -61,7 +61,7 @@ impl Command {
             return Ok(self.own_commands().into_iter().cloned().collect());
         }
         let system = system.ok_or("it has no commands")?;
-        let node = system.nodes.iter().find(|node| node.name == host);
+        let node = system.node(host);
         let node = node.ok_or_else(|| format!("{host} is not a node of the system"))?;
         system.fault_commands(&self.0.name, node)
     }

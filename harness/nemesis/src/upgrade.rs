@@ -112,8 +112,7 @@ impl Nemesis {
             probes,
             halted,
         } = self.upgrader.as_ref().ok_or_else(no_daemon)?;
-        let mut known = deployment.system().nodes.iter();
-        let node = known.find(|node| node.name == host).ok_or_else(no_daemon)?;
+        let node = deployment.system().node(host).ok_or_else(no_daemon)?;
         let mut halted = halted.lock().await;
         // A host without a record of the fault would count as healed too early.
         self.agent(host).clear_undo_steps(id).await?;

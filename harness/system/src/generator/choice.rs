@@ -58,15 +58,10 @@ impl Keys {
 
     /// The first key gets half of all operations.
     pub fn hot(prefix: &str, count: usize) -> Keys {
-        let weights: Vec<f64> = (0..count)
-            .map(|at| {
-                if at == 0 {
-                    count.max(2) as f64 - 1.0
-                } else {
-                    1.0
-                }
-            })
-            .collect();
+        let mut weights = vec![1.0; count];
+        if let Some(first) = weights.first_mut() {
+            *first = count.max(2) as f64 - 1.0;
+        }
         Keys::with_shares(prefix, count, &weights)
     }
 

@@ -10,32 +10,25 @@ use super::Slot;
 #[derive(Debug, Clone)]
 pub struct Pace {
     mean_ns: f64,
-    next_ns: f64,
+    last_ns: f64,
     random: ChaCha8Rng,
 }
 
 impl Pace {
     /// `per_second` is the total rate of all slots.
     pub fn new(per_second: f64, slot: Slot, random: ChaCha8Rng) -> Pace {
-        let mut pace = Pace {
+        Pace {
             mean_ns: slot.of as f64 / per_second * 1e9,
-            next_ns: 0.0,
+            last_ns: 0.0,
             random,
-        };
-        pace.step();
-        pace
+        }
     }
 
     /// The next intended start time, in nanoseconds since the start of the run.
     pub fn take(&mut self) -> u64 {
-        let now = self.next_ns;
-        self.step();
-        now as u64
-    }
-
-    fn step(&mut self) {
         let uniform: f64 = self.random.random();
-        self.next_ns -= self.mean_ns * (1.0 - uniform).ln();
+        self.last_ns -= self.mean_ns * (1.0 - uniform).ln();
+        self.last_ns as u64
     }
 }
 

@@ -99,11 +99,11 @@ impl<'a> Planner<'a> {
         planned: &mut Vec<PlannedFault>,
         may_wait: bool,
     ) {
-        let holds = vary(self.schedule.lasts, &mut self.random);
+        let duration = vary(self.schedule.lasts, &mut self.random);
         let seed = self.random.random();
         let happens = self.schedule.chance >= 1.0 || self.random.random_bool(self.schedule.chance);
         let mut at = due;
-        while let Some(free) = busy_until(planned, at, at + holds, at_once) {
+        while let Some(free) = busy_until(planned, at, at + duration, at_once) {
             if !may_wait {
                 return;
             }
@@ -118,7 +118,7 @@ impl<'a> Planner<'a> {
             planned.push(PlannedFault {
                 entry: self.entry,
                 at,
-                until: (at + holds).min(lasts),
+                until: (at + duration).min(lasts),
                 seed,
             });
         }
@@ -226,11 +226,8 @@ mod tests {
         let scripted = Schedule {
             at: vec![seconds(10)],
             lasts: (seconds(5), Duration::ZERO),
-            ..every(1, 1)
-        };
-        let scripted = Schedule {
             every: None,
-            ..scripted
+            ..every(1, 1)
         };
         for seed in 0..50 {
             let plan = plan(&[every(4, 4), scripted.clone()], seconds(30), 1, seed);

@@ -85,9 +85,7 @@ fn render_group(
     context: &Value,
     argv: &mut Vec<String>,
 ) -> Result<(), String> {
-    if let Some(when) = &group.when
-        && !engine.evaluate(when, context)?.is_true()
-    {
+    if !engine.holds(group.when.as_deref(), context)? {
         return Ok(());
     }
     let items: Vec<Value> = match &group.each {

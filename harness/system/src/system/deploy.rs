@@ -112,23 +112,12 @@ impl Deployment {
         let python = exec.into_iter().flat_map(|exec| &exec.python);
         let python = python.filter_map(|package| package.split_once("=="));
         let mut versions: BTreeMap<String, String> = python.map(owned).collect();
-        let is_lab = self.control.kind() == Kind::Lab;
-        let built = definition
-            .install
-            .build
-            .iter()
-            .flat_map(|build| build.packages.keys());
-        let (here, there): (Vec<_>, Vec<_>) = if is_lab {
-            (
-                built.chain(definition.install.packages.keys()).collect(),
-                Vec::new(),
-            )
-        } else {
-            (
-                built.collect(),
-                definition.install.packages.keys().collect(),
-            )
-        };
+        let build = definition.install.build.iter();
+        let mut here: Vec<&String> = build.flat_map(|build| build.packages.keys()).collect();
+        let mut there: Vec<&String> = definition.install.packages.keys().collect();
+        if self.control.kind() == Kind::Lab {
+            here.append(&mut there);
+        }
         let mut lines = String::new();
         if !here.is_empty() {
             lines += &packages::output(&packages::version_query(here.into_iter()));

@@ -32,13 +32,8 @@ impl System {
         let render = |text: &str| self.engine.render(text, &context).map_err(invalid);
         let mut uploads = Vec::new();
         for upload in &self.definition.install.upload {
-            let when = upload.when.as_deref().unwrap_or("true");
-            if !self
-                .engine
-                .evaluate(when, &context)
-                .map_err(invalid)?
-                .is_true()
-            {
+            let when = upload.when.as_deref();
+            if !self.engine.holds(when, &context).map_err(invalid)? {
                 continue;
             }
             let package = match &upload.package {

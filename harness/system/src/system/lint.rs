@@ -50,10 +50,7 @@ pub fn compile(
 ) -> Result<System, YamlError> {
     let mut definition: Definition = source.parse()?;
     let mut parameters = definition.parameters.clone();
-    parameters.extend(
-        with.iter()
-            .map(|(name, value)| (name.clone(), value.clone())),
-    );
+    parameters.extend(with.clone());
     for (at, name) in definition.secrets.iter().enumerate() {
         let value = parameters.get(name).and_then(serde_json::Value::as_str);
         let value = value.ok_or("no parameter with this name has a text".into());
@@ -86,6 +83,7 @@ pub fn compile(
     };
     let check = Check {
         source,
+        definition: &system.definition,
         engine: system.engine.clone(),
         strict,
         contexts: system
@@ -95,7 +93,7 @@ pub fn compile(
             .collect(),
     };
     memory::guard(&source.file, || {
-        check.deployment(&system.definition)?;
+        check.deployment()?;
         if let (Some(messages), Some(node)) = (&system.definition.messages, system.nodes.first()) {
             messages
                 .ports_of(&system, node)
@@ -109,8 +107,8 @@ pub fn compile(
                 )?;
             }
         }
-        check.client(&system.definition)?;
-        check.operations(&system.definition)
+        check.client()?;
+        check.operations()
     })?;
     Ok(system)
 }
@@ -130,6 +128,7 @@ fn is_safe_to_empty(folder: &str) -> bool {
 
 struct Check<'a> {
     source: &'a Source,
+    definition: &'a Definition,
     engine: Engine,
     /// Refuses undefined fields.
     strict: Engine,
@@ -147,6 +146,11 @@ impl Check<'_> {
             .text(text, names)
             .map(drop)
             .map_err(self.at(path))
+    }
+
+    fn expression(&self, text: &str, names: &[&str], path: &[Step]) -> Result<(), YamlError> {
+        let compiled = self.engine.expression(text, names);
+        compiled.map(drop).map_err(self.at(path))
     }
 
     /// Checks a template about a node, and renders it for every node.
@@ -181,9 +185,7 @@ impl Check<'_> {
                 Argument::Some(group) => {
                     let with_item = [names, &["item"]].concat();
                     for expression in group.each.iter().chain(&group.when) {
-                        self.engine
-                            .expression(expression, names)
-                            .map_err(self.at(&path))?;
+                        self.expression(expression, names, &path)?;
                     }
                     for text in &group.args {
                         self.text(text, &with_item, &path)?;
@@ -198,7 +200,8 @@ impl Check<'_> {
         Ok(())
     }
 
-    fn deployment(&self, definition: &Definition) -> Result<(), YamlError> {
+    fn deployment(&self) -> Result<(), YamlError> {
+        let definition = self.definition;
         let build = definition.install.build.iter().flat_map(|it| &it.commands);
         for (at, command) in build.enumerate() {
             let path = ["install", "build", "commands"].map(Step::from);
@@ -213,9 +216,7 @@ impl Check<'_> {
                 self.node_text(package, &path)?;
             }
             if let Some(when) = &upload.when {
-                self.engine
-                    .expression(when, &NODE)
-                    .map_err(self.at(&path))?;
+                self.expression(when, &NODE, &path)?;
             }
             u32::from_str_radix(&upload.mode, 8).map_err(|_| {
                 let message = format!(
@@ -247,7 +248,7 @@ impl Check<'_> {
                 self.arguments(command, &[name.into(), at.into()])?;
             }
         }
-        self.once(definition)?;
+        self.once()?;
         self.arguments(&definition.daemon.argv, &["daemon".into(), "argv".into()])?;
         for (name, value) in &definition.daemon.env {
             self.node_text(
@@ -255,34 +256,34 @@ impl Check<'_> {
                 &["daemon".into(), "env".into(), name.as_str().into()],
             )?;
         }
-        self.probe(definition, &definition.ready, "ready")?;
+        self.probe(&definition.ready, "ready")?;
         if let Some(members) = &definition.members {
-            self.members(definition, members)?;
+            self.members(members)?;
         }
         if let Some(leader) = &definition.leader {
-            self.probe(definition, leader, "leader")?;
+            self.probe(leader, "leader")?;
         }
         if let Some(state) = &definition.state {
-            self.probe(definition, state, "state")?;
+            self.probe(state, "state")?;
         }
         if let Some(raft) = &definition.raft {
-            self.probe_request(definition, &raft.http, &["raft".into(), "http".into()])?;
+            self.probe_request(&raft.http, &["raft".into(), "http".into()])?;
             Expressions::compile(&self.engine, raft)
                 .map_err(|(path, why)| self.source.error(&path, why))?;
         }
         let Some(gauges) = &definition.gauges else {
             return Ok(());
         };
-        self.probe_request(definition, &gauges.http, &["gauges".into(), "http".into()])?;
+        self.probe_request(&gauges.http, &["gauges".into(), "http".into()])?;
         for (name, answer) in &gauges.answers {
             let path = ["gauges".into(), "answers".into(), name.as_str().into()];
-            let compiled = self.engine.expression(answer, &PROBE);
-            compiled.map(drop).map_err(self.at(&path))?;
+            self.expression(answer, &PROBE, &path)?;
         }
         Ok(())
     }
 
-    fn once(&self, definition: &Definition) -> Result<(), YamlError> {
+    fn once(&self) -> Result<(), YamlError> {
+        let definition = self.definition;
         let path = |name: &str, at: usize| ["once".into(), name.into(), at.into()];
         for (at, command) in definition.once.prepare.iter().enumerate() {
             self.arguments(command, &path("prepare", at))?;
@@ -303,18 +304,13 @@ impl Check<'_> {
         Ok(())
     }
 
-    fn probe_request(
-        &self,
-        definition: &Definition,
-        request: &Request,
-        path: &[Step],
-    ) -> Result<(), YamlError> {
+    fn probe_request(&self, request: &Request, path: &[Step]) -> Result<(), YamlError> {
         CompiledRequest::compile(&self.engine, request, &NODE).map_err(self.at(path))?;
         let texts = [&request.path].into_iter().chain(&request.address);
         for text in texts.chain(request.headers.values()).chain(&request.body) {
             self.node_text(text, path)?;
         }
-        if request.address.is_none() && definition.client.http.is_none() {
+        if request.address.is_none() && self.definition.client.http.is_none() {
             return Err(self
                 .source
                 .error(path, "needs an `address`, because the client is not HTTP"));
@@ -322,39 +318,27 @@ impl Check<'_> {
         Ok(())
     }
 
-    fn query(
-        &self,
-        definition: &Definition,
-        query: &Query,
-        path: &[Step],
-    ) -> Result<(), YamlError> {
+    fn query(&self, query: &Query, path: &[Step]) -> Result<(), YamlError> {
         let below = |key: &str| [path, &[key.into()]].concat();
         match query {
-            Query::Http(request) => self.probe_request(definition, request, &below("http")),
+            Query::Http(request) => self.probe_request(request, &below("http")),
             Query::Command(command) => self.arguments(command, &below("command")),
         }
     }
 
-    fn probe(&self, definition: &Definition, probe: &Probe, name: &str) -> Result<(), YamlError> {
+    fn probe(&self, probe: &Probe, name: &str) -> Result<(), YamlError> {
         let path = [Step::from(name)];
         let query = Query::one_of(probe.http.as_ref(), probe.command.as_ref());
-        self.query(definition, &query.map_err(self.at(&path))?, &path)?;
+        self.query(&query.map_err(self.at(&path))?, &path)?;
         let path = [name.into(), "answer".into()];
-        self.engine
-            .expression(&probe.answer, &PROBE)
-            .map(drop)
-            .map_err(self.at(&path))
+        self.expression(&probe.answer, &PROBE, &path)
     }
 
-    fn members(
-        &self,
-        definition: &Definition,
-        members: &MembersDefinition,
-    ) -> Result<(), YamlError> {
+    fn members(&self, members: &MembersDefinition) -> Result<(), YamlError> {
         let view = &members.view;
         let path = [Step::from("members"), "view".into()];
         let query = Query::one_of(view.http.as_ref(), view.command.as_ref());
-        self.query(definition, &query.map_err(self.at(&path))?, &path)?;
+        self.query(&query.map_err(self.at(&path))?, &path)?;
         let with_target = [&PROBE[..], &["target"]].concat();
         for expression in [&view.voters]
             .into_iter()
@@ -365,9 +349,7 @@ impl Check<'_> {
             .chain(&view.lag)
             .chain(&members.again)
         {
-            self.engine
-                .expression(expression, &with_target)
-                .map_err(self.at(&path))?;
+            self.expression(expression, &with_target, &path)?;
         }
         for (name, query) in members.changes() {
             let path = [Step::from("members"), name.into()];
@@ -382,8 +364,8 @@ impl Check<'_> {
         Ok(())
     }
 
-    fn client(&self, definition: &Definition) -> Result<(), YamlError> {
-        let client = &definition.client;
+    fn client(&self) -> Result<(), YamlError> {
+        let client = &self.definition.client;
         match (&client.http, &client.exec) {
             (Some(http), None) => {
                 let path = [Step::from("client"), "http".into()];
@@ -407,43 +389,28 @@ impl Check<'_> {
                 .source
                 .error(&["client".into()], "needs exactly one of `http` and `exec`")),
         }?;
-        let (none, none_changed) = ([], Arc::new([]) as Arc<[_]>);
-        for (name, given) in [
-            ("retries", client.retries.as_ref()),
-            (
-                "session",
-                client.session.as_ref().and_then(|it| it.when.as_ref()),
-            ),
-        ] {
-            let path = ["client".into(), name.into()];
-            let compiled = given.map(|given| self.engine.expression(&given.0, &none));
-            compiled.transpose().map_err(self.at(&path))?;
+        if let Some(retries) = &client.retries {
+            self.expression(&retries.0, &[], &["client".into(), "retries".into()])?;
         }
-        Sessions::compile(
-            &self.engine,
-            client.session.as_ref(),
-            &BTreeMap::new(),
-            &none_changed,
-            client.timeout.0,
-        )
-        .map_err(self.at(&["client".into(), "session".into()]))?;
         if let Some(session) = &client.session {
-            let of_all = Request {
+            let path = [Step::from("client"), "session".into()];
+            let (headers, with, timeout) = (BTreeMap::new(), Arc::default(), client.timeout.0);
+            Sessions::compile(&self.engine, Some(session), &headers, &with, timeout)
+                .map_err(self.at(&path))?;
+            let request = Request {
                 headers: session.headers.clone(),
                 ..session.request.clone()
             };
-            CompiledRequest::compile(&self.engine, &of_all, &http::NAMES).map_err(self.at(&[
-                "client".into(),
-                "session".into(),
-                "headers".into(),
-            ]))?;
+            CompiledRequest::compile(&self.engine, &request, &http::NAMES)
+                .map_err(self.at(&[&path[..], &["headers".into()]].concat()))?;
         }
         Rules::compile(&self.engine, client.outcome.iter())
             .map(drop)
             .map_err(self.at(&["client".into(), "outcome".into()]))
     }
 
-    fn operations(&self, definition: &Definition) -> Result<(), YamlError> {
+    fn operations(&self) -> Result<(), YamlError> {
+        let definition = self.definition;
         for (name, operation) in &definition.operations {
             let path = [Step::from("operations"), name.as_str().into()];
             if definition.client.http.is_none() {

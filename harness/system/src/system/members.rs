@@ -95,10 +95,7 @@ impl Members {
         let query = Query::one_of(view.http.as_ref(), view.command.as_ref())?;
         let engine = &system.engine;
         let names = [&PROBE[..], &["target"]].concat();
-        let optional = |text: &Option<String>| {
-            let compiled = text.as_ref().map(|text| engine.expression(text, &names));
-            compiled.transpose()
-        };
+        let optional = |text: &Option<String>| engine.optional(text.as_deref(), &names);
         Ok(Some(Members {
             view: CompiledView {
                 query: CompiledQuery::new(&system, &query, &NODE)?,
@@ -366,7 +363,7 @@ impl Members {
         let known = self.configuration().await.unwrap_or_default();
         let is_member = |node: &&Node| node.name == target || known.contains(&node.name);
         let members: Vec<&Node> = self.system.nodes.iter().filter(is_member).collect();
-        let node = self.node(target).ok_or("no such node")?;
+        let node = self.system.node(target).ok_or("no such node")?;
         let started = deployment.start_added(node, &members).await;
         started.map_err(|error| format!("{target} was added but does not start: {error:#}"))
     }
@@ -379,8 +376,8 @@ impl Members {
         other: Option<&str>,
     ) -> Result<(), String> {
         let gone = match change {
-            Change::Remove => self.node(target),
-            Change::Replace => other.and_then(|other| self.node(other)),
+            Change::Remove => self.system.node(target),
+            Change::Replace => other.and_then(|other| self.system.node(other)),
             _ => None,
         };
         match (gone, &self.deployment) {
@@ -418,15 +415,11 @@ impl Members {
     async fn coordinator(&self, target: &str) -> Option<&Node> {
         let seen = self.observe().await;
         if self.system.definition.leader.is_some() {
-            return self.node(&seen.leader?);
+            return self.system.node(&seen.leader?);
         }
         let now = seen.configuration?;
         let mut voters = now.voters.intersection(&now.reachable);
-        self.node(voters.find(|voter| *voter != target)?)
-    }
-
-    fn node(&self, name: &str) -> Option<&Node> {
-        self.system.nodes.iter().find(|node| node.name == name)
+        self.system.node(voters.find(|voter| *voter != target)?)
     }
 
     async fn ask(
@@ -436,7 +429,7 @@ impl Members {
         target: &str,
         other: Option<&str>,
     ) -> Result<(), Refusal> {
-        let as_value = |name: &str| Value::from(Serde(self.node(name)));
+        let as_value = |name: &str| Value::from(Serde(self.system.node(name)));
         let view = self.answer(leader).await.map_err(Refusal::Temporary)?;
         let (target, other) = (as_value(target), other.map(as_value));
         let context = minijinja::context! { target, other, ..view };
@@ -573,7 +566,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_with_other_data_than_most_voters_is_a_stranger() {
+    fn a_node_whose_history_differs_from_most_voters_is_foreign() {
         let report = |node: &'static str, voters: &str, history: Option<&str>| {
             let voters = voters.split(' ').map(str::to_owned).collect();
             let report = NodeReport {

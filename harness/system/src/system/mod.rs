@@ -140,15 +140,19 @@ impl System {
         members.is_some_and(|members| members.starts == Starts::WhenAdded)
     }
 
+    pub fn node(&self, name: &str) -> Option<&Node> {
+        self.nodes.iter().find(|node| node.name == name)
+    }
+
     /// Finds a node by its name, id or address. The address can have a port, and can be part of a
     /// URL.
     fn find_node(&self, answer: &Value) -> Option<&Node> {
         let text = answer.to_string();
         let url = Address::parse(&text).or_else(|_| Address::parse(&format!("http://{text}")));
         let host = url.as_ref().map_or(text.as_str(), Address::host);
-        let means =
+        let is_match =
             |node: &&Node| node.name == text || node.id.to_string() == text || node.address == host;
-        self.nodes.iter().find(means)
+        self.nodes.iter().find(is_match)
     }
 
     /// The refusal of a node that names the leader.

@@ -48,11 +48,10 @@ impl Rules {
     /// Determines the outcome of a response. It is `info` if no rule matches or a rule fails.
     pub(super) fn apply(&self, system: &System, context: &Value) -> Answer {
         self.try_apply(system, context)
-            .unwrap_or_else(|why| Some(Answer::info(format!("outcome rule failed: {why}"))))
-            .unwrap_or_else(|| Answer::info("no outcome rule matches"))
+            .unwrap_or_else(|why| Answer::info(format!("outcome rule failed: {why}")))
     }
 
-    fn try_apply(&self, system: &System, context: &Value) -> Result<Option<Answer>, String> {
+    fn try_apply(&self, system: &System, context: &Value) -> Result<Answer, String> {
         for rule in &self.rules {
             if let Some(when) = &rule.when
                 && !when.eval(context)?.is_true()
@@ -62,16 +61,12 @@ impl Rules {
             let eval = |it: &Option<Expr>| it.as_ref().map(|it| it.eval(context)).transpose();
             let error = eval(&rule.error)?.filter(|error| !error.is_undefined());
             let refusal = eval(&rule.leader)?.map(|leader| system.refusal(&leader));
-            let value = match rule
-                .value
-                .as_ref()
-                .map(|it| it.extract(context))
-                .transpose()
-            {
+            let value = rule.value.as_ref().map(|it| it.extract(context));
+            let value = match value.transpose() {
                 Ok(value) => value,
-                Err(why) => return Ok(Some(Answer::info(format!("{UNREADABLE_VALUE}: {why}")))),
+                Err(why) => return Ok(Answer::info(format!("{UNREADABLE_VALUE}: {why}"))),
             };
-            return Ok(Some(Answer {
+            return Ok(Answer {
                 outcome: rule.outcome,
                 value,
                 error: match (error, &refusal) {
@@ -83,9 +78,9 @@ impl Rules {
                     .and_then(|revision| revision.as_i64()?.try_into().ok()),
                 unavailable: false,
                 client_failure: None,
-            }));
+            });
         }
-        Ok(None)
+        Ok(Answer::info("no outcome rule matches"))
     }
 }
 
@@ -143,12 +138,7 @@ fn compile(engine: &Engine, rule: &Rule) -> Result<CompiledRule, String> {
                 .into(),
         );
     }
-    let expression = |source: &Option<String>| {
-        source
-            .as_ref()
-            .map(|source| engine.expression(source, &NAMES))
-            .transpose()
-    };
+    let expression = |source: &Option<String>| engine.optional(source.as_deref(), &NAMES);
     Ok(CompiledRule {
         outcome,
         when: match when.0.trim() {

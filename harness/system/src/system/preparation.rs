@@ -24,15 +24,11 @@ impl System {
     /// long. The nodes of a lab use this machine's packages; other hosts install their own.
     pub fn prepare_machine(&self, kind: Kind, progress: &dyn Fn(&str)) -> Result<()> {
         let install = &self.definition.install;
-        let when = install
-            .build
-            .as_ref()
-            .and_then(|build| build.when.as_deref());
-        let is_built = self
-            .engine
-            .evaluate(when.unwrap_or("true"), &Value::from(()));
+        let build = install.build.as_ref();
+        let when = build.and_then(|build| build.when.as_deref());
+        let is_built = self.engine.holds(when, &Value::from(()));
         let is_built = is_built.map_err(|why| anyhow!("install: build: when: {why}"))?;
-        let build = install.build.as_ref().filter(|_| is_built.is_true());
+        let build = build.filter(|_| is_built);
         if let Some(build) = build {
             install_missing(&build.packages, progress)?;
         }

@@ -66,7 +66,7 @@ impl Probes {
         let within = self.ready.within;
         let start = Instant::now();
         loop {
-            let last = match self.ask_in_full(&self.ready, node).await {
+            let last = match self.ask_with_response(&self.ready, node).await {
                 Ok((answer, _)) if answer.is_true() => return Ok(()),
                 Ok((_, response)) => {
                     format!(
@@ -148,8 +148,7 @@ impl Probes {
         let deadline = Instant::now() + self.ready.within;
         loop {
             let leader = self.leader().await;
-            let mut nodes = self.system.nodes.iter();
-            if let Some(node) = nodes.find(|node| leader.as_ref() == Some(&node.name)) {
+            if let Some(node) = leader.and_then(|leader| self.system.node(&leader)) {
                 return Ok(node);
             }
             if Instant::now() >= deadline {
@@ -191,9 +190,7 @@ impl Probes {
     pub async fn state(&self, node: &Node) -> Option<Result<(String, String), String>> {
         let answer = self.ask(self.state.as_ref()?, node).await;
         Some(answer.and_then(|answer| {
-            let parts: Vec<Value> = answer
-                .try_iter()
-                .map_or_else(|_| Vec::new(), Iterator::collect);
+            let parts: Vec<Value> = answer.try_iter().into_iter().flatten().collect();
             match &parts[..] {
                 [position, hash] if !position.is_undefined() && !hash.is_undefined() => {
                     Ok((position.to_string(), hash.to_string()))
@@ -206,11 +203,11 @@ impl Probes {
     }
 
     async fn ask(&self, compiled: &CompiledProbe, node: &Node) -> Result<Value, String> {
-        Ok(self.ask_in_full(compiled, node).await?.0)
+        Ok(self.ask_with_response(compiled, node).await?.0)
     }
 
     /// A node's answer, and its whole response.
-    async fn ask_in_full(
+    async fn ask_with_response(
         &self,
         compiled: &CompiledProbe,
         node: &Node,
@@ -260,9 +257,7 @@ pub(super) fn likeliest_leader(votes: &[(String, String)]) -> Option<&str> {
 /// The leader of each group: a list has one for each, anything else is a single leader.
 fn in_groups(answer: Value) -> Vec<Value> {
     if matches!(answer.kind(), ValueKind::Seq | ValueKind::Iterable) {
-        return answer
-            .try_iter()
-            .map_or_else(|_| Vec::new(), Iterator::collect);
+        return answer.try_iter().into_iter().flatten().collect();
     }
     vec![answer]
 }

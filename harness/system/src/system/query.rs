@@ -7,9 +7,9 @@ use minijinja::value::Value;
 use ordeal_control::{Call, Control};
 
 use super::definition::{Argument, Query};
-use super::request::{self, CompiledRequest, address_of};
+use super::request::{CompiledRequest, address_of};
 use super::{Node, System, argument};
-use crate::http::Address;
+use crate::http::{Address, ask};
 
 #[derive(Debug)]
 pub(super) enum CompiledQuery {
@@ -62,12 +62,12 @@ impl CompiledQuery {
         match self {
             Self::Http(request, addresses) => {
                 let address = &addresses[&node.name];
-                let (status, body) =
-                    request::probe(request, address, context, timeouts.http).await?;
+                let answer = ask(address, request.render(address, context)?, timeouts.http).await;
+                let answer = answer.map_err(|failure| format!("{address}: {failure}"))?;
                 Ok(Response {
-                    status,
-                    is_success: (200..300).contains(&status),
-                    text: String::from_utf8_lossy(&body).into_owned(),
+                    status: answer.status,
+                    is_success: (200..300).contains(&answer.status),
+                    text: String::from_utf8_lossy(&answer.body).into_owned(),
                     stderr: String::new(),
                 })
             }

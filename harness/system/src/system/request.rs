@@ -1,7 +1,6 @@
 //! HTTP requests from the templates of a system file, for operations, sessions and probes.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use http::Method;
 use http::header::{HeaderName, HeaderValue};
@@ -10,7 +9,7 @@ use minijinja::value::Value;
 use super::definition::Request;
 use super::template::{Engine, Text};
 use super::{Node, System};
-use crate::http::{Address, Request as HttpRequest, ask};
+use crate::http::{Address, Request as HttpRequest};
 
 #[derive(Debug)]
 pub(super) struct CompiledRequest {
@@ -69,18 +68,6 @@ pub(super) fn with_headers(request: &Request, headers: &BTreeMap<String, String>
         own.or_insert_with(|| value.clone());
     }
     request
-}
-
-/// Sends a probe. Returns the status and the body of the response.
-pub(super) async fn probe(
-    request: &CompiledRequest,
-    address: &Address,
-    context: &Value,
-    limit: Duration,
-) -> Result<(u16, Vec<u8>), String> {
-    let answer = ask(address, request.render(address, context)?, limit).await;
-    let answer = answer.map_err(|failure| format!("{address}: {failure}"))?;
-    Ok((answer.status, answer.body))
 }
 
 /// The address for a probe. The default is the client's address.

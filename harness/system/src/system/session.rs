@@ -81,13 +81,9 @@ impl Sessions {
         address: &Address,
         scope: &Scope,
     ) -> Result<&'a Session, String> {
-        let sequence = match session {
-            Some(session) if session.process == process => session.sequence + 1,
-            _ => 1,
-        };
-        let id = match session.take() {
-            Some(session) if sequence > 1 => session.id,
-            _ => self.open(connection, address, scope).await?,
+        let (id, sequence) = match session.take() {
+            Some(session) if session.process == process => (session.id, session.sequence + 1),
+            _ => (self.open(connection, address, scope).await?, 1),
         };
         Ok(session.insert(Session {
             process,

@@ -84,13 +84,27 @@ impl Engine {
             .map_err(|e| describe(&e))?;
         self.check_names(expression.undeclared_variables(false), names)?;
         check_filters(expression.eval(()).map(drop))?;
-        Ok(Expr { expression })
+        Ok(Expr(expression))
+    }
+
+    /// Compiles an expression if there is one.
+    pub(super) fn optional(
+        &self,
+        text: Option<&str>,
+        names: &[&str],
+    ) -> Result<Option<Expr>, String> {
+        text.map(|text| self.expression(text, names)).transpose()
     }
 
     /// Renders a template that is needed only once and was checked before.
     pub(super) fn render(&self, source: &str, context: &Value) -> Result<String, String> {
         let rendered = self.environment.render_str(source, context.clone());
         rendered.map_err(|error| describe(&error))
+    }
+
+    /// Evaluates a `when`. True if there is none.
+    pub(super) fn holds(&self, when: Option<&str>, context: &Value) -> Result<bool, String> {
+        when.map_or(Ok(true), |when| Ok(self.evaluate(when, context)?.is_true()))
     }
 
     /// Evaluates an expression that is needed only once and was checked before.
@@ -154,21 +168,12 @@ impl Text {
     }
 }
 
-pub struct Expr {
-    expression: Expression<'static, 'static>,
-}
-
-impl std::fmt::Debug for Expr {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Expr").finish_non_exhaustive()
-    }
-}
+#[derive(Debug)]
+pub struct Expr(Expression<'static, 'static>);
 
 impl Expr {
     pub fn eval(&self, context: &Value) -> Result<Value, String> {
-        self.expression
-            .eval(context.clone())
-            .map_err(|e| describe(&e))
+        self.0.eval(context.clone()).map_err(|e| describe(&e))
     }
 }
 
