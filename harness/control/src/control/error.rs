@@ -169,10 +169,6 @@ impl ConnectProblem {
 }
 
 impl ControlError {
-    pub(super) fn local(what: String) -> impl FnOnce(io::Error) -> Self {
-        move |source| Self::Local { what, source }
-    }
-
     /// Classifies the error of a failed connection.
     pub(super) fn connect(host: &Host, error: &openssh::Error) -> Self {
         let source = std::error::Error::source(error);

@@ -27,7 +27,10 @@ pub(super) fn start(exec: &[String], argv: &[&str]) -> Result<Channel, ControlEr
         // Ctrl-C must not end commands that install or heal a fault.
         .process_group(0)
         .spawn()
-        .map_err(ControlError::local(format!("cannot run {}", exec[0])))?;
+        .map_err(|source| ControlError::Local {
+            what: format!("cannot run {}", exec[0]),
+            source,
+        })?;
     Ok(Channel {
         stdin: Box::new(child.stdin.take().expect("stdin is piped")),
         stdout: BufReader::new(Box::new(child.stdout.take().expect("stdout is piped"))),

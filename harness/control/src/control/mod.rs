@@ -79,9 +79,11 @@ impl Control {
         cluster: &Cluster,
         skip_slow: bool,
     ) -> Result<(Self, Vec<ControlError>), ControlError> {
-        let sockets = SocketFolder::new(Path::new("/tmp")).map_err(ControlError::local(
-            "cannot create a folder for SSH sockets in /tmp".into(),
-        ))?;
+        let sockets =
+            SocketFolder::new(Path::new("/tmp")).map_err(|source| ControlError::Local {
+                what: "cannot create a folder for SSH sockets in /tmp".into(),
+                source,
+            })?;
         let start = Instant::now();
         let durations = &watch::Sender::new(Vec::new());
         let folder = sockets.folder.path();

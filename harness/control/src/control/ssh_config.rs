@@ -11,10 +11,10 @@ use crate::cluster::{Host, Ssh};
 /// Writes the configuration for a host into a folder.
 pub(super) fn write(host: &Host, ssh: &Ssh, folder: &Path) -> Result<PathBuf, ControlError> {
     let path = folder.join(format!("{}.conf", host.id));
-    std::fs::write(&path, text(host, ssh)?).map_err(ControlError::local(format!(
-        "cannot write {}",
-        path.display()
-    )))?;
+    std::fs::write(&path, text(host, ssh)?).map_err(|source| ControlError::Local {
+        what: format!("cannot write {}", path.display()),
+        source,
+    })?;
     Ok(path)
 }
 

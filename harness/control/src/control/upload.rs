@@ -39,10 +39,10 @@ impl Session {
         let _upload = UPLOADS.acquire().await.expect("it is never closed");
         let content = tokio::fs::read(local)
             .await
-            .map_err(ControlError::local(format!(
-                "cannot read {}",
-                local.display()
-            )))?;
+            .map_err(|source| ControlError::Local {
+                what: format!("cannot read {}", local.display()),
+                source,
+            })?;
         let digest = Call::script(DIGEST, [remote]).limit(TIMEOUT);
         let existing = self.run_with(digest).await?.stdout;
         if !existing.is_empty() && existing.starts_with(&sha256(&content)) {
