@@ -394,7 +394,8 @@ impl Check<'_> {
         }
         if let Some(session) = &client.session {
             let path = [Step::from("client"), "session".into()];
-            let (headers, with, timeout) = (BTreeMap::new(), Arc::default(), client.timeout.0);
+            let (headers, timeout) = (BTreeMap::new(), client.timeout.0);
+            let with: Arc<[(String, Value)]> = Arc::default();
             Sessions::compile(&self.engine, Some(session), &headers, &with, timeout)
                 .map_err(self.at(&path))?;
             let request = Request {

@@ -214,16 +214,9 @@ mod tests {
                 .matches("http://")
                 .count()
         };
-        let (first, third) = (&system.nodes[0], &system.nodes[2]);
-        assert_eq!(
-            initial_members(system.node_context(first)),
-            2,
-            "the founders"
-        );
-        assert_eq!(
-            initial_members(system.context_among(third, &[first, third])),
-            2
-        );
+        let all: Vec<&Node> = system.nodes.iter().collect();
+        assert_eq!(initial_members(system.node_context(all[0])), 2, "founders");
+        assert_eq!(initial_members(system.context_among(all[2], &all)), 3);
         assert!(system.starts_when_added());
     }
 }
