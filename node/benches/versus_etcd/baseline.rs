@@ -46,7 +46,7 @@ impl Log {
     fn create(path: &Path) -> std::io::Result<Log> {
         let file = File::create(path)?;
         // In pieces as small as those of the node, which makes syncs faster.
-let zeros = vec![0; 1 << 14];
+        let zeros = vec![0; 1 << 14];
         for at in (0..LOG_LEN).step_by(zeros.len()) {
             file.write_all_at(&zeros, at)?;
         }
