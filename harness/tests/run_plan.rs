@@ -68,6 +68,17 @@ fn every_campaign_of_this_repository_is_valid() {
     }
 }
 
+#[test]
+fn a_group_of_faults_still_fits_a_small_cluster_when_written_back() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("p.yaml");
+    let text = "name: p\nsystem: {use: etcd}\nnodes: 3\nworkloads: [{kind: register}]\n";
+    std::fs::write(&file, format!("{text}faults: standard\n")).unwrap();
+    let loaded = ordeal::playbook::load(&file, &BTreeMap::new()).unwrap();
+    let again = Plan::of(loaded.written_again().unwrap(), 7).unwrap();
+    assert_eq!(again.faults, Plan::of(loaded, 7).unwrap().faults);
+}
+
 /// The error for a playbook.
 fn mistake(text: &str) -> String {
     let folder = tempfile::tempdir().unwrap();

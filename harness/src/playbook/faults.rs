@@ -16,7 +16,8 @@ use ordeal_system::System;
 use ordeal_system::injector::Layer;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::{self, Deserializer, MapAccess, SeqAccess, Visitor};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
+use serde_json::json;
 
 use super::entry::{CheckedKey, FaultEntry, When};
 
@@ -26,8 +27,7 @@ const EVERY: &str = "6s ± 3s";
 /// The default duration of each fault of a group.
 const LASTS: &str = "3s ± 1s";
 
-#[derive(Debug, Clone, Default, Serialize)]
-#[serde(transparent)]
+#[derive(Debug, Clone, Default)]
 pub struct Faults(pub Vec<FaultEntry>);
 
 impl Faults {
@@ -85,7 +85,7 @@ impl DerefMut for Faults {
 }
 
 /// A predefined group of faults.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 enum Group {
     /// Crashes, pauses and partitions, as far as the number of nodes allows: every system should
@@ -119,6 +119,29 @@ impl Group {
                 is_of_group: true,
             })
             .collect()
+    }
+}
+
+/// A group with its schedule, as a playbook has it.
+#[derive(Serialize)]
+struct ScheduledGroup<'a> {
+    #[serde(rename = "use")]
+    group: Group,
+    #[serde(flatten)]
+    when: &'a When,
+}
+
+/// An unchanged group is written as a group: a list would have to fit the system entirely.
+impl Serialize for Faults {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if let Some(FaultEntry { when, .. }) = self.first().filter(|it| it.is_of_group) {
+            for group in [Group::Standard, Group::Crashes, Group::Partitions] {
+                if json!(group.entries(when)) == json!(self.0) {
+                    return ScheduledGroup { group, when }.serialize(serializer);
+                }
+            }
+        }
+        self.0.serialize(serializer)
     }
 }
 
