@@ -14,7 +14,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::tally::{Outcomes, Tally};
+use crate::tally::{Outcomes, Period, Tally};
 
 /// Why the results of a run that is in progress are incomplete.
 pub const STILL_RUNNING: &str = "the run is still in progress";
@@ -242,6 +242,7 @@ impl Figures {
         let counts = tally.counts();
         let Outcomes { ok, fail, info } = counts.total();
         let ops = ok + fail + info;
+        let timed = counts.sum(|period, _, _| period != Period::Final);
         let latency = |histogram: &Histogram<u64>| {
             let ms = |quantile| histogram.value_at_quantile(quantile) as f64 / 1e3;
             Latency {
@@ -259,7 +260,7 @@ impl Figures {
             fail,
             info,
             rate: if seconds > 0.0 {
-                (ops as f64 / seconds).round()
+                (timed.total() as f64 / seconds).round()
             } else {
                 0.0
             },
@@ -422,7 +423,11 @@ impl Coverage {
 
 #[cfg(test)]
 mod tests {
+    use ordeal_checker::history::{Process, Type};
+
     use super::*;
+    use crate::recorder::Line;
+    use crate::tally::Measurement;
 
     fn property(verdict: Verdict) -> Property {
         Property::new("register", verdict, None)
@@ -451,5 +456,24 @@ mod tests {
         );
         let interrupted = Results::unfinished(false).with_properties(vec![property(Valid)]);
         assert_eq!((interrupted.verdict, interrupted.exit_code), (Unknown, 2));
+    }
+
+    #[test]
+    fn the_rate_leaves_out_the_final_reads() {
+        let read = Line::of(Process::Client(0), Type::Ok, "read", &Value::Null);
+        let measured = Measurement {
+            workload: 0,
+            is_read_only: true,
+            outcome: ordeal_system::Outcome::Ok,
+            home: 0,
+            refused: false,
+            latency: std::time::Duration::from_millis(1),
+        };
+        let tally = Tally::new(1);
+        tally.count(1, read, measured);
+        tally.enter(Period::Final);
+        tally.count(2, read, measured);
+        let figures = Figures::new(&tally, 1.0, GaugeSeries::new());
+        assert_eq!((figures.ops, figures.rate), (2, 1.0));
     }
 }
