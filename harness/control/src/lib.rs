@@ -8,6 +8,7 @@ mod control;
 pub mod digest;
 pub mod journal;
 pub mod memory;
+pub mod names;
 pub mod operator_log;
 pub mod packages;
 pub mod programs;

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use ordeal_control::names::join;
 use rand::seq::SliceRandom;
 use rand::{Rng, RngExt};
 use schemars::{JsonSchema, Schema, json_schema};
@@ -250,7 +251,7 @@ fn pairs(nodes: &[String], cut: impl Fn(usize, usize) -> bool) -> Grudge {
 
 /// Describes a grudge by its sides (`n1 n2 | n3`), or else by each node's grudge.
 fn describe(grudge: &Grudge) -> String {
-    let names = |nodes: &BTreeSet<String>| nodes.iter().cloned().collect::<Vec<_>>().join(" ");
+    let names = |nodes: &BTreeSet<String>| join(nodes, " ");
     let mut alike: BTreeMap<&BTreeSet<String>, BTreeSet<String>> = BTreeMap::new();
     for (node, from) in grudge {
         alike.entry(from).or_default().insert(node.clone());
@@ -259,9 +260,8 @@ fn describe(grudge: &Grudge) -> String {
         from.union(nodes).eq(grudge.keys())
     };
     if alike.iter().all(is_side) {
-        let mut sides: Vec<String> = alike.values().map(names).collect();
-        sides.sort();
-        return sides.join(" | ");
+        let sides: Vec<String> = alike.values().map(names).collect();
+        return join(&sides, " | ");
     }
     let each = alike
         .iter()

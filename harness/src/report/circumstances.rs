@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use ordeal_checker::history::{Op, Type};
+use ordeal_control::names::{join, mentions};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -39,7 +40,7 @@ impl Circumstances {
         end_ns: u64,
     ) -> Option<Self> {
         if property.name == CRASHES {
-            let is_named = |exit: &&DaemonExit| property.reason.contains(&exit.node);
+            let is_named = |exit: &&DaemonExit| mentions(&property.reason, &exit.node);
             return exits
                 .iter()
                 .find(is_named)
@@ -132,14 +133,12 @@ impl Cluster<'_> {
 
     /// The nodes that a message mentions: `n1, n3`.
     fn named_in(&self, message: &str) -> String {
-        let words = message.split([' ', ',', ';']);
-        let named: BTreeSet<&str> = words
-            .filter(|word| self.nodes.roles.contains_key(*word))
-            .collect();
+        let nodes = self.nodes.roles.keys();
+        let named: Vec<&String> = nodes.filter(|node| mentions(message, node)).collect();
         if named.is_empty() {
             return "the nodes".into();
         }
-        Vec::from_iter(named).join(", ")
+        join(named, ", ")
     }
 
     fn outage(&self, at_ns: u64) -> String {
@@ -152,7 +151,7 @@ impl Cluster<'_> {
         if leaders.is_empty() {
             return format!("No leader was known at {time}.");
         }
-        format!("{} claimed leadership at {time}.", leaders.join(" and "))
+        format!("{} claimed leadership at {time}.", join(&leaders, " and "))
     }
 
     /// The last answer only completes a contradiction: an earlier one can be the stale one. So this names
@@ -191,7 +190,7 @@ impl Cluster<'_> {
         let nodes: BTreeSet<String> = responses(ops).map(|op| self.node(op)).collect();
         format!(
             "The operations involved ran on {}, the last one at {}.",
-            Vec::from_iter(nodes).join(", "),
+            join(&nodes, ", "),
             moment_ns(last.time)
         )
     }
@@ -277,7 +276,7 @@ fn name(fault: &FaultView) -> String {
         description,
         ..
     } = fault;
-    if targets.is_empty() || targets.iter().any(|node| description.contains(node)) {
+    if targets.is_empty() || targets.iter().any(|node| mentions(description, node)) {
         format!(
             "Fault {number} ({kind}: {})",
             description.split(';').next().unwrap_or_default()

@@ -91,6 +91,8 @@ pub(super) fn render(report: &Report, hosting: Hosting) -> Result<String, Report
     );
     let metadata = serde_json::to_value(&folder.run).unwrap_or_default();
     let is_live = results.interrupted.as_deref() == Some(STILL_RUNNING);
+    let mut node_rows: Vec<_> = timeline.nodes.iter().map(series_row).collect();
+    node_rows.sort_by_cached_key(|row| ordeal_control::names::order(&row[0]));
     let page = Page {
         name: folder.name(),
         version: env!("CARGO_PKG_VERSION"),
@@ -116,7 +118,7 @@ pub(super) fn render(report: &Report, hosting: Hosting) -> Result<String, Report
             .collect(),
         faults_left_out: report.faults.len() - data.faults.len(),
         functions: timeline.functions.iter().map(series_row).collect(),
-        nodes: timeline.nodes.iter().map(series_row).collect(),
+        nodes: node_rows,
         errors_left_out: timeline.errors.len().saturating_sub(ERRORS_SHOWN),
         errors: errors(timeline),
         unreadable: timeline.unreadable,

@@ -275,7 +275,7 @@ fn term_figure(results: &Results) -> Option<Figure> {
         let last: Vec<String> = nodes
             .map(|(name, it)| format!("{name} {}", it.last))
             .collect();
-        format!("at the end: {}", last.join(", "))
+        format!("at the end: {}", ordeal_control::names::join(&last, ", "))
     };
     Some(Figure {
         name: "Terms",

@@ -291,8 +291,7 @@ fn change_before_commit(now: &Sample) -> Option<String> {
 }
 
 fn list(names: &BTreeSet<String>) -> String {
-    let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    names.join(", ")
+    ordeal_control::names::join(names, ", ")
 }
 
 /// Values that hold forever for ranges of terms or indexes, newest first.

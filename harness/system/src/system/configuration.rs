@@ -320,7 +320,7 @@ impl Configuration {
 
 impl fmt::Display for Configuration {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let list = |names: &BTreeSet<String>| names.iter().cloned().collect::<Vec<_>>().join(" ");
+        let list = |names: &BTreeSet<String>| ordeal_control::names::join(names, " ");
         write!(f, "voters {}", list(&self.voters))?;
         if !self.learners.is_empty() {
             write!(f, ", learners {}", list(&self.learners))?;
