@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use ordeal_checker::Verdict;
+use ordeal_control::names;
 use ordeal_system::{Node, Probes};
 use tokio::time::sleep;
 
@@ -37,8 +38,9 @@ pub(super) async fn compare(probes: &Probes, members: &[&Node]) -> Option<Proper
             return Some(Property::new(REPLICAS, Verdict::Invalid, Some(difference)));
         }
         let is_level = known.windows(2).all(|two| two[0].1 == two[1].1);
-        if known.len() == members.len() && members.len() > 1 && is_level {
-            return Some(Property::new(REPLICAS, Verdict::Valid, None));
+        if known.len() == members.len() && is_level {
+            // A single member has nothing to be compared with.
+            return (members.len() > 1).then(|| Property::new(REPLICAS, Verdict::Valid, None));
         }
         sleep(INTERVAL).await;
     }
@@ -73,9 +75,11 @@ fn groups(states: &[(&str, &str, &str)], position: &str) -> String {
     if by_hash.values().map(Vec::len).sum::<usize>() <= 2 {
         return String::new();
     }
-    let mut sides: Vec<String> = by_hash.values().map(|nodes| nodes.join(" ")).collect();
-    sides.sort();
-    format!("; nodes grouped by equal data: {}", sides.join(" | "))
+    let sides: Vec<String> = by_hash.values().map(|nodes| nodes.join(" ")).collect();
+    format!(
+        "; nodes grouped by equal data: {}",
+        names::join(&sides, " | ")
+    )
 }
 
 #[cfg(test)]
