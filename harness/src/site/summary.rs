@@ -115,10 +115,35 @@ fn has_links(folder: &Path) -> bool {
 
 impl Head {
     fn reason(self) -> String {
-        let mut properties = self.properties.into_iter();
-        let violated = properties.find(|it| it.verdict != Verdict::Valid);
+        let first = |verdict: Verdict| self.properties.iter().find(|it| it.verdict == verdict);
+        let violated = first(Verdict::Invalid).or_else(|| first(Verdict::Unknown));
         let violated = violated.map(|it| format!("{}: {}", it.name, it.reason));
         let error = self.harness.errors.into_iter().next();
         violated.or(error).or(self.interrupted).unwrap_or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_violation_comes_before_an_undecided_property() {
+        let property = |verdict: Verdict| PropertyHead {
+            name: "set".into(),
+            verdict,
+            reason: verdict.name().into(),
+        };
+        let head = Head {
+            verdict: Verdict::Invalid,
+            properties: vec![property(Verdict::Unknown), property(Verdict::Invalid)],
+            harness: Harness {
+                ok: true,
+                errors: Vec::new(),
+            },
+            figures: Figures::default(),
+            interrupted: None,
+        };
+        assert_eq!(head.reason(), "set: invalid");
     }
 }
