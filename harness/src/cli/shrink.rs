@@ -7,7 +7,7 @@ use ordeal_control::yaml::units::{Count, Span};
 use serde::{Deserialize, Serialize};
 
 use super::playbook::timetable;
-use super::{Context, Exit, launch};
+use super::{Context, Exit, UsageError, launch};
 use crate::failure::Failure;
 use crate::report::many;
 use crate::runner::{Plan, Progress};
@@ -56,7 +56,8 @@ impl Shrink {
         let recorded = context.open_run(&self.run)?;
         let results: Results = recorded.read_json("results.json")?;
         let Some(failure) = Failure::of(&results) else {
-            anyhow::bail!("cannot shrink {}: it is not invalid", recorded.name());
+            let message = format!("cannot shrink {}: it is not invalid", recorded.name());
+            return Err(UsageError(message).into());
         };
         let progress = Progress::brief(context.json);
         let plan = Plan::replay(&recorded)?;
