@@ -16,6 +16,7 @@ use super::request::{CompiledRequest, with_headers};
 use super::scope::Scope;
 use super::session::{Session, Sessions};
 use super::template::Engine;
+use super::variables::NODE;
 use crate::generator::Invocation;
 use crate::http::{Address, Answer as HttpAnswer, Connection, Failure, Request as HttpRequest};
 use crate::turns::next_turn;
@@ -89,7 +90,7 @@ impl HttpClient {
         let mut nodes = Vec::new();
         for node in &system.nodes {
             let context = system.node_context(node);
-            let address = engine.text(&http.address, &["node", "nodes"])?;
+            let address = engine.text(&http.address, &NODE)?;
             let address = Address::parse(&address.render(&context)?)?;
             nodes.push((address, Value::from(Serde(node))));
         }

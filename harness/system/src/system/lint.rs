@@ -344,6 +344,7 @@ impl Check<'_> {
             .into_iter()
             .chain(&view.learners)
             .chain(&view.changing)
+            .chain(&view.wiped)
             .chain(&view.version)
             .chain(&view.history)
             .chain(&view.lag)
@@ -357,6 +358,9 @@ impl Check<'_> {
                 Query::Http(request) => {
                     CompiledRequest::compile(&self.engine, request, &MEMBER)
                         .map_err(self.at(&path))?;
+                    if let Some(address) = &request.address {
+                        self.node_text(address, &path)?;
+                    }
                 }
                 Query::Command(command) => self.arguments_among(command, &MEMBER, &[], &path)?,
             }

@@ -182,6 +182,15 @@ mod tests {
         compile(&source, &BTreeMap::new(), nodes.collect()).expect("the definition is valid")
     }
 
+    fn etcd_with(old: &str, new: &str) -> Option<System> {
+        let System {
+            mut source, nodes, ..
+        } = etcd();
+        assert!(source.text.contains(old));
+        source.text = source.text.replace(old, new);
+        compile(&source, &BTreeMap::new(), nodes).ok()
+    }
+
     #[test]
     fn a_node_is_found_by_name_id_address_or_url() {
         let system = etcd();
@@ -218,5 +227,19 @@ mod tests {
         assert_eq!(initial_members(system.node_context(all[0])), 2, "founders");
         assert_eq!(initial_members(system.context_among(all[2], &all)), 3);
         assert!(system.starts_when_added());
+    }
+
+    #[test]
+    fn the_expression_for_wiped_nodes_is_checked() {
+        assert!(etcd_with("voters: json", "wiped: json.x\n    voters: json").is_some());
+        assert!(etcd_with("voters: json", "wiped: typo.x\n    voters: json").is_none());
+    }
+
+    #[test]
+    fn an_address_can_use_the_founders() {
+        let system = etcd_with("node.address", "founders[0].address").unwrap();
+        let ready = system.definition.ready.http.as_ref().unwrap();
+        let address = request::address_of(&system, ready, &system.nodes[1]).unwrap();
+        assert_eq!(address.host(), "10.77.0.10");
     }
 }

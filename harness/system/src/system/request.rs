@@ -8,6 +8,7 @@ use minijinja::value::Value;
 
 use super::definition::Request;
 use super::template::{Engine, Text};
+use super::variables::NODE;
 use super::{Node, System};
 use crate::http::{Address, Request as HttpRequest};
 
@@ -83,6 +84,6 @@ pub(super) fn address_of(
         .or(http.map(|http| &http.address))
         .ok_or("a probe needs an `address`, because the client is not HTTP")?;
     let context = system.node_context(node);
-    let template = system.engine.text(template, &["node", "nodes"])?;
+    let template = system.engine.text(template, &NODE)?;
     Address::parse(&template.render(&context)?)
 }
