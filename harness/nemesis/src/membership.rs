@@ -199,8 +199,8 @@ impl FaultKind for Membership {
         on.chain(self.with.clone()).collect()
     }
 
-    fn targets_leader(&self) -> bool {
-        self.on.as_ref().is_some_and(Target::needs_leader)
+    fn target(&self) -> Option<&Target> {
+        self.on.as_ref()
     }
 
     fn needs_leader(&self) -> bool {
@@ -352,5 +352,11 @@ mod tests {
             plan("\"add\"", &view),
             Err(NemesisError::Unsafe(_))
         ));
+    }
+
+    #[test]
+    fn a_change_can_target_the_node_of_an_event() {
+        let fault: Membership = serde_json::from_str(r#"{"do":"remove","on":"there"}"#).unwrap();
+        assert!(fault.targets_there());
     }
 }
