@@ -24,9 +24,9 @@ pub struct Load {
     /// The number of keys. The default depends on the kind.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<usize>,
-    /// How operations are distributed over the keys.
-    #[serde(default)]
-    pub spread: Spread,
+    /// How operations are distributed over the keys. Defaults to `zipf` for `kv`, else `uniform`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub spread: Option<Spread>,
     /// The relative weight of each operation. The default depends on the kind.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub mix: BTreeMap<String, u32>,
@@ -75,11 +75,10 @@ fn four() -> usize {
 }
 
 /// How operations are distributed over the keys.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Spread {
     /// All keys are equally likely.
-    #[default]
     Uniform,
     /// The n-th key has a weight of 1/n.
     Zipf,

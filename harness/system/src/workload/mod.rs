@@ -318,11 +318,11 @@ impl GeneratorContext<'_> {
 
     fn keys(&self) -> Keys {
         match (self.load.spread, self.load.kind) {
-            (Spread::Uniform, Kind::Kv) | (Spread::Zipf, _) => {
+            (None, Kind::Kv) | (Some(Spread::Zipf), _) => {
                 Keys::zipf(&self.prefix(), self.key_count())
             }
-            (Spread::Uniform, _) => Keys::uniform(&self.prefix(), self.key_count()),
-            (Spread::Hot, _) => Keys::hot(&self.prefix(), self.key_count()),
+            (None | Some(Spread::Uniform), _) => Keys::uniform(&self.prefix(), self.key_count()),
+            (Some(Spread::Hot), _) => Keys::hot(&self.prefix(), self.key_count()),
         }
     }
 }
@@ -428,5 +428,16 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn kv_uses_zipf_only_by_default() {
+        let with = |spread| {
+            let mut load = load(Kind::Kv);
+            load.spread = spread;
+            invocations(&load, 1, 7)
+        };
+        assert_eq!(with(None), with(Some(Spread::Zipf)));
+        assert_ne!(with(None), with(Some(Spread::Uniform)));
     }
 }
