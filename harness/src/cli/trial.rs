@@ -38,11 +38,11 @@ impl Try {
         let plan = self.plan()?;
         launch::check(context, &plan)?;
         let progress = Progress::new(context.json);
-        let logs = tempfile::tempdir()?;
         let cluster = launch::RunCluster::prepare(context, [&plan], false, &progress)?;
         let plan = plan.on(cluster.cluster()).map_err(UsageError::wrap);
         progress.phase("try");
         let tried = plan.and_then(|plan| {
+            let logs = tempfile::tempdir()?;
             cluster.block_on(try_operations(&plan, cluster.cluster(), logs.path()))
         });
         cluster.release(&progress)?;
