@@ -106,7 +106,7 @@ impl<'a> Survey<'a> {
         if entry.outcome != Outcome::Ok {
             return None;
         }
-        if answer.is_ignored() && Some(entry.answer) == self.no {
+        if answer.is_ignored() && Some(entry.answer) == self.no && entry.answer != entry.argument {
             let expected = "the operation to fail, or an answer that confirms it";
             return Some((Part::Answer, says("answer", &Value::Bool(false), expected)));
         }

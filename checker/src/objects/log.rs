@@ -36,7 +36,7 @@ impl Specification for Log {
             ("append", Outcome::Info) => Ok(Some(append(None))),
             ("append", Outcome::Ok) => {
                 let offset = call.answer.get("offset").and_then(Value::as_u64);
-                Ok(Some(append(offset)))
+                Ok(Some(append(offset.filter(|_| !call.is_echo()))))
             }
             ("read", Outcome::Ok) => match &call.answer {
                 Value::Null => Ok(Some(read(&[]))),

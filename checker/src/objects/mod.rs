@@ -47,6 +47,13 @@ pub struct Observed<'a> {
     pub error: Option<String>,
 }
 
+impl Observed<'_> {
+    /// True if the completion repeats the argument, which is how clients omit an optional answer.
+    fn is_echo(&self) -> bool {
+        self.answer == self.argument
+    }
+}
+
 /// A sequential specification: what an object does when its operations happen one at a time.
 ///
 /// ```

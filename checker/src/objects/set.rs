@@ -45,7 +45,7 @@ impl Specification for Set {
     fn decode(&self, call: &Observed<'_>) -> Result<Option<SetOp>, String> {
         let member = || self.members.number(&call.argument);
         let changed = || match call.outcome {
-            Outcome::Ok => call.answer.as_bool(),
+            Outcome::Ok if !call.is_echo() => call.answer.as_bool(),
             _ => None,
         };
         match (call.f, call.outcome) {
