@@ -36,6 +36,8 @@ pub const MODEL: Model = Model {
         if let Some(plain) = versions::split(history) {
             let mut report = check(&plain)?;
             versions::check_order(&plain, &mut report);
+            let note = "values were taken as [version, value]";
+            report.notes.push(note.into());
             return Ok(report);
         }
         let started = Instant::now();

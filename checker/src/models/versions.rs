@@ -44,7 +44,6 @@ pub(super) fn split(history: &History) -> Option<History> {
                 history.set_revision(row, version);
             }
         }
-        history.note("values were taken as [version, value]".into());
         history
     })
 }
