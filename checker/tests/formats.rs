@@ -322,8 +322,11 @@ fn two_recordings_in_one_file() {
 {"index":3,"time":40,"process":0,"type":"ok","f":"read","value":1}
 "#;
     let second = run.replace(r#""value":1"#, r#""value":2"#);
-    let report = check_text(&(run.to_owned() + &second));
-    assert_misread(&report, &["another recording begins at row 4"]);
+    let whole = read_text(&(run.to_owned() + &second));
+    for history in [whole.filtered(|op| op.f == "write"), whole] {
+        let report = check(&history, &Options::default());
+        assert_misread(&report, &["another recording begins at row 4"]);
+    }
 }
 
 #[test]

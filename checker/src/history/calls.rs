@@ -158,8 +158,7 @@ impl History {
         &self,
         alive: &(dyn Fn() -> bool + Sync),
     ) -> Result<Option<Calls>, HistoryError> {
-        if let Some(row) = self.restart() {
-            let index = self.index(row);
+        if let Some((row, index)) = self.restart() {
             let problem = format!("occurs again: another recording begins at row {row}");
             return Err(HistoryError { index, problem });
         }

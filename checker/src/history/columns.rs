@@ -51,8 +51,8 @@ pub struct History {
     /// Fields of clients' ops that no reader knows, with their short values.
     ignored_fields: Vec<(String, Sparse<ValueId>)>,
     is_without_real_time: bool,
-    /// The row at which another recording begins.
-    restart: Option<usize>,
+    /// The row in the file at which another recording begins, and the index of that op.
+    restart: Option<(usize, u64)>,
     pub(crate) extent: Extent,
 }
 
@@ -401,12 +401,12 @@ impl History {
         self.note("the recording has no times: only the order within each process is known".into());
     }
 
-    pub(super) fn restart(&self) -> Option<usize> {
+    pub(super) fn restart(&self) -> Option<(usize, u64)> {
         self.restart
     }
 
     pub(super) fn set_restart(&mut self, row: Option<usize>) {
-        self.restart = row;
+        self.restart = row.map(|row| (row, self.index(row)));
     }
 
     /// Oddities that a reader tolerated, such as a torn last line.
@@ -464,7 +464,7 @@ impl History {
         }
     }
 
-    /// Copies the notes, the names of ignored fields, and the lack of real time.
+    /// Copies the notes, the names of ignored fields, the lack of real time, and the restart.
     pub(super) fn with_metadata_of(mut self, other: &History) -> History {
         self.notes.extend(other.notes.iter().cloned());
         let names = other
@@ -472,6 +472,7 @@ impl History {
             .map(|name| (name.to_owned(), Sparse::default()));
         self.ignored_fields.extend(names);
         self.is_without_real_time |= other.is_without_real_time;
+        self.restart = other.restart;
         self
     }
 
