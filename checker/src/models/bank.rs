@@ -46,7 +46,7 @@ pub const MODEL: Model = Model {
 };
 
 const TRANSFER: Format = Format::any(
-    "a transfer, which is not looked at",
+    "a transfer (not checked)",
     r#"{"from": "alice", "to": "bob", "amount": 5}"#,
 );
 

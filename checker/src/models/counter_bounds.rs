@@ -37,7 +37,7 @@ pub const MODEL: Model = Model {
     ..Model::DEFAULT
 };
 
-const IGNORED_SUM: Format = Format::any("the sum, which is not looked at", "3");
+const IGNORED_SUM: Format = Format::any("the sum (not checked)", "3");
 
 const SUM: Format = Format::new("an integer", "3", |value| {
     integer::from_json(value).is_some()

@@ -22,10 +22,7 @@ pub const MODEL: Model = Model {
         Operation::new(&["cas"])
             .takes(PAIR)
             .confirmed()
-            .fails_with(&[(
-                "mismatch",
-                "the register had another value than the old one",
-            )]),
+            .fails_with(&[("mismatch", "the register did not hold the expected value")]),
     ],
     settings: &[Setting::Initial(ANY), Setting::FailedCasDiffers],
     check: |history, options| {

@@ -90,7 +90,7 @@ fn output_file(name: &str) -> Result<PathBuf, String> {
 struct Row {
     cells: [String; HEADER.len()],
     verdict: &'static str,
-    /// True if a run ended with another verdict than expected.
+    /// True if a run ended with an unexpected verdict.
     is_unexpected: bool,
 }
 

@@ -105,7 +105,7 @@ impl Operation {
         self.outcome = line.type_;
         self.result = value(line);
         self.error = clip(line.error.as_deref().unwrap_or_default(), VALUE_BYTES_MAX);
-        // A client that follows the leader can get its answer from another node than it first called.
+        // A client that follows the leader can get its answer from a different node.
         if let Some(node) = &line.node {
             self.node = clip(node, NAME_BYTES_MAX);
         }

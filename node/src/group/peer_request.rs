@@ -16,7 +16,7 @@ pub(crate) enum PeerRequest {
     /// Propose this encoded command.
     Propose(Bytes),
     Admin(AdminCommand),
-    /// Returns true if the sender is registered with another incarnation than this one.
+    /// Returns true if the sender is registered with a different incarnation.
     IsWiped {
         incarnation: u64,
     },

@@ -536,7 +536,7 @@ struct NodeReport {
     history: Option<String>,
 }
 
-/// The nodes whose data belongs to another cluster than that of most voters.
+/// The nodes whose data does not belong to the cluster of most voters.
 fn foreign_nodes(answers: &BTreeMap<&str, NodeReport>) -> BTreeSet<String> {
     let mut voters: BTreeMap<&str, (usize, u64)> = BTreeMap::new();
     for (node, report) in answers {
