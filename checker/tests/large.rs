@@ -7,7 +7,11 @@ use ordeal_checker::{Options, Report, Source, Task, Verdict, check, check_source
 use crate::examples::{history, options};
 use crate::random::seed;
 
-fn from_disk(input: &mut dyn std::io::Read, mut options: Options, memory_bytes: u64) -> Report {
+pub(crate) fn from_disk(
+    input: &mut dyn std::io::Read,
+    mut options: Options,
+    memory_bytes: u64,
+) -> Report {
     options.budget.memory_bytes = memory_bytes;
     let folder = &std::env::temp_dir();
     let source = Source {

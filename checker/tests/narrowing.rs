@@ -1,12 +1,13 @@
 //! Verdicts on histories with uncertain times, compared with a brute-force check of the real times.
 
-use ordeal_checker::history::{History, Op, Type};
+use ordeal_checker::history::{Format, History, Op, Type, write};
 use ordeal_checker::transactions::Level;
 use ordeal_checker::{Model, Options, Uncertainty, Verdict, check, models};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
+use crate::large::from_disk;
 use crate::random;
 
 /// Times are in ticks, so that a small history spans several seconds and has equal times.
@@ -29,13 +30,17 @@ fn uncertain(model: Model, ticks_by_second: &[u64]) -> Options {
     options
 }
 
-fn verdict(calls: &[[Op; 2]], options: &Options) -> Verdict {
+fn history(calls: &[[Op; 2]]) -> History {
     let mut ops = calls.concat();
     ops.sort_by_key(|op| (op.time, op.type_ != Type::Invoke));
     for (op, index) in ops.iter_mut().zip(0..) {
         op.index = index;
     }
-    check(&ops.into_iter().collect::<History>(), options).verdict
+    ops.into_iter().collect()
+}
+
+fn verdict(calls: &[[Op; 2]], options: &Options) -> Verdict {
+    check(&history(calls), options).verdict
 }
 
 /// Tries every order of the calls, on two registers. A `cas` has always found another value.
@@ -145,4 +150,31 @@ fn only_levels_with_real_time_depend_on_the_uncertainty() {
     assert_eq!(verdict(&calls, &options), Verdict::Unknown);
     options.transactions.level = Level::StrongSessionSerializable;
     assert_eq!(verdict(&calls, &options), Verdict::Valid);
+}
+
+#[test]
+fn a_check_from_disk_uses_the_uncertainty_of_each_second() {
+    // Each second, a read of a new key misses a write that it overlaps by two ticks.
+    let mut calls = Vec::new();
+    for key in 0..1_000_u64 {
+        for (process, f, value, ticks) in [(0, "write", 1, [0, 22]), (1, "read", 0, [20, 40])] {
+            let ticks = ticks.map(|tick: u64| key * 100 + tick);
+            let ops = call(process, f, &json!(value), Type::Ok, ticks);
+            calls.push(ops.map(|op| Op {
+                key: json!(key),
+                ..op
+            }));
+        }
+    }
+    let mut bytes = Vec::new();
+    write(&history(&calls), &mut bytes, Format::Blocks).unwrap();
+    for (bound, expected) in [(0, Verdict::Valid), (5, Verdict::Unknown)] {
+        let mut bounds = [0; 1_000];
+        bounds[700] = bound;
+        let mut options = uncertain(models::register::MODEL, &bounds);
+        options.initial = json!(0);
+        let report = from_disk(&mut bytes.as_slice(), options, 100_000);
+        assert_eq!(report.verdict, expected, "{report:?}");
+        assert!(report.reason.is_none_or(|it| it.contains("use one clock")));
+    }
 }
