@@ -249,6 +249,9 @@ impl Snapshotter {
         piece: SnapshotPiece,
         reply: transport::Reply,
     ) {
+        if piece.group as usize >= self.groups.len() {
+            return reply.send(&Response::Refused("no such group".into()));
+        }
         let (files, events) = (self.files.clone(), self.events.clone());
         let incoming = Arc::clone(&self.incoming);
         spawn_blocking(move || {
@@ -327,7 +330,7 @@ impl Snapshotter {
                 let body = Body::Snapshot {
                     meta: Box::new(meta),
                 };
-                let raft = &mut replicas.get_mut(group as usize)?.raft;
+                let raft = &mut replicas[group as usize].raft;
                 if let Err(error) = raft.step(from, Message { term, body }) {
                     tracing::warn!(peer = from, group, "cannot install a snapshot: {error}");
                 }
