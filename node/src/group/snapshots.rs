@@ -179,6 +179,8 @@ impl Snapshotter {
         // A snapshot from the leader may have been installed in the meantime.
         if meta.index > group.index {
             group.index = meta.index;
+            // With several threads, the event that reports these entries may arrive later.
+            replica.raft.applied(meta.index);
             let keep_bytes = self.log_bytes_max / 2;
             let keep_from = replica.raft.tail_start(meta.index, self.keep, keep_bytes);
             replica.raft.compact(meta.clone(), keep_from);
