@@ -70,7 +70,7 @@ pub(super) fn perform(work: Work, groups: &[Arc<SharedGroup>]) -> Event {
         Work::Install { group, state } => {
             let (index, clock_ms) = (state.applied(), state.clock_ms());
             // Dropped after the lock is released, as that can be slow.
-            let previous = std::mem::replace(&mut *groups[group as usize].state.write(), *state);
+            let previous = groups[group as usize].state.write().install(*state);
             drop(previous);
             Event::Installed {
                 group,

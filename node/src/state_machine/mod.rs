@@ -175,6 +175,13 @@ impl State {
         }
     }
 
+    /// Replaces the state by that of a snapshot, and returns the old one. Planted bugs stay on.
+    pub(crate) fn install(&mut self, mut snapshot: State) -> State {
+        snapshot.deduplication_disabled = self.deduplication_disabled;
+        snapshot.skew_ms = self.skew_ms;
+        std::mem::replace(self, snapshot)
+    }
+
     /// For the bug `local-clock`.
     pub(crate) fn skew_clock(&mut self, skew_ms: u64) {
         self.skew_ms = skew_ms;

@@ -497,3 +497,15 @@ proptest! {
         let _ = State::read_from(&mut bytes.as_slice());
     }
 }
+
+#[test]
+fn planted_bugs_stay_on_when_a_snapshot_is_installed() {
+    let mut leader = Driver::default();
+    leader.run(put("k", "1"));
+    let mut state = State::default();
+    state.disable_deduplication();
+    state.skew_clock(3);
+    state.install(round_trip(&leader.state));
+    assert!(state.deduplication_disabled);
+    assert_eq!((state.keys(), state.skew_ms), (1, 3));
+}
