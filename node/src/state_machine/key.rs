@@ -37,3 +37,23 @@ impl Serialize for Key {
         serializer.serialize_bytes(self)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_of_any_length_have_the_order_and_the_encoding_of_bytes() {
+        let samples = [0, 1, 22, 23, 24, 200]
+            .map(|len| [0_u8, 1, 255].map(|byte| Bytes::from(vec![byte; len])));
+        for bytes in samples.as_flattened() {
+            let key = Key::from(bytes.clone());
+            let encoded = postcard::to_stdvec(bytes).unwrap();
+            assert_eq!(postcard::to_stdvec(&key).unwrap(), encoded);
+            assert_eq!(postcard::from_bytes::<Key>(&encoded).unwrap(), key);
+            for other in samples.as_flattened() {
+                assert_eq!(key.cmp(&Key::from(other.clone())), bytes.cmp(other));
+            }
+        }
+    }
+}

@@ -239,13 +239,16 @@ impl Cluster {
             }
         };
         command
-            .args(["serve", "--threads", "1", "--id", &id.to_string()])
+            .args(["serve", "--id", &id.to_string()])
             .args(["--http", &node.http, "--peer", &node.listens, "--data"])
             .arg(&node.data)
             .args(flags)
             .args(&self.flags)
             .stdout(Stdio::null())
             .stderr(log);
+        if !self.flags.iter().any(|flag| flag.starts_with("--threads")) {
+            command.arg("--threads=1");
+        }
         self.node_mut(id).child = Some(command.spawn().unwrap());
     }
 

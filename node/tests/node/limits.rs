@@ -93,3 +93,23 @@ async fn a_peer_that_sends_garbage_is_disconnected_and_counted() {
         |line: &str| line.starts_with("ordeal_peer_cut_off_total{") && line.ends_with(" 1");
     assert!(metrics.as_str().unwrap().lines().any(counted), "{metrics}");
 }
+
+/// On one thread, the engine applies up to 128 KiB itself and leaves more to another task.
+#[tokio::test]
+async fn concurrent_small_and_large_writes_are_applied_in_order() {
+    for threads in ["--threads=1", "--threads=3"] {
+        let cluster = &Cluster::start(3, &[threads, "--snapshot-entries=20"]).await;
+        let clients = (0..4_u64).map(|client| async move {
+            let key = format!("k{client}");
+            for round in 0..12 {
+                let len = if round % 4 == client { 140_000 } else { 1 };
+                let value = json!([round, "x".repeat(len)]);
+                cluster.put(client % 3 + 1, &key, value).await;
+                for id in 1..=3 {
+                    assert_eq!(cluster.get(id, &key).await.unwrap()[0], round);
+                }
+            }
+        });
+        join_all(clients).await;
+    }
+}
