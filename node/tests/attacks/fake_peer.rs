@@ -11,6 +11,7 @@ use tokio::net::TcpStream;
 pub(crate) const HELLO: u8 = 1;
 pub(crate) const WELCOME: u8 = 2;
 pub(crate) const MESSAGES: u8 = 4;
+pub(crate) const REQUEST: u8 = 5;
 const CHALLENGE: u8 = 8;
 const PROOF: u8 = 9;
 

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use crate::cluster::Cluster;
-use crate::fake_peer::{FakePeer, MESSAGES, frame, varint};
+use crate::cluster::{Cluster, eventually};
+use crate::fake_peer::{FakePeer, MESSAGES, REQUEST, frame, varint};
 
 /// A message to group 0.
 fn message(kind: u8, term: u64, fields: &[u64]) -> Vec<u8> {
@@ -154,4 +154,22 @@ async fn garbage_does_not_fill_the_log_file() {
     }
     let written = cluster.log(1).len() - before;
     assert!(written < 5_000, "{written} bytes");
+}
+
+#[tokio::test]
+async fn a_snapshot_of_an_unknown_group_is_not_stored() {
+    let cluster = Cluster::start(1, &[]).await;
+    let node = cluster.node(1);
+    let mut fake_peer = FakePeer::join(&node.peer, 9, 1, "").await.unwrap();
+    for group in [1, 0] {
+        // Request ID, kind, group, leader's term, index, term, length, digest, offset.
+        let piece = [group, 1, group, 1, 99, 1, 99, 0, 0];
+        fake_peer.send_frame(REQUEST, &piece).await;
+    }
+    let has_file = |group: &str| {
+        let mut files = std::fs::read_dir(node.data.join("snapshots")).unwrap();
+        files.any(|it| it.unwrap().file_name().to_string_lossy().starts_with(group))
+    };
+    eventually("a piece", async || has_file("00000000").then_some(())).await;
+    assert!(!has_file("00000001"));
 }

@@ -101,7 +101,7 @@ async fn concurrent_small_and_large_writes_are_applied_in_order() {
         let cluster = &Cluster::start(3, &[threads, "--snapshot-entries=20"]).await;
         let clients = (0..4_u64).map(|client| async move {
             let key = format!("k{client}");
-            for round in 0..12 {
+            for round in 0..12_u64 {
                 let len = if round % 4 == client { 140_000 } else { 1 };
                 let value = json!([round, "x".repeat(len)]);
                 cluster.put(client % 3 + 1, &key, value).await;
