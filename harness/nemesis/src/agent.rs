@@ -279,6 +279,13 @@ mod tests {
     }
 
     #[test]
+    fn a_pause_does_not_outlive_its_process() {
+        let killed = "agent note t-1 'resume p'; sed -i s/running/stopped/ daemon";
+        let script = format!("{killed}; agent start t-2 p; agent wake t-3 p");
+        assert_eq!(daemon_commands(&script), "status again resume");
+    }
+
+    #[test]
     fn a_rollback_does_not_end_a_pause() {
         let free = "touch data; agent rollback t-2 p $home/data 0 $home";
         assert_eq!(daemon_commands(free), "status pause resume kill");

@@ -107,12 +107,20 @@ undo_resume() { # PIDFILE
     sh "$home/daemon" resume "$1" >/dev/null
 }
 
+# A pause ends with its process, so it must not keep the next one paused.
+start_again() { # PIDFILE
+    if is_held "resume $1" && [ "$(sh "$home/daemon" status "$1")" = stopped ]; then
+        grep -lxF -- "resume $1" "$home"/undo/* | xargs -r sed -i 's/^resume /wake /'
+    fi
+    sh "$home/daemon" again "$1" >/dev/null
+}
+
 undo_down() { undo_start "$1"; }
 
 undo_start() { # PIDFILE
     ! is_held "down $1" || return 0
     exits=$(cat -- "$1.exits" 2>/dev/null)
-    sh "$home/daemon" again "$1" >/dev/null && return
+    start_again "$1" && return
     # If the daemon ran and ended at once, the fault is healed and the exit is the system's own.
     [ "$(cat -- "$1.exits" 2>/dev/null)" != "$exits" ] && tail -n 1 -- "$1.exits" | grep -qvx '12[67]'
 }
@@ -466,7 +474,7 @@ is_own_disk() { # FOLDER
 
 # Starts the daemon again, unless another fault keeps it down. Healing that fault starts it then.
 start() { # PIDFILE
-    if is_held "down $1"; then echo held; else sh "$home/daemon" again "$1" >/dev/null; fi
+    if is_held "down $1"; then echo held; else start_again "$1"; fi
 }
 
 # Discards unsynced writes, as a power cut does: kills the daemon, shuts down the file system
@@ -495,7 +503,7 @@ cut_power() { # PIDFILE FOLDER UNSYNCED SEED [posix]
 # Copies files while the daemon is paused, and restores them later after killing it.
 rollback() { # PIDFILE FILES SECONDS DATA-FOLDER...
     copy=/var/tmp/ordeal-rollback.$id
-    sh "$home/daemon" status "$1" | grep -q '^running' || fail "busy: its daemon is not running"
+    sh "$home/daemon" status "$1" | grep -q '^running' || fail "busy: its daemon is stopped or paused"
     note "remove $copy" "resume $1" "down $1"
     sh "$home/daemon" pause "$1" >/dev/null || exit 1
     IFS=
@@ -601,7 +609,7 @@ shape) # ID NETEM-ARGUMENT... -- ADDRESS...
     ;;
 pulse) # ID PIDFILE PAUSED RUNNING: pauses the daemon again and again (both in seconds)
     id=$1
-    sh "$home/daemon" status "$2" | grep -q '^running' || fail "busy: its daemon is not running"
+    sh "$home/daemon" status "$2" | grep -q '^running' || fail "busy: its daemon is stopped or paused"
     helper sh -c 'while :; do
         sh "$1" pause "$2" && sleep "$3"
         sh "$5" wake "$6" "$2"
