@@ -213,7 +213,7 @@ fn crates_depend_only_on_the_layers_below_them() {
 
 #[test]
 fn pure_layers_have_no_side_effects() {
-    let table: [(&str, &[&str]); 4] = [
+    let table: [(&str, &[&str]); 5] = [
         (
             "node/raft/src/",
             &[
@@ -229,6 +229,11 @@ fn pure_layers_have_no_side_effects() {
         (
             "harness/system/src/generator/",
             &["ordeal_control", "std::time::Instant", "tokio"],
+        ),
+        // Any layer may use this module, because it only handles text.
+        (
+            "harness/control/src/names.rs",
+            &["crate::", "std::fs", "std::net", "std::process", "tokio"],
         ),
         // Old runs can be reported again because nothing but their files is read.
         (
@@ -246,6 +251,7 @@ fn pure_layers_have_no_side_effects() {
         let files = files.filter(|source| source.path.starts_with(folder));
         let rule = format!("{folder} may not use {}", forbidden.join(", "));
         assert_no_line(&rule, files, |line| {
+            let line = line.replace("ordeal_control::names::", "");
             !line.trim_start().starts_with("//") && forbidden.iter().any(|word| line.contains(word))
         });
     }
