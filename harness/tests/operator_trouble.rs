@@ -192,6 +192,9 @@ fn a_voter_that_lost_its_data_has_no_vote_until_it_is_readmitted() {
     let health = |code| exits(&lab, &["cluster", "health"], code);
     assert!(health(0).starts_with("healthy"));
     forced(&lab, &["cluster", "wipe", "n3"]);
+    wait_until("n1 or n2 leads", || {
+        typed(&lab, &["cluster", "health"], "").status.code() == Some(1)
+    });
     assert!(health(1).contains("n3 does not respond"));
     done(&lab, &["cluster", "start", "n3"]);
     wait_until("n3 responds", || member(&lab, "n3")["responds"] == true);
