@@ -28,7 +28,7 @@
 //! constraint unless the failure tells something. A lease that is certainly held only gets longer
 //! by narrowing, since swapped ops keep their times.
 //!
-//! One rule is not of this form: `set-full` tells a lost element from a stale one by the read that
+//! The proof has one exception: `set-full` tells a lost element from a stale one by the read that
 //! began last. Of two reads that began within the uncertainty, either may count as the last.
 
 use std::time::{Duration, Instant};
@@ -67,7 +67,7 @@ fn uses_real_time(options: &Options) -> bool {
     if options.model.has_levels() {
         return expect.level != expect.level.without_real_time() || expect.assume.linearizable_keys;
     }
-    // That model needs real time only to tell whether the workload suits it.
+    // `monotonic` needs real time only to tell whether the workload suits it.
     options.model.needs_real_time && options.model != monotonic::MODEL
 }
 

@@ -56,10 +56,10 @@ pub struct Worker {
 pub enum Following {
     /// It stays with its node.
     Never,
-    /// It follows the leader. No node has refused an operation yet.
+    /// The client follows the leader. No node has refused an operation yet.
     Ready,
-    /// It follows the leader, and tries another node if that one does not answer. Has the number
-    /// of failures in a row.
+    /// The client follows the leader, and tries another node if it gets no answer. Counts
+    /// consecutive failures.
     Active(u32),
 }
 

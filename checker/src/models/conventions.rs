@@ -94,7 +94,7 @@ fn has_blanks(history: &History, operations: &[Option<&Operation>]) -> bool {
     let parts = parallel::map(history.len().div_ceil(PART_ROWS), &|part| {
         let rows = part * PART_ROWS..history.len().min((part + 1) * PART_ROWS);
         let (mut lacks_value, mut has_key, mut lacks_key) = (false, false, false);
-        // One pass for each tag, because the compiler can vectorise that.
+        // The compiler can vectorise a comparison with one tag, but not a table lookup.
         for wanted in &tags {
             let values = &history.value_column()[rows.clone()];
             for (tag, value) in history.tag_column()[rows.clone()].iter().zip(values) {

@@ -27,7 +27,7 @@ macro_rules! faults {
                 match self { $(Self::$Kind(_) => $name,)* }
             }
 
-            /// What a kind of fault excuses. Any other name stands for an operator's action.
+            /// The exits that a kind of fault excuses. Unknown kinds are actions of an operator.
             pub fn excuse(kind: &str) -> Excuse {
                 match kind {
                     $($name => super::$module::$Kind::excuse(),)*

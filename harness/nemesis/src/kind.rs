@@ -6,7 +6,7 @@ use rand::Rng;
 
 use super::{NemesisError, Plan, Target, View};
 
-/// What a fault excuses if a daemon on one of its nodes ends by itself.
+/// The daemon exits that are blamed on a fault instead of the system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Excuse {
     /// A correct daemon survives the fault.
@@ -21,7 +21,7 @@ pub enum Excuse {
 
 /// A kind of fault with its options.
 pub(super) trait FaultKind {
-    /// Whether a correct daemon may end because of this fault. Verdicts depend on it.
+    /// The exits that this fault may cause in a correct daemon. Verdicts depend on this.
     fn excuse() -> Excuse
     where
         Self: Sized;

@@ -218,7 +218,7 @@ impl<'de> Deserialize<'de> for OneOrMany {
     }
 }
 
-/// One entry of a map, whose key has already been read.
+/// A map entry whose key has already been read.
 struct CurrentEntry<'a, A> {
     key: Option<&'a str>,
     map: &'a mut A,

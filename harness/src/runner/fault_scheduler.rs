@@ -543,7 +543,7 @@ fn why_late(condition: Option<Condition>) -> String {
     }
 }
 
-/// What failed, the error and its causes, on one line.
+/// Formats an error with its context and causes on one line.
 fn chain(what: &str, error: &NemesisError) -> String {
     let causes = anyhow::Chain::new(error);
     causes.fold(what.to_owned(), |all, cause| format!("{all}: {cause}"))

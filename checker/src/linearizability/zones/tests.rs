@@ -17,7 +17,6 @@ fn decide(operations: &[Operation], time: Duration) -> Outcome {
     super::check(operations, 0, true, &mut Meter::new(&tracker, u64::MAX))
 }
 
-/// One after the other.
 fn sequential(actions: &[Action]) -> Vec<Operation> {
     let operation = |(action, at): (&Action, u32)| Operation {
         invoke: at * 2,

@@ -46,9 +46,9 @@ pub struct Refusal {
 /// A failure of a client, rather than of the system.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ClientFailure {
-    /// It ended or could not be started.
+    /// The program exited or could not be started.
     Ended(String),
-    /// It wrote a line that is not an answer, or cannot build a request.
+    /// The client wrote an invalid answer, or cannot build a request.
     Invalid(String),
 }
 
