@@ -250,7 +250,7 @@ mod tests {
     fn daemon_commands(script: &str) -> String {
         let script = format!(
             r#"home=$(mktemp -d) && cd "$home" || exit
-            printf %s "$0" | sed "s|^home=.*|home=$home|; s|/var/tmp|$home|" >agent
+            printf %s "$0" | sed "s|^home=.*|home=$home|; s|/var/tmp|$home|; s|/opt/ordeal|$home|" >agent
             echo 'printf "%s " "$1" >>calls; echo running' >daemon
             touch lease.t
             agent() {{ sh "$home/agent" "$@" >/dev/null; }}
@@ -291,5 +291,21 @@ mod tests {
         assert_eq!(daemon_commands(free), "status pause resume kill");
         let held = format!("agent note t-1 'resume p'; {free}");
         assert_eq!(daemon_commands(&held), "status pause kill");
+    }
+
+    #[test]
+    fn a_daemon_that_a_trigger_has_frozen_is_only_resumed_by_that_trigger() {
+        let armed = "echo 'cat event' >ordeal-injector; chmod +x ordeal-injector; echo >event
+            mkdir injector; agent arm t-1 rule p";
+        assert_eq!(
+            daemon_commands(&format!("{armed}; agent wake t-2 p")),
+            "resume"
+        );
+        let fired = format!("{armed}; echo logged >event; agent wake t-2 p");
+        assert_eq!(daemon_commands(&fired), "");
+        assert_eq!(
+            daemon_commands(&format!("{fired}; agent heal t-1")),
+            "resume"
+        );
     }
 }

@@ -12,7 +12,7 @@
 #     remove FILE         remove a file
 #     mount KIND DEVICE PLACE     mount a file system again
 #     rule                remove the fault's rule from the injector
-#     thaw PIDFILE        resume a daemon that a trigger may have frozen
+#     thaw PIDFILE        resume a daemon that a trigger may have frozen; no other fault does so
 #     command ID          run the command that heals a user-defined fault
 #     clock UPTIME NOW SERVICE...     correct the clock, which showed NOW at UPTIME (both in
 #                                 milliseconds), and start the time services
@@ -90,20 +90,26 @@ undo_chain() { # FAMILY
 
 # ---- undoing
 
-# Succeeds if another fault has this undo step. One without a lease may never be healed.
-is_held() { # LINE
+# Prints the other faults that have this undo step. One without a lease may never be healed.
+holders() { # LINE
     for other in "$home"/undo/*; do
         other=${other##*/}
         [ "$other" != "$id" ] && [ -e "$home/lease.${other%-*}" ] &&
-            grep -qsxF -- "$1" "$home/undo/$other" && return
+            grep -qsxF -- "$1" "$home/undo/$other" && echo "$other"
     done
-    return 1
+}
+
+is_held() { [ "$(holders "$1")" ]; }
+
+# Succeeds if a trigger has frozen the daemon. Removing that trigger resumes it.
+is_frozen() { # PIDFILE
+    holders "thaw $1" | while read -r trigger; do "$injector" wait "$trigger" 0 2>/dev/null; done | grep -q .
 }
 
 undo_wake() { undo_resume "$1"; }
 
 undo_resume() { # PIDFILE
-    ! is_held "resume $1" || return 0
+    ! is_held "resume $1" && ! is_frozen "$1" || return 0
     sh "$home/daemon" resume "$1" >/dev/null
 }
 
