@@ -162,7 +162,8 @@ impl Plan {
     pub(crate) fn conflict(&self, other: &Self) -> Option<String> {
         let find = |adding: &Self, stopping: &Self| {
             let mut actions = stopping.actions.iter();
-            let found = actions.find(|(host, action)| action.stops_daemon() && adding.adds(host));
+            let found =
+                actions.find(|(host, action)| action.interrupts_daemon() && adding.adds(host));
             found.map(|(host, _)| host.clone())
         };
         find(self, other).or_else(|| find(other, self))
@@ -216,6 +217,11 @@ impl Action {
         Action::Agent("inject", vec![rule.to_json()])
     }
 
+    /// True if the daemon is stopped, if only for a moment.
+    fn interrupts_daemon(&self) -> bool {
+        self.stops_daemon() || matches!(self, Self::Restart { .. } | Self::Upgrade(_))
+    }
+
     /// True if the daemon does not run until the fault is healed.
     pub(crate) fn stops_daemon(&self) -> bool {
         matches!(
@@ -230,8 +236,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn adding_a_node_conflicts_with_stopping_it() {
-        let kill = Plan::on_each(vec!["n4".into()], "killed", |_| Ok(Action::Kill)).unwrap();
+    fn adding_a_node_conflicts_with_stopping_or_restarting_it() {
+        let after = Duration::ZERO;
+        let actions = [
+            Action::Kill,
+            Action::Restart { after },
+            Action::Upgrade(BTreeMap::new()),
+        ];
         for (step, expected) in [
             (ChangeStep::request(Change::AddLearner, "n4"), Some("n4")),
             (ChangeStep::request(Change::Add, "n5"), None),
@@ -241,8 +252,11 @@ mod tests {
                 steps: vec![step],
                 ..Plan::default()
             };
-            assert_eq!(change.conflict(&kill).as_deref(), expected);
-            assert_eq!(kill.conflict(&change).as_deref(), expected);
+            for action in &actions {
+                let stop = Plan::on_each(vec!["n4".into()], "", |_| Ok(action.clone())).unwrap();
+                assert_eq!(change.conflict(&stop).as_deref(), expected, "{action:?}");
+                assert_eq!(stop.conflict(&change).as_deref(), expected, "{action:?}");
+            }
         }
     }
 }
