@@ -162,7 +162,7 @@ impl Fault {
                 "the system `{name}` does not define how to find the leader; add `leader:` to its file"
             ));
         }
-        let needs_members = kind.target() == Some(&Target::Learners);
+        let needs_members = kind.targets().contains(&&Target::Learners);
         (needs_members && system.definition.members.is_none()).then(|| {
             format!("the system `{name}` does not define its members; add `members:` to its file")
         })
@@ -249,5 +249,12 @@ mod tests {
         let (names, targets) = planned(Target::One);
         assert_eq!(names, targets);
         assert_eq!(planned(Target::Leader), (Vec::new(), vec!["n2".into()]));
+    }
+
+    #[test]
+    fn messages_to_learners_need_the_members() {
+        let text = r#"{"message":{"do":"hold","to":"learners"}}"#;
+        let fault: Fault = serde_json::from_str(text).unwrap();
+        assert!(fault.as_kind().needs_members());
     }
 }

@@ -37,9 +37,14 @@ pub(super) trait FaultKind {
         None
     }
 
+    /// All options that select nodes.
+    fn targets(&self) -> Vec<&Target> {
+        Vec::from_iter(self.target())
+    }
+
     /// The nodes that the fault mentions by name.
     fn names(&self) -> Vec<String> {
-        self.target().map(Target::names).unwrap_or_default()
+        self.targets().into_iter().flat_map(Target::names).collect()
     }
 
     /// Fills in omitted options from a system's file.
@@ -57,12 +62,12 @@ pub(super) trait FaultKind {
 
     /// True if the fault is aimed at the node on which its `after` event happens.
     fn targets_there(&self) -> bool {
-        self.target() == Some(&Target::There)
+        self.targets().contains(&&Target::There)
     }
 
     /// True if the fault is aimed at the leader, or at all others.
     fn targets_leader(&self) -> bool {
-        self.target().is_some_and(Target::needs_leader)
+        self.targets().into_iter().any(Target::needs_leader)
     }
 
     /// True if the plan depends on the current leader.
@@ -77,7 +82,7 @@ pub(super) trait FaultKind {
 
     /// True if the plan depends on the current members.
     fn needs_members(&self) -> bool {
-        self.target() == Some(&Target::Learners)
+        self.targets().contains(&&Target::Learners)
     }
 
     /// The agent's command for this fault, if some hosts do not support it.

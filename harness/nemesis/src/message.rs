@@ -90,20 +90,8 @@ impl FaultKind for Message {
         true
     }
 
-    fn target(&self) -> Option<&Target> {
-        Some(&self.from)
-    }
-
-    fn names(&self) -> Vec<String> {
-        [self.from.names(), self.to.names()].concat()
-    }
-
-    fn targets_leader(&self) -> bool {
-        self.from.needs_leader() || self.to.needs_leader()
-    }
-
-    fn targets_there(&self) -> bool {
-        self.from == Target::There || self.to == Target::There
+    fn targets(&self) -> Vec<&Target> {
+        vec![&self.from, &self.to]
     }
 
     fn nodes_min(&self) -> usize {
