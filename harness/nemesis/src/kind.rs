@@ -20,7 +20,7 @@ pub enum Excuse {
 }
 
 /// A kind of fault with its options.
-pub(super) trait FaultKind {
+pub(super) trait FaultKind: Sync {
     /// The exits that this fault may cause in a correct daemon. Verdicts depend on this.
     fn excuse() -> Excuse
     where

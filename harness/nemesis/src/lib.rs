@@ -11,41 +11,20 @@
 //! If the harness dies in between, a watchdog on each host heals the faults there (see [`agent`]),
 //! and `ordeal heal` removes the rest from the journal.
 //!
-//! Each fault has a file of its own, which says what the fault does and what it needs on a host.
+//! Each fault has a file in [`faults`], which says what the fault does and what it needs on a host.
+//! It turns a [`View`] of the cluster into a [`Plan`], which [`actions`] carries out.
 
-mod aftermath;
+mod actions;
 mod agent;
-mod busy;
-mod clock;
-mod command;
-mod corrupt;
-mod damage;
-mod delay;
-mod disk;
-mod duplicate;
 mod error;
-mod fault;
-mod full_disk;
-mod kill;
+mod faults;
 mod kind;
-mod loss;
-mod manual;
-mod membership;
-mod memory;
-mod message;
 mod netem;
-mod partition;
-mod pause;
 mod plan;
-mod power_cut;
-mod rate;
-mod reorder;
-mod restart;
-mod slow;
-mod stop;
+mod recovery;
 mod target;
 mod trigger;
-mod upgrade;
+mod view;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -58,7 +37,7 @@ use ordeal_control::cluster::Kind;
 use ordeal_control::daemon::Daemon;
 use ordeal_control::journal::{Entry, Journal};
 use ordeal_control::{Control, Session};
-use ordeal_system::{ChangeStep, Members, System, injector};
+use ordeal_system::{Members, System, injector};
 use parking_lot::Mutex;
 use rand::Rng;
 use rand::seq::IndexedRandom;
@@ -66,23 +45,22 @@ use tokio::sync::OnceCell;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
-pub use aftermath::{Aftermath, heal_outstanding, heal_tag};
 use agent::{Agent, Watchdogs};
 pub use error::NemesisError;
-pub use fault::Fault;
+pub use faults::Fault;
 pub use kind::Excuse;
 use kind::FaultKind;
-pub use plan::Grudge;
-use plan::{Action, Plan, View};
+use plan::{Action, Plan};
+pub use recovery::{Aftermath, heal_outstanding, heal_tag};
 pub use target::Target;
+pub use view::Grudge;
+use view::View;
 
 /// Asks the system under test for its leaders: one, or one for each of its groups.
 pub type Leaders = Arc<dyn Fn() -> BoxFuture<'static, Vec<String>> + Send + Sync>;
 
 /// How long a fault that targets the leader waits for an election.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a daemon may take to shut down before it is killed.
-const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Installs and heals faults on the hosts of one cluster.
 pub struct Nemesis {
@@ -93,7 +71,7 @@ pub struct Nemesis {
     members: Option<Arc<Members>>,
     /// True if the members can change during the run, so that targets depend on the current ones.
     members_change: bool,
-    upgrader: Option<upgrade::Upgrader>,
+    upgrader: Option<actions::Upgrader>,
     tag: String,
     journal: Mutex<Journal>,
     active: Mutex<BTreeMap<u64, Plan>>,
@@ -230,14 +208,12 @@ impl Nemesis {
     ) -> Result<Installed, NemesisError> {
         self.check_contained(fault)?;
         self.prepare().await?;
-        fault
-            .as_kind()
-            .check_options()
-            .map_err(NemesisError::BadOptions)?;
-        let view = View {
-            there,
-            ..self.view(fault, rng).await
-        };
+        let kind = fault.as_kind();
+        kind.check_options().map_err(NemesisError::BadOptions)?;
+        let mut view = self
+            .view(kind.needs_leader(), kind.needs_members(), rng)
+            .await;
+        view.there = there;
         let mut settled = fault.clone();
         let plan = settled.as_kind_mut().plan(&view, rng)?;
         let (id, mut notes) = self.execute(&plan).await?;
@@ -300,30 +276,6 @@ impl Nemesis {
         })?;
         active.insert(id, plan.clone());
         Ok(())
-    }
-
-    /// Carries out a membership change. Returns notes for the fault's description.
-    async fn change_members(
-        &self,
-        id: u64,
-        members: &Members,
-        steps: &[ChangeStep],
-    ) -> Result<Vec<String>, NemesisError> {
-        if steps.is_empty() {
-            return Ok(Vec::new());
-        }
-        let begin = Instant::now();
-        for step in steps {
-            let taken = members.take(step, None, |_| ()).await;
-            taken.map_err(NemesisError::Members)?;
-            if let Some(plan) = self.active.lock().get_mut(&id) {
-                plan.steps.remove(0);
-            }
-        }
-        let after = members.configuration().await;
-        let after = after.map_or_else(|| "unknown".into(), |after| after.to_string());
-        let took = begin.elapsed().as_secs_f64();
-        Ok(vec![format!("after: {after}; took {took:.2} s")])
     }
 
     /// Heals a fault and verifies that it is gone. Returns an error if it was gone before, because
@@ -393,7 +345,8 @@ impl Nemesis {
         }
     }
 
-    async fn view(&self, fault: &Fault, rng: &mut impl Rng) -> View {
+    /// Observes the cluster. Asking for the leader and the members is slow, so it is optional.
+    async fn view(&self, needs_leader: bool, needs_members: bool, rng: &mut impl Rng) -> View {
         let active = self.active.lock().clone();
         let down = active
             .values()
@@ -406,12 +359,10 @@ impl Nemesis {
             grudges.entry(node).or_default().extend(from);
         }
         let members = match &self.members {
-            Some(members) if self.members_change || fault.as_kind().needs_members() => {
-                members.configuration().await
-            }
+            Some(members) if self.members_change || needs_members => members.configuration().await,
             _ => None,
         };
-        let leaders = if fault.as_kind().needs_leader() {
+        let leaders = if needs_leader {
             self.await_leaders().await
         } else {
             Vec::new()
@@ -469,71 +420,6 @@ impl Nemesis {
         Agent {
             session: self.session(host),
             tag: &self.tag,
-        }
-    }
-
-    /// Carries out an action and verifies its effect. Returns notes for the fault's description.
-    async fn act(&self, id: u64, host: &str, action: &Action) -> Result<Vec<String>, NemesisError> {
-        let session = self.session(host);
-        let agent = self.agent(host);
-        match action {
-            Action::Agent(verb, arguments) | Action::AgentKill(verb, arguments) => {
-                if *verb == netem::COMMAND {
-                    self.check_support(host, verb).await?;
-                }
-                return agent.install(verb, id, arguments).await;
-            }
-            Action::Kill => {
-                let daemon = self.daemon(host)?;
-                agent.note(id, &format!("down {}", daemon.pidfile)).await?;
-                if !daemon.kill(session).await? {
-                    return Ok(vec![format!("{host} was not running")]);
-                }
-            }
-            Action::Stop => return self.stop(id, host, "down").await,
-            Action::Upgrade(with) => return self.upgrade(id, host, with).await,
-            Action::Restart { after } => {
-                sleep(*after).await;
-                let mut notes = self.stop(id, host, "start").await?;
-                if !agent.start_daemon(id, &self.daemon(host)?.pidfile).await? {
-                    notes.push(format!("another fault keeps {host} down"));
-                }
-                return Ok(notes);
-            }
-            Action::Pause => {
-                let daemon = self.daemon(host)?;
-                agent
-                    .note(id, &format!("resume {}", daemon.pidfile))
-                    .await?;
-                // The plan cannot know this: the daemon may have crashed, or another fault stopped
-                // it.
-                if !daemon.pause(session).await? {
-                    return Err(NemesisError::Busy {
-                        host: host.to_owned(),
-                        said: "its daemon is not running".into(),
-                    });
-                }
-            }
-        }
-        Ok(Vec::new())
-    }
-
-    /// Shuts a daemon down, and kills it after [`STOP_TIMEOUT`]. `undo` is the agent's undo step:
-    /// `down` if the daemon stays down until the fault is healed, or else `start`.
-    async fn stop(&self, id: u64, host: &str, undo: &str) -> Result<Vec<String>, NemesisError> {
-        let (session, daemon) = (self.session(host), self.daemon(host)?);
-        self.agent(host)
-            .note(id, &format!("{undo} {}", daemon.pidfile))
-            .await?;
-        match daemon.stop(session, STOP_TIMEOUT).await {
-            Ok(()) => Ok(Vec::new()),
-            Err(error) if error.is_connection() => Err(error.into()),
-            Err(_) => {
-                daemon.kill(session).await?;
-                Ok(vec![format!(
-                    "{host} did not stop within {STOP_TIMEOUT:?} and was killed"
-                )])
-            }
         }
     }
 }

@@ -6,8 +6,7 @@ use futures::future::select_all;
 use ordeal_injector::{Rule, Trigger};
 use rand::Rng;
 
-use super::pause::Pause;
-use super::{Action, Fault, Nemesis, NemesisError, Plan, Target};
+use super::{Action, Nemesis, NemesisError, Plan, Target};
 
 impl Nemesis {
     /// The nodes that a target currently selects.
@@ -16,8 +15,8 @@ impl Nemesis {
         target: &Target,
         rng: &mut impl Rng,
     ) -> Result<Vec<String>, NemesisError> {
-        // The view for any fault with this target has what the choice needs.
-        let view = self.view(&Fault::Pause(Pause(target.clone())), rng).await;
+        let needs_members = *target == Target::Learners;
+        let view = self.view(target.needs_leader(), needs_members, rng).await;
         target.choose(&view, rng)
     }
 

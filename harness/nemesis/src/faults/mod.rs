@@ -1,21 +1,46 @@
-//! The list of all faults.
+//! All faults: one module each, and one line in the list below.
+
+mod busy;
+mod clock;
+mod command;
+mod corrupt;
+mod damage;
+mod delay;
+mod disk;
+mod duplicate;
+mod full_disk;
+mod kill;
+mod loss;
+mod manual;
+mod membership;
+mod memory;
+mod message;
+mod partition;
+mod pause;
+mod power_cut;
+mod rate;
+mod reorder;
+mod restart;
+mod slow;
+mod stop;
+mod upgrade;
 
 use ordeal_system::System;
 use ordeal_system::injector::Layer;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::kill::Kill;
-use super::partition::{Partition, Shape};
-use super::pause::Pause;
-use super::{Excuse, FaultKind, Target};
+use crate::{Excuse, FaultKind, Target};
+use kill::Kill;
+use partition::{Partition, Shape};
+use pause::Pause;
 
 macro_rules! faults {
     ($($name:tt => $module:ident::$Kind:ident,)*) => {
         /// A fault with its options, as in a playbook: `kill: minority`.
         #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
         pub enum Fault {
-            $(#[serde(rename = $name)] $Kind(super::$module::$Kind),)*
+            $(#[serde(rename = $name)] $Kind($module::$Kind),)*
         }
 
         impl Fault {
@@ -30,7 +55,7 @@ macro_rules! faults {
             /// The exits that a kind of fault excuses. Unknown kinds are actions of an operator.
             pub fn excuse(kind: &str) -> Excuse {
                 match kind {
-                    $($name => super::$module::$Kind::excuse(),)*
+                    $($name => $module::$Kind::excuse(),)*
                     _ => Excuse::Crash,
                 }
             }
@@ -38,7 +63,7 @@ macro_rules! faults {
             /// True if a kind of fault only works in a run.
             pub fn needs_run(kind: &str) -> bool {
                 match kind {
-                    $($name => super::$module::$Kind::needs_run(),)*
+                    $($name => $module::$Kind::needs_run(),)*
                     _ => false,
                 }
             }

@@ -5,7 +5,7 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Excuse, FaultKind, NemesisError, Plan, Target, View, netem};
+use crate::{Excuse, FaultKind, NemesisError, Plan, Target, View, netem};
 
 /// Delays the packets that a node sends to the other nodes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -9,7 +9,7 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
+use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
 
 /// Pauses and resumes the daemon again and again, as on an overloaded processor.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -6,7 +6,7 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Excuse, FaultKind, NemesisError, Plan, Target, View, netem};
+use crate::{Excuse, FaultKind, NemesisError, Plan, Target, View, netem};
 
 /// Lets some packets from a node to the other nodes overtake the rest.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -10,7 +10,7 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
+use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
 
 /// Makes the disk of a node slow, or makes its calls fail. At least one option is needed besides
 /// `on`.

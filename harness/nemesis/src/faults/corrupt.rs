@@ -1,24 +1,26 @@
-//! Duplicate: sends some packets from a node to the other nodes twice. See [`netem`].
+//! Corrupt: flips a bit in some packets from a node to the other nodes. See [`netem`].
+//!
+//! Checksums are not corrected, so TCP discards such a packet and sends it again.
 
 use ordeal_control::yaml::units::Share;
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Excuse, FaultKind, NemesisError, Plan, Target, View, netem};
+use crate::{Excuse, FaultKind, NemesisError, Plan, Target, View, netem};
 
-/// Sends some packets from a node to the other nodes twice.
+/// Flips a bit in some packets from a node to the other nodes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, expecting = "a map such as {share: 5%}")]
-pub struct Duplicate {
-    /// The nodes whose packets are duplicated.
+pub struct Corrupt {
+    /// The nodes whose packets are corrupted.
     #[serde(default = "Target::one")]
     on: Target,
-    /// The share of packets to duplicate.
+    /// The share of packets to corrupt.
     share: Share,
 }
 
-impl FaultKind for Duplicate {
+impl FaultKind for Corrupt {
     fn excuse() -> Excuse {
         Excuse::Nothing
     }
@@ -32,8 +34,8 @@ impl FaultKind for Duplicate {
     }
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
-        let netem = format!("duplicate {}", netem::percent(self.share));
-        let done = format!("sending {} of packets twice", self.share);
+        let netem = format!("corrupt {}", netem::percent(self.share));
+        let done = format!("sending {} of packets with a wrong bit", self.share);
         netem::plan(&mut self.on, &netem, &done, view, rng)
     }
 }

@@ -1,26 +1,24 @@
-//! Corrupt: flips a bit in some packets from a node to the other nodes. See [`netem`].
-//!
-//! Checksums are not corrected, so TCP discards such a packet and sends it again.
+//! Duplicate: sends some packets from a node to the other nodes twice. See [`netem`].
 
 use ordeal_control::yaml::units::Share;
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Excuse, FaultKind, NemesisError, Plan, Target, View, netem};
+use crate::{Excuse, FaultKind, NemesisError, Plan, Target, View, netem};
 
-/// Flips a bit in some packets from a node to the other nodes.
+/// Sends some packets from a node to the other nodes twice.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, expecting = "a map such as {share: 5%}")]
-pub struct Corrupt {
-    /// The nodes whose packets are corrupted.
+pub struct Duplicate {
+    /// The nodes whose packets are duplicated.
     #[serde(default = "Target::one")]
     on: Target,
-    /// The share of packets to corrupt.
+    /// The share of packets to duplicate.
     share: Share,
 }
 
-impl FaultKind for Corrupt {
+impl FaultKind for Duplicate {
     fn excuse() -> Excuse {
         Excuse::Nothing
     }
@@ -34,8 +32,8 @@ impl FaultKind for Corrupt {
     }
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
-        let netem = format!("corrupt {}", netem::percent(self.share));
-        let done = format!("sending {} of packets with a wrong bit", self.share);
+        let netem = format!("duplicate {}", netem::percent(self.share));
+        let done = format!("sending {} of packets twice", self.share);
         netem::plan(&mut self.on, &netem, &done, view, rng)
     }
 }

@@ -6,7 +6,7 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Excuse, FaultKind, NemesisError, Plan, View};
+use crate::{Excuse, FaultKind, NemesisError, Plan, View};
 
 /// Asks a person to do something, such as `replace the disk of n2`, and waits until it is done.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -1,20 +1,20 @@
-//! Kill: kills the daemon with SIGKILL. Healing starts it again.
+//! Pause: freezes the daemon with SIGSTOP, as a long garbage collection or the migration of a
+//! virtual machine does. Healing resumes it with SIGCONT.
 //!
-//! Data that it had written but not synced survives, because the operating system keeps running. To
-//! lose that data, too, use a power cut.
+//! The daemon's connections stay open.
 
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
+use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
 
-/// Kills the daemon. Healing starts it again.
+/// Freezes the daemon, as a long garbage collection does. Healing resumes it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(transparent)]
-pub struct Kill(pub(super) Target);
+pub struct Pause(pub(super) Target);
 
-impl FaultKind for Kill {
+impl FaultKind for Pause {
     fn excuse() -> Excuse {
         Excuse::Nothing
     }
@@ -29,6 +29,6 @@ impl FaultKind for Kill {
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
         let targets = self.0.settle(view, rng)?;
-        Plan::on_each(targets, "killed", |_| Ok(Action::Kill))
+        Plan::on_each(targets, "paused", |_| Ok(Action::Pause))
     }
 }

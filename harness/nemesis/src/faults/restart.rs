@@ -9,7 +9,7 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
+use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
 
 /// Restarts the daemons one after the other, as a rolling upgrade does.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -4,7 +4,7 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Excuse, FaultKind, NemesisError, Plan, Target, View, netem};
+use crate::{Excuse, FaultKind, NemesisError, Plan, Target, View, netem};
 
 /// Limits the bandwidth from a node to the other nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -7,7 +7,7 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
+use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
 
 /// Uses some of the host's memory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -11,7 +11,7 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
+use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
 
 /// Disturbs messages between nodes. The system file must have `messages`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]

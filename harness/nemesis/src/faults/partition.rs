@@ -14,7 +14,7 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{self, Deserializer, IntoDeserializer, MapAccess, Visitor};
 use serde::{Deserialize, Serialize};
 
-use super::{Action, Excuse, FaultKind, Grudge, NemesisError, Plan, View};
+use crate::{Action, Excuse, FaultKind, Grudge, NemesisError, Plan, View};
 
 /// Drops packets between some nodes. Either a shape such as `ring`, or a map with options such as
 /// `{shape: leader, one-way: true}`.

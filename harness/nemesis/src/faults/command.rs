@@ -12,7 +12,7 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{self, Deserializer, MapAccess, Visitor};
 use serde::{Deserialize, Serialize};
 
-use super::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
+use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
 
 /// Runs a command as root, and another one to undo it. Either the name of a fault of the system
 /// file, or a map.

@@ -15,7 +15,7 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{self, Deserializer, MapAccess, Visitor};
 use serde::{Deserialize, Serialize};
 
-use super::{Excuse, FaultKind, NemesisError, Plan, Target, View};
+use crate::{Excuse, FaultKind, NemesisError, Plan, Target, View};
 
 /// A membership change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -1,0 +1,202 @@
+//! Carries out the actions and membership changes of a plan.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ordeal_control::daemon::State;
+use ordeal_system::{ChangeStep, Deployment, Members, Node, Probes};
+use serde_json::Value;
+use tokio::time::{Instant, sleep};
+
+use super::{Action, Nemesis, NemesisError, netem};
+
+/// How long a daemon may take to shut down before it is killed.
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+const STATUS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The deployed system, for upgrades.
+#[derive(Debug)]
+pub(super) struct Upgrader {
+    deployment: Arc<Deployment>,
+    probes: Arc<Probes>,
+    /// Locked while a node is upgraded. Holds the last fault that left a node unable to serve clients.
+    halted: tokio::sync::Mutex<Option<u64>>,
+}
+
+impl Nemesis {
+    /// Adds the deployed system, which the fault `upgrade` needs.
+    #[must_use]
+    pub fn with_deployment(mut self, deployment: Arc<Deployment>, probes: Arc<Probes>) -> Self {
+        self.upgrader = Some(Upgrader {
+            deployment,
+            probes,
+            halted: None.into(),
+        });
+        self
+    }
+
+    /// Carries out a membership change. Returns notes for the fault's description.
+    pub(super) async fn change_members(
+        &self,
+        id: u64,
+        members: &Members,
+        steps: &[ChangeStep],
+    ) -> Result<Vec<String>, NemesisError> {
+        if steps.is_empty() {
+            return Ok(Vec::new());
+        }
+        let begin = Instant::now();
+        for step in steps {
+            let taken = members.take(step, None, |_| ()).await;
+            taken.map_err(NemesisError::Members)?;
+            if let Some(plan) = self.active.lock().get_mut(&id) {
+                plan.steps.remove(0);
+            }
+        }
+        let after = members.configuration().await;
+        let after = after.map_or_else(|| "unknown".into(), |after| after.to_string());
+        let took = begin.elapsed().as_secs_f64();
+        Ok(vec![format!("after: {after}; took {took:.2} s")])
+    }
+
+    /// Carries out an action and verifies its effect. Returns notes for the fault's description.
+    pub(super) async fn act(
+        &self,
+        id: u64,
+        host: &str,
+        action: &Action,
+    ) -> Result<Vec<String>, NemesisError> {
+        let session = self.session(host);
+        let agent = self.agent(host);
+        match action {
+            Action::Agent(verb, arguments) | Action::AgentKill(verb, arguments) => {
+                if *verb == netem::COMMAND {
+                    self.check_support(host, verb).await?;
+                }
+                return agent.install(verb, id, arguments).await;
+            }
+            Action::Kill => {
+                let daemon = self.daemon(host)?;
+                agent.note(id, &format!("down {}", daemon.pidfile)).await?;
+                if !daemon.kill(session).await? {
+                    return Ok(vec![format!("{host} was not running")]);
+                }
+            }
+            Action::Stop => return self.stop(id, host, "down").await,
+            Action::Upgrade(with) => return self.upgrade(id, host, with).await,
+            Action::Restart { after } => {
+                sleep(*after).await;
+                let mut notes = self.stop(id, host, "start").await?;
+                if !agent.start_daemon(id, &self.daemon(host)?.pidfile).await? {
+                    notes.push(format!("another fault keeps {host} down"));
+                }
+                return Ok(notes);
+            }
+            Action::Pause => {
+                let daemon = self.daemon(host)?;
+                agent
+                    .note(id, &format!("resume {}", daemon.pidfile))
+                    .await?;
+                // The plan cannot know this: the daemon may have crashed, or another fault stopped
+                // it.
+                if !daemon.pause(session).await? {
+                    return Err(NemesisError::Busy {
+                        host: host.to_owned(),
+                        said: "its daemon is not running".into(),
+                    });
+                }
+            }
+        }
+        Ok(Vec::new())
+    }
+
+    /// Shuts a daemon down, and kills it after [`STOP_TIMEOUT`]. `undo` is the agent's undo step:
+    /// `down` if the daemon stays down until the fault is healed, or else `start`.
+    async fn stop(&self, id: u64, host: &str, undo: &str) -> Result<Vec<String>, NemesisError> {
+        let (session, daemon) = (self.session(host), self.daemon(host)?);
+        self.agent(host)
+            .note(id, &format!("{undo} {}", daemon.pidfile))
+            .await?;
+        match daemon.stop(session, STOP_TIMEOUT).await {
+            Ok(()) => Ok(Vec::new()),
+            Err(error) if error.is_connection() => Err(error.into()),
+            Err(_) => {
+                daemon.kill(session).await?;
+                Ok(vec![format!(
+                    "{host} did not stop within {STOP_TIMEOUT:?} and was killed"
+                )])
+            }
+        }
+    }
+
+    /// Upgrades a node when its turn has come. Returns notes for the fault's description.
+    ///
+    /// A node that does not come back is a finding about the system, not an error of the harness. Like
+    /// an operator, the fault then leaves the remaining nodes alone.
+    async fn upgrade(
+        &self,
+        id: u64,
+        host: &str,
+        with: &BTreeMap<String, Value>,
+    ) -> Result<Vec<String>, NemesisError> {
+        let no_daemon = || NemesisError::NoDaemon {
+            host: host.to_owned(),
+        };
+        let Upgrader {
+            deployment,
+            probes,
+            halted,
+        } = self.upgrader.as_ref().ok_or_else(no_daemon)?;
+        let node = deployment.system().node(host).ok_or_else(no_daemon)?;
+        let mut halted = halted.lock().await;
+        // A host without a record of the fault would count as healed too early.
+        self.agent(host).clear_undo_steps(id).await?;
+        if *halted == Some(id) {
+            return Ok(vec![format!("{host} was left out")]);
+        }
+        let changed = deployment.upgrade(node, with).await;
+        if !changed.map_err(|error| NemesisError::Upgrade(format!("{error:#}")))? {
+            return Ok(vec![format!("nothing changed on {host}")]);
+        }
+        if self.daemon(host)?.status(self.session(host)).await? == State::Stopped {
+            return Ok(vec![format!("{host} was not running")]);
+        }
+        let mut notes = self.stop(id, host, "start").await?;
+        let (agent, daemon) = (self.agent(host), self.daemon(host)?);
+        match agent.start_daemon(id, &daemon.pidfile).await {
+            Ok(false) => notes.push(format!("another fault keeps {host} down")),
+            Err(error) if error.is_connection() => return Err(error.into()),
+            // Any other error means that the daemon has ended at once.
+            _ => {
+                if let Some(problem) = self.wait_upgraded(node, probes).await? {
+                    *halted = Some(id);
+                    notes.push(problem);
+                }
+            }
+        }
+        // Healing must not start a daemon that has crashed, or that another fault has killed since.
+        self.agent(host).clear_undo_steps(id).await?;
+        Ok(notes)
+    }
+
+    /// Waits until a node is ready. Returns the problem if it does not become ready.
+    async fn wait_upgraded(
+        &self,
+        node: &Node,
+        probes: &Probes,
+    ) -> Result<Option<String>, NemesisError> {
+        let name = &node.name;
+        let (daemon, session) = (self.daemon(name)?, self.session(name));
+        let ended = async {
+            while daemon.status(session).await? != State::Stopped {
+                sleep(STATUS_INTERVAL).await;
+            }
+            Ok(Some(format!("{name} ended before it was ready")))
+        };
+        tokio::select! {
+            ready = probes.wait_ready(node) => Ok(ready.err()),
+            ended = ended => ended,
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! The state of the cluster, from which a fault is planned.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use ordeal_system::{Configuration, System};
+
+use super::NemesisError;
+
+/// For each node, the nodes whose packets it drops.
+pub type Grudge = BTreeMap<String, BTreeSet<String>>;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct View {
+    pub(crate) nodes: Vec<String>,
+    pub(crate) addresses: BTreeMap<String, IpAddr>,
+    /// The control host's address as each node sees it.
+    pub(crate) control: BTreeMap<String, IpAddr>,
+    /// The leader. If several groups have one each, a random one of them.
+    pub(crate) leader: Option<String>,
+    pub(crate) leaders: Vec<String>,
+    /// The members, if they can change and the system reports them.
+    pub(crate) members: Option<Configuration>,
+    /// The union of the grudges of all active faults.
+    pub(crate) grudges: Grudge,
+    /// Nodes whose daemon is stopped or paused by an active fault.
+    pub(crate) down: BTreeSet<String>,
+    pub(crate) pidfiles: BTreeMap<String, String>,
+    /// The node on which the event of `after` has happened.
+    pub(crate) there: Option<String>,
+    pub(crate) system: Option<Arc<System>>,
+}
+
+impl View {
+    /// The nodes that targets such as `one` and `minority` choose from.
+    pub(crate) fn voters(&self) -> Vec<&String> {
+        let votes = |node: &&String| {
+            let members = self.members.as_ref();
+            members.is_none_or(|members| members.voters.contains(*node))
+        };
+        self.nodes.iter().filter(votes).collect()
+    }
+
+    pub(crate) fn learners(&self) -> Vec<String> {
+        let learners = self.members.iter().flat_map(|members| &members.learners);
+        learners.cloned().collect()
+    }
+
+    /// The nodes that respond and that no active fault stops or separates from the leader.
+    pub(crate) fn available(&self) -> BTreeSet<String> {
+        let drops = |a: &str, b: &str| self.grudges.get(a).is_some_and(|from| from.contains(b));
+        let apart = |a: &str, b: &str| drops(a, b) || drops(b, a);
+        let available = |node: &&String| {
+            !self.down.contains(*node)
+                && self
+                    .leader
+                    .as_deref()
+                    .is_none_or(|leader| !apart(leader, node))
+        };
+        let reachable = self.members.iter().flat_map(|members| &members.reachable);
+        reachable.filter(available).cloned().collect()
+    }
+
+    pub(crate) fn leader(&self) -> Result<&str, NemesisError> {
+        self.leader.as_deref().ok_or(NemesisError::NoLeader)
+    }
+
+    pub(crate) fn there(&self) -> Result<&str, NemesisError> {
+        let missing = || NemesisError::BadOptions("`there` needs an event in `after:`".into());
+        self.there.as_deref().ok_or_else(missing)
+    }
+
+    pub(crate) fn address(&self, name: &str) -> Result<IpAddr, NemesisError> {
+        self.addresses
+            .get(name)
+            .copied()
+            .ok_or_else(|| NemesisError::UnknownNode {
+                name: name.to_owned(),
+                nodes: self.nodes.join(", "),
+            })
+    }
+
+    /// The addresses of all nodes but one.
+    pub(crate) fn others(&self, name: &str) -> Vec<String> {
+        let others = self.addresses.iter().filter(|(other, _)| *other != name);
+        others.map(|(_, address)| address.to_string()).collect()
+    }
+
+    pub(crate) fn pidfile(&self, name: &str) -> Result<&str, NemesisError> {
+        let pidfile = self.pidfiles.get(name).map(String::as_str);
+        pidfile.ok_or_else(|| NemesisError::NoDaemon {
+            host: name.to_owned(),
+        })
+    }
+
+    /// The system's data folders.
+    pub(crate) fn data(&self) -> &[String] {
+        match &self.system {
+            Some(system) => &system.definition.data,
+            None => &[],
+        }
+    }
+
+    /// The folder that a fault names, or else the system's first data folder.
+    pub(crate) fn folder_or_data<'a>(&'a self, folder: Option<&'a String>) -> &'a str {
+        folder
+            .or(self.data().first())
+            .map_or("/var/lib", String::as_str)
+    }
+
+    /// The address of the control host, whose packets a partition lets through. An error if it
+    /// belongs to a node: that node could not be isolated.
+    pub(crate) fn control_of(&self, name: &str) -> Result<IpAddr, NemesisError> {
+        self.address(name)?;
+        let control = self.control.get(name).copied();
+        match control {
+            Some(control) if !self.addresses.values().any(|address| *address == control) => {
+                Ok(control)
+            }
+            _ => Err(NemesisError::NoControlAddress {
+                host: name.to_owned(),
+            }),
+        }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn of(nodes: &[&str]) -> Self {
+        let names = || nodes.iter().map(ToString::to_string);
+        Self {
+            nodes: names().collect(),
+            addresses: names().zip((1..).map(|id| [10, 0, 0, id].into())).collect(),
+            control: names().map(|name| (name, [10, 0, 1, 1].into())).collect(),
+            ..Self::default()
+        }
+    }
+}
