@@ -4,7 +4,6 @@
 //! the system under test.
 
 pub mod cluster;
-mod control;
 pub mod digest;
 pub mod journal;
 pub mod memory;
@@ -12,11 +11,12 @@ pub mod names;
 pub mod operator_log;
 pub mod packages;
 pub mod programs;
+mod remote;
 pub mod secrets;
 pub mod user_state;
 pub mod wall_clock;
 pub mod yaml;
 
-pub use control::{
+pub use remote::{
     Call, Channel, ConnectProblem, Control, ControlError, Output, Session, daemon, lock,
 };

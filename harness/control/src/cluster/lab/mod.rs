@@ -25,15 +25,16 @@
 //!
 //! Killing a node's init ends all its processes. Its disk is kept, including unsynced writes.
 
-mod control;
+mod keeper;
 mod keys;
+mod namespaces;
+mod network;
 mod node;
 mod processes;
 mod rootless;
 
-use std::fmt::Write as _;
 use std::fs;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Command, ExitStatus, Stdio};
@@ -48,7 +49,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Access, Cluster, ClusterError, Host, Kind, Ssh};
 use crate::programs;
-pub use control::BRIDGE;
+pub use keeper::BRIDGE;
+use network::{control_address, node_address};
 use processes::Step;
 pub use rootless::{acquire_privileges, is_rootless};
 
@@ -56,9 +58,6 @@ pub const DEFAULT_NAME: &str = "lab";
 
 /// The nodes share one /24 network.
 pub const NODES_MAX: u16 = 250;
-
-/// The last byte of the control network's address.
-const CONTROL_ID: u16 = 254;
 
 /// The name that [`exec`] accepts for the control network.
 pub const CONTROL: &str = "control";
@@ -192,46 +191,6 @@ impl Lab {
 
 fn node_name(id: u16) -> String {
     format!("n{id}")
-}
-
-// Lab networks are isolated, so all labs can use the same addresses.
-fn node_address(id: u16) -> IpAddr {
-    Ipv4Addr::new(10, 77, 0, id as u8).into()
-}
-
-fn control_address() -> IpAddr {
-    node_address(CONTROL_ID)
-}
-
-fn mac_address(id: u16) -> String {
-    format!("02:00:0a:4d:00:{id:02x}")
-}
-
-/// Commands for `ip` that add a permanent neighbour entry for every other address of the lab.
-///
-/// Entries learned by ARP count towards a limit that all namespaces of the machine share. Its default,
-/// 1024, is reached by 33 nodes, and then packets are lost. Permanent entries do not count.
-fn neighbours(own_id: u16, nodes: u16, device: &str) -> String {
-    let mut commands = String::new();
-    for id in (1..=nodes).chain([CONTROL_ID]).filter(|id| *id != own_id) {
-        let (address, mac) = (node_address(id), mac_address(id));
-        writeln!(
-            commands,
-            "neigh replace {address} lladdr {mac} dev {device} nud permanent"
-        )
-        .expect("writing to a string cannot fail");
-    }
-    commands
-}
-
-/// The content of `/etc/hosts` inside a lab.
-fn hosts(nodes: u16) -> String {
-    let mut hosts = format!("127.0.0.1 localhost\n{} {CONTROL}\n", control_address());
-    for id in 1..=nodes {
-        writeln!(hosts, "{} {}", node_address(id), node_name(id))
-            .expect("writing to a string cannot fail");
-    }
-    hosts
 }
 
 /// Starts a lab. Returns false if it was already running with this number of nodes.
@@ -477,8 +436,8 @@ pub fn init(step: &str, name: &str, argument: &str) -> Result<(), ClusterError> 
     umask(Mode::S_IWGRP | Mode::S_IWOTH);
     let bad_argument = || ClusterError::failed(format!("lab-init {step}"), "bad argument");
     match Step::named(step).ok_or_else(bad_argument)? {
-        Step::EnterControl => control::enter(&lab, argument),
-        Step::Control => control::keep(&lab, argument.parse().map_err(|_| bad_argument())?),
+        Step::EnterControl => keeper::enter(&lab, argument),
+        Step::Control => keeper::keep(&lab, argument.parse().map_err(|_| bad_argument())?),
         Step::EnterNode => node::enter(&lab, argument.parse().map_err(|_| bad_argument())?),
         Step::Node => node::init(&lab, argument.parse().map_err(|_| bad_argument())?),
     }

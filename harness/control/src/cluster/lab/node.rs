@@ -13,9 +13,10 @@ use nix::sched::{CloneFlags, unshare};
 use nix::sys::statvfs::{FsFlags, statvfs};
 use nix::sys::wait::wait;
 
-use super::control::{bind, disable_ipv6, ip, make_namespaces, mount_proc};
+use super::namespaces::{bind, make_namespaces, mount_proc};
+use super::network::{self, ip, mac_address, node_address};
 use super::processes::{self, Step};
-use super::{ClusterError, Lab, mac_address, neighbours, node_address, node_name};
+use super::{ClusterError, Lab, node_name};
 use crate::programs::PATH;
 
 /// Removes capabilities from a node's root user that would affect the whole machine.
@@ -49,7 +50,7 @@ pub(super) fn enter(lab: &Lab, id: u16) -> Result<(), ClusterError> {
             | CloneFlags::CLONE_NEWUTS
             | CloneFlags::CLONE_NEWIPC,
     )?;
-    disable_ipv6();
+    network::disable_ipv6();
     // Process 1 is the keeper here, so this puts the other end of the link into its network.
     ip(&format!(
         "link set lo up\n\
@@ -59,7 +60,7 @@ pub(super) fn enter(lab: &Lab, id: u16) -> Result<(), ClusterError> {
         mac_address(id),
         node_name(id),
         node_address(id),
-        neighbours(id, lab.record().unwrap_or_default().nodes, "eth0")
+        network::neighbours(id, lab.record().unwrap_or_default().nodes, "eth0")
     ))?;
     // This must come last: the next child process becomes the namespace's init.
     unshare(CloneFlags::CLONE_NEWPID)
@@ -89,7 +90,7 @@ pub(super) fn init(lab: &Lab, id: u16) -> Result<(), ClusterError> {
     for folder in ["/run/sshd", "/run/lock", ETC] {
         fs::create_dir_all(folder).map_err(ClusterError::path("create", Path::new(folder)))?;
     }
-    override_etc("hosts", &super::hosts(record.nodes), 0o644)?;
+    override_etc("hosts", &network::hosts(record.nodes), 0o644)?;
     override_etc("hostname", &format!("{}\n", node_name(id)), 0o644)?;
     override_etc("resolv.conf", "# A lab has no name server.\n", 0o644)?;
     override_etc("shadow", &shadow(&passwd), 0o600)?;

@@ -8,11 +8,11 @@ use std::process::{Command, Stdio};
 use crate::{programs, user_state};
 
 /// A script that installs the packages given as arguments. It also runs on remote hosts.
-pub const INSTALL: &str = include_str!("install_packages.sh");
+pub const INSTALL: &str = include_str!("install.sh");
 
-const REMOVE: &str = include_str!("remove_packages.sh");
+const REMOVE: &str = include_str!("remove.sh");
 
-const UNPACK: &str = include_str!("unpack_package.sh");
+const UNPACK: &str = include_str!("unpack.sh");
 
 /// A package of a particular Debian release. It is unpacked into the cache instead of being installed.
 #[derive(Debug)]

@@ -1,23 +1,20 @@
 //! The keeper: it sets up the control network, starts the nodes, and takes them down when it dies.
 
 use std::fs;
-use std::io::{Read, Write};
+use std::io::Read;
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
-use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use nix::mount::{MsFlags, mount};
-use nix::sched::{CloneFlags, unshare};
+use nix::sched::CloneFlags;
 use nix::sys::wait::waitpid;
 use nix::unistd::{Pid, setsid};
 
+use super::namespaces::{bind, make_namespaces, mount_proc};
+use super::network::{self, CONTROL_ID, control_address, ip, mac_address, node_address};
 use super::processes::{self, Step};
-use super::{
-    CONTROL_ID, ClusterError, Lab, control_address, mac_address, neighbours, node_address,
-    node_name,
-};
+use super::{ClusterError, Lab, node_name};
 
 pub const BRIDGE: &str = "ordeal0";
 const SSHD_TIMEOUT: Duration = Duration::from_secs(60);
@@ -44,9 +41,9 @@ pub(super) fn keep(lab: &Lab, nodes: u16) -> Result<(), ClusterError> {
     nix::unistd::sethostname(super::CONTROL)
         .map_err(|errno| ClusterError::failed("cannot set the host name", errno.desc()))?;
     let hosts = lab.run().join("hosts");
-    fs::write(&hosts, super::hosts(nodes)).map_err(ClusterError::path("write", &hosts))?;
+    fs::write(&hosts, network::hosts(nodes)).map_err(ClusterError::path("write", &hosts))?;
     bind(&hosts, Path::new("/etc/hosts"))?;
-    disable_ipv6();
+    network::disable_ipv6();
     ip(&format!(
         "link set lo up\n\
          link add {BRIDGE} address {} type bridge\n\
@@ -54,7 +51,7 @@ pub(super) fn keep(lab: &Lab, nodes: u16) -> Result<(), ClusterError> {
          link set {BRIDGE} up\n{}",
         mac_address(CONTROL_ID),
         control_address(),
-        neighbours(CONTROL_ID, nodes, BRIDGE)
+        network::neighbours(CONTROL_ID, nodes, BRIDGE)
     ))?;
     let starters = (1..=nodes)
         .map(|id| {
@@ -109,52 +106,4 @@ fn wait_for_sshd(id: u16, deadline: Instant) -> Result<(), ClusterError> {
         thread::sleep(Duration::from_millis(10));
     }
     Ok(())
-}
-
-/// Moves to new namespaces, and makes later mounts invisible outside.
-pub(super) fn make_namespaces(flags: CloneFlags) -> Result<(), ClusterError> {
-    unshare(flags)
-        .map_err(|errno| ClusterError::failed("cannot create namespaces", errno.desc()))?;
-    let private = MsFlags::MS_PRIVATE | MsFlags::MS_REC;
-    mount(None::<&str>, "/", None::<&str>, private, None::<&str>)
-        .map_err(|errno| ClusterError::failed("cannot make mounts private", errno.desc()))
-}
-
-/// Mounts `/proc` for this process's own PID namespace.
-pub(super) fn mount_proc() -> Result<(), ClusterError> {
-    let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
-    mount(Some("proc"), "/proc", Some("proc"), flags, None::<&str>)
-        .map_err(|errno| ClusterError::failed("cannot mount /proc", errno.desc()))
-}
-
-/// Disables IPv6 in this network, because link-local addresses would bypass partitions.
-pub(super) fn disable_ipv6() {
-    for scope in ["all", "default"] {
-        // The file is missing if the kernel has no IPv6.
-        let _ = fs::write(format!("/proc/sys/net/ipv6/conf/{scope}/disable_ipv6"), "1");
-    }
-}
-
-/// Bind-mounts `source` at `place`.
-pub(super) fn bind(source: &Path, place: &Path) -> Result<(), ClusterError> {
-    let (kind, flags) = (None::<&str>, MsFlags::MS_BIND);
-    mount(Some(source), place, kind, flags, None::<&str>)
-        .map_err(ClusterError::path("mount", place))
-}
-
-/// Runs a batch of `ip` commands.
-pub(super) fn ip(commands: &str) -> Result<(), ClusterError> {
-    let mut child = Command::new("ip")
-        .args(["-batch", "-"])
-        .stdin(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .map_err(ClusterError::io("cannot run ip"))?;
-    child
-        .stdin
-        .take()
-        .expect("stdin is piped")
-        .write_all(commands.as_bytes())
-        .map_err(ClusterError::io("cannot run ip"))?;
-    ClusterError::check("ip", child.wait_with_output())
 }
