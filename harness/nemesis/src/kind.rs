@@ -1,4 +1,4 @@
-//! The trait that every fault implements.
+//! Every fault declares its [`Properties`] and implements [`FaultKind`].
 
 use ordeal_system::System;
 use ordeal_system::injector::Layer;
@@ -19,13 +19,44 @@ pub enum Excuse {
     Crash,
 }
 
+/// The facts about a kind of fault that do not depend on its options.
+#[allow(clippy::struct_excessive_bools, reason = "they are independent")]
+pub(super) struct Properties {
+    /// The exits that the fault may cause in a correct daemon. Verdicts depend on this.
+    pub(super) excuse: Excuse,
+    /// True if synced data stays intact. [`Excuse::Nothing`] implies this.
+    pub(super) keeps_synced_data: bool,
+    /// True if, in a container, the fault would affect the machine that runs it.
+    pub(super) escapes_containers: bool,
+    /// True if the fault has no lasting effect that could be healed.
+    pub(super) is_instant: bool,
+    /// True if other faults may start and end while this one is being installed.
+    pub(super) installs_in_background: bool,
+    /// True if the fault may add or remove members.
+    pub(super) changes_members: bool,
+    /// True if the fault only works in a run, so that `ordeal fault` does not offer it.
+    pub(super) needs_run: bool,
+    /// The agent's command for this fault, if some hosts do not support it.
+    pub(super) host_requirement: Option<&'static str>,
+}
+
+impl Properties {
+    pub(super) const fn new(excuse: Excuse) -> Self {
+        Self {
+            excuse,
+            keeps_synced_data: matches!(excuse, Excuse::Nothing),
+            escapes_containers: false,
+            is_instant: false,
+            installs_in_background: false,
+            changes_members: false,
+            needs_run: false,
+            host_requirement: None,
+        }
+    }
+}
+
 /// A kind of fault with its options.
 pub(super) trait FaultKind: Sync {
-    /// The exits that this fault may cause in a correct daemon. Verdicts depend on this.
-    fn excuse() -> Excuse
-    where
-        Self: Sized;
-
     /// Chooses the nodes and the actions on them.
     ///
     /// All random choices are made here, and the fault stores them in itself: planned again, it
@@ -85,51 +116,13 @@ pub(super) trait FaultKind: Sync {
         self.targets().contains(&&Target::Learners)
     }
 
-    /// The agent's command for this fault, if some hosts do not support it.
-    fn host_requirement(&self) -> Option<&'static str> {
-        None
-    }
-
     /// The part of the injector that must be in place before the daemon starts.
     fn layer(&self) -> Option<Layer> {
         None
     }
 
-    /// True if the fault has no lasting effect that could be healed.
-    fn is_instant(&self) -> bool {
-        false
-    }
-
-    /// True if other faults may start and end while this one is being installed.
-    fn installs_in_background(&self) -> bool {
-        false
-    }
-
-    /// True if synced data stays intact. [`Excuse::Nothing`] implies this.
-    fn keeps_synced_data(&self) -> bool {
-        false
-    }
-
-    /// True if the fault may add or remove members.
-    fn changes_members(&self) -> bool {
-        false
-    }
-
-    /// True if, in a container, the fault would affect the machine that runs it.
-    fn escapes_containers(&self) -> bool {
-        false
-    }
-
     /// True if the fault can be installed while a trigger has frozen the daemon.
     fn works_when_frozen(&self) -> bool {
         self.layer().is_some()
-    }
-
-    /// True if the fault only works in a run, so that `ordeal fault` does not offer it.
-    fn needs_run() -> bool
-    where
-        Self: Sized,
-    {
-        false
     }
 }

@@ -49,7 +49,7 @@ use agent::{Agent, Watchdogs};
 pub use error::NemesisError;
 pub use faults::Fault;
 pub use kind::Excuse;
-use kind::FaultKind;
+use kind::{FaultKind, Properties};
 use plan::{Action, Plan};
 pub use recovery::{Aftermath, heal_outstanding, heal_tag};
 pub use target::Target;
@@ -155,7 +155,7 @@ impl Nemesis {
     pub async fn can(&self, fault: &Fault) -> Result<(), NemesisError> {
         self.check_contained(fault)?;
         self.prepare().await?;
-        let Some(verb) = fault.as_kind().host_requirement() else {
+        let Some(verb) = fault.properties().host_requirement else {
             return Ok(());
         };
         let checks = self
@@ -168,7 +168,7 @@ impl Nemesis {
 
     /// Refuses faults that would reach beyond a container: its clock and its volumes are the machine's.
     fn check_contained(&self, fault: &Fault) -> Result<(), NemesisError> {
-        if fault.as_kind().escapes_containers() && self.control.kind() == Kind::Containers {
+        if fault.properties().escapes_containers && self.control.kind() == Kind::Containers {
             return Err(NemesisError::NotInContainers(fault.kind()));
         }
         Ok(())
@@ -221,7 +221,7 @@ impl Nemesis {
         Ok(Installed {
             id,
             kind: fault.kind(),
-            is_over: fault.as_kind().is_instant(),
+            is_over: fault.properties().is_instant,
             settled,
             targets: plan.targets,
             grudge: plan.grudge,

@@ -8,12 +8,15 @@
 use ordeal_control::yaml::units::{Share, Span};
 use rand::Rng;
 
-use super::{Action, NemesisError, Plan, Target, View};
+use super::{Action, Excuse, NemesisError, Plan, Properties, Target, View};
 
 /// The agent's command, which fails on a host with neither netem nor the packet engine.
 pub(super) const COMMAND: &str = "shape";
 
-pub(super) const REQUIREMENT: Option<&str> = Some(COMMAND);
+pub(super) const PROPERTIES: Properties = Properties {
+    host_requirement: Some(COMMAND),
+    ..Properties::new(Excuse::Nothing)
+};
 
 /// Plans a fault with these arguments of `tc qdisc add … netem`.
 pub(super) fn plan(

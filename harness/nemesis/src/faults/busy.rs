@@ -6,7 +6,9 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
+use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Properties, Target, View};
+
+pub(super) const PROPERTIES: Properties = Properties::new(Excuse::Nothing);
 
 /// Runs other work on the host's processors.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -22,10 +24,6 @@ pub struct Busy {
 }
 
 impl FaultKind for Busy {
-    fn excuse() -> Excuse {
-        Excuse::Nothing
-    }
-
     fn target(&self) -> Option<&Target> {
         Some(&self.on)
     }

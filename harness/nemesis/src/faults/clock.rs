@@ -13,7 +13,14 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
+use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Properties, Target, View};
+
+pub(super) const PROPERTIES: Properties = Properties {
+    keeps_synced_data: true,
+    escapes_containers: true,
+    host_requirement: Some(COMMAND),
+    ..Properties::new(Excuse::ExitWhileActive)
+};
 
 const COMMAND: &str = "clock";
 
@@ -57,24 +64,8 @@ impl Clock {
 }
 
 impl FaultKind for Clock {
-    fn excuse() -> Excuse {
-        Excuse::ExitWhileActive
-    }
-
-    fn keeps_synced_data(&self) -> bool {
-        true
-    }
-
-    fn escapes_containers(&self) -> bool {
-        true
-    }
-
     fn target(&self) -> Option<&Target> {
         Some(&self.on)
-    }
-
-    fn host_requirement(&self) -> Option<&'static str> {
-        Some(COMMAND)
     }
 
     fn layer(&self) -> Option<Layer> {

@@ -12,7 +12,9 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{self, Deserializer, MapAccess, Visitor};
 use serde::{Deserialize, Serialize};
 
-use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
+use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Properties, Target, View};
+
+pub(super) const PROPERTIES: Properties = Properties::new(Excuse::CrashWhileActive);
 
 /// Runs a command as root, and another one to undo it. Either the name of a fault of the system
 /// file, or a map.
@@ -68,10 +70,6 @@ impl Command {
 }
 
 impl FaultKind for Command {
-    fn excuse() -> Excuse {
-        Excuse::CrashWhileActive
-    }
-
     fn target(&self) -> Option<&Target> {
         self.0.on.as_ref()
     }

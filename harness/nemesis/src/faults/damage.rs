@@ -13,7 +13,9 @@ use rand::{Rng, RngExt};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
+use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Properties, Target, View};
+
+pub(super) const PROPERTIES: Properties = Properties::new(Excuse::Crash);
 
 /// Kills the daemon and damages one of its files, as a failing disk does.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -75,10 +77,6 @@ impl Damage {
 }
 
 impl FaultKind for Damage {
-    fn excuse() -> Excuse {
-        Excuse::Crash
-    }
-
     fn works_when_frozen(&self) -> bool {
         self.how != DamageKind::Rollback
     }

@@ -10,7 +10,9 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
+use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Properties, Target, View};
+
+pub(super) const PROPERTIES: Properties = Properties::new(Excuse::Crash);
 
 /// Makes the disk of a node slow, or makes its calls fail. At least one option is needed besides
 /// `on`.
@@ -64,10 +66,6 @@ impl Disk {
 }
 
 impl FaultKind for Disk {
-    fn excuse() -> Excuse {
-        Excuse::Crash
-    }
-
     fn target(&self) -> Option<&Target> {
         Some(&self.on)
     }

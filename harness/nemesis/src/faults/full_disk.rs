@@ -10,7 +10,13 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
+use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Properties, Target, View};
+
+pub(super) const PROPERTIES: Properties = Properties {
+    keeps_synced_data: true,
+    escapes_containers: true,
+    ..Properties::new(Excuse::CrashWhileActive)
+};
 
 /// Fills the disk that contains the data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -32,18 +38,6 @@ fn two_gigabytes() -> u32 {
 }
 
 impl FaultKind for FullDisk {
-    fn excuse() -> Excuse {
-        Excuse::CrashWhileActive
-    }
-
-    fn keeps_synced_data(&self) -> bool {
-        true
-    }
-
-    fn escapes_containers(&self) -> bool {
-        true
-    }
-
     fn target(&self) -> Option<&Target> {
         Some(&self.on)
     }

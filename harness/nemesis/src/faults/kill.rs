@@ -7,7 +7,9 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
+use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Properties, Target, View};
+
+pub(super) const PROPERTIES: Properties = Properties::new(Excuse::Nothing);
 
 /// Kills the daemon. Healing starts it again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -15,10 +17,6 @@ use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
 pub struct Kill(pub(super) Target);
 
 impl FaultKind for Kill {
-    fn excuse() -> Excuse {
-        Excuse::Nothing
-    }
-
     fn works_when_frozen(&self) -> bool {
         true
     }

@@ -7,7 +7,9 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
+use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Properties, Target, View};
+
+pub(super) const PROPERTIES: Properties = Properties::new(Excuse::Nothing);
 
 /// Drops a share of the packets that a node receives from the other nodes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -21,10 +23,6 @@ pub struct Loss {
 }
 
 impl FaultKind for Loss {
-    fn excuse() -> Excuse {
-        Excuse::Nothing
-    }
-
     fn target(&self) -> Option<&Target> {
         Some(&self.on)
     }

@@ -6,7 +6,14 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Excuse, FaultKind, NemesisError, Plan, View};
+use crate::{Excuse, FaultKind, NemesisError, Plan, Properties, View};
+
+pub(super) const PROPERTIES: Properties = Properties {
+    is_instant: true,
+    changes_members: true,
+    needs_run: true,
+    ..Properties::new(Excuse::Crash)
+};
 
 /// Asks a person to do something, such as `replace the disk of n2`, and waits until it is done.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -14,22 +21,6 @@ use crate::{Excuse, FaultKind, NemesisError, Plan, View};
 pub struct Manual(pub String);
 
 impl FaultKind for Manual {
-    fn excuse() -> Excuse {
-        Excuse::Crash
-    }
-
-    fn changes_members(&self) -> bool {
-        true
-    }
-
-    fn needs_run() -> bool {
-        true
-    }
-
-    fn is_instant(&self) -> bool {
-        true
-    }
-
     fn plan(&mut self, _: &View, _: &mut dyn Rng) -> Result<Plan, NemesisError> {
         Ok(Plan {
             description: self.0.clone(),

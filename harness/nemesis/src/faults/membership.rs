@@ -15,7 +15,16 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{self, Deserializer, MapAccess, Visitor};
 use serde::{Deserialize, Serialize};
 
-use crate::{Excuse, FaultKind, NemesisError, Plan, Target, View};
+use crate::{Excuse, FaultKind, NemesisError, Plan, Properties, Target, View};
+
+pub(super) const PROPERTIES: Properties = Properties {
+    keeps_synced_data: true,
+    is_instant: true,
+    installs_in_background: true,
+    changes_members: true,
+    needs_run: true,
+    ..Properties::new(Excuse::Crash)
+};
 
 /// A membership change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -174,26 +183,6 @@ impl Membership {
 }
 
 impl FaultKind for Membership {
-    fn excuse() -> Excuse {
-        Excuse::Crash
-    }
-
-    fn keeps_synced_data(&self) -> bool {
-        true
-    }
-
-    fn installs_in_background(&self) -> bool {
-        true
-    }
-
-    fn changes_members(&self) -> bool {
-        true
-    }
-
-    fn needs_run() -> bool {
-        true
-    }
-
     fn names(&self) -> Vec<String> {
         let on = self.on.iter().flat_map(Target::names);
         on.chain(self.with.clone()).collect()
@@ -208,10 +197,6 @@ impl FaultKind for Membership {
     }
 
     fn needs_members(&self) -> bool {
-        true
-    }
-
-    fn is_instant(&self) -> bool {
         true
     }
 

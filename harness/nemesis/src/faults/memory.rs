@@ -7,7 +7,12 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
+use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Properties, Target, View};
+
+pub(super) const PROPERTIES: Properties = Properties {
+    keeps_synced_data: true,
+    ..Properties::new(Excuse::CrashWhileActive)
+};
 
 /// Uses some of the host's memory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -22,14 +27,6 @@ pub struct Memory {
 }
 
 impl FaultKind for Memory {
-    fn excuse() -> Excuse {
-        Excuse::CrashWhileActive
-    }
-
-    fn keeps_synced_data(&self) -> bool {
-        true
-    }
-
     fn target(&self) -> Option<&Target> {
         Some(&self.on)
     }

@@ -11,7 +11,12 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
+use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Properties, Target, View};
+
+pub(super) const PROPERTIES: Properties = Properties {
+    needs_run: true,
+    ..Properties::new(Excuse::Nothing)
+};
 
 /// Disturbs messages between nodes. The system file must have `messages`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -82,14 +87,6 @@ impl Message {
 }
 
 impl FaultKind for Message {
-    fn excuse() -> Excuse {
-        Excuse::Nothing
-    }
-
-    fn needs_run() -> bool {
-        true
-    }
-
     fn targets(&self) -> Vec<&Target> {
         vec![&self.from, &self.to]
     }

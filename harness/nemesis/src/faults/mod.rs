@@ -30,7 +30,7 @@ use ordeal_system::injector::Layer;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Excuse, FaultKind, Target};
+use crate::{Excuse, FaultKind, Properties, Target};
 use kill::Kill;
 use partition::{Partition, Shape};
 use pause::Pause;
@@ -52,19 +52,11 @@ macro_rules! faults {
                 match self { $(Self::$Kind(_) => $name,)* }
             }
 
-            /// The exits that a kind of fault excuses. Unknown kinds are actions of an operator.
-            pub fn excuse(kind: &str) -> Excuse {
+            /// Unknown kinds are actions of an operator.
+            fn properties_of(kind: &str) -> Properties {
                 match kind {
-                    $($name => $module::$Kind::excuse(),)*
-                    _ => Excuse::Crash,
-                }
-            }
-
-            /// True if a kind of fault only works in a run.
-            pub fn needs_run(kind: &str) -> bool {
-                match kind {
-                    $($name => $module::$Kind::needs_run(),)*
-                    _ => false,
+                    $($name => $module::PROPERTIES,)*
+                    _ => Properties::new(Excuse::Crash),
                 }
             }
 
@@ -122,24 +114,38 @@ impl Fault {
         ]
     }
 
-    /// True if the fault certainly leaves intact what a node has synced to its disk.
+    pub(super) fn properties(&self) -> Properties {
+        Self::properties_of(self.kind())
+    }
+
+    /// The exits that a kind of fault excuses.
+    pub fn excuse(kind: &str) -> Excuse {
+        Self::properties_of(kind).excuse
+    }
+
+    /// True if a kind of fault only works in a run.
+    pub fn needs_run(kind: &str) -> bool {
+        Self::properties_of(kind).needs_run
+    }
+
+    /// True if the fault never harms data that a node has synced to its disk.
     pub fn keeps_synced_data(&self) -> bool {
-        Self::excuse(self.kind()) == Excuse::Nothing || self.as_kind().keeps_synced_data()
+        self.properties().keeps_synced_data
     }
 
     /// True if the fault has no lasting effect that could be healed.
     pub fn is_instant(&self) -> bool {
-        self.as_kind().is_instant()
+        self.properties().is_instant
     }
 
     /// True if other faults may start and end while this one is being installed.
     pub fn installs_in_background(&self) -> bool {
-        self.as_kind().installs_in_background()
+        self.properties().installs_in_background
     }
 
     /// True if the fault may add or remove members.
     pub fn changes_members(&self) -> bool {
-        self.as_kind().changes_members()
+        self.properties().changes_members
     }
 
     /// Fills in omitted options from a system's file.

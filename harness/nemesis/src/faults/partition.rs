@@ -14,7 +14,9 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{self, Deserializer, IntoDeserializer, MapAccess, Visitor};
 use serde::{Deserialize, Serialize};
 
-use crate::{Action, Excuse, FaultKind, Grudge, NemesisError, Plan, View};
+use crate::{Action, Excuse, FaultKind, Grudge, NemesisError, Plan, Properties, View};
+
+pub(super) const PROPERTIES: Properties = Properties::new(Excuse::Nothing);
 
 /// Drops packets between some nodes. Either a shape such as `ring`, or a map with options such as
 /// `{shape: leader, one-way: true}`.
@@ -120,10 +122,6 @@ impl Partition {
 }
 
 impl FaultKind for Partition {
-    fn excuse() -> Excuse {
-        Excuse::Nothing
-    }
-
     fn works_when_frozen(&self) -> bool {
         true
     }

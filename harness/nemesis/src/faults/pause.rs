@@ -7,7 +7,9 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
+use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Properties, Target, View};
+
+pub(super) const PROPERTIES: Properties = Properties::new(Excuse::Nothing);
 
 /// Freezes the daemon, as a long garbage collection does. Healing resumes it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -15,10 +17,6 @@ use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
 pub struct Pause(pub(super) Target);
 
 impl FaultKind for Pause {
-    fn excuse() -> Excuse {
-        Excuse::Nothing
-    }
-
     fn works_when_frozen(&self) -> bool {
         true
     }

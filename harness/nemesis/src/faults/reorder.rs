@@ -6,7 +6,9 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Excuse, FaultKind, NemesisError, Plan, Target, View, netem};
+use crate::{FaultKind, NemesisError, Plan, Properties, Target, View, netem};
+
+pub(super) const PROPERTIES: Properties = netem::PROPERTIES;
 
 /// Lets some packets from a node to the other nodes overtake the rest.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -22,16 +24,8 @@ pub struct Reorder {
 }
 
 impl FaultKind for Reorder {
-    fn excuse() -> Excuse {
-        Excuse::Nothing
-    }
-
     fn target(&self) -> Option<&Target> {
         Some(&self.on)
-    }
-
-    fn host_requirement(&self) -> Option<&'static str> {
-        netem::REQUIREMENT
     }
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {

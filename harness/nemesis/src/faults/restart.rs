@@ -9,7 +9,9 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
+use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Properties, Target, View};
+
+pub(super) const PROPERTIES: Properties = Properties::new(Excuse::Nothing);
 
 /// Restarts the daemons one after the other, as a rolling upgrade does.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -28,10 +30,6 @@ fn two_seconds() -> Span {
 }
 
 impl FaultKind for Restart {
-    fn excuse() -> Excuse {
-        Excuse::Nothing
-    }
-
     fn target(&self) -> Option<&Target> {
         Some(&self.on)
     }

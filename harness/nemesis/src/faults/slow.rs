@@ -9,7 +9,9 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
+use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Properties, Target, View};
+
+pub(super) const PROPERTIES: Properties = Properties::new(Excuse::Nothing);
 
 /// Pauses and resumes the daemon again and again, as on an overloaded processor.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -35,10 +37,6 @@ fn short_cycle() -> Span {
 }
 
 impl FaultKind for Slow {
-    fn excuse() -> Excuse {
-        Excuse::Nothing
-    }
-
     fn target(&self) -> Option<&Target> {
         Some(&self.on)
     }

@@ -12,7 +12,14 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Target, View};
+use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Properties, Target, View};
+
+pub(super) const PROPERTIES: Properties = Properties {
+    is_instant: true,
+    installs_in_background: true,
+    needs_run: true,
+    ..Properties::new(Excuse::Nothing)
+};
 
 /// Restarts nodes one after the other with another version or configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -29,28 +36,12 @@ pub struct Upgrade {
 }
 
 impl FaultKind for Upgrade {
-    fn excuse() -> Excuse {
-        Excuse::Nothing
-    }
-
-    fn installs_in_background(&self) -> bool {
-        true
-    }
-
-    fn needs_run() -> bool {
-        true
-    }
-
     fn check_system(&self, system: &System) -> Result<(), String> {
         system.with(&self.with).map(drop)
     }
 
     fn target(&self) -> Option<&Target> {
         Some(&self.on)
-    }
-
-    fn is_instant(&self) -> bool {
-        true
     }
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
