@@ -165,6 +165,7 @@ fn a_manual_fault_ends_by_itself_and_leaves_nothing() {
     for (kind, what) in [
         ("partition", "circle"),
         ("kill", "n9"),
+        ("partition", "groups"),
         ("partition", "{shape: one, twice: 1}"),
     ] {
         let output = fault(kind, what);

@@ -78,6 +78,14 @@ pub(super) trait FaultKind: Sync {
         self.targets().into_iter().flat_map(Target::names).collect()
     }
 
+    /// The option whose value may stand in place of the whole map.
+    fn shorthand() -> Option<&'static str>
+    where
+        Self: Sized,
+    {
+        None
+    }
+
     /// Fills in omitted options from a system's file.
     fn fill_defaults(&mut self, _: &System) {}
 

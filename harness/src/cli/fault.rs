@@ -83,6 +83,7 @@ impl FaultVerb {
             .map(|host| host.name.as_str())
             .collect();
         let mut fault = self.fault(&nodes)?;
+        fault.check_options().map_err(UsageError)?;
         if let Some(name) = fault
             .names()
             .into_iter()

@@ -1,4 +1,5 @@
 //! YAML with error positions, and quantities with units.
 
+pub mod shorthand;
 pub mod source;
 pub mod units;

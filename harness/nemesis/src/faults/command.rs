@@ -3,13 +3,10 @@
 //! Each node keeps the commands that heal and verify the fault, so that it is healed even if the harness
 //! dies.
 
-use std::fmt;
-
+use ordeal_control::yaml::shorthand;
 use ordeal_system::System;
 use rand::Rng;
-use schemars::{JsonSchema, Schema, json_schema};
-use serde::de::value::MapAccessDeserializer;
-use serde::de::{self, Deserializer, MapAccess, Visitor};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Properties, Target, View};
@@ -17,15 +14,15 @@ use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Properties, Target, V
 pub(super) const PROPERTIES: Properties = Properties::new(Excuse::CrashWhileActive);
 
 /// Runs a command as root, and another one to undo it. Either the name of a fault of the system
-/// file, or a map.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
-pub struct Command(CommandOptions);
-
-/// A user-defined fault. If it has no commands, they come from the system file.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-#[schemars(transform = or_name)]
-struct CommandOptions {
+/// file, or a map. If the map has no commands, they come from the system file.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(
+    deny_unknown_fields,
+    expecting = "the name of a fault of the system file, or a map such as {name: backup, \
+                 install: [start-backup], verify: [pgrep, backup], heal: [pkill, backup]}"
+)]
+#[schemars(transform = shorthand::schema("name"))]
+pub struct Command {
     /// Name of the fault in the report, and in the system file.
     name: String,
     /// The nodes to run the commands on. Defaults to the system file's target, or else to `one`.
@@ -42,15 +39,9 @@ struct CommandOptions {
     heal: Vec<String>,
 }
 
-/// Accepts a name in place of a map.
-fn or_name(schema: &mut Schema) {
-    let map = std::mem::take(schema);
-    *schema = json_schema!({"anyOf": [{"type": "string"}, map]});
-}
-
 impl Command {
     fn own_commands(&self) -> [&Vec<String>; 3] {
-        [&self.0.install, &self.0.verify, &self.0.heal]
+        [&self.install, &self.verify, &self.heal]
     }
 
     fn is_from_system_file(&self) -> bool {
@@ -65,21 +56,25 @@ impl Command {
         let system = system.ok_or("it has no commands")?;
         let node = system.node(host);
         let node = node.ok_or_else(|| format!("{host} is not a node of the system"))?;
-        system.fault_commands(&self.0.name, node)
+        system.fault_commands(&self.name, node)
     }
 }
 
 impl FaultKind for Command {
+    fn shorthand() -> Option<&'static str> {
+        Some("name")
+    }
+
     fn target(&self) -> Option<&Target> {
-        self.0.on.as_ref()
+        self.on.as_ref()
     }
 
     fn fill_defaults(&mut self, system: &System) {
-        let defined = system.definition.faults.get(&self.0.name);
+        let defined = system.definition.faults.get(&self.name);
         let defined = defined.filter(|_| self.is_from_system_file());
-        if self.0.on.is_none() {
+        if self.on.is_none() {
             let word = defined.and_then(|fault| fault.on.as_deref());
-            self.0.on = Some(word.map_or(Target::One, Target::of_word));
+            self.on = Some(word.map_or(Target::One, Target::of_word));
         }
     }
 
@@ -96,8 +91,8 @@ impl FaultKind for Command {
     }
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
-        let targets = self.0.on.get_or_insert(Target::One).settle(view, rng)?;
-        Plan::on_each(targets, &self.0.name, |host| {
+        let targets = self.on.get_or_insert(Target::One).settle(view, rng)?;
+        Plan::on_each(targets, &self.name, |host| {
             let commands = self.commands(view.system.as_deref(), host);
             let commands = commands.map_err(NemesisError::BadOptions)?;
             let quoted = commands.iter().map(|command| {
@@ -107,36 +102,6 @@ impl FaultKind for Command {
             let arguments = quoted.collect::<Result<Vec<String>, NemesisError>>()?;
             Ok(Action::Agent("command", arguments))
         })
-    }
-}
-
-impl<'de> Deserialize<'de> for Command {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(CommandVisitor).map(Self)
-    }
-}
-
-struct CommandVisitor;
-
-impl<'de> Visitor<'de> for CommandVisitor {
-    type Value = CommandOptions;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(
-            "the name of a fault of the system file, or a map such as \
-             {name: backup, install: [start-backup], verify: [pgrep, backup], heal: [pkill, backup]}",
-        )
-    }
-
-    fn visit_str<E: de::Error>(self, name: &str) -> Result<CommandOptions, E> {
-        Ok(CommandOptions {
-            name: name.to_owned(),
-            ..CommandOptions::default()
-        })
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<CommandOptions, A::Error> {
-        CommandOptions::deserialize(MapAccessDeserializer::new(map))
     }
 }
 

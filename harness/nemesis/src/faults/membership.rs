@@ -7,12 +7,11 @@
 
 use std::fmt;
 
+use ordeal_control::yaml::shorthand;
 use ordeal_system::{Change, ChangeStep, Configuration, Join};
 use rand::Rng;
 use rand::seq::IndexedRandom;
-use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
-use serde::de::value::MapAccessDeserializer;
-use serde::de::{self, Deserializer, MapAccess, Visitor};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{Excuse, FaultKind, NemesisError, Plan, Properties, Target, View};
@@ -26,48 +25,34 @@ pub(super) const PROPERTIES: Properties = Properties {
     ..Properties::new(Excuse::Crash)
 };
 
-/// A membership change.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+/// A membership change: a word, or a map with options.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(
+    deny_unknown_fields,
+    expecting = "one of add, add-learner, promote, demote, remove, replace, transfer, readmit, \
+                 or a map such as `{do: remove, on: leader}`"
+)]
+#[schemars(transform = shorthand::schema("do"))]
 pub struct Membership {
     #[serde(rename = "do")]
     pub change: Change,
     /// The node that is added, promoted, demoted or removed, or that becomes the leader. By default, a
     /// random one for which the change is safe.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on: Option<Target>,
     /// For `replace`, the new voter.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub with: Option<String>,
     /// For `add` and `replace`, when the new voter gets the log.
-    #[serde(skip_serializing_if = "is_default")]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub join: Join,
     /// Request the change even if it would lose the quorum: a sound system delays or refuses it.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unsafely: bool,
 }
 
-#[allow(
-    clippy::trivially_copy_pass_by_ref,
-    reason = "serde passes a reference"
-)]
-fn is_default(join: &Join) -> bool {
-    *join == Join::default()
-}
-
-/// A membership change written as a map.
-#[derive(Deserialize, JsonSchema)]
-#[serde(remote = "Membership", deny_unknown_fields)]
-struct Map {
-    #[serde(rename = "do")]
-    change: Change,
-    #[serde(default)]
-    on: Option<Target>,
-    #[serde(default)]
-    with: Option<String>,
-    #[serde(default)]
-    join: Join,
-    #[serde(default)]
-    unsafely: bool,
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 impl Membership {
@@ -183,6 +168,10 @@ impl Membership {
 }
 
 impl FaultKind for Membership {
+    fn shorthand() -> Option<&'static str> {
+        Some("do")
+    }
+
     fn names(&self) -> Vec<String> {
         let on = self.on.iter().flat_map(Target::names);
         on.chain(self.with.clone()).collect()
@@ -219,55 +208,6 @@ impl fmt::Display for Membership {
     }
 }
 
-impl<'de> Deserialize<'de> for Membership {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct MembershipVisitor;
-        impl<'de> Visitor<'de> for MembershipVisitor {
-            type Value = Membership;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str(
-                    "one of add, add-learner, promote, demote, remove, replace, transfer, readmit, or a map such \
-                     as `{do: remove, on: leader}`",
-                )
-            }
-
-            fn visit_str<E: de::Error>(self, word: &str) -> Result<Membership, E> {
-                let change = Change::deserialize(de::value::StrDeserializer::new(word))?;
-                Ok(Membership {
-                    change,
-                    on: None,
-                    with: None,
-                    join: Join::default(),
-                    unsafely: false,
-                })
-            }
-
-            fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Membership, A::Error> {
-                Map::deserialize(MapAccessDeserializer::new(map))
-            }
-        }
-        deserializer.deserialize_any(MembershipVisitor)
-    }
-}
-
-impl JsonSchema for Membership {
-    fn schema_name() -> std::borrow::Cow<'static, str> {
-        "Membership".into()
-    }
-
-    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
-        let (word, map) = (
-            generator.subschema_for::<Change>(),
-            Map::json_schema(generator),
-        );
-        json_schema!({
-            "description": "A membership change: a word, or a map with options.",
-            "anyOf": [word, map],
-        })
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
@@ -295,7 +235,8 @@ mod tests {
     }
 
     fn plan(text: &str, view: &View) -> Result<Plan, NemesisError> {
-        let mut fault: Membership = serde_json::from_str(text).unwrap();
+        let mut json = serde_json::Deserializer::from_str(text);
+        let mut fault: Membership = crate::faults::options(&mut json).unwrap();
         fault.plan(view, &mut ChaCha8Rng::seed_from_u64(3))
     }
 

@@ -25,10 +25,11 @@ mod slow;
 mod stop;
 mod upgrade;
 
+use ordeal_control::yaml::shorthand;
 use ordeal_system::System;
 use ordeal_system::injector::Layer;
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::{Excuse, FaultKind, Properties, Target};
 use kill::Kill;
@@ -40,7 +41,10 @@ macro_rules! faults {
         /// A fault with its options, as in a playbook: `kill: minority`.
         #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
         pub enum Fault {
-            $(#[serde(rename = $name)] $Kind($module::$Kind),)*
+            $(
+                #[serde(rename = $name)]
+                $Kind(#[serde(deserialize_with = "options")] $module::$Kind),
+            )*
         }
 
         impl Fault {
@@ -96,6 +100,16 @@ faults! {
     "command" => command::Command,
     "membership" => membership::Membership,
     "manual" => manual::Manual,
+}
+
+/// Deserializes the options of a fault.
+fn options<'de, T: FaultKind + Deserialize<'de>, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<T, D::Error> {
+    match T::shorthand() {
+        Some(key) => shorthand::deserialize(key, deserializer),
+        None => T::deserialize(deserializer),
+    }
 }
 
 impl Fault {
@@ -163,6 +177,11 @@ impl Fault {
         let is_minority = self.as_kind().target() == Some(&Target::Minority);
         let one = Self::Kill(Kill(Target::One));
         (is_minority && one.obstacle(system).is_none()).then_some(one)
+    }
+
+    /// Checks that the options make sense together.
+    pub fn check_options(&self) -> Result<(), String> {
+        self.as_kind().check_options()
     }
 
     /// The reason why the fault can never be installed on a system, if there is one.

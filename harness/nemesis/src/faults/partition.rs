@@ -4,14 +4,12 @@
 //! the control host are never dropped, so commands and clients still reach every node.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 
 use ordeal_control::names::join;
+use ordeal_control::yaml::shorthand;
 use rand::seq::SliceRandom;
 use rand::{Rng, RngExt};
-use schemars::{JsonSchema, Schema, json_schema};
-use serde::de::value::MapAccessDeserializer;
-use serde::de::{self, Deserializer, IntoDeserializer, MapAccess, Visitor};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{Action, Excuse, FaultKind, Grudge, NemesisError, Plan, Properties, View};
@@ -20,9 +18,13 @@ pub(super) const PROPERTIES: Properties = Properties::new(Excuse::Nothing);
 
 /// Drops packets between some nodes. Either a shape such as `ring`, or a map with options such as
 /// `{shape: leader, one-way: true}`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
-#[schemars(transform = or_shape)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(
+    rename_all = "kebab-case",
+    deny_unknown_fields,
+    expecting = "a shape such as `ring`, or a map with `shape`"
+)]
+#[schemars(transform = shorthand::schema("shape"))]
 pub struct Partition {
     pub shape: Shape,
     /// The sides of `groups`, such as `[[n1, n2], [n3]]`, or the two ends of `link`, such as
@@ -36,12 +38,6 @@ pub struct Partition {
     /// partition can be repeated.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub grudge: Grudge,
-}
-
-/// Accepts a shape in place of a map.
-fn or_shape(schema: &mut Schema) {
-    let map = std::mem::take(schema);
-    *schema = json_schema!({"anyOf": [{"$ref": "#/$defs/Shape"}, map]});
 }
 
 /// How a partition divides the nodes.
@@ -122,6 +118,10 @@ impl Partition {
 }
 
 impl FaultKind for Partition {
+    fn shorthand() -> Option<&'static str> {
+        Some("shape")
+    }
+
     fn works_when_frozen(&self) -> bool {
         true
     }
@@ -136,6 +136,18 @@ impl FaultKind for Partition {
 
     fn targets_there(&self) -> bool {
         self.shape == Shape::There
+    }
+
+    fn check_options(&self) -> Result<(), String> {
+        match (self.shape, self.groups.len()) {
+            (Shape::Groups, 0 | 1) if self.grudge.is_empty() => {
+                Err("`groups` needs at least two sides, such as `groups: [[n1, n2], [n3]]`".into())
+            }
+            (Shape::Link, 1 | 3..) => {
+                Err("`link` needs two ends, such as `groups: [[n1], [n2]]`".into())
+            }
+            _ => Ok(()),
+        }
     }
 
     fn nodes_min(&self) -> usize {
@@ -267,53 +279,6 @@ fn describe(grudge: &Grudge) -> String {
     each.collect::<Vec<_>>().join("; ")
 }
 
-impl<'de> Deserialize<'de> for Partition {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(PartitionVisitor)
-    }
-}
-
-struct PartitionVisitor;
-
-impl<'de> Visitor<'de> for PartitionVisitor {
-    type Value = Partition;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a shape such as `ring`, or a map with `shape`")
-    }
-
-    fn visit_str<E: de::Error>(self, shape: &str) -> Result<Partition, E> {
-        Shape::deserialize(shape.into_deserializer()).map(Partition::of)
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Partition, A::Error> {
-        #[derive(Deserialize)]
-        #[serde(remote = "Partition", rename_all = "kebab-case", deny_unknown_fields)]
-        struct Options {
-            shape: Shape,
-            #[serde(default)]
-            groups: Vec<Vec<String>>,
-            #[serde(default)]
-            one_way: bool,
-            #[serde(default)]
-            grudge: Grudge,
-        }
-        let partition = Options::deserialize(MapAccessDeserializer::new(map))?;
-        let (shape, groups) = (partition.shape, &partition.groups);
-        if shape == Shape::Groups && groups.len() < 2 && partition.grudge.is_empty() {
-            return Err(de::Error::custom(
-                "`groups` needs at least two sides, such as `groups: [[n1, n2], [n3]]`",
-            ));
-        }
-        if shape == Shape::Link && !groups.is_empty() && groups.len() != 2 {
-            return Err(de::Error::custom(
-                "`link` needs two ends, such as `groups: [[n1], [n2]]`",
-            ));
-        }
-        Ok(partition)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -321,6 +286,7 @@ mod tests {
     use rand_chacha::ChaCha8Rng;
 
     use super::*;
+    use crate::faults::options;
 
     fn view(nodes: usize) -> View {
         let names: Vec<String> = (1..=nodes).map(|id| format!("n{id}")).collect();
@@ -418,7 +384,7 @@ mod tests {
 
     #[test]
     fn a_partition_is_a_shape_or_a_map() {
-        let read = |text| serde_json::from_str::<Partition>(text);
+        let read = |text| options::<Partition, _>(&mut serde_json::Deserializer::from_str(text));
         assert_eq!(read("\"ring\"").unwrap(), Partition::of(Shape::Ring));
         let mut groups =
             read(r#"{"shape":"groups","groups":[["n1"],["n2","n3"]],"one-way":true}"#).unwrap();
@@ -436,7 +402,7 @@ mod tests {
                 .to_string()
                 .contains("`ring`")
         );
-        assert!(read(r#"{"shape":"groups"}"#).is_err());
+        assert!(read("\"groups\"").unwrap().check_options().is_err());
         assert!(read(r#"{"shape":"one","oneway":true}"#).is_err());
     }
 

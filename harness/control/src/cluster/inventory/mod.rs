@@ -18,17 +18,15 @@
 mod ansible;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::fs;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use serde::Deserialize;
-use serde::de::value::MapAccessDeserializer;
-use serde::de::{self, Deserializer, MapAccess, Visitor};
+use serde::{Deserialize, Deserializer};
 
 use super::{Access, Cluster, ClusterError, Host, Kind, Ssh};
+use crate::yaml::shorthand;
 use crate::yaml::source::Source;
 
 /// An inventory file. The connection options are defaults for all hosts.
@@ -57,34 +55,17 @@ impl Inventory {
 #[derive(Clone, Debug)]
 struct Line(Entry);
 
-/// Not derived: an untagged enum would lose the position of errors inside an entry.
 impl<'de> Deserialize<'de> for Line {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct LineVisitor;
-        impl<'de> Visitor<'de> for LineVisitor {
-            type Value = Line;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a host's name, or `{name: n1, address: 10.0.0.1}`")
-            }
-
-            fn visit_str<E: de::Error>(self, name: &str) -> Result<Line, E> {
-                Ok(Line(Entry {
-                    name: name.to_owned(),
-                    ..Entry::default()
-                }))
-            }
-
-            fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Line, A::Error> {
-                Entry::deserialize(MapAccessDeserializer::new(map)).map(Line)
-            }
-        }
-        deserializer.deserialize_any(LineVisitor)
+        shorthand::deserialize("name", deserializer).map(Line)
     }
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(
+    deny_unknown_fields,
+    expecting = "a host's name, or `{name: n1, address: 10.0.0.1}`"
+)]
 struct Entry {
     name: String,
     address: Option<String>,
