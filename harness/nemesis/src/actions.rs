@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
 use ordeal_control::daemon::State;
-use ordeal_system::{ChangeStep, Deployment, Members, Node, Probes};
+use ordeal_system::{Deployment, Node, Probes};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
-use super::{Action, Nemesis, NemesisError, netem};
+use super::{Action, Nemesis, NemesisError, Plan, netem};
 
 /// How long a daemon may take to shut down before it is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -36,18 +37,22 @@ impl Nemesis {
         self
     }
 
-    /// Carries out a membership change. Returns notes for the fault's description.
-    pub(super) async fn change_members(
+    /// Runs all actions at once, then changes the members. Returns notes for the description.
+    pub(super) async fn carry_out(
         &self,
         id: u64,
-        members: &Members,
-        steps: &[ChangeStep],
+        plan: &Plan,
     ) -> Result<Vec<String>, NemesisError> {
-        if steps.is_empty() {
-            return Ok(Vec::new());
+        let actions = plan.actions.iter();
+        let mut notes = Vec::new();
+        for result in join_all(actions.map(|(host, action)| self.act(id, host, action))).await {
+            notes.extend(result?);
         }
+        let Some(members) = self.members.as_ref().filter(|_| !plan.steps.is_empty()) else {
+            return Ok(notes);
+        };
         let begin = Instant::now();
-        for step in steps {
+        for step in &plan.steps {
             let taken = members.take(step, None, |_| ()).await;
             taken.map_err(NemesisError::Members)?;
             if let Some(plan) = self.active.lock().get_mut(&id) {
@@ -57,16 +62,12 @@ impl Nemesis {
         let after = members.configuration().await;
         let after = after.map_or_else(|| "unknown".into(), |after| after.to_string());
         let took = begin.elapsed().as_secs_f64();
-        Ok(vec![format!("after: {after}; took {took:.2} s")])
+        notes.push(format!("after: {after}; took {took:.2} s"));
+        Ok(notes)
     }
 
     /// Carries out an action and verifies its effect. Returns notes for the fault's description.
-    pub(super) async fn act(
-        &self,
-        id: u64,
-        host: &str,
-        action: &Action,
-    ) -> Result<Vec<String>, NemesisError> {
+    async fn act(&self, id: u64, host: &str, action: &Action) -> Result<Vec<String>, NemesisError> {
         let session = self.session(host);
         let agent = self.agent(host);
         match action {
@@ -140,9 +141,7 @@ impl Nemesis {
         host: &str,
         with: &BTreeMap<String, Value>,
     ) -> Result<Vec<String>, NemesisError> {
-        let no_daemon = || NemesisError::NoDaemon {
-            host: host.to_owned(),
-        };
+        let no_daemon = || NemesisError::NoDaemon(host.to_owned());
         let Upgrader {
             deployment,
             probes,

@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
 use tracing::warn;
 
-use super::{Healed, NemesisError};
+use super::NemesisError;
 
 const SCRIPT: &str = include_str!("agent.sh");
 const PATH: &str = "/run/ordeal/agent";
@@ -68,13 +68,9 @@ impl<'a> Agent<'a> {
         arguments: &[String],
     ) -> Result<Vec<String>, NemesisError> {
         let fault = self.fault(id);
-        let all = [verb, &fault]
-            .into_iter()
-            .chain(arguments.iter().map(String::as_str));
-        let output = self
-            .call(&all.collect::<Vec<_>>())
-            .await
-            .map_err(agent_error)?;
+        let mut all = vec![verb, &fault];
+        all.extend(arguments.iter().map(String::as_str));
+        let output = self.call(&all).await.map_err(agent_error)?;
         if verb == "drop" && !output.is_empty() {
             return Err(NemesisError::Ineffective {
                 host: self.session.name().to_owned(),
@@ -108,24 +104,14 @@ impl<'a> Agent<'a> {
         self.call(&["clear", &self.fault(id)]).await.map(drop)
     }
 
-    /// Undoes a fault on this host and verifies that it is gone. `None` if it was already gone.
-    pub(super) async fn heal(&self, id: u64) -> Result<Option<Healed>, NemesisError> {
+    /// Undoes a fault on this host and verifies that it is gone. Returns counters such as
+    /// `dropped 3`, one per line, or `None` if the fault was already gone.
+    pub(super) async fn heal(&self, id: u64) -> Result<Option<String>, ControlError> {
         let output = self.call(&["heal", &self.fault(id)]).await?;
-        if output.lines().any(|line| line == "absent") {
-            return Ok(None);
-        }
-        let total = |word: &str| {
-            let numbers = output
-                .lines()
-                .filter_map(|line| line.strip_prefix(word)?.parse().ok());
-            numbers.reduce(u64::saturating_add)
-        };
-        Ok(Some(Healed {
-            id,
-            dropped_packets: total("dropped ").unwrap_or(0),
-            overflow: total("overflow ").unwrap_or(0),
-            affected: total("affected "),
-        }))
+        Ok(output
+            .lines()
+            .all(|line| line != "absent")
+            .then_some(output))
     }
 
     /// Waits until a trigger fires on this host, and describes the event.
@@ -147,19 +133,14 @@ impl<'a> Agent<'a> {
 
 /// Recognizes the agent's messages about unsupported faults and conflicts.
 fn agent_error(error: ControlError) -> NemesisError {
-    if let ControlError::Failed { host, output, .. } = &error {
-        let (host, said) = (host.clone(), output.as_str());
-        if let Some(said) = said.strip_prefix("unsupported: ") {
-            return NemesisError::Unsupported {
-                host,
-                said: said.to_owned(),
-            };
-        }
-        if let Some(said) = said.strip_prefix("busy: ") {
-            return NemesisError::Busy {
-                host,
-                said: said.to_owned(),
-            };
+    if let ControlError::Failed { host, output, .. } = &error
+        && let Some((prefix, said)) = output.split_once(": ")
+    {
+        let (host, said) = (host.clone(), said.to_owned());
+        match prefix {
+            "unsupported" => return NemesisError::Unsupported { host, said },
+            "busy" => return NemesisError::Busy { host, said },
+            _ => {}
         }
     }
     error.into()

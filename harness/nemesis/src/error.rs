@@ -15,8 +15,8 @@ pub enum NemesisError {
     NoTarget(String),
     #[error("{nodes} nodes are too few for this partition")]
     TooFew { nodes: usize },
-    #[error("host {host}: ordeal has started no daemon there; deploy the system first")]
-    NoDaemon { host: String },
+    #[error("host {0}: ordeal has started no daemon there; deploy the system first")]
+    NoDaemon(String),
     /// The host does not support the fault. The message says why, and what to do.
     #[error("host {host}: {said}")]
     Unsupported { host: String, said: String },
@@ -32,10 +32,10 @@ pub enum NemesisError {
     Overflow(u64),
     /// A partition would cut off the harness, too.
     #[error(
-        "host {host}: the control host's address is unknown or belongs to a node of the cluster; \
+        "host {0}: the control host's address is unknown or belongs to a node of the cluster; \
          run ordeal on a host outside the cluster"
     )]
-    NoControlAddress { host: String },
+    NoControlAddress(String),
     #[error("host {host}: the fault was installed but has no effect: {said}")]
     Ineffective { host: String, said: String },
     #[error("{install}; undoing the installed part failed, too: {heal}; run `ordeal heal`")]
@@ -43,8 +43,6 @@ pub enum NemesisError {
         install: Box<NemesisError>,
         heal: Box<NemesisError>,
     },
-    #[error("the command `{0}` has a null character")]
-    BadCommand(String),
     #[error("invalid fault: {0}")]
     BadOptions(String),
     #[error(

@@ -33,10 +33,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
-use ordeal_control::cluster::Kind;
+use ordeal_control::cluster::{Host, Kind};
 use ordeal_control::daemon::Daemon;
 use ordeal_control::journal::{Entry, Journal};
-use ordeal_control::{Control, Session};
+use ordeal_control::{Control, Session, names};
 use ordeal_system::{Members, System, injector};
 use parking_lot::Mutex;
 use rand::Rng;
@@ -101,8 +101,6 @@ pub struct Healed {
     pub dropped_packets: u64,
     /// Calls or messages that the fault has affected, if the injector counts them.
     pub affected: Option<u64>,
-    /// Packets that were lost by accident.
-    overflow: u64,
 }
 
 impl Nemesis {
@@ -158,11 +156,8 @@ impl Nemesis {
         let Some(verb) = fault.properties().host_requirement else {
             return Ok(());
         };
-        let checks = self
-            .control
-            .names()
-            .iter()
-            .map(async |host| self.check_support(host, verb).await);
+        let hosts = self.control.sessions();
+        let checks = hosts.map(|host| self.check_support(host.name(), verb));
         join_all(checks).await.into_iter().collect()
     }
 
@@ -233,19 +228,8 @@ impl Nemesis {
     async fn execute(&self, plan: &Plan) -> Result<(u64, Vec<String>), NemesisError> {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         self.activate(id, plan)?;
-        let actions = plan
-            .actions
-            .iter()
-            .map(|(host, action)| self.act(id, host, action));
-        let mut done: Result<Vec<_>, _> = join_all(actions).await.into_iter().collect();
-        if let (Ok(notes), Some(members)) = (&mut done, &self.members) {
-            match self.change_members(id, members, &plan.steps).await {
-                Ok(note) => notes.push(note),
-                Err(error) => done = Err(error),
-            }
-        }
-        match done {
-            Ok(notes) => Ok((id, notes.concat())),
+        match self.carry_out(id, plan).await {
+            Ok(notes) => Ok((id, notes)),
             Err(error) => match self.undo(id).await {
                 Ok(_) => Err(error),
                 Err(heal) => Err(NemesisError::Stuck {
@@ -281,47 +265,46 @@ impl Nemesis {
     /// Heals a fault and verifies that it is gone. Returns an error if it was gone before, because
     /// then it was shorter than recorded.
     pub async fn heal(&self, id: u64) -> Result<Healed, NemesisError> {
-        let (healed, early) = self.undo(id).await?;
-        if healed.overflow > 0 {
-            return Err(NemesisError::Overflow(healed.overflow));
+        let outputs = self.undo(id).await?;
+        let total = |counter: &str| {
+            let lines = outputs.values().flatten().flat_map(|output| output.lines());
+            let numbers = lines.filter_map(|line| line.strip_prefix(counter)?.parse().ok());
+            numbers.reduce(u64::saturating_add)
+        };
+        if let Some(lost @ 1..) = total("overflow ") {
+            return Err(NemesisError::Overflow(lost));
         }
-        if early.is_empty() {
-            return Ok(healed);
+        let early = outputs.keys().filter(|host| outputs[*host].is_none());
+        let hosts = names::join(early, ", ");
+        if !hosts.is_empty() {
+            return Err(NemesisError::EndedEarly { id, hosts });
         }
-        Err(NemesisError::EndedEarly {
+        Ok(Healed {
             id,
-            hosts: early.join(", "),
+            dropped_packets: total("dropped ").unwrap_or(0),
+            affected: total("affected "),
         })
     }
 
-    /// Undoes a fault. Also returns the hosts where it was gone already.
-    async fn undo(&self, id: u64) -> Result<(Healed, Vec<String>), NemesisError> {
-        let active = self.active.lock().get(&id).cloned();
-        let hosts = active.ok_or(NemesisError::NoSuchFault(id))?.hosts();
+    /// The hosts of an active fault.
+    fn hosts_of(&self, id: u64) -> Result<Vec<String>, NemesisError> {
+        let hosts = self.active.lock().get(&id).map(Plan::hosts);
+        hosts.ok_or(NemesisError::NoSuchFault(id))
+    }
+
+    /// Undoes a fault. Returns each host's result of [`Agent::heal`].
+    async fn undo(&self, id: u64) -> Result<BTreeMap<String, Option<String>>, NemesisError> {
+        let hosts = self.hosts_of(id)?;
         let undoing = hosts
             .iter()
             .map(async |host| self.agent(host).heal(id).await);
-        let mut healed = Healed {
-            id,
-            ..Healed::default()
-        };
-        let mut early = Vec::new();
-        for (host, undone) in hosts.iter().zip(join_all(undoing).await) {
-            let Some(undone) = undone? else {
-                early.push(host.clone());
-                continue;
-            };
-            healed.dropped_packets += undone.dropped_packets;
-            healed.overflow += undone.overflow;
-            if let Some(affected) = undone.affected {
-                *healed.affected.get_or_insert(0) += affected;
-            }
-        }
+        let outputs = join_all(undoing).await.into_iter();
+        let outputs = outputs.collect::<Result<Vec<_>, _>>()?;
         self.active.lock().remove(&id);
         if let Err(error) = self.journal.lock().healed(id) {
             warn!(%error, "fault {id} is healed, but remains in the journal until `ordeal heal`");
         }
-        Ok((healed, early))
+        Ok(hosts.into_iter().zip(outputs).collect())
     }
 
     /// Heals all active faults, the newest first.
@@ -347,51 +330,38 @@ impl Nemesis {
 
     /// Observes the cluster. Asking for the leader and the members is slow, so it is optional.
     async fn view(&self, needs_leader: bool, needs_members: bool, rng: &mut impl Rng) -> View {
-        let active = self.active.lock().clone();
-        let down = active
-            .values()
-            .flat_map(|active| &active.actions)
-            .filter(|(_, action)| action.stops_daemon())
-            .map(|(host, _)| host.clone())
-            .collect();
-        let mut grudges = Grudge::new();
-        for (node, from) in active.into_values().flat_map(|plan| plan.grudge) {
-            grudges.entry(node).or_default().extend(from);
-        }
-        let members = match &self.members {
-            Some(members) if self.members_change || needs_members => members.configuration().await,
-            _ => None,
-        };
-        let leaders = if needs_leader {
-            self.await_leaders().await
-        } else {
-            Vec::new()
-        };
-        View {
-            nodes: self.control.names().to_vec(),
-            addresses: self
-                .control
-                .hosts()
-                .map(|host| (host.name.clone(), host.address))
-                .collect(),
-            control: self
-                .control
-                .sessions()
-                .filter_map(|session| Some((session.name().to_owned(), session.control_address()?)))
-                .collect(),
-            leader: leaders.choose(rng).cloned(),
-            leaders,
-            members,
-            grudges,
-            down,
-            there: None,
+        let mut view = View {
             system: self.system.clone(),
-            pidfiles: self
-                .daemons
-                .iter()
-                .map(|(host, daemon)| (host.clone(), daemon.pidfile.clone()))
-                .collect(),
+            ..View::default()
+        };
+        for session in self.control.sessions() {
+            let Host { name, address, .. } = session.host();
+            view.nodes.push(name.clone());
+            view.addresses.insert(name.clone(), *address);
+            if let Some(control) = session.control_address() {
+                view.control.insert(name.clone(), control);
+            }
         }
+        for (host, daemon) in &self.daemons {
+            view.pidfiles.insert(host.clone(), daemon.pidfile.clone());
+        }
+        for plan in self.active.lock().values().cloned() {
+            let stopping = plan.actions.into_iter().filter(|it| it.1.stops_daemon());
+            view.down.extend(stopping.map(|(host, _)| host));
+            for (node, from) in plan.grudge {
+                view.grudges.entry(node).or_default().extend(from);
+            }
+        }
+        if let Some(members) = &self.members
+            && (self.members_change || needs_members)
+        {
+            view.members = members.configuration().await;
+        }
+        if needs_leader {
+            view.leaders = self.await_leaders().await;
+            view.leader = view.leaders.choose(rng).cloned();
+        }
+        view
     }
 
     async fn await_leaders(&self) -> Vec<String> {
@@ -407,9 +377,7 @@ impl Nemesis {
 
     fn daemon(&self, host: &str) -> Result<&Daemon, NemesisError> {
         let daemon = self.daemons.get(host);
-        daemon.ok_or_else(|| NemesisError::NoDaemon {
-            host: host.to_owned(),
-        })
+        daemon.ok_or_else(|| NemesisError::NoDaemon(host.to_owned()))
     }
 
     fn session(&self, host: &str) -> &Session {

@@ -11,9 +11,10 @@ use serde::{Deserialize, Serialize, Serializer};
 
 use super::{NemesisError, View};
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Target {
     /// A random node.
+    #[default]
     One,
     /// The largest possible minority, chosen at random.
     Minority,
@@ -46,11 +47,6 @@ impl Target {
         "learners",
         "there",
     ];
-
-    /// The default of most faults.
-    pub(super) fn one() -> Self {
-        Self::One
-    }
 
     pub(super) fn all() -> Self {
         Self::All
@@ -204,11 +200,8 @@ impl<'de> Visitor<'de> for TargetVisitor {
         Ok(Target::of_word(word))
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut names: A) -> Result<Target, A::Error> {
-        let mut all = Vec::new();
-        while let Some(name) = names.next_element()? {
-            all.push(name);
-        }
+    fn visit_seq<A: SeqAccess<'de>>(self, names: A) -> Result<Target, A::Error> {
+        let all = Vec::deserialize(de::value::SeqAccessDeserializer::new(names))?;
         if all.is_empty() {
             return Err(de::Error::invalid_length(0, &self));
         }

@@ -39,9 +39,7 @@ impl Nemesis {
 
     /// Waits until a trigger fires. Returns the node, and a description of the event.
     pub async fn fired(&self, id: u64) -> Result<(String, String), NemesisError> {
-        let hosts = self.active.lock().get(&id).map(Plan::hosts);
-        let hosts = hosts.ok_or(NemesisError::NoSuchFault(id))?;
-        let waiting = hosts.into_iter().map(|host| {
+        let waiting = self.hosts_of(id)?.into_iter().map(|host| {
             Box::pin(async move {
                 let event = self.agent(&host).wait_for_trigger(id).await?;
                 Ok((host, event))

@@ -89,9 +89,7 @@ impl View {
 
     pub(crate) fn pidfile(&self, name: &str) -> Result<&str, NemesisError> {
         let pidfile = self.pidfiles.get(name).map(String::as_str);
-        pidfile.ok_or_else(|| NemesisError::NoDaemon {
-            host: name.to_owned(),
-        })
+        pidfile.ok_or_else(|| NemesisError::NoDaemon(name.to_owned()))
     }
 
     /// The system's data folders.
@@ -118,9 +116,7 @@ impl View {
             Some(control) if !self.addresses.values().any(|address| *address == control) => {
                 Ok(control)
             }
-            _ => Err(NemesisError::NoControlAddress {
-                host: name.to_owned(),
-            }),
+            _ => Err(NemesisError::NoControlAddress(name.to_owned())),
         }
     }
 

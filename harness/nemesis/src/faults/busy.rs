@@ -15,7 +15,7 @@ pub(super) const PROPERTIES: Properties = Properties::new(Excuse::Nothing);
 #[serde(deny_unknown_fields, expecting = "a map such as {on: one}")]
 pub struct Busy {
     /// The nodes to keep busy.
-    #[serde(default = "Target::one")]
+    #[serde(default)]
     on: Target,
     /// The number of busy threads. Defaults to one for each processor.
     #[serde(default)]

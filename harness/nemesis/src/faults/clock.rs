@@ -32,7 +32,7 @@ const COMMAND: &str = "clock";
 )]
 pub struct Clock {
     /// The nodes whose clock is changed.
-    #[serde(default = "Target::one")]
+    #[serde(default)]
     on: Target,
     /// The size of the wall clock's jump.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -60,6 +60,11 @@ impl Command {
     }
 }
 
+fn quote(command: &[String]) -> Result<String, String> {
+    shlex::try_join(command.iter().map(String::as_str))
+        .map_err(|_| format!("the command `{}` has a null character", command.join(" ")))
+}
+
 impl FaultKind for Command {
     fn shorthand() -> Option<&'static str> {
         Some("name")
@@ -94,12 +99,8 @@ impl FaultKind for Command {
         let targets = self.on.get_or_insert(Target::One).settle(view, rng)?;
         Plan::on_each(targets, &self.name, |host| {
             let commands = self.commands(view.system.as_deref(), host);
-            let commands = commands.map_err(NemesisError::BadOptions)?;
-            let quoted = commands.iter().map(|command| {
-                let words = command.iter().map(String::as_str);
-                shlex::try_join(words).map_err(|_| NemesisError::BadCommand(command.join(" ")))
-            });
-            let arguments = quoted.collect::<Result<Vec<String>, NemesisError>>()?;
+            let quoted = commands.and_then(|all| all.iter().map(|it| quote(it)).collect());
+            let arguments = quoted.map_err(NemesisError::BadOptions)?;
             Ok(Action::Agent("command", arguments))
         })
     }

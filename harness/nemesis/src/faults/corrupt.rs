@@ -16,7 +16,7 @@ pub(super) const PROPERTIES: Properties = netem::PROPERTIES;
 #[serde(deny_unknown_fields, expecting = "a map such as {share: 5%}")]
 pub struct Corrupt {
     /// The nodes whose packets are corrupted.
-    #[serde(default = "Target::one")]
+    #[serde(default)]
     on: Target,
     /// The share of packets to corrupt.
     share: Share,

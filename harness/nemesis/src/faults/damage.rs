@@ -25,7 +25,7 @@ pub(super) const PROPERTIES: Properties = Properties::new(Excuse::Crash);
 )]
 pub struct Damage {
     /// The nodes whose files are damaged.
-    #[serde(default = "Target::one")]
+    #[serde(default)]
     on: Target,
     /// A shell pattern. The newest file that matches is damaged.
     files: String,
@@ -100,34 +100,22 @@ impl FaultKind for Damage {
         self.check_confined(view.data())
             .map_err(NemesisError::BadOptions)?;
         let targets = self.on.settle(view, rng)?;
-        let how = match self.how {
-            DamageKind::Truncate => "truncate",
-            DamageKind::Flip => "flip",
-            DamageKind::Rollback => {
-                let done = format!("killed, with {} as it was {} earlier", self.files, self.by);
-                return Plan::on_each(targets, &done, |name| {
-                    let mut arguments = vec![
-                        view.pidfile(name)?.to_owned(),
-                        self.files.clone(),
-                        self.by.0.as_secs_f64().to_string(),
-                    ];
-                    arguments.extend_from_slice(view.data());
-                    Ok(Action::AgentKill("rollback", arguments))
-                });
-            }
+        let Self { files, how, by, .. } = &*self;
+        let (verb, done) = match how {
+            DamageKind::Rollback => ("rollback", format!("{files} as it was {by} earlier")),
+            _ => ("damage", format!("a damaged file in {files}")),
         };
-        let done = format!("killed, with a damaged file in {}", self.files);
-        Plan::on_each(targets, &done, |name| {
-            let position_per_mille = rng.random_range(0..1000_u32);
-            let mut arguments = vec![
-                view.pidfile(name)?.to_owned(),
-                self.files.clone(),
-                how.to_owned(),
-                position_per_mille.to_string(),
-                self.bytes.to_string(),
-            ];
+        Plan::on_each(targets, &format!("killed, with {done}"), |name| {
+            let mut arguments = vec![view.pidfile(name)?.to_owned(), files.clone()];
+            if *how == DamageKind::Rollback {
+                arguments.push(by.0.as_secs_f64().to_string());
+            } else {
+                let position_per_mille = rng.random_range(0..1000_u32);
+                arguments.push(format!("{how:?}").to_lowercase());
+                arguments.extend([position_per_mille.to_string(), self.bytes.to_string()]);
+            }
             arguments.extend_from_slice(view.data());
-            Ok(Action::AgentKill("damage", arguments))
+            Ok(Action::AgentKill(verb, arguments))
         })
     }
 }

@@ -17,7 +17,7 @@ pub(super) const PROPERTIES: Properties = netem::PROPERTIES;
 )]
 pub struct Delay {
     /// The nodes whose packets are delayed.
-    #[serde(default = "Target::one")]
+    #[serde(default)]
     on: Target,
     /// The mean delay.
     by: Span,

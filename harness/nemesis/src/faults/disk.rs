@@ -24,7 +24,7 @@ pub(super) const PROPERTIES: Properties = Properties::new(Excuse::Crash);
 )]
 pub struct Disk {
     /// The nodes whose disks are disturbed.
-    #[serde(default = "Target::one")]
+    #[serde(default)]
     on: Target,
     /// The minimum duration of each fsync.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -14,7 +14,7 @@ pub(super) const PROPERTIES: Properties = netem::PROPERTIES;
 #[serde(deny_unknown_fields, expecting = "a map such as {share: 5%}")]
 pub struct Duplicate {
     /// The nodes whose packets are duplicated.
-    #[serde(default = "Target::one")]
+    #[serde(default)]
     on: Target,
     /// The share of packets to duplicate.
     share: Share,

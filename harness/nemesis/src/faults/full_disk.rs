@@ -23,7 +23,7 @@ pub(super) const PROPERTIES: Properties = Properties {
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct FullDisk {
     /// The nodes whose disk is filled.
-    #[serde(default = "Target::one")]
+    #[serde(default)]
     on: Target,
     /// Any folder on the disk. Defaults to the system's first data folder.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -16,7 +16,7 @@ pub(super) const PROPERTIES: Properties = Properties::new(Excuse::Nothing);
 #[serde(deny_unknown_fields, expecting = "a map such as {share: 20%}")]
 pub struct Loss {
     /// The nodes that lose packets.
-    #[serde(default = "Target::one")]
+    #[serde(default)]
     on: Target,
     /// The share of packets to drop.
     share: Share,

@@ -82,10 +82,8 @@ impl Membership {
             Change::Replace => Some(self.newcomer(view, &now, rng)?),
             _ => None,
         };
-        let wanted = match &self.on {
-            Some(on) => Some(on.choose(view, rng)?),
-            None => None,
-        };
+        let wanted = self.on.as_ref().map(|on| on.choose(view, rng));
+        let wanted = wanted.transpose()?;
         let eligible = |node: &String| match &wanted {
             // It may be added even if it does not respond.
             Some(wanted) => wanted.contains(node),

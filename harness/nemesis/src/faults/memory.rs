@@ -19,7 +19,7 @@ pub(super) const PROPERTIES: Properties = Properties {
 #[serde(deny_unknown_fields, expecting = "a map such as {size_mb: 64}")]
 pub struct Memory {
     /// The nodes that lose memory.
-    #[serde(default = "Target::one")]
+    #[serde(default)]
     on: Target,
     /// The amount of memory to use, in megabytes.
     #[schemars(range(min = 1))]

@@ -28,7 +28,7 @@ pub struct Message {
     #[serde(rename = "do")]
     action: MessageAction,
     /// The senders.
-    #[serde(default = "Target::one")]
+    #[serde(default)]
     from: Target,
     /// The receivers.
     #[serde(default = "Target::all")]

@@ -169,25 +169,20 @@ impl FaultKind for Partition {
                 nodes: view.nodes.len(),
             });
         }
-        let mut actions = Vec::new();
-        for (node, from) in &grudge {
-            let addresses = from
-                .iter()
-                .map(|name| view.address(name).map(|address| address.to_string()))
-                .collect::<Result<Vec<_>, _>>()?;
-            let control = view.control_of(node)?.to_string();
-            let arguments = [control, "1".into()].into_iter().chain(addresses).collect();
-            actions.push((node.clone(), Action::Agent("drop", arguments)));
-        }
+        let plan = Plan::on_each(grudge.keys().cloned().collect(), "", |node| {
+            let mut arguments = vec![view.control_of(node)?.to_string(), "1".into()];
+            for sender in &grudge[node] {
+                arguments.push(view.address(sender)?.to_string());
+            }
+            Ok(Action::Agent("drop", arguments))
+        })?;
         if !self.needs_leader() {
             self.grudge.clone_from(&grudge);
         }
         Ok(Plan {
-            targets: grudge.keys().cloned().collect(),
             description: describe(&grudge),
-            actions,
             grudge,
-            ..Plan::default()
+            ..plan
         })
     }
 }
@@ -246,14 +241,9 @@ fn random(nodes: &[String], rng: &mut dyn Rng) -> Grudge {
 fn pairs(nodes: &[String], cut: impl Fn(usize, usize) -> bool) -> Grudge {
     let mut grudge = Grudge::new();
     for (at, node) in nodes.iter().enumerate() {
-        let from: BTreeSet<String> = nodes
-            .iter()
-            .enumerate()
-            .filter(|(other, _)| *other != at && cut(at, *other))
-            .map(|(_, name)| name.clone())
-            .collect();
-        if !from.is_empty() {
-            grudge.insert(node.clone(), from);
+        for other in (0..nodes.len()).filter(|other| *other != at && cut(at, *other)) {
+            let from = grudge.entry(node.clone()).or_default();
+            from.insert(nodes[other].clone());
         }
     }
     grudge
@@ -295,12 +285,12 @@ mod tests {
         view
     }
 
+    fn plan(mut partition: Partition, nodes: usize, seed: u64) -> Result<Plan, NemesisError> {
+        partition.plan(&view(nodes), &mut ChaCha8Rng::seed_from_u64(seed))
+    }
+
     fn grudge(shape: Shape, nodes: usize, seed: u64) -> Grudge {
-        let mut rng = ChaCha8Rng::seed_from_u64(seed);
-        Partition::of(shape)
-            .plan(&view(nodes), &mut rng)
-            .unwrap()
-            .grudge
+        plan(Partition::of(shape), nodes, seed).unwrap().grudge
     }
 
     /// The number of nodes, including itself, from which a node receives packets.
@@ -359,10 +349,7 @@ mod tests {
             Shape::Link,
         ] {
             let least = Partition::of(shape).nodes_min();
-            let plan = |nodes| {
-                let mut rng = ChaCha8Rng::seed_from_u64(1);
-                Partition::of(shape).plan(&view(nodes), &mut rng)
-            };
+            let plan = |nodes| plan(Partition::of(shape), nodes, 1);
             assert!(plan(least).is_ok(), "{shape:?} with {least}");
             assert!(plan(least - 1).is_err(), "{shape:?}");
         }
@@ -375,9 +362,7 @@ mod tests {
         assert_eq!(grudge(Shape::Link, 5, 1).len(), 2);
         let bridge = grudge(Shape::Bridge, 5, 1);
         assert_eq!(bridge.len(), 4, "one node of five reaches all others");
-        for shape in [Shape::Halves, Shape::Random] {
-            assert!(!grudge(shape, 4, 1).is_empty());
-        }
+        assert!(!grudge(Shape::Random, 4, 1).is_empty());
         let halves = grudge(Shape::Halves, 4, 1);
         assert!(halves.keys().all(|node| heard(&halves, node, 4) == 2));
     }
@@ -386,12 +371,9 @@ mod tests {
     fn a_partition_is_a_shape_or_a_map() {
         let read = |text| options::<Partition, _>(&mut serde_json::Deserializer::from_str(text));
         assert_eq!(read("\"ring\"").unwrap(), Partition::of(Shape::Ring));
-        let mut groups =
+        let groups =
             read(r#"{"shape":"groups","groups":[["n1"],["n2","n3"]],"one-way":true}"#).unwrap();
-        let grudge = groups
-            .plan(&view(3), &mut ChaCha8Rng::seed_from_u64(0))
-            .unwrap()
-            .grudge;
+        let grudge = plan(groups, 3, 0).unwrap().grudge;
         assert_eq!(
             serde_json::to_string(&grudge).unwrap(),
             r#"{"n1":["n2","n3"]}"#

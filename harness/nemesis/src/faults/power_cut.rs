@@ -29,7 +29,7 @@ const COMMAND: &str = "cut-power";
 #[serde(deny_unknown_fields, expecting = "a map such as {on: minority}")]
 pub struct PowerCut {
     /// The nodes that lose power.
-    #[serde(default = "Target::one")]
+    #[serde(default)]
     on: Target,
     /// Any folder on the disk. Defaults to the system's first data folder.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -13,7 +13,7 @@ pub(super) const PROPERTIES: Properties = netem::PROPERTIES;
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Rate {
     /// The nodes whose bandwidth is limited.
-    #[serde(default = "Target::one")]
+    #[serde(default)]
     on: Target,
     /// The bandwidth in kilobits per second.
     #[schemars(range(min = 1))]

@@ -15,7 +15,7 @@ pub(super) const PROPERTIES: Properties = netem::PROPERTIES;
 #[serde(deny_unknown_fields, expecting = "a map such as {share: 5%, by: 10ms}")]
 pub struct Reorder {
     /// The nodes whose packets are reordered.
-    #[serde(default = "Target::one")]
+    #[serde(default)]
     on: Target,
     /// The share of packets that overtake the others.
     share: Share,

@@ -18,7 +18,7 @@ pub(super) const PROPERTIES: Properties = Properties::new(Excuse::Nothing);
 #[serde(deny_unknown_fields, expecting = "a map such as {on: leader}")]
 pub struct Slow {
     /// The nodes to slow down.
-    #[serde(default = "Target::one")]
+    #[serde(default)]
     on: Target,
     /// The share of the time that the daemon is paused.
     #[serde(default = "half")]
