@@ -25,6 +25,9 @@ const LINE_CHARS_MAX: usize = 160;
 /// The maximum length of an error message, which may quote a value of the file.
 const MESSAGE_CHARS_MAX: usize = 400;
 
+/// Longer words get no suggestion, because comparing them is slow.
+const WORD_BYTES_MAX: usize = 128;
+
 /// A YAML file and its content.
 #[derive(Debug, Clone)]
 pub struct Source {
@@ -140,13 +143,11 @@ impl Source {
     }
 
     pub fn read(file: &Path) -> Result<Source, YamlError> {
-        let failed = |message: String| YamlError {
+        let empty = Source {
             file: file.to_owned(),
-            place: None,
-            line_text: String::new(),
-            message,
-            hint: None,
+            text: String::new(),
         };
+        let failed = |message| empty.at(None, message, None);
         let unreadable = |error: std::io::Error| failed(format!("cannot read the file: {error}"));
         let size = std::fs::metadata(file).map_err(unreadable)?.len();
         if size > TEXT_BYTES_MAX as u64 {
@@ -155,10 +156,7 @@ impl Source {
             )));
         }
         let text = std::fs::read_to_string(file).map_err(unreadable)?;
-        Ok(Source {
-            file: file.to_owned(),
-            text,
-        })
+        Ok(Source { text, ..empty })
     }
 
     /// Deserializes the text. Errors include the position.
@@ -302,26 +300,11 @@ fn suggestion(message: &str) -> Option<String> {
 /// The closest candidate, if `given` looks like a misspelling of it.
 pub fn nearest<'a>(given: &str, candidates: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     candidates
-        .map(|candidate| (edit_distance(given, candidate), candidate))
+        .filter(|_| given.len() <= WORD_BYTES_MAX)
+        .map(|candidate| (strsim::levenshtein(given, candidate), candidate))
         .filter(|(distance, candidate)| *distance <= candidate.chars().count().max(6) / 3)
         .min_by_key(|(distance, _)| *distance)
         .map(|(_, candidate)| candidate)
-}
-
-/// The Levenshtein distance of two words.
-fn edit_distance(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().take(64).collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, from) in a.chars().take(64).enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, to) in b.iter().enumerate() {
-            let replace = diagonal + usize::from(from != *to);
-            diagonal = row[j + 1];
-            row[j + 1] = replace.min(row[j] + 1).min(diagonal + 1);
-        }
-    }
-    row[b.len()]
 }
 
 /// The error of a [`Walk`] that reached its end. The YAML library adds the position.
@@ -345,7 +328,8 @@ impl<'de> Visitor<'de> for Walk<'_> {
     type Value = ();
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a document with that path")
+        // Every scalar is rejected with an error that includes this text.
+        f.write_str(if self.path.is_empty() { FOUND } else { "more" })
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
@@ -376,33 +360,9 @@ impl<'de> Visitor<'de> for Walk<'_> {
         seq.next_element_seed(Walk { path: rest }).map(|_| ())
     }
 
-    fn visit_str<E: de::Error>(self, _: &str) -> Result<(), E> {
-        self.scalar()
-    }
-    fn visit_bool<E: de::Error>(self, _: bool) -> Result<(), E> {
-        self.scalar()
-    }
-    fn visit_i64<E: de::Error>(self, _: i64) -> Result<(), E> {
-        self.scalar()
-    }
-    fn visit_u64<E: de::Error>(self, _: u64) -> Result<(), E> {
-        self.scalar()
-    }
-    fn visit_f64<E: de::Error>(self, _: f64) -> Result<(), E> {
-        self.scalar()
-    }
-    fn visit_unit<E: de::Error>(self) -> Result<(), E> {
-        self.scalar()
-    }
-}
-
-impl Walk<'_> {
-    fn scalar<E: de::Error>(self) -> Result<(), E> {
-        if self.path.is_empty() {
-            Err(E::custom(FOUND))
-        } else {
-            Ok(())
-        }
+    /// An empty document has no positions.
+    fn visit_none<E: de::Error>(self) -> Result<(), E> {
+        Ok(())
     }
 }
 

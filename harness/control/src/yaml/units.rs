@@ -15,7 +15,7 @@ macro_rules! quantity {
     ($type:ty, $name:literal, $expected:literal, $pattern:literal, $number:tt) => {
         impl<'de> Deserialize<'de> for $type {
             fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-                deserializer.deserialize_any(Text::<$type>::new($expected))
+                deserializer.deserialize_any(Text { expected: $expected, parse: str::parse })
             }
         }
 
@@ -43,19 +43,10 @@ macro_rules! quantity {
 /// Parses a quantity from any scalar, so that `5` and `"5"` are the same.
 struct Text<T> {
     expected: &'static str,
-    kind: std::marker::PhantomData<T>,
+    parse: fn(&str) -> Result<T, String>,
 }
 
-impl<T> Text<T> {
-    fn new(expected: &'static str) -> Self {
-        Text {
-            expected,
-            kind: std::marker::PhantomData,
-        }
-    }
-}
-
-impl<T: FromStr<Err = String>> de::Visitor<'_> for Text<T> {
+impl<T> de::Visitor<'_> for Text<T> {
     type Value = T;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -63,8 +54,7 @@ impl<T: FromStr<Err = String>> de::Visitor<'_> for Text<T> {
     }
 
     fn visit_str<E: de::Error>(self, text: &str) -> Result<T, E> {
-        text.parse()
-            .map_err(|why| E::custom(format!("{why}; expected {}", self.expected)))
+        (self.parse)(text).map_err(|why| E::custom(format!("{why}; expected {}", self.expected)))
     }
 
     fn visit_u64<E: de::Error>(self, number: u64) -> Result<T, E> {
