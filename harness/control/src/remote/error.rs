@@ -90,49 +90,37 @@ pub enum ConnectProblem {
     Other,
 }
 
-/// Messages of `ssh` and the problem that they indicate. The first match counts.
-const MESSAGES: [(&str, ConnectProblem); 12] = [
-    (
-        "REMOTE HOST IDENTIFICATION HAS CHANGED",
-        ConnectProblem::HostKeyChanged,
-    ),
-    (
-        "Host key verification failed",
-        ConnectProblem::HostKeyUnknown,
-    ),
-    ("host key is known for", ConnectProblem::HostKeyUnknown),
-    ("UNPROTECTED PRIVATE KEY FILE", ConnectProblem::KeyTooOpen),
-    ("Could not resolve hostname", ConnectProblem::Unresolved),
-    ("Permission denied (", ConnectProblem::Denied),
-    ("Too many authentication failures", ConnectProblem::Denied),
-    ("Connection refused", ConnectProblem::Refused),
-    ("timed out", ConnectProblem::Unreachable),
-    ("No route to host", ConnectProblem::Unreachable),
-    ("Network is unreachable", ConnectProblem::Unreachable),
-    (
-        "No such file or directory (os error 2)",
-        ConnectProblem::NoClient,
-    ),
-];
-
 impl ConnectProblem {
+    /// Recognizes the messages of `ssh`. The first match counts.
     fn classify(output: &str) -> Self {
-        MESSAGES
-            .iter()
-            .find(|(message, _)| output.contains(message))
-            .map_or(Self::Other, |(_, problem)| *problem)
+        let messages = [
+            (
+                "REMOTE HOST IDENTIFICATION HAS CHANGED",
+                Self::HostKeyChanged,
+            ),
+            ("Host key verification failed", Self::HostKeyUnknown),
+            ("host key is known for", Self::HostKeyUnknown),
+            ("UNPROTECTED PRIVATE KEY FILE", Self::KeyTooOpen),
+            ("Could not resolve hostname", Self::Unresolved),
+            ("Permission denied (", Self::Denied),
+            ("Too many authentication failures", Self::Denied),
+            ("Connection refused", Self::Refused),
+            ("timed out", Self::Unreachable),
+            ("No route to host", Self::Unreachable),
+            ("Network is unreachable", Self::Unreachable),
+            ("No such file or directory (os error 2)", Self::NoClient),
+        ];
+        let found = messages.iter().find(|(text, _)| output.contains(text));
+        found.map_or(Self::Other, |(_, problem)| *problem)
     }
 
     fn advice(self, ssh: &Ssh) -> String {
         let port = ssh.port.unwrap_or(22);
         let address = &ssh.host;
-        let key = ssh.identity.as_ref().map(|path| path.display().to_string());
-        let key = key.unwrap_or_else(|| "~/.ssh/id_ed25519".into());
-        let known_hosts = ssh.known_hosts.as_ref();
-        let known_hosts = known_hosts.map_or_else(
-            || "~/.ssh/known_hosts".to_owned(),
-            |path| path.display().to_string(),
-        );
+        let path =
+            |set: Option<&Path>, or: &str| set.unwrap_or(Path::new(or)).display().to_string();
+        let key = path(ssh.identity.as_deref(), "~/.ssh/id_ed25519");
+        let known_hosts = path(ssh.known_hosts.as_deref(), "~/.ssh/known_hosts");
         let (at_port, place) = if port == 22 {
             (String::new(), address.clone())
         } else {
@@ -180,8 +168,7 @@ impl ControlError {
         Self::problem(host, ConnectProblem::KeyMissing, &key.display().to_string())
     }
 
-    /// The host has not responded within a limit.
-    pub(super) fn silent(host: &Host, limit: Duration) -> Self {
+    pub(super) fn no_response(host: &Host, limit: Duration) -> Self {
         let output = format!("no response within {:.0} s", limit.as_secs_f64());
         Self::problem(host, ConnectProblem::Unreachable, &output)
     }
@@ -237,7 +224,7 @@ impl ControlError {
 }
 
 /// The last line holds the error. `ssh` prints warnings before it.
-fn last_line(output: &str) -> &str {
+pub(super) fn last_line(output: &str) -> &str {
     output
         .lines()
         .map(str::trim)

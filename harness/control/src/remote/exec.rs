@@ -9,8 +9,8 @@ use std::process::Stdio;
 use tokio::io::BufReader;
 use tokio::process::Command;
 
-use super::ControlError;
 use super::channel::{Channel, Ending};
+use super::error::{ControlError, last_line};
 
 const EXIT_MARK: &str = "ordeal-exit-code=";
 
@@ -50,14 +50,7 @@ pub(super) fn take_exit_code(stderr: &mut String) -> Result<i32, String> {
         let code = rest.lines().next()?.parse().ok()?;
         Some((own.len(), code))
     });
-    let Some((length, code)) = found else {
-        return Err(stderr
-            .trim()
-            .lines()
-            .last()
-            .unwrap_or("no output")
-            .to_owned());
-    };
+    let (length, code) = found.ok_or_else(|| last_line(stderr).to_owned())?;
     stderr.truncate(length);
     Ok(code)
 }

@@ -153,6 +153,7 @@ impl ClusterLock {
                 session: Arc::clone(session),
                 purpose,
                 me: me.clone(),
+                selector: control.selector().to_owned(),
             })
             .collect();
         let (taken_over, lost) = watch::channel(None);
@@ -163,11 +164,7 @@ impl ClusterLock {
         for claims in [first, rest] {
             let locking = claims.iter().map(|claim| claim.lock(how));
             for (claim, locked) in claims.iter().zip(join_all(locking).await) {
-                let channel = locked?.map_err(|holder| LockError::InUse {
-                    holder: Box::new(holder),
-                    selector: control.selector().to_owned(),
-                })?;
-                holding.spawn(claim.clone().hold(channel, taken_over.clone()));
+                holding.spawn(claim.clone().hold(locked?, taken_over.clone()));
             }
         }
         Ok(Self {
@@ -221,11 +218,12 @@ struct Claim {
     purpose: Use,
     /// A [`Holder`] as JSON.
     me: String,
+    selector: String,
 }
 
 impl Claim {
-    /// Locks the host. Returns the other holder if there is one.
-    async fn lock(&self, how: &str) -> Result<Result<Channel, Holder>, LockError> {
+    /// Locks the host, or returns [`LockError::InUse`].
+    async fn lock(&self, how: &str) -> Result<Channel, LockError> {
         let conflicting = self.purpose.conflicting(how);
         let arguments = [FOLDER, self.purpose.name(), &self.me, conflicting, how];
         // Without a time limit, because the script runs as long as the lock is held.
@@ -235,10 +233,11 @@ impl Claim {
         let read = channel.stdout.read_line(&mut answer);
         let answered = timeout(ANSWER_TIMEOUT, read).await.is_ok();
         if answered && answer == "locked\n" {
-            return Ok(Ok(channel));
+            return Ok(channel);
         }
         if let Ok(holder) = serde_json::from_str(&answer) {
-            return Ok(Err(holder));
+            let selector = self.selector.clone();
+            return Err(LockError::InUse { holder, selector });
         }
         if answered {
             let _ = timeout(ANSWER_TIMEOUT, channel.stderr.read_to_string(&mut errors)).await;
@@ -257,9 +256,9 @@ impl Claim {
             send_heartbeats(channel).await;
             channel = loop {
                 match self.lock(RESUME).await {
-                    Ok(Ok(channel)) => break channel,
-                    Ok(Err(other)) => {
-                        taken_over.send_replace(Some(other));
+                    Ok(channel) => break channel,
+                    Err(LockError::InUse { holder, .. }) => {
+                        taken_over.send_replace(Some(*holder));
                         return;
                     }
                     Err(_) => sleep(RECONNECT_INTERVAL).await,

@@ -20,7 +20,6 @@ mod ssh;
 mod ssh_config;
 mod upload;
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::path::Path;
@@ -31,7 +30,7 @@ use futures::future::join_all;
 use tempfile::TempDir;
 use tokio::sync::watch;
 
-use crate::cluster::{Cluster, Host, Kind};
+use crate::cluster::{Cluster, Kind};
 
 pub use channel::Channel;
 pub use error::{ConnectProblem, ControlError};
@@ -43,9 +42,8 @@ const SLOW_HOST_TIMEOUT: Duration = Duration::from_secs(2);
 /// The sessions with the hosts of a cluster.
 #[derive(Debug)]
 pub struct Control {
-    sessions: BTreeMap<String, Arc<Session>>,
     /// In the order of the cluster's hosts.
-    names: Vec<String>,
+    sessions: Vec<Arc<Session>>,
     kind: Kind,
     selector: String,
     _sockets: SocketFolder,
@@ -96,30 +94,24 @@ impl Control {
                     connected
                 }
                 limit = too_slow(durations, start), if skip_slow => {
-                    Err(ControlError::silent(host, limit))
+                    Err(ControlError::no_response(host, limit))
                 }
             }
         });
-        let (mut names, mut sessions, mut errors) = (Vec::new(), BTreeMap::new(), Vec::new());
-        for (host, connected) in cluster.hosts.iter().zip(join_all(connecting).await) {
+        let (mut sessions, mut errors) = (Vec::new(), Vec::new());
+        for connected in join_all(connecting).await {
             match connected {
-                Ok(session) => {
-                    names.push(host.name.clone());
-                    sessions.insert(host.name.clone(), Arc::new(session));
-                }
+                Ok(session) => sessions.push(Arc::new(session)),
                 Err(error) => errors.push(error),
             }
         }
-        Ok((
-            Self {
-                sessions,
-                names,
-                kind: cluster.kind,
-                selector: cluster.selector.clone(),
-                _sockets: sockets,
-            },
-            errors,
-        ))
+        let control = Self {
+            sessions,
+            kind: cluster.kind,
+            selector: cluster.selector.clone(),
+            _sockets: sockets,
+        };
+        Ok((control, errors))
     }
 
     pub fn kind(&self) -> Kind {
@@ -130,7 +122,7 @@ impl Control {
     /// machine's processors, and polling a hundred of them at the usual rate would take a whole one.
     pub fn polling_factor(&self) -> u16 {
         match self.kind {
-            Kind::Lab | Kind::Containers => self.names.len().div_ceil(20).max(1) as u16,
+            Kind::Lab | Kind::Containers => self.sessions.len().div_ceil(20).max(1) as u16,
             Kind::Inventory => 1,
         }
     }
@@ -148,20 +140,11 @@ impl Control {
 
     /// The session with a host, or `None` if the cluster has no such host.
     pub fn get(&self, name: &str) -> Option<&Arc<Session>> {
-        self.sessions.get(name)
-    }
-
-    /// The names of the hosts, in the order of the cluster.
-    pub fn names(&self) -> &[String] {
-        &self.names
+        self.sessions().find(|session| session.name() == name)
     }
 
     pub fn sessions(&self) -> impl Iterator<Item = &Arc<Session>> {
-        self.names.iter().map(|name| self.host(name))
-    }
-
-    pub fn hosts(&self) -> impl Iterator<Item = &Host> {
-        self.sessions().map(|session| session.host())
+        self.sessions.iter()
     }
 }
 

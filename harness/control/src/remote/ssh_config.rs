@@ -37,25 +37,18 @@ fn text(host: &Host, ssh: &Ssh) -> Result<String, ControlError> {
          LogLevel ERROR\n  ForwardAgent no"
             .to_owned(),
     );
-    let known_hosts = ssh
-        .known_hosts
-        .as_ref()
-        .map(|path| path.display().to_string());
-    let identity = ssh.identity.as_ref().map(|path| path.display().to_string());
-    let options = [
-        ("User", ssh.user.clone()),
-        ("IdentityFile", identity.clone()),
-        ("IdentitiesOnly", identity.map(|_| "yes".into())),
-        ("UserKnownHostsFile", known_hosts.clone()),
-        (
-            "GlobalKnownHostsFile",
-            known_hosts.map(|_| "/dev/null".into()),
-        ),
-    ];
+    let mut options = Vec::new();
+    options.extend(ssh.user.clone().map(|user| ("User", user)));
+    if let Some(path) = &ssh.identity {
+        options.push(("IdentityFile", path.display().to_string()));
+        options.push(("IdentitiesOnly", "yes".into()));
+    }
+    if let Some(path) = &ssh.known_hosts {
+        options.push(("UserKnownHostsFile", path.display().to_string()));
+        options.push(("GlobalKnownHostsFile", "/dev/null".into()));
+    }
     for (name, value) in options {
-        if let Some(value) = value {
-            lines.push(format!("  {name} \"{}\"", checked(host, name, &value)?));
-        }
+        lines.push(format!("  {name} \"{}\"", checked(host, name, &value)?));
     }
     if let Some(jump) = &ssh.jump {
         // `ssh` passes this value to a shell, and would keep quotes as part of it.
