@@ -64,17 +64,15 @@ impl ClusterError {
         )
     }
 
-    pub(crate) fn io(what: impl Into<String>) -> impl FnOnce(io::Error) -> Self {
-        let what = what.into();
-        move |source| Self::Io { what, source }
+    pub(crate) fn io<E: Into<io::Error>>(what: impl Into<String>) -> impl FnOnce(E) -> Self {
+        move |source| Self::Io {
+            what: what.into(),
+            source: source.into(),
+        }
     }
 
     pub(crate) fn path<E: Into<io::Error>>(verb: &str, path: &Path) -> impl FnOnce(E) -> Self {
-        let what = format!("cannot {verb} {}", path.display());
-        move |source| Self::Io {
-            what,
-            source: source.into(),
-        }
+        Self::io(format!("cannot {verb} {}", path.display()))
     }
 
     /// Fails unless a program has run and succeeded.

@@ -7,11 +7,10 @@ use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use nix::sched::CloneFlags;
 use nix::sys::wait::waitpid;
 use nix::unistd::{Pid, setsid};
 
-use super::namespaces::{bind, make_namespaces, mount_proc};
+use super::namespaces::{bind, make_namespaces, mount_proc, spawn_init};
 use super::network::{self, CONTROL_ID, control_address, ip, mac_address, node_address};
 use super::processes::{self, Step};
 use super::{ClusterError, Lab, node_name};
@@ -20,27 +19,20 @@ pub const BRIDGE: &str = "ordeal0";
 const SSHD_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Creates the namespaces, starts the keeper in them, and exits.
-pub(super) fn enter(lab: &Lab, nodes: &str) -> Result<(), ClusterError> {
+pub(super) fn enter(lab: &Lab, nodes: u16) -> Result<(), ClusterError> {
     // The lab must outlive the terminal that started it.
-    setsid().map_err(|errno| ClusterError::failed("cannot leave the terminal", errno.desc()))?;
-    let namespaces = CloneFlags::CLONE_NEWNET
-        | CloneFlags::CLONE_NEWNS
-        | CloneFlags::CLONE_NEWUTS
-        | CloneFlags::CLONE_NEWIPC
-        | CloneFlags::CLONE_NEWPID;
-    make_namespaces(namespaces)?;
-    processes::command(Step::Control, &lab.name, nodes)?
-        .spawn()
-        .map(drop)
-        .map_err(ClusterError::io("cannot start the lab's keeper"))
+    setsid().map_err(ClusterError::io("cannot leave the terminal"))?;
+    make_namespaces()?;
+    let mut keeper = processes::command(Step::Control, &lab.name, nodes)?;
+    spawn_init(&mut keeper, "the lab's keeper")
 }
 
 /// Runs the keeper: sets up the network, starts the nodes, then reaps children forever.
 pub(super) fn keep(lab: &Lab, nodes: u16) -> Result<(), ClusterError> {
     mount_proc()?;
     nix::unistd::sethostname(super::CONTROL)
-        .map_err(|errno| ClusterError::failed("cannot set the host name", errno.desc()))?;
-    let hosts = lab.run().join("hosts");
+        .map_err(ClusterError::io("cannot set the host name"))?;
+    let hosts = lab.run.join("hosts");
     fs::write(&hosts, network::hosts(nodes)).map_err(ClusterError::path("write", &hosts))?;
     bind(&hosts, Path::new("/etc/hosts"))?;
     network::disable_ipv6();
@@ -55,7 +47,7 @@ pub(super) fn keep(lab: &Lab, nodes: u16) -> Result<(), ClusterError> {
     ))?;
     let starters = (1..=nodes)
         .map(|id| {
-            processes::command(Step::EnterNode, &lab.name, &id.to_string())?
+            processes::command(Step::EnterNode, &lab.name, id)?
                 .spawn()
                 .map_err(ClusterError::io("cannot start a node"))
         })
@@ -76,7 +68,7 @@ pub(super) fn keep(lab: &Lab, nodes: u16) -> Result<(), ClusterError> {
     for id in 1..=nodes {
         wait_for_sshd(id, deadline)?;
     }
-    let path = lab.run().join("ready");
+    let path = lab.run.join("ready");
     fs::write(&path, "").map_err(ClusterError::path("write", &path))?;
     loop {
         // Reaps nodes, and orphans from the control network.

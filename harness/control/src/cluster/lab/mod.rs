@@ -104,61 +104,43 @@ pub struct NodeStatus {
 #[derive(Clone, Debug)]
 struct Lab {
     name: String,
-    folders: Folders,
-}
-
-/// The parent folders of all labs of this user.
-#[derive(Clone, Debug)]
-struct Folders {
+    /// The folder for sockets, keys and other files that need not survive a reboot.
     run: PathBuf,
+    /// The folder that holds the nodes' disks.
     disk: PathBuf,
 }
 
-impl Folders {
-    fn find() -> Result<Self, ClusterError> {
-        let (run, disk) = if is_rootless() {
-            let own = rootless::folder()?;
-            (own.join("run"), own.join("disk"))
-        } else {
-            (RUN.into(), DISK.into())
-        };
-        Ok(Self { run, disk })
+/// The parents of [`Lab::run`] and [`Lab::disk`] for all labs of this user.
+fn parent_folders() -> Result<[PathBuf; 2], ClusterError> {
+    if !is_rootless() {
+        return Ok([RUN.into(), DISK.into()]);
     }
+    let own = rootless::folder()?;
+    Ok([own.join("run"), own.join("disk")])
 }
 
 impl Lab {
     fn named(name: &str) -> Result<Self, ClusterError> {
-        let is_valid = (1..=24).contains(&name.len())
-            && name
-                .bytes()
-                .all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-');
-        if is_valid {
-            Ok(Self {
-                name: name.into(),
-                folders: Folders::find()?,
-            })
-        } else {
-            Err(ClusterError::BadName(name.into()))
+        let is_allowed = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-');
+        let name = name.to_owned();
+        if !(1..=24).contains(&name.len()) || !name.bytes().all(is_allowed) {
+            return Err(ClusterError::BadName(name));
         }
+        let [run, disk] = parent_folders()?.map(|parent| parent.join(&name));
+        Ok(Self { name, run, disk })
     }
 
-    /// The folder for sockets, keys and other files that need not survive a reboot.
-    fn run(&self) -> PathBuf {
-        self.folders.run.join(&self.name)
-    }
-
-    /// The folder that holds the nodes' disks.
-    fn disk(&self) -> PathBuf {
-        self.folders.disk.join(&self.name)
+    fn not_up(&self) -> ClusterError {
+        ClusterError::NotUp(self.name.clone())
     }
 
     fn record(&self) -> Option<Record> {
-        serde_json::from_slice(&fs::read(self.run().join("lab.json")).ok()?).ok()
+        serde_json::from_slice(&fs::read(self.run.join("lab.json")).ok()?).ok()
     }
 
     /// Prevents concurrent `up` and `down` of the same lab. Dropping the file releases the lock.
     fn lock(&self) -> Result<fs::File, ClusterError> {
-        let folder = &self.folders.run;
+        let folder = self.run.parent().expect("the name was appended");
         let path = folder.join(format!(".{}.lock", self.name));
         fs::create_dir_all(folder).map_err(ClusterError::path("create", folder))?;
         let file = fs::File::create(&path).map_err(ClusterError::path("create", &path))?;
@@ -169,10 +151,7 @@ impl Lab {
     fn status(&self) -> Option<Status> {
         let record = self.record()?;
         let inits = processes::of_lab(&self.name);
-        let keeper = inits
-            .iter()
-            .find(|init| init.step == Step::Control)
-            .map(|init| init.pid);
+        let keeper = processes::keeper(&inits);
         let nodes: Vec<NodeStatus> = (1..=record.nodes)
             .map(|id| NodeStatus {
                 name: node_name(id),
@@ -237,25 +216,22 @@ pub fn up(name: &str, nodes: u16, disk_mb: Option<u32>) -> Result<bool, ClusterE
 }
 
 fn build(lab: &Lab, record: &Record) -> Result<(), ClusterError> {
-    let run = lab.run();
-    fs::create_dir_all(&run).map_err(ClusterError::path("create", &run))?;
-    keys::generate(&run, record.nodes)?;
+    let run = &lab.run;
+    fs::create_dir_all(run).map_err(ClusterError::path("create", run))?;
+    keys::generate(run, record.nodes)?;
     let path = run.join("lab.json");
     let text = serde_json::to_vec(record).expect("a record is plain data");
     fs::write(&path, text).map_err(ClusterError::path("write", &path))?;
 
     let path = run.join("log");
     let log = fs::File::create(&path).map_err(ClusterError::path("create", &path))?;
-    let mut starter = processes::command(Step::EnterControl, &lab.name, &record.nodes.to_string())?
+    let starter = processes::command(Step::EnterControl, &lab.name, record.nodes)?
         .stdin(Stdio::null())
         .stdout(log.try_clone().map_err(ClusterError::path("open", &path))?)
         .stderr(log)
-        .spawn()
+        .status()
         .map_err(ClusterError::io("cannot start the lab's keeper"))?;
-    let outcome = starter
-        .wait()
-        .map_err(ClusterError::io("cannot wait for the lab's keeper"))?;
-    wait_until_ready(lab, outcome)
+    wait_until_ready(lab, starter)
 }
 
 /// Waits until the keeper reports that every node accepts SSH connections.
@@ -263,14 +239,14 @@ fn wait_until_ready(lab: &Lab, starter: ExitStatus) -> Result<(), ClusterError> 
     let deadline = Instant::now() + UP_TIMEOUT;
     let mut empty_scans = 0;
     loop {
-        if lab.run().join("ready").exists() {
+        if lab.run.join("ready").exists() {
             return Ok(());
         }
         let scan = Instant::now();
         let inits = processes::of_lab(&lab.name);
         empty_scans = if inits.is_empty() { empty_scans + 1 } else { 0 };
         if !starter.success() || empty_scans == EMPTY_SCANS || Instant::now() > deadline {
-            let log = fs::read_to_string(lab.run().join("log")).unwrap_or_default();
+            let log = fs::read_to_string(lab.run.join("log")).unwrap_or_default();
             return Err(ClusterError::failed(
                 format!("cannot start lab {}", lab.name),
                 if log.trim().is_empty() {
@@ -295,7 +271,7 @@ pub fn down(name: &str) -> Result<bool, ClusterError> {
 
 fn tear_down(lab: &Lab) -> Result<bool, ClusterError> {
     let deadline = Instant::now() + DOWN_TIMEOUT;
-    let mut found = lab.run().exists();
+    let mut found = lab.run.exists();
     // Without a folder, a single scan is enough.
     let mut scans = if found { EMPTY_SCANS } else { 1 };
     let mut masters_ended = false;
@@ -324,11 +300,11 @@ fn tear_down(lab: &Lab) -> Result<bool, ClusterError> {
         }
         thread::sleep(POLL);
     }
-    for path in [lab.run(), lab.disk()] {
-        match fs::remove_dir_all(&path) {
+    for path in [&lab.run, &lab.disk] {
+        match fs::remove_dir_all(path) {
             Ok(()) => found = true,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
-            Err(error) => return Err(ClusterError::path("remove", &path)(error)),
+            Err(error) => return Err(ClusterError::path("remove", path)(error)),
         }
     }
     Ok(found)
@@ -341,7 +317,7 @@ pub fn status(name: &str) -> Result<Option<Status>, ClusterError> {
 
 /// The names of this user's labs.
 pub fn names() -> Vec<String> {
-    let Ok(Ok(entries)) = Folders::find().map(|folders| fs::read_dir(folders.run)) else {
+    let Ok(Ok(entries)) = parent_folders().map(|[run, _]| fs::read_dir(run)) else {
         return Vec::new();
     };
     let mut names: Vec<String> = entries
@@ -360,7 +336,7 @@ pub fn open(name: &str) -> Result<Cluster, ClusterError> {
     let status = lab
         .status()
         .filter(|status| status.keeper.is_some())
-        .ok_or_else(|| ClusterError::NotUp(name.into()))?;
+        .ok_or_else(|| lab.not_up())?;
     let hosts = status.nodes.iter().zip(1..).map(|(node, id)| Host {
         name: node.name.clone(),
         id,
@@ -368,8 +344,8 @@ pub fn open(name: &str) -> Result<Cluster, ClusterError> {
         access: Access::Ssh(Ssh {
             user: Some("root".into()),
             port: Some(22),
-            identity: Some(lab.run().join("key")),
-            known_hosts: Some(lab.run().join("known_hosts")),
+            identity: Some(lab.run.join("key")),
+            known_hosts: Some(lab.run.join("known_hosts")),
             // The default key exchange costs a tenth of a second of processor time for each host.
             options: vec![("KexAlgorithms".into(), "curve25519-sha256".into())],
             ..Ssh::to(&node.address.to_string())
@@ -387,10 +363,9 @@ pub fn open(name: &str) -> Result<Cluster, ClusterError> {
 /// Moves the calling thread into a lab's control network.
 pub(super) fn enter(name: &str) -> Result<(), ClusterError> {
     acquire_privileges()?;
-    let keeper = Lab::named(name)?
-        .status()
-        .and_then(|status| status.keeper)
-        .ok_or_else(|| ClusterError::NotUp(name.into()))?;
+    let lab = Lab::named(name)?;
+    let keeper = lab.status().and_then(|status| status.keeper);
+    let keeper = keeper.ok_or_else(|| lab.not_up())?;
     let path = PathBuf::from(format!("/proc/{keeper}/ns/net"));
     let namespace = fs::File::open(&path).map_err(ClusterError::path("open", &path))?;
     nix::sched::setns(namespace, CloneFlags::CLONE_NEWNET)
@@ -401,9 +376,7 @@ pub(super) fn enter(name: &str) -> Result<(), ClusterError> {
 /// [`CONTROL`]. Returns only on failure.
 pub fn exec(name: &str, node: &str, command: &[String]) -> Result<(), ClusterError> {
     let lab = Lab::named(name)?;
-    let status = lab
-        .status()
-        .ok_or_else(|| ClusterError::NotUp(name.into()))?;
+    let status = lab.status().ok_or_else(|| lab.not_up())?;
     let pid = if node == CONTROL {
         status.keeper
     } else {
@@ -435,10 +408,11 @@ pub fn init(step: &str, name: &str, argument: &str) -> Result<(), ClusterError> 
     // The nodes' programs expect the usual mask, whatever the caller's is.
     umask(Mode::S_IWGRP | Mode::S_IWOTH);
     let bad_argument = || ClusterError::failed(format!("lab-init {step}"), "bad argument");
+    let number = argument.parse().map_err(|_| bad_argument())?;
     match Step::named(step).ok_or_else(bad_argument)? {
-        Step::EnterControl => keeper::enter(&lab, argument),
-        Step::Control => keeper::keep(&lab, argument.parse().map_err(|_| bad_argument())?),
-        Step::EnterNode => node::enter(&lab, argument.parse().map_err(|_| bad_argument())?),
-        Step::Node => node::init(&lab, argument.parse().map_err(|_| bad_argument())?),
+        Step::EnterControl => keeper::enter(&lab, number),
+        Step::Control => keeper::keep(&lab, number),
+        Step::EnterNode => node::enter(&lab, number),
+        Step::Node => node::init(&lab, number),
     }
 }

@@ -9,11 +9,10 @@ use std::time::Duration;
 
 use nix::errno::Errno;
 use nix::mount::{MsFlags, mount};
-use nix::sched::{CloneFlags, unshare};
 use nix::sys::statvfs::{FsFlags, statvfs};
 use nix::sys::wait::wait;
 
-use super::namespaces::{bind, make_namespaces, mount_proc};
+use super::namespaces::{bind, make_namespaces, mount_proc, spawn_init};
 use super::network::{self, ip, mac_address, node_address};
 use super::processes::{self, Step};
 use super::{ClusterError, Lab, node_name};
@@ -44,12 +43,7 @@ const ETC: &str = "/run/ordeal-lab";
 
 /// Creates the namespaces and the network link, starts the node's init, and exits.
 pub(super) fn enter(lab: &Lab, id: u16) -> Result<(), ClusterError> {
-    make_namespaces(
-        CloneFlags::CLONE_NEWNET
-            | CloneFlags::CLONE_NEWNS
-            | CloneFlags::CLONE_NEWUTS
-            | CloneFlags::CLONE_NEWIPC,
-    )?;
+    make_namespaces()?;
     network::disable_ipv6();
     // Process 1 is the keeper here, so this puts the other end of the link into its network.
     ip(&format!(
@@ -62,28 +56,21 @@ pub(super) fn enter(lab: &Lab, id: u16) -> Result<(), ClusterError> {
         node_address(id),
         network::neighbours(id, lab.record().unwrap_or_default().nodes, "eth0")
     ))?;
-    // This must come last: the next child process becomes the namespace's init.
-    unshare(CloneFlags::CLONE_NEWPID)
-        .map_err(|errno| ClusterError::failed("cannot create a namespace", errno.desc()))?;
-    let init = processes::command(Step::Node, &lab.name, &id.to_string())?;
-    Command::new("setpriv")
-        .args([BOUNDING_SET, "--"])
-        .arg(init.get_program())
-        .args(init.get_args())
-        .spawn()
-        .map(drop)
-        .map_err(ClusterError::io("cannot start a node's init"))
+    let init = processes::command(Step::Node, &lab.name, id)?;
+    let mut setpriv = Command::new("setpriv");
+    setpriv.args([BOUNDING_SET, "--"]).arg(init.get_program());
+    spawn_init(setpriv.args(init.get_args()), "a node's init")
 }
 
 /// Runs a node's init: sets up the file system, then supervises `sshd` and reaps orphans.
 pub(super) fn init(lab: &Lab, id: u16) -> Result<(), ClusterError> {
     let record = lab.record().unwrap_or_default();
-    let host_key = read(&lab.run().join(format!("host_key.{id}")))?;
-    let client_key = read(&lab.run().join("key.pub"))?;
+    let host_key = read(&lab.run.join(format!("host_key.{id}")))?;
+    let client_key = read(&lab.run.join("key.pub"))?;
     let passwd = read(Path::new("/etc/passwd"))?;
 
     nix::unistd::sethostname(node_name(id))
-        .map_err(|errno| ClusterError::failed("cannot set the host name", errno.desc()))?;
+        .map_err(ClusterError::io("cannot set the host name"))?;
     std::env::set_current_dir("/").map_err(ClusterError::io("cannot go to /"))?;
     // Kept open while the node runs, so that the loop device survives unmounting.
     let _disk = set_up_file_system(lab, id, record.disk_mb)?;
@@ -140,13 +127,13 @@ fn set_up_file_system(
     disk_mb: Option<u32>,
 ) -> Result<Option<fs::File>, ClusterError> {
     mount_proc()?;
-    let machine = mount_points();
+    let machine = mounts();
     let plain = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
     mount_new("sysfs", "/sys", plain | MsFlags::MS_NOEXEC, None)?;
     let mut disk = None;
     let mut places = ON_DISK.map(Path::new);
     // The mount that hides the lab's own folder must come last.
-    places.sort_by_key(|place| lab.disk().starts_with(place));
+    places.sort_by_key(|place| lab.disk.starts_with(place));
     for place in places {
         match disk_mb {
             Some(size_mb) if place == Path::new(DATA) => {
@@ -166,29 +153,24 @@ fn set_up_file_system(
         bind(place, place)?;
         make_read_only(place)?;
     }
-    for place in machine {
-        let hidden = |top: &str| place.starts_with(top);
-        let own = IN_MEMORY.into_iter().map(|(place, _)| place);
-        if ["/proc", "/dev", "/sys"]
-            .into_iter()
-            .chain(own)
-            .chain(ON_DISK)
-            .any(hidden)
-        {
-            continue;
+    let in_memory = IN_MEMORY.map(|(place, _)| place);
+    let own = [&["/proc", "/dev", "/sys"][..], &in_memory, &ON_DISK].concat();
+    for (_, place) in machine {
+        if !own.iter().any(|top| place.starts_with(top)) {
+            make_read_only(&place)?;
         }
-        make_read_only(&place)?;
     }
     Ok(disk)
 }
 
-fn mount_points() -> Vec<PathBuf> {
+/// The device and the mount point of each mount, the oldest first.
+fn mounts() -> Vec<(PathBuf, PathBuf)> {
     let table = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
-    table
-        .lines()
-        .filter_map(|line| line.split_whitespace().nth(1))
-        .map(|place| PathBuf::from(place.replace("\\040", " ")))
-        .collect()
+    let mounts = table.lines().filter_map(|line| {
+        let mut fields = line.split(' ').map(|it| it.replace("\\040", " ").into());
+        fields.next().zip(fields.next())
+    });
+    mounts.collect()
 }
 
 fn bind_from_disk(lab: &Lab, id: u16, place: &Path) -> Result<(), ClusterError> {
@@ -196,7 +178,7 @@ fn bind_from_disk(lab: &Lab, id: u16, place: &Path) -> Result<(), ClusterError> 
         return Ok(()); // The machine has no such folder.
     };
     let flat = place.to_string_lossy().trim_matches('/').replace('/', "-");
-    let own = lab.disk().join(node_name(id)).join(flat);
+    let own = lab.disk.join(node_name(id)).join(flat);
     fs::create_dir_all(&own).map_err(ClusterError::path("create", &own))?;
     fs::set_permissions(&own, original.permissions())
         .map_err(ClusterError::path("set the permissions of", &own))?;
@@ -206,7 +188,7 @@ fn bind_from_disk(lab: &Lab, id: u16, place: &Path) -> Result<(), ClusterError> 
 /// Mounts an ext4 image from the machine's disk at [`DATA`]. The kernel frees the loop device when
 /// both the mount and the returned file are gone.
 fn mount_own_disk(lab: &Lab, id: u16, size_mb: u32) -> Result<fs::File, ClusterError> {
-    let folder = lab.disk().join(node_name(id));
+    let folder = lab.disk.join(node_name(id));
     fs::create_dir_all(&folder).map_err(ClusterError::path("create", &folder))?;
     // The image is opened through a separate mount, which the tmpfs on /run hides later. A file open
     // for writing on the root mount would prevent remounting it read-only.
@@ -217,13 +199,9 @@ fn mount_own_disk(lab: &Lab, id: u16, size_mb: u32) -> Result<fs::File, ClusterE
         .map_err(ClusterError::path("create", image))?;
     run("mkfs.ext4", &["-q", "-F", "-m", "0"], &[image])?;
     run("mount", &["-o", "loop"], &[image, Path::new(DATA)])?;
-    let table = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
-    let device = table
-        .lines()
-        .rev()
-        .map(|line| line.split(' ').collect::<Vec<_>>())
-        .find(|fields| fields.get(1) == Some(&DATA))
-        .map(|fields| PathBuf::from(fields[0]))
+    let (device, _) = mounts()
+        .into_iter()
+        .rfind(|(_, place)| place == Path::new(DATA))
         .ok_or_else(|| ClusterError::failed("cannot find the node's disk", "not mounted"))?;
     fs::File::open(&device).map_err(ClusterError::path("open", &device))
 }

@@ -1,6 +1,6 @@
 //! Finds the processes of a lab in `/proc`.
 //!
-//! Each of them was started as `ordeal lab-init STEP LAB ARGUMENT`, and the kernel keeps the
+//! Each of them was started as `ordeal lab-init STEP LAB NUMBER`, and the kernel keeps the
 //! arguments for as long as the process runs. Unlike a pidfile, this cannot be stale or lost.
 
 use std::fs;
@@ -54,15 +54,16 @@ impl Step {
 pub(super) struct Init {
     pub(super) pid: i32,
     pub(super) step: Step,
-    argument: String,
+    /// The node's id, or the number of nodes.
+    number: u16,
 }
 
 /// A command that runs a step with this binary.
-pub(super) fn command(step: Step, lab: &str, argument: &str) -> Result<Command, ClusterError> {
+pub(super) fn command(step: Step, lab: &str, number: u16) -> Result<Command, ClusterError> {
     let binary = std::env::current_exe()
         .map_err(ClusterError::io("cannot find the path of this program"))?;
     let mut command = Command::new(binary);
-    command.args([VERB, step.name(), lab, argument]);
+    command.args([VERB, step.name(), lab, &number.to_string()]);
     Ok(command)
 }
 
@@ -70,18 +71,14 @@ pub(super) fn command(step: Step, lab: &str, argument: &str) -> Result<Command, 
 pub(super) fn of_lab(lab: &str) -> Vec<Init> {
     pids()
         .filter_map(|pid| {
-            let arguments = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
-            let arguments: Vec<&str> = arguments
-                .split(|byte| *byte == 0)
-                .map(std::str::from_utf8)
-                .collect::<Result<_, _>>()
-                .ok()?;
+            let line = fs::read_to_string(format!("/proc/{pid}/cmdline")).ok()?;
+            let arguments: Vec<&str> = line.split('\0').collect();
             let verb = arguments.iter().position(|argument| *argument == VERB)?;
             match arguments[verb + 1..] {
-                [step, its_lab, argument, ..] if its_lab == lab && is_own(&pid) => Some(Init {
+                [step, its_lab, number, ..] if its_lab == lab && is_own(&pid) => Some(Init {
                     pid: pid.parse().ok()?,
                     step: Step::named(step)?,
-                    argument: argument.to_owned(),
+                    number: number.parse().ok()?,
                 }),
                 _ => None,
             }
@@ -94,17 +91,21 @@ fn is_own(pid: &str) -> bool {
     fs::metadata(format!("/proc/{pid}")).is_ok_and(|process| process.uid() == geteuid().as_raw())
 }
 
+/// The process id of the keeper.
+pub(super) fn keeper(inits: &[Init]) -> Option<i32> {
+    Some(inits.iter().find(|init| init.step == Step::Control)?.pid)
+}
+
 /// The process id of a node's init.
 pub(super) fn node(inits: &[Init], id: u16) -> Option<i32> {
-    let is_node = |init: &&Init| init.step == Step::Node && init.argument.parse::<u16>() == Ok(id);
+    let is_node = |init: &&Init| init.step == Step::Node && init.number == id;
     inits.iter().find(is_node).map(|init| init.pid)
 }
 
 /// Kills SSH connections that a killed harness left behind in the control network. They would keep
 /// the network namespace alive until they time out.
 pub(super) fn end_ssh_masters(inits: &[Init]) {
-    let keeper = inits.iter().find(|init| init.step == Step::Control);
-    let Some(lab_network) = keeper.and_then(|keeper| network(&keeper.pid.to_string())) else {
+    let Some(lab_network) = keeper(inits).and_then(|pid| network(&pid.to_string())) else {
         return;
     };
     for pid in pids().filter(|pid| network(pid) == Some(lab_network)) {
