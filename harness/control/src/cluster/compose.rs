@@ -67,7 +67,7 @@ pub(super) fn open(path: &Path) -> Result<Cluster, ClusterError> {
             hosts.push(replica.host(engine, &name, hosts.len() as u64 + 1)?);
         }
     }
-    containers::cluster(project, selector, hosts)
+    containers::cluster(project, &selector, hosts)
 }
 
 /// The engine that runs containers from the folder of a Compose file, and at least one container.

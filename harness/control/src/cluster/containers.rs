@@ -75,7 +75,7 @@ pub(super) fn open_named(engine: &str, list: &str) -> Result<Cluster, ClusterErr
     for ((container, name), id) in inspect(engine, &names)?.iter().zip(names).zip(1..) {
         hosts.push(container.host(engine, name, id)?);
     }
-    cluster(list, format!("{engine}:{list}"), hosts)
+    cluster(list, &format!("{engine}:{list}"), hosts)
 }
 
 /// Describes containers, in the order of their names.
@@ -96,14 +96,8 @@ pub(super) fn open_pods(place: &str) -> Result<Cluster, ClusterError> {
     let context = format!("--context={}", context.trim());
     let in_namespace = format!("--namespace={namespace}");
     let with_labels = format!("--selector={labels}");
-    let get = [
-        "get",
-        "pods",
-        &context,
-        &in_namespace,
-        &with_labels,
-        "--output=json",
-    ];
+    let scope = [context.as_str(), &in_namespace];
+    let get = [["get", "pods"], scope, [&with_labels, "--output=json"]].concat();
     let listing: Value = json_output("kubectl", &get)?;
     let mut hosts = Vec::new();
     for (pod, id) in listing["items"].as_array().into_iter().flatten().zip(1..) {
@@ -132,7 +126,7 @@ pub(super) fn open_pods(place: &str) -> Result<Cluster, ClusterError> {
             format!("no pod has these labels; run `kubectl get pods {in_namespace} --show-labels`");
         return Err(ClusterError::failed(selector, why));
     }
-    cluster(namespace, selector, hosts)
+    cluster(namespace, &selector, hosts)
 }
 
 fn pod_address(pod: &Value) -> Result<IpAddr, &'static str> {
@@ -147,17 +141,11 @@ fn pod_address(pod: &Value) -> Result<IpAddr, &'static str> {
 
 pub(super) fn cluster(
     name: &str,
-    selector: String,
+    selector: &str,
     hosts: Vec<Host>,
 ) -> Result<Cluster, ClusterError> {
-    inventory::check_unique(&hosts).map_err(|why| ClusterError::failed(&selector, why))?;
-    Ok(Cluster {
-        name: name.to_owned(),
-        selector,
-        kind: Kind::Containers,
-        hosts,
-        control_address: None,
-    })
+    inventory::check_unique(&hosts).map_err(|why| ClusterError::failed(selector, why))?;
+    Ok(Cluster::new(Kind::Containers, name, selector, hosts))
 }
 
 /// The standard output of a command that must succeed.

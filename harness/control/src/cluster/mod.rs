@@ -126,6 +126,16 @@ impl Ssh {
 }
 
 impl Cluster {
+    fn new(kind: Kind, name: &str, selector: &str, hosts: Vec<Host>) -> Self {
+        Self {
+            name: name.to_owned(),
+            selector: selector.to_owned(),
+            kind,
+            hosts,
+            control_address: None,
+        }
+    }
+
     /// Makes the cluster reachable from the calling thread and all threads it starts later.
     ///
     /// A lab has its own network namespace, which applies per thread. Call this on the main thread

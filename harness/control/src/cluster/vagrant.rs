@@ -3,7 +3,6 @@
 //! Vagrant does not check host keys, but the harness does. It records the keys when it first sees a
 //! machine, and requires the same keys until the machine is recreated.
 
-use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs;
 use std::net::IpAddr;
@@ -20,37 +19,31 @@ const PROVISIONED_USER: &str = "ordeal";
 pub(super) fn open() -> Result<Cluster, ClusterError> {
     let folder = folder()?;
     let listing = vagrant(&folder, &["ssh-config"])?;
-    let mut machines = parse(&listing);
+    let machines = parse(&listing);
     if machines.is_empty() {
-        return Err(ClusterError::failed(
-            "vagrant",
-            "no machine is running; run `vagrant up`",
-        ));
+        return Err(failed("no machine is running; run `vagrant up`"));
     }
     let known_hosts = known_hosts(&folder, &machines)?;
     let is_provisioned = accepts_provisioned_user(&machines[0].1, &known_hosts);
-    for (_, ssh) in &mut machines {
+    let addresses = addresses(&folder, &machines)?;
+    let mut hosts = Vec::new();
+    for (((name, mut ssh), address), id) in machines.into_iter().zip(addresses).zip(1..) {
         ssh.known_hosts = Some(known_hosts.clone());
         if is_provisioned {
             ssh.user = Some(PROVISIONED_USER.into());
         }
+        hosts.push(Host {
+            name,
+            id,
+            address,
+            access: Access::Ssh(ssh),
+        });
     }
-    let addresses = addresses(&folder, &machines)?;
-    let hosts = machines.into_iter().zip(addresses).zip(1..);
-    Ok(Cluster {
-        name: "vagrant".into(),
-        selector: "vagrant".into(),
-        kind: Kind::Inventory,
-        hosts: hosts
-            .map(|(((name, ssh), address), id)| Host {
-                name,
-                id,
-                address,
-                access: Access::Ssh(ssh),
-            })
-            .collect(),
-        control_address: None,
-    })
+    Ok(Cluster::new(Kind::Inventory, "vagrant", "vagrant", hosts))
+}
+
+fn failed(detail: impl Into<String>) -> ClusterError {
+    ClusterError::failed("vagrant", detail)
 }
 
 fn folder() -> Result<PathBuf, ClusterError> {
@@ -59,12 +52,7 @@ fn folder() -> Result<PathBuf, ClusterError> {
         .into_iter()
         .chain(["vagrant".into(), ".".into()])
         .find(|folder| folder.join("Vagrantfile").is_file())
-        .ok_or_else(|| {
-            ClusterError::failed(
-                "vagrant",
-                "no Vagrantfile in ./vagrant or the current folder; set VAGRANT_CWD",
-            )
-        })
+        .ok_or_else(|| failed("no Vagrantfile in ./vagrant or the current folder; set VAGRANT_CWD"))
 }
 
 fn vagrant(folder: &Path, arguments: &[&str]) -> Result<String, ClusterError> {
@@ -112,7 +100,6 @@ fn parse(listing: &str) -> Vec<(String, Ssh)> {
 /// The addresses that the machines use to reach each other. With port forwarding these differ from
 /// the SSH addresses, so each machine is asked. An address shared by all belongs to the forwarder.
 fn addresses(folder: &Path, machines: &[(String, Ssh)]) -> Result<Vec<IpAddr>, ClusterError> {
-    let failed = |what| ClusterError::failed("vagrant", what);
     let forwarded = |ssh: &Ssh| ssh.host == "localhost" || ssh.host.starts_with("127.");
     if !machines.iter().any(|(_, ssh)| forwarded(ssh)) {
         return machines
@@ -120,26 +107,15 @@ fn addresses(folder: &Path, machines: &[(String, Ssh)]) -> Result<Vec<IpAddr>, C
             .map(|(_, ssh)| inventory::resolve(&ssh.host).map_err(failed))
             .collect();
     }
-    let mut all = Vec::new();
-    let mut seen: BTreeMap<IpAddr, usize> = BTreeMap::new();
+    let mut all: Vec<Vec<IpAddr>> = Vec::new();
     for (name, _) in machines {
         let output = vagrant(folder, &["ssh", name, "-c", "hostname -I"])?;
-        let own: Vec<IpAddr> = output
-            .split_whitespace()
-            .filter_map(|word| word.parse().ok())
-            .collect();
-        for address in &own {
-            *seen.entry(*address).or_default() += 1;
-        }
-        all.push(own);
+        all.push(output.split_whitespace().flat_map(str::parse).collect());
     }
-    let only = |own: &Vec<IpAddr>| {
-        own.iter()
-            .find(|address| address.is_ipv4() && seen[address] == 1)
-            .copied()
-    };
-    let found: Option<Vec<IpAddr>> = all.iter().map(only).collect();
-    found.ok_or_else(|| failed("the machines share no network; give each a private_network".into()))
+    let is_unique = |address: &IpAddr| all.iter().filter(|own| own.contains(address)).count() == 1;
+    let choose = |own: &Vec<IpAddr>| own.iter().copied().find(|it| it.is_ipv4() && is_unique(it));
+    let found: Option<Vec<IpAddr>> = all.iter().map(choose).collect();
+    found.ok_or_else(|| failed("the machines share no network; give each a private_network"))
 }
 
 /// The `known_hosts` file for these machines. Recreated machines get a new file.
@@ -177,7 +153,7 @@ fn known_hosts(folder: &Path, machines: &[(String, Ssh)]) -> Result<PathBuf, Clu
             let what = format!(
                 "cannot read the host key of {name}; run `vagrant status` to see if it is running"
             );
-            return Err(ClusterError::failed("vagrant", what));
+            return Err(failed(what));
         }
         keys.push_str(&String::from_utf8_lossy(&output.stdout));
     }

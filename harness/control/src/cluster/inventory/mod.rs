@@ -100,12 +100,11 @@ pub(super) fn open(path: &Path) -> Result<Cluster, ClusterError> {
         };
         source.parse()?
     };
-    let stem = path
-        .file_stem()
-        .map(|stem| stem.to_string_lossy().into_owned());
-    let name = inventory.name.clone().or(stem).unwrap_or_default();
+    let stem = path.file_stem().unwrap_or_default().to_string_lossy();
+    let name = inventory.name.as_deref().unwrap_or(&stem);
     let hosts = hosts(&inventory, path.parent().unwrap_or(Path::new("."))).map_err(invalid)?;
-    Ok(cluster(name, path.display().to_string(), hosts))
+    let selector = path.to_string_lossy();
+    Ok(Cluster::new(Kind::Inventory, name, &selector, hosts))
 }
 
 /// Opens a cluster of hosts from `~/.ssh/config`: `ssh:n1,n2,n3`.
@@ -138,17 +137,8 @@ pub(super) fn open_ssh(names: &str) -> Result<Cluster, ClusterError> {
         });
     }
     check_unique(&hosts).map_err(|what| ClusterError::Inventory { path: config, what })?;
-    Ok(cluster(names.to_owned(), format!("ssh:{names}"), hosts))
-}
-
-fn cluster(name: String, selector: String, hosts: Vec<Host>) -> Cluster {
-    Cluster {
-        name,
-        selector,
-        kind: Kind::Inventory,
-        hosts,
-        control_address: None,
-    }
+    let selector = format!("ssh:{names}");
+    Ok(Cluster::new(Kind::Inventory, names, &selector, hosts))
 }
 
 fn hosts(inventory: &Inventory, folder: &Path) -> Result<Vec<Host>, String> {
