@@ -12,6 +12,13 @@ use ordeal_control::cluster::{Access, Cluster, Host, Ssh};
 use ordeal_control::daemon::{Daemon, State};
 use ordeal_control::{Call, ConnectProblem, Control, ControlError, Session};
 
+/// Runs a test on the only node of a new lab.
+fn with_node(name: &str, test: impl AsyncFnOnce(&Session)) {
+    if let Some(lab) = Lab::up(name, 1) {
+        lab.with_control(async |_, control| test(control.host("n1")).await);
+    }
+}
+
 fn daemon(name: &str, script: &str) -> Daemon {
     Daemon {
         name: name.into(),
@@ -39,11 +46,7 @@ async fn stdout(session: &Session, argv: &[&str]) -> String {
 
 #[test]
 fn commands_are_quoted_concurrent_and_limited_in_time_and_output() {
-    let Some(lab) = Lab::up("commands", 1) else {
-        return;
-    };
-    lab.with_control(async |_, control| {
-        let n1 = control.host("n1");
+    with_node("commands", async |n1| {
         let nasty = "$(touch /tmp/mark) `touch /tmp/mark`; touch /tmp/mark\n'\"\\ !*~ ü -n";
         assert_eq!(stdout(n1, &["printf", "%s", nasty]).await, nasty);
         let call = Call::script("printf %s \"$1\"; [ ! -e /tmp/mark ]", [nasty]);
@@ -99,34 +102,23 @@ fn a_lost_connection_is_reopened() {
 
 #[test]
 fn a_file_is_copied_only_when_it_differs() {
-    let Some(lab) = Lab::up("files", 1) else {
-        return;
-    };
-    lab.with_control(async |_, control| {
-        let n1 = control.host("n1");
+    with_node("files", async |n1| {
         let folder = tempfile::tempdir().expect("a folder");
         let local = folder.path().join("tool");
         let remote = "/opt/a b/tool";
+        let upload = async |mode| n1.upload(&local, remote, mode).await.expect("an upload");
         let content: Vec<u8> = (0..3_000_000_u32)
             .map(|n| (n.wrapping_mul(n) >> 7) as u8)
             .collect();
         fs::write(&local, &content).expect("it is written");
-        assert!(
-            n1.upload(&local, remote, 0o755)
-                .await
-                .expect("it is copied")
-        );
-        assert!(!n1.upload(&local, remote, 0o700).await.expect("it is there"));
+        assert!(upload(0o755).await);
+        assert!(!upload(0o700).await);
         assert_eq!(
             stdout(n1, &["stat", "-c", "%a %s", remote]).await,
             "700 3000000\n"
         );
         fs::write(&local, "other").expect("it is written");
-        assert!(
-            n1.upload(&local, remote, 0o755)
-                .await
-                .expect("it is copied")
-        );
+        assert!(upload(0o755).await);
         assert_eq!(stdout(n1, &["cat", remote]).await, "other");
         assert_eq!(stdout(n1, &["ls", "/opt/a b"]).await, "tool\n");
     });
@@ -167,11 +159,7 @@ fn a_daemon_outlives_the_connection_and_dies_with_its_group() {
 
 #[test]
 fn children_in_sessions_of_their_own_are_paused_and_killed() {
-    let Some(lab) = Lab::up("tree", 1) else {
-        return;
-    };
-    lab.with_control(async |_, control| {
-        let n1 = control.host("n1");
+    with_node("tree", async |n1| {
         // Patroni starts PostgreSQL like this: in another session, and without a living parent.
         let daemon = daemon("tree", "(setsid sleep 2222 &); exec sleep 2223");
         daemon.start(n1).await.expect("it starts");
@@ -193,11 +181,7 @@ fn children_in_sessions_of_their_own_are_paused_and_killed() {
 
 #[test]
 fn only_a_daemon_that_ends_by_itself_is_reported() {
-    let Some(lab) = Lab::up("exits", 1) else {
-        return;
-    };
-    lab.with_control(async |_, control| {
-        let n1 = control.host("n1");
+    with_node("exits", async |n1| {
         let crashing = daemon("crashing", "echo oh no; sleep 0.1; kill -SEGV $$");
         crashing.start(n1).await.expect("it starts");
         let exit = crashing.exit(n1, 0, 20).await.expect("it is asked");
@@ -214,11 +198,7 @@ fn only_a_daemon_that_ends_by_itself_is_reported() {
 
 #[test]
 fn another_process_with_the_same_pid_is_not_signalled() {
-    let Some(lab) = Lab::up("other", 1) else {
-        return;
-    };
-    lab.with_control(async |_, control| {
-        let n1 = control.host("n1");
+    with_node("other", async |n1| {
         let other = daemon("other", "exec sleep 1000");
         let Ok(State::Running(pid)) = other.start(n1).await else {
             panic!("it does not start");
@@ -237,11 +217,7 @@ fn another_process_with_the_same_pid_is_not_signalled() {
 
 #[test]
 fn failures_to_stop_or_start_a_daemon_are_reported() {
-    let Some(lab) = Lab::up("stubborn", 1) else {
-        return;
-    };
-    lab.with_control(async |_, control| {
-        let n1 = control.host("n1");
+    with_node("stubborn", async |n1| {
         let script = "trap '' TERM; touch deaf; while :; do sleep 0.1; done";
         let stubborn = daemon("stubborn", script);
         stubborn.start(n1).await.expect("it starts");
@@ -306,35 +282,15 @@ fn connection_errors_are_classified_and_suggest_a_fix() {
     lab.with_control(async |cluster, _| {
         let folder = tempfile::tempdir().expect("a folder");
         let place = |name: &str| Some(folder.path().join(name));
-        fs::write(folder.path().join("none"), "").expect("it is written");
-        let known = ssh_of(&mut cluster.hosts[0].clone())
-            .known_hosts
-            .clone()
-            .expect("the lab has one");
-        let lines = fs::read_to_string(known).expect("it is read");
-        // The host keys of n1 and n2, swapped.
-        let swapped = lines
-            .replace("10.77.0.1", "x")
-            .replace("10.77.0.2", "10.77.0.1");
-        fs::write(
-            folder.path().join("swapped"),
-            swapped.replace(",x", ",10.77.0.2"),
-        )
-        .expect("it is written");
-        let other_key = folder.path().join("other");
-        let made = std::process::Command::new("ssh-keygen")
-            .args(["-q", "-t", "ed25519", "-N", "", "-f"])
-            .arg(&other_key)
-            .status();
-        assert!(made.expect("ssh-keygen runs").success());
-        let open_key = folder.path().join("open");
-        let key = ssh_of(&mut cluster.hosts[0].clone())
-            .identity
-            .clone()
-            .expect("the lab has one");
-        fs::copy(key, &open_key).expect("it is copied");
-        let open = std::os::unix::fs::PermissionsExt::from_mode(0o644);
-        fs::set_permissions(&open_key, open).expect("it is opened");
+        let ssh = ssh_of(&mut cluster.hosts[0].clone()).clone();
+        // In `swapped`, n1 and n2 have each other's host keys.
+        let script = r#"touch none
+            sed 's/,10.77.0.1 /,10.77.0.2 /; t; s/,10.77.0.2 /,10.77.0.1 /' "$1" >swapped
+            ssh-keygen -q -t ed25519 -N '' -f other
+            install -m 644 "$2" open"#;
+        let mut shell = std::process::Command::new("sh");
+        shell.args(["-ec", script, "sh"]).current_dir(&folder);
+        lab::exits_with(0, shell.args(ssh.known_hosts).args(ssh.identity));
 
         for (file, problem, hint) in [
             ("none", ConnectProblem::HostKeyUnknown, "ssh-keyscan"),

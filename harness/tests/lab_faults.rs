@@ -3,14 +3,9 @@
 
 mod lab;
 
-use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
-
 use ordeal_control::Session;
 use ordeal_control::daemon::State;
-use ordeal_control::yaml::source::Source;
 use ordeal_nemesis::NemesisError;
-use ordeal_system::{Node, System, compile};
 
 use lab::scene::with_scene;
 use lab::{Lab, assert_contains};
@@ -21,18 +16,6 @@ async fn sh(session: &Session, script: &str) -> String {
         .await
         .expect("it runs")
         .stdout
-}
-
-/// Waits until a script succeeds on a host. Returns false after 20 seconds.
-async fn wait_until(session: &Session, script: &str) -> bool {
-    let deadline = Instant::now() + Duration::from_secs(20);
-    while Instant::now() < deadline {
-        if session.run(["sh", "-c", script]).await.is_ok() {
-            return true;
-        }
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-    false
 }
 
 async fn assert_clean(session: &Session) {
@@ -46,50 +29,39 @@ async fn assert_clean(session: &Session) {
 
 #[test]
 fn faults_of_processor_and_memory_are_healed() {
-    with_scene(Lab::up("work", 2), async |_, mut scene| {
+    with_scene(Lab::up("work", 2), async |lab, scene| {
         let n1 = scene.control.host("n1").clone();
         let before = scene.state("n1").await;
+        let succeeds = |script: &str| lab.exec_ok("n1", &["sh", "-c", script]);
 
         let slow = scene
-            .install(r#"{"slow": {"on": "n1", "share": "50%", "every": "400ms"}}"#)
+            .install("slow: {on: n1, share: 50%, every: 400ms}")
             .await;
         for letter in ["T", "S"] {
             let state = format!("ps -o state= -C sleep | grep -q {letter}");
-            assert!(
-                wait_until(&n1, &state).await,
-                "the daemon was never in state {letter}"
-            );
+            lab::wait_until(&state, || succeeds(&state));
         }
-        scene.nemesis.heal(slow.id).await.expect("heal");
+        scene.heal(&slow).await;
         assert_eq!(scene.state("n1").await, before);
 
-        let busy = scene
-            .install(r#"{"busy": {"on": "n1", "threads": 1}}"#)
-            .await;
+        let busy = scene.install("busy: {on: n1, threads: 1}").await;
         let burns = "ps -eo args= | grep -q '[b]urn 1'";
-        assert!(wait_until(&n1, burns).await);
-        scene.nemesis.heal(busy.id).await.expect("heal");
-        assert!(
-            n1.run(["sh", "-c", burns]).await.is_err(),
-            "still busy after the heal"
-        );
+        lab::wait_until("the node is busy", || succeeds(burns));
+        scene.heal(&busy).await;
+        assert!(!succeeds(burns), "still busy after the heal");
 
-        let memory = scene
-            .install(r#"{"memory": {"on": "n1", "size_mb": 16}}"#)
-            .await;
+        let memory = scene.install("memory: {on: n1, size_mb: 16}").await;
         assert_eq!(sh(&n1, "du -m /dev/shm | cut -f1").await.trim(), "16");
-        scene.nemesis.heal(memory.id).await.expect("heal");
+        scene.heal(&memory).await;
         assert_eq!(sh(&n1, "ls /dev/shm").await, "");
-        let all = scene
-            .attempt(r#"{"memory": {"on": "n1", "size_mb": 100000000}}"#)
-            .await;
+        let all = scene.attempt("memory: {on: n1, size_mb: 100000000}").await;
         assert!(
             matches!(all, Err(NemesisError::Unsupported { .. })),
             "{all:?}"
         );
         assert_clean(&n1).await;
 
-        let restart = scene.install(r#"{"restart": {"between": "100ms"}}"#).await;
+        let restart = scene.install("restart: {between: 100ms}").await;
         for node in ["n1", "n2"] {
             assert!(matches!(scene.state(node).await, State::Running(_)));
         }
@@ -98,19 +70,16 @@ fn faults_of_processor_and_memory_are_healed() {
             before,
             "the daemon was not restarted"
         );
-        scene.nemesis.heal(restart.id).await.expect("heal");
+        scene.heal(&restart).await;
         assert_eq!(scene.outstanding(), 0);
-        scene.nemesis.close().await;
     });
 }
 
 #[test]
 fn some_packets_between_nodes_are_lost() {
-    with_scene(Lab::up("loss", 2), async |_, mut scene| {
+    with_scene(Lab::up("loss", 2), async |_, scene| {
         let n1 = scene.control.host("n1").clone();
-        let loss = scene
-            .install(r#"{"loss": {"on": "n1", "share": "60%"}}"#)
-            .await;
+        let loss = scene.install("loss: {on: n1, share: 60%}").await;
         let rules = sh(&n1, "iptables -S").await;
         assert_contains(&rules, &["statistic --mode random --probability 0.6"]);
         // Twenty connections of several packets each: it is practically impossible that none fails.
@@ -118,31 +87,27 @@ fn some_packets_between_nodes_are_lost() {
              (timeout 1 bash -c '</dev/tcp/n2/22' 2>/dev/null && echo connected || echo failed) & done; wait";
         let said = sh(&n1, connect).await;
         assert_contains(&said, &["failed"]);
-        let healed = scene.nemesis.heal(loss.id).await.expect("heal");
+        let healed = scene.heal(&loss).await;
         assert!(healed.dropped_packets > 0);
         let patient = connect.replace("timeout 1 ", "timeout 20 ");
         assert!(!sh(&n1, &patient).await.contains("failed"));
         assert_clean(&n1).await;
-        scene.nemesis.close().await;
     });
 }
 
 #[test]
 fn packets_are_delayed_if_the_kernel_supports_it() {
-    with_scene(Lab::up("netem", 2), async |_, mut scene| {
+    with_scene(Lab::up("netem", 2), async |_, scene| {
         let n1 = scene.control.host("n1").clone();
         let connect = "start=$(date +%s%N); timeout 5 bash -c '</dev/tcp/n2/22'; \
                        echo $((($(date +%s%N) - start) / 1000000))";
-        match scene
-            .attempt(r#"{"delay": {"on": "n1", "by": "300ms"}}"#)
-            .await
-        {
+        match scene.attempt("delay: {on: n1, by: 300ms}").await {
             Ok(delay) => {
                 let elapsed_ms: u64 = sh(&n1, connect).await.trim().parse().expect("a number");
                 assert!(elapsed_ms >= 300, "{elapsed_ms} ms");
-                let second = scene.attempt(r#"{"rate": {"on": "n1", "kbit": 64}}"#).await;
+                let second = scene.attempt("rate: {on: n1, kbit: 64}").await;
                 assert!(second.expect_err("one at a time").is_only_bad_timing());
-                scene.nemesis.heal(delay.id).await.expect("heal");
+                scene.heal(&delay).await;
                 assert!(!sh(&n1, "tc qdisc show").await.contains("netem"));
             }
             Err(NemesisError::Unsupported { said, .. }) => {
@@ -153,16 +118,15 @@ fn packets_are_delayed_if_the_kernel_supports_it() {
         }
         assert_clean(&n1).await;
         assert_eq!(scene.outstanding(), 0);
-        scene.nemesis.close().await;
     });
 }
 
 #[test]
 fn disk_faults_fill_the_disk_and_discard_unsynced_writes() {
     let lab = Lab::up_with("disk", 2, &["--disk", "64"]);
-    with_scene(lab, async |_, mut scene| {
+    with_scene(lab, async |_, scene| {
         let n1 = scene.control.host("n1").clone();
-        let full = scene.install(r#"{"full-disk": {"on": "n1"}}"#).await;
+        let full = scene.install("full-disk: {on: n1}").await;
         let write = "head -c 100000 /dev/zero >/var/lib/idle/data && sync /var/lib/idle/data";
         let said = n1
             .run(["sh", "-c", write])
@@ -170,12 +134,12 @@ fn disk_faults_fill_the_disk_and_discard_unsynced_writes() {
             .expect_err("no space is left")
             .to_string();
         assert_contains(&said, &["No space left"]);
-        scene.nemesis.heal(full.id).await.expect("heal");
+        scene.heal(&full).await;
         sh(&n1, write).await;
 
         let files = "cd /var/lib/idle; echo kept >synced; sync -f synced; echo lost >unsynced";
         sh(&n1, files).await;
-        match scene.attempt(r#"{"power-cut": {"on": "n1"}}"#).await {
+        match scene.attempt("power-cut: {on: n1}").await {
             Ok(cut) => {
                 assert_contains(&cut.description, &["are lost"]);
                 assert_eq!(scene.state("n1").await, State::Stopped);
@@ -184,7 +148,7 @@ fn disk_faults_fill_the_disk_and_discard_unsynced_writes() {
                     sh(&n1, "cat /var/lib/idle/unsynced 2>/dev/null || :").await,
                     ""
                 );
-                scene.nemesis.heal(cut.id).await.expect("heal");
+                scene.heal(&cut).await;
                 assert!(matches!(scene.state("n1").await, State::Running(_)));
             }
             Err(NemesisError::Unsupported { said, .. }) => {
@@ -194,31 +158,7 @@ fn disk_faults_fill_the_disk_and_discard_unsynced_writes() {
             Err(error) => panic!("{error}"),
         }
         assert_clean(&n1).await;
-        scene.nemesis.close().await;
     });
-}
-
-/// The system of the idle daemon, which names its data folder.
-fn idle_system() -> System {
-    let text = "
-name: idle
-data: [/var/lib/idle]
-daemon: {argv: [sleep, '1000'], log: /var/log/idle.log}
-ready: {command: [echo], answer: status == 0}
-client: {exec: {argv: [cat]}}
-operations: {}
-";
-    let source = Source {
-        file: "idle.yaml".into(),
-        text: text.into(),
-    };
-    let node = Node {
-        name: "n1".into(),
-        id: 1,
-        address: "10.0.0.1".into(),
-        joins: false,
-    };
-    compile(&source, &BTreeMap::new(), vec![node]).unwrap_or_else(|mistake| panic!("{mistake}"))
 }
 
 #[test]
@@ -228,31 +168,27 @@ fn a_daemon_does_not_outlive_its_disk_in_a_power_cut() {
             while echo 1<>/var/lib/idle/data; do :; done; echo >/tmp/outlived' >/dev/null 2>&1
         until [ -e /var/lib/idle/data ]; do sleep 0.01; done";
     let lab = Lab::up_with("outlive", 1, &["--disk", "64"]);
-    with_scene(lab, async |_, mut scene| {
+    with_scene(lab, async |_, scene| {
         let n1 = scene.control.host("n1").clone();
         sh(&n1, writer).await;
-        match scene.attempt(r#"{"power-cut": {"on": "n1"}}"#).await {
+        match scene.attempt("power-cut: {on: n1}").await {
             Ok(cut) => {
                 assert!(n1.run(["test", "-e", "/tmp/outlived"]).await.is_err());
-                scene.nemesis.heal(cut.id).await.expect("heal");
+                scene.heal(&cut).await;
             }
             Err(NemesisError::Unsupported { said, .. }) => lab::skip("power-cut", &said),
             Err(error) => panic!("{error}"),
         }
-        scene.nemesis.close().await;
     });
 }
 
 #[test]
 fn damage_changes_one_file_and_kills_the_daemon() {
-    with_scene(Lab::up("damage", 1), async |_, mut scene| {
+    with_scene(Lab::up("damage", 1), async |_, scene| {
         let n1 = scene.control.host("n1").clone();
-        scene.nemesis = scene
-            .nemesis
-            .with_system(&std::sync::Arc::new(idle_system()));
         sh(&n1, "cd /var/lib/idle; head -c 1000 /dev/zero >old; sleep 0.02; head -c 1000 /dev/zero >'the log'").await;
         let cut = scene
-            .install(r#"{"damage": {"files": "/var/lib/idle/*", "bytes": 300}}"#)
+            .install("damage: {files: /var/lib/idle/*, bytes: 300}")
             .await;
         assert_contains(&cut.description, &["from 1000 to 700"]);
         assert_eq!(
@@ -260,38 +196,37 @@ fn damage_changes_one_file_and_kills_the_daemon() {
             "1000\n700\n"
         );
         assert_eq!(scene.state("n1").await, State::Stopped);
-        scene.nemesis.heal(cut.id).await.expect("heal");
+        scene.heal(&cut).await;
         let flip = scene
-            .install(r#"{"damage": {"files": "/var/lib/idle/*", "how": "flip"}}"#)
+            .install("damage: {files: /var/lib/idle/*, how: flip}")
             .await;
         assert_contains(&flip.description, &["one bit"]);
         assert_eq!(
             sh(&n1, "tr -d '\\0' <'/var/lib/idle/the log' | wc -c").await,
             "1\n"
         );
-        scene.nemesis.heal(flip.id).await.expect("heal");
+        scene.heal(&flip).await;
         sh(&n1, "ln -s /var/log /var/lib/idle/link").await;
-        let linked = r#"{"damage": {"files": "/var/lib/idle/link/idle.log"}}"#;
+        let linked = "damage: {files: /var/lib/idle/link/idle.log}";
         assert_contains(&scene.error(linked).await, &["is outside"]);
-        let none = r#"{"damage": {"files": "/var/lib/idle/no/such/*"}}"#;
+        let none = "damage: {files: /var/lib/idle/no/such/*}";
         assert_contains(&scene.error(none).await, &["/no/such/*"]);
         assert!(
             matches!(scene.state("n1").await, State::Running(_)),
             "the daemon was started again"
         );
         assert_clean(&n1).await;
-        scene.nemesis.close().await;
     });
 }
 
 #[test]
 fn faults_that_would_harm_the_machine_are_rejected() {
-    with_scene(Lab::up("refused", 1), async |_, mut scene| {
+    with_scene(Lab::up("refused", 1), async |_, scene| {
         let n1 = scene.control.host("n1").clone();
         for fault in [
-            r#"{"clock": {"by": "10s"}}"#,
-            r#"{"full-disk": {"size-mb-max": 1}}"#,
-            r#"{"power-cut": {"folder": "/usr"}}"#,
+            "clock: {by: 10s}",
+            "full-disk: {size-mb-max: 1}",
+            "power-cut: {folder: /usr}",
         ] {
             let refused = scene.attempt(fault).await;
             assert!(
@@ -302,13 +237,12 @@ fn faults_that_would_harm_the_machine_are_rejected() {
         assert!(matches!(scene.state("n1").await, State::Running(_)));
         assert_clean(&n1).await;
         assert_eq!(scene.outstanding(), 0);
-        scene.nemesis.close().await;
     });
 }
 
 #[test]
 fn a_fault_made_of_commands_is_verified_and_healed() {
-    with_scene(Lab::up("command", 1), async |_, mut scene| {
+    with_scene(Lab::up("command", 1), async |_, scene| {
         let n1 = scene.control.host("n1").clone();
         let fault = |install: &str| {
             format!(
@@ -319,10 +253,9 @@ fn a_fault_made_of_commands_is_verified_and_healed() {
         let installed = scene.install(&fault(r#"["touch", "/tmp/a b"]"#)).await;
         assert_eq!(installed.description, "n1 mark");
         assert!(n1.run(["test", "-e", "/tmp/a b"]).await.is_ok());
-        scene.nemesis.heal(installed.id).await.expect("heal");
+        scene.heal(&installed).await;
         assert!(n1.run(["test", "-e", "/tmp/a b"]).await.is_err());
         let error = scene.error(&fault(r#"["true"]"#)).await;
         assert_contains(&error, &["no effect"]);
-        scene.nemesis.close().await;
     });
 }

@@ -2,8 +2,7 @@
 
 mod lab;
 
-use std::path::Path;
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 
 use lab::{Lab, assert_contains, ordeal, scene, succeed};
 use serde_json::json;
@@ -29,12 +28,8 @@ impl Scene {
 
     /// Injects a fault for an hour, and waits until it is active.
     fn inject(&self, kind: &str, what: &str, is_active: impl Fn(&Self) -> bool) -> Child {
-        let child = lab::command(&["fault", kind, what, "--for", "1h"])
-            .args(["--on", &self.lab.selector(), "--store"])
-            .arg(self.store.path())
-            .stderr(Stdio::null())
-            .spawn()
-            .expect("ordeal runs");
+        let child = self.fault(kind, what, "1h").stderr(Stdio::null()).spawn();
+        let child = child.expect("ordeal runs");
         lab::wait_until("the fault is active", || is_active(self));
         child
     }
@@ -65,8 +60,16 @@ impl Scene {
     }
 
     fn heal(&self) -> String {
-        let store = self.store.path().to_str().expect("text");
-        succeed(&["heal", "--store", store])
+        succeed(&["heal", "--store", self.store()])
+    }
+
+    fn store(&self) -> &str {
+        self.store.path().to_str().expect("text")
+    }
+
+    fn fault(&self, kind: &str, what: &str, lasts: &str) -> Command {
+        let arguments = ["fault", kind, what, "--for", lasts, "--store", self.store()];
+        self.lab.command(&arguments)
     }
 }
 
@@ -101,8 +104,7 @@ fn heal_undoes_the_faults_of_a_killed_harness() {
     let mut kill = scene.inject("kill", "n1", |scene| !scene.has_daemon());
 
     // Faults of a running harness are not healed.
-    let store = scene.store.path().to_str().expect("text");
-    let output = ordeal(&["heal", "--store", store]);
+    let output = ordeal(&["heal", "--store", scene.store()]);
     let message = String::from_utf8(output.stderr).expect("text");
     assert_contains(&message, &["in progress"]);
     assert!(scene.is_cut());
@@ -136,41 +138,23 @@ fn a_manual_fault_ends_by_itself_and_leaves_nothing() {
     let Some(scene) = Scene::new("hand") else {
         return;
     };
-    let store = scene.store.path().to_str().expect("text");
-    let selector = scene.lab.selector();
-    let fault = |kind, what| {
-        ordeal(&[
-            "fault", kind, what, "--for", "300ms", "--on", &selector, "--store", store,
-        ])
-    };
-    for (kind, what) in [
-        ("partition", "ring"),
-        ("partition", "minority"),
-        ("pause", "[n1, n2]"),
-        ("kill", "one"),
-    ] {
-        let output = fault(kind, what);
-        let message = String::from_utf8(output.stderr).expect("text");
+    for (kind, what, code) in [
         // Three nodes are too few for a ring.
-        let code = if what == "ring" { 3 } else { 0 };
-        assert_eq!(output.status.code(), Some(code), "{kind} {what}: {message}");
+        ("partition", "ring", 3),
+        ("partition", "minority", 0),
+        ("pause", "[n1, n2]", 0),
+        ("kill", "one", 0),
+        ("partition", "circle", 64),
+        ("kill", "n9", 64),
+        ("partition", "groups", 64),
+        ("partition", "{shape: one, twice: 1}", 64),
+    ] {
+        lab::exits_with(code, &mut scene.fault(kind, what, "300ms"));
     }
     assert!(scene.is_healed() && scene.has_daemon());
-    let left = |folder: &Path| folder.read_dir().expect("a folder").count();
-    assert_eq!(
-        left(&scene.store.path().join("by-hand")),
-        1,
-        "the failed fault keeps its journal"
-    );
-    for (kind, what) in [
-        ("partition", "circle"),
-        ("kill", "n9"),
-        ("partition", "groups"),
-        ("partition", "{shape: one, twice: 1}"),
-    ] {
-        let output = fault(kind, what);
-        assert_eq!(output.status.code(), Some(64), "{kind} {what}");
-    }
+    let journals = scene.store.path().join("by-hand").read_dir();
+    let left = journals.expect("a folder").count();
+    assert_eq!(left, 1, "only the failed fault keeps its journal");
 }
 
 #[test]

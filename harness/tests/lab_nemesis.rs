@@ -28,66 +28,62 @@ fn rules(lab: &Lab, node: &str) -> String {
 
 #[test]
 fn a_partition_cuts_only_its_own_links() {
-    with_scene(Lab::up("cuts", 3), async |lab, mut scene| {
+    with_scene(Lab::up("cuts", 3), async |lab, scene| {
         let before = rules(lab, "n1");
-        let leader = scene.install(r#"{"partition": "leader"}"#).await;
+        let leader = scene.install("partition: leader").await;
         assert_eq!(leader.description, "n1 n3 | n2");
         assert_eq!(scene.outstanding(), 1);
         assert!(is_cut(lab, "n1", "n2") && is_cut(lab, "n2", "n3"));
         assert!(reaches(lab, "n1", "n3") && reaches(lab, "control", "n2"));
 
         let link = scene
-            .install(r#"{"partition": {"shape": "link", "groups": [["n1"], ["n3"]]}}"#)
+            .install("partition: {shape: link, groups: [[n1], [n3]]}")
             .await;
         assert!(is_cut(lab, "n1", "n3"));
-        let healed = scene.nemesis.heal(leader.id).await.expect("heal");
+        let healed = scene.heal(&leader).await;
         assert!(healed.dropped_packets > 0, "{healed:?}");
         assert!(
             reaches(lab, "n1", "n2") && is_cut(lab, "n1", "n3"),
             "only the first partition is healed"
         );
-        scene.nemesis.heal(link.id).await.expect("heal");
+        scene.heal(&link).await;
         assert!(reaches(lab, "n1", "n3"));
         assert_eq!(rules(lab, "n1"), before);
         assert_eq!(scene.outstanding(), 0);
-        scene.nemesis.close().await;
     });
 }
 
 #[test]
 fn a_partition_can_be_repeated_exactly() {
-    with_scene(Lab::up("shapes", 5), async |lab, mut scene| {
+    with_scene(Lab::up("shapes", 5), async |lab, scene| {
         let shapes = [
             "one", "minority", "majority", "halves", "ring", "bridge", "random", "one-way", "link",
         ];
         for shape in shapes {
-            let first = scene
-                .install(&format!("{{\"partition\": \"{shape}\"}}"))
-                .await;
-            scene.nemesis.heal(first.id).await.expect("heal");
+            let first = scene.install(&format!("partition: {shape}")).await;
+            scene.heal(&first).await;
             let again = scene.nemesis.install(&first.settled, &mut scene.rng).await;
             assert_eq!(again.expect("install").grudge, first.grudge);
             for healed in scene.nemesis.heal_all().await {
                 healed.expect("heal");
             }
         }
-        for node in scene.daemons.keys() {
+        for node in scene.control.sessions().map(|session| session.name()) {
             assert!(
                 !rules(lab, node).contains("ORDEAL"),
                 "rules are left on {node}"
             );
         }
-        scene.nemesis.close().await;
     });
 }
 
 #[test]
 fn killed_stopped_and_paused_daemons_run_again_after_the_heal() {
-    with_scene(Lab::up("daemons", 3), async |lab, mut scene| {
+    with_scene(Lab::up("daemons", 3), async |lab, scene| {
         for (fault, during) in [
-            (r#"{"kill": "leader"}"#, State::Stopped),
-            (r#"{"stop": "leader"}"#, State::Stopped),
-            (r#"{"pause": "leader"}"#, State::Paused(0)),
+            ("kill: leader", State::Stopped),
+            ("stop: leader", State::Stopped),
+            ("pause: leader", State::Paused(0)),
         ] {
             let before = scene.state("n2").await;
             let installed = scene.install(fault).await;
@@ -97,7 +93,7 @@ fn killed_stopped_and_paused_daemons_run_again_after_the_heal() {
                 other => other,
             };
             assert_eq!(state, during, "{fault}");
-            scene.nemesis.heal(installed.id).await.expect("heal");
+            scene.heal(&installed).await;
             let after = scene.state("n2").await;
             assert!(matches!(after, State::Running(_)), "{fault}: {after:?}");
             assert_eq!(
@@ -107,26 +103,25 @@ fn killed_stopped_and_paused_daemons_run_again_after_the_heal() {
             );
         }
         // Several faults together never stop a majority by accident.
-        scene.install(r#"{"kill": "minority"}"#).await;
-        let error = scene.attempt(r#"{"pause": "minority"}"#).await;
+        scene.install("kill: minority").await;
+        let error = scene.attempt("pause: minority").await;
         assert!(error.expect_err("no minority is left").is_only_bad_timing());
-        let error = scene.attempt(r#"{"kill": "n7"}"#).await;
+        let error = scene.attempt("kill: n7").await;
         assert!(matches!(error, Err(NemesisError::UnknownNode { .. })));
         for healed in scene.nemesis.heal_all().await {
             healed.expect("heal");
         }
         assert_eq!(scene.outstanding(), 0);
-        scene.nemesis.close().await;
         assert_eq!(lab.stdout("n1", &["ls", "/run/ordeal/undo"]), "");
     });
 }
 
 #[test]
 fn a_daemon_runs_again_when_the_last_fault_that_stops_it_is_healed() {
-    with_scene(Lab::up("held", 1), async |_, mut scene| {
+    with_scene(Lab::up("held", 1), async |_, scene| {
         // A restart stays active, but does not keep the daemon down.
-        let restart = scene.install(r#"{"restart": {}}"#).await;
-        for fault in [r#"{"kill": "n1"}"#, r#"{"pause": "n1"}"#] {
+        let restart = scene.install("restart: {}").await;
+        for fault in ["kill: n1", "pause: n1"] {
             let first = scene.install(fault).await;
             let second = scene.install(fault).await;
             for (id, runs) in [(first.id, false), (second.id, true)] {
@@ -135,31 +130,28 @@ fn a_daemon_runs_again_when_the_last_fault_that_stops_it_is_healed() {
                 assert_eq!(matches!(state, State::Running(_)), runs, "{fault}");
             }
         }
-        scene.nemesis.heal(restart.id).await.expect("heal");
-        scene.nemesis.close().await;
+        scene.heal(&restart).await;
     });
 }
 
 #[test]
 fn a_partly_installed_fault_is_undone() {
-    with_scene(Lab::up("whole", 3), async |lab, mut scene| {
+    with_scene(Lab::up("whole", 3), async |lab, scene| {
         scene.nemesis.prepare().await.expect("prepare");
         // Break iptables on n3.
         lab.exec(
             "n3",
             &["mount", "--bind", "/bin/false", "/usr/sbin/iptables"],
         );
-        let error = scene.attempt(r#"{"partition": "leader"}"#).await;
-        let error = error.expect_err("iptables fails on n3").to_string();
-        assert_contains(&error, &["n3"]);
+        assert_contains(&scene.error("partition: leader").await, &["n3"]);
         assert!(!rules(lab, "n1").contains("ORDEAL") && reaches(lab, "n1", "n2"));
     });
 }
 
 #[test]
 fn a_partition_that_a_firewall_reload_removed_is_reported() {
-    with_scene(Lab::up("flushed", 3), async |lab, mut scene| {
-        let partition = scene.install(r#"{"partition": "leader"}"#).await;
+    with_scene(Lab::up("flushed", 3), async |lab, scene| {
+        let partition = scene.install("partition: leader").await;
         lab.exec("n3", &["iptables", "--flush"]);
         let error = scene.nemesis.heal(partition.id).await;
         let error = error.expect_err("it ended early").to_string();

@@ -1,16 +1,13 @@
-//! The setup of a system on the nodes of a lab: what runs on each node, what runs once, and what
-//! survives a power cut right after it.
+//! The setup of a system in a lab: its steps run once or on each node, and survive a power cut.
 
 mod lab;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use lab::Lab;
 use ordeal_control::journal::Journal;
-use ordeal_control::yaml::source::Source;
 use ordeal_nemesis::{Fault, Nemesis, NemesisError};
-use ordeal_system::{Deployment, Node, Probes, compile};
+use ordeal_system::{Deployment, Probes};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
@@ -39,19 +36,7 @@ fn setup_runs_once_or_on_each_node_and_is_synced() {
         return;
     };
     lab.with_control(async |cluster, control| {
-        let hosts = cluster.hosts.iter();
-        let nodes = hosts.map(|host| Node {
-            name: host.name.clone(),
-            id: host.id,
-            address: host.address.to_string(),
-            joins: false,
-        });
-        let source = Source {
-            file: "idle.yaml".into(),
-            text: SYSTEM.into(),
-        };
-        let system = compile(&source, &BTreeMap::new(), nodes.collect());
-        let system = Arc::new(system.unwrap_or_else(|mistake| panic!("{mistake}")));
+        let system = lab::scene::system(SYSTEM, cluster);
         let control = Arc::new(control);
         let deployment = Deployment::new(Arc::clone(&system), Arc::clone(&control)).unwrap();
         let probes = Probes::new(system, Arc::clone(&control)).unwrap();

@@ -12,7 +12,7 @@ use ordeal_control::cluster::{self, Host};
 use ordeal_system::http::{Address, ask};
 use serde_json::{Value, json};
 
-use super::{Lab, ordeal};
+use super::{Lab, command, exits_with, wait_until};
 
 const CLIENTS: usize = 4;
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -42,8 +42,8 @@ fn inside<T: Send + 'static>(
     std::thread::spawn(move || {
         let cluster = cluster::open(&selector).expect("the lab is running");
         cluster.enter().expect("the lab can be entered");
-        let runtime = tokio::runtime::Builder::new_current_thread();
-        let runtime = { runtime }.enable_all().build().expect("a runtime");
+        let mut builder = tokio::runtime::Builder::new_current_thread();
+        let runtime = builder.enable_all().build().expect("a runtime");
         runtime.block_on(work(cluster.hosts))
     })
 }
@@ -116,22 +116,16 @@ impl Load {
     /// Stops sending until [`resume`](Self::resume), and waits for the requests in progress.
     pub(crate) fn pause(&self) {
         self.shared.paused.store(true, SeqCst);
-        self.wait(|shared| shared.busy.load(SeqCst) == 0);
+        wait_until("all requests end", || self.shared.busy.load(SeqCst) == 0);
     }
 
     /// Sends again, and waits until writes are acknowledged.
     pub(crate) fn resume(&self) {
         self.shared.paused.store(false, SeqCst);
         let before = self.acknowledged().len();
-        self.wait(|_| self.acknowledged().len() > before + 100);
-    }
-
-    fn wait(&self, condition: impl Fn(&Shared) -> bool) {
-        let deadline = Instant::now() + Duration::from_secs(60);
-        while !condition(&self.shared) {
-            assert!(Instant::now() < deadline, "the clients make no progress");
-            std::thread::sleep(Duration::from_millis(20));
-        }
+        wait_until("writes succeed", || {
+            self.acknowledged().len() > before + 100
+        });
     }
 
     /// The numbers whose write was acknowledged.
@@ -161,9 +155,7 @@ impl Load {
         let file = folder.path().join("history.jsonl");
         let lines: Vec<String> = history.iter().map(ToString::to_string).collect();
         std::fs::write(&file, lines.join("\n") + "\n").expect("written");
-        let output = ordeal(&["check", file.to_str().expect("text"), "--model", "set"]);
-        let said = String::from_utf8_lossy(&output.stdout);
-        assert_eq!(output.status.code(), Some(0), "{said}");
+        exits_with(0, command(&["check", "--model", "set"]).arg(file));
     }
 }
 

@@ -8,7 +8,9 @@ use ordeal_control::Control;
 use ordeal_control::cluster::Cluster;
 use ordeal_control::daemon::{Daemon, State};
 use ordeal_control::journal::{self, Journal};
-use ordeal_nemesis::{Fault, Installed, Nemesis, NemesisError};
+use ordeal_control::yaml::source::Source;
+use ordeal_nemesis::{Fault, Healed, Installed, Nemesis, NemesisError};
+use ordeal_system::{Node, System, compile};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use tempfile::TempDir;
@@ -16,12 +18,41 @@ use tempfile::TempDir;
 use super::Lab;
 
 /// Runs a test with a scene in a lab, unless the test was skipped and there is no lab.
-pub(crate) fn with_scene(lab: Option<Lab>, test: impl AsyncFnOnce(&Lab, Scene)) {
+pub(crate) fn with_scene(lab: Option<Lab>, test: impl AsyncFnOnce(&Lab, &mut Scene)) {
     let Some(lab) = lab else { return };
     lab.with_control(async |cluster, control| {
-        let scene = Scene::new(cluster, control).await;
-        test(&lab, scene).await;
+        let mut scene = Scene::new(cluster, control).await;
+        test(&lab, &mut scene).await;
+        scene.nemesis.close().await;
     });
+}
+
+const IDLE_SYSTEM: &str = "
+name: idle
+data: [/var/lib/idle]
+daemon: {argv: [sleep, '1000'], log: /var/log/idle.log}
+ready: {command: [echo], answer: status == 0}
+client: {exec: {argv: [cat]}}
+operations: {}
+";
+
+fn source(text: &str) -> Source {
+    Source {
+        file: "test.yaml".into(),
+        text: text.into(),
+    }
+}
+
+/// Compiles a system file for the hosts of a cluster.
+pub(crate) fn system(text: &str, cluster: &Cluster) -> Arc<System> {
+    let nodes = cluster.hosts.iter().map(|host| Node {
+        name: host.name.clone(),
+        id: host.id,
+        address: host.address.to_string(),
+        joins: false,
+    });
+    let system = compile(&source(text), &BTreeMap::new(), nodes.collect());
+    Arc::new(system.unwrap_or_else(|error| panic!("{error}")))
 }
 
 /// A daemon that only sleeps.
@@ -39,7 +70,7 @@ pub(crate) fn idle() -> Daemon {
 /// A nemesis for a lab with an idle daemon on each node. `n2` counts as the leader.
 pub(crate) struct Scene {
     pub(crate) control: Arc<Control>,
-    pub(crate) daemons: BTreeMap<String, Daemon>,
+
     pub(crate) nemesis: Nemesis,
     pub(crate) folder: TempDir,
     pub(crate) rng: ChaCha8Rng,
@@ -57,22 +88,27 @@ impl Scene {
         let folder = tempfile::tempdir().expect("a folder");
         let journal = Journal::create(folder.path(), cluster).expect("a journal");
         let leader = Arc::new(|| async { vec!["n2".to_owned()] }.boxed());
+        let nemesis = Nemesis::new(Arc::clone(&control), journal, daemons, leader);
         Self {
-            nemesis: Nemesis::new(Arc::clone(&control), journal, daemons.clone(), leader),
+            nemesis: nemesis.with_system(&system(IDLE_SYSTEM, cluster)),
             control,
-            daemons,
             folder,
             rng: ChaCha8Rng::seed_from_u64(5),
         }
     }
 
+    /// Installs a fault that is written as in a playbook.
     pub(crate) async fn install(&mut self, fault: &str) -> Installed {
         self.attempt(fault).await.expect("it is installed")
     }
 
     pub(crate) async fn attempt(&mut self, fault: &str) -> Result<Installed, NemesisError> {
-        let fault: Fault = serde_json::from_str(fault).expect("a fault");
+        let fault: Fault = source(fault).parse().expect("a fault");
         self.nemesis.install(&fault, &mut self.rng).await
+    }
+
+    pub(crate) async fn heal(&self, fault: &Installed) -> Healed {
+        self.nemesis.heal(fault.id).await.expect("it is healed")
     }
 
     /// The error of a fault that must fail to install.
@@ -81,10 +117,8 @@ impl Scene {
     }
 
     pub(crate) async fn state(&self, node: &str) -> State {
-        self.daemons[node]
-            .status(self.control.host(node))
-            .await
-            .expect("it is asked")
+        let state = idle().status(self.control.host(node)).await;
+        state.expect("a status")
     }
 
     pub(crate) fn outstanding(&self) -> usize {

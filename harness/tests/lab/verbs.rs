@@ -54,14 +54,9 @@ pub(crate) fn exits(lab: &Lab, arguments: &[&str], code: i32) -> String {
 /// The error of a command that is refused, or whose answer is no.
 pub(crate) fn refused(lab: &Lab, arguments: &[&str], answer: &str) -> String {
     let output = typed(lab, arguments, answer);
-    assert_eq!(
-        output.status.code(),
-        Some(1),
-        "ordeal {} was not refused: {}",
-        arguments.join(" "),
-        String::from_utf8_lossy(&output.stderr)
-    );
-    String::from_utf8(output.stderr).expect("text")
+    let stderr = String::from_utf8(output.stderr).expect("text");
+    assert_eq!(output.status.code(), Some(1), "{arguments:?}: {stderr}");
+    stderr
 }
 
 pub(crate) fn json(lab: &Lab, arguments: &[&str]) -> serde_json::Value {
