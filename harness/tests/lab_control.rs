@@ -144,7 +144,7 @@ fn a_daemon_outlives_the_connection_and_dies_with_its_group() {
 
         daemon.pause(n1).await.expect("it stops");
         assert!(matches!(daemon.status(n1).await, Ok(State::Paused(_))));
-        daemon.resume(n1).await.expect("it goes on");
+        daemon.resume(n1).await.expect("it resumes");
         assert_eq!(status(&daemon, n1).await, started);
 
         daemon.kill(n1).await.expect("it dies");
@@ -172,7 +172,7 @@ fn children_in_sessions_of_their_own_are_paused_and_killed() {
         assert_eq!(state().await, "S");
         daemon.pause(n1).await.expect("it stops");
         assert_eq!(state().await, "T");
-        daemon.resume(n1).await.expect("it goes on");
+        daemon.resume(n1).await.expect("it resumes");
         assert_eq!(state().await, "S");
         daemon.kill(n1).await.expect("it dies");
         assert_no_process(n1, "sleep 222.").await;
@@ -184,15 +184,15 @@ fn only_a_daemon_that_ends_by_itself_is_reported() {
     with_node("exits", async |n1| {
         let crashing = daemon("crashing", "echo oh no; sleep 0.1; kill -SEGV $$");
         crashing.start(n1).await.expect("it starts");
-        let exit = crashing.exit(n1, 0, 20).await.expect("it is asked");
+        let exit = crashing.exit(n1, 0, 20).await.expect("a response");
         let exit = exit.expect("it ends");
         assert!(exit.code == 139 && exit.log.contains("oh no"), "{exit:?}");
-        assert_eq!(crashing.exit(n1, 1, 0).await.expect("it is asked"), None);
+        assert_eq!(crashing.exit(n1, 1, 0).await.expect("a response"), None);
 
         let killed = daemon("killed", "exec sleep 1000");
         killed.start(n1).await.expect("it starts");
         killed.kill(n1).await.expect("it dies");
-        assert_eq!(killed.exit(n1, 0, 0).await.expect("it is asked"), None);
+        assert_eq!(killed.exit(n1, 0, 0).await.expect("a response"), None);
     });
 }
 

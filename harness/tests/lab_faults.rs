@@ -85,8 +85,8 @@ fn some_packets_between_nodes_are_lost() {
         // Twenty connections of several packets each: it is practically impossible that none fails.
         let connect = "for n in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20; do \
              (timeout 1 bash -c '</dev/tcp/n2/22' 2>/dev/null && echo connected || echo failed) & done; wait";
-        let said = sh(&n1, connect).await;
-        assert_contains(&said, &["failed"]);
+        let output = sh(&n1, connect).await;
+        assert_contains(&output, &["failed"]);
         let healed = scene.heal(&loss).await;
         assert!(healed.dropped_packets > 0);
         let patient = connect.replace("timeout 1 ", "timeout 20 ");
@@ -110,9 +110,9 @@ fn packets_are_delayed_if_the_kernel_supports_it() {
                 scene.heal(&delay).await;
                 assert!(!sh(&n1, "tc qdisc show").await.contains("netem"));
             }
-            Err(NemesisError::Unsupported { said, .. }) => {
-                lab::skip("delay, reorder, duplicate, rate", &said);
-                assert_contains(&said, &["netem", "modprobe"]);
+            Err(NemesisError::Unsupported { reason, .. }) => {
+                lab::skip("delay, reorder, duplicate, rate", &reason);
+                assert_contains(&reason, &["netem", "modprobe"]);
             }
             Err(error) => panic!("{error}"),
         }
@@ -128,12 +128,12 @@ fn disk_faults_fill_the_disk_and_discard_unsynced_writes() {
         let n1 = scene.control.host("n1").clone();
         let full = scene.install("full-disk: {on: n1}").await;
         let write = "head -c 100000 /dev/zero >/var/lib/idle/data && sync /var/lib/idle/data";
-        let said = n1
+        let output = n1
             .run(["sh", "-c", write])
             .await
             .expect_err("no space is left")
             .to_string();
-        assert_contains(&said, &["No space left"]);
+        assert_contains(&output, &["No space left"]);
         scene.heal(&full).await;
         sh(&n1, write).await;
 
@@ -151,9 +151,9 @@ fn disk_faults_fill_the_disk_and_discard_unsynced_writes() {
                 scene.heal(&cut).await;
                 assert!(matches!(scene.state("n1").await, State::Running(_)));
             }
-            Err(NemesisError::Unsupported { said, .. }) => {
-                lab::skip("power-cut", &said);
-                assert_contains(&said, &["xfs_io"]);
+            Err(NemesisError::Unsupported { reason, .. }) => {
+                lab::skip("power-cut", &reason);
+                assert_contains(&reason, &["xfs_io"]);
             }
             Err(error) => panic!("{error}"),
         }
@@ -176,7 +176,7 @@ fn a_daemon_does_not_outlive_its_disk_in_a_power_cut() {
                 assert!(n1.run(["test", "-e", "/tmp/outlived"]).await.is_err());
                 scene.heal(&cut).await;
             }
-            Err(NemesisError::Unsupported { said, .. }) => lab::skip("power-cut", &said),
+            Err(NemesisError::Unsupported { reason, .. }) => lab::skip("power-cut", &reason),
             Err(error) => panic!("{error}"),
         }
     });

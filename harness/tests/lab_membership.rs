@@ -97,7 +97,7 @@ fn run(lab: &Lab, playbook: &str, code: i32) -> Value {
     lab::read_json(&folder.path().join("store/latest/results.json"))
 }
 
-fn described(results: &Value, kind: &str) -> Vec<String> {
+fn descriptions(results: &Value, kind: &str) -> Vec<String> {
     let faults = results["faults"].as_array().expect("faults");
     let of_kind = faults.iter().filter(|fault| fault["kind"] == kind);
     of_kind
@@ -111,12 +111,12 @@ fn a_register_stays_linearizable_while_members_change() {
         return;
     };
     let results = run(&lab, GROWS, 0);
-    let changes = described(&results, "membership");
+    let changes = descriptions(&results, "membership");
     assert!(changes[1].contains("after: voters n1 n2 n3"), "{changes:?}");
     assert!(changes[2].contains("removed"), "{changes:?}");
     let learner = changes[3].split(' ').next().expect("a name");
     assert!(
-        described(&results, "kill")[0].starts_with(&format!("{learner} killed")),
+        descriptions(&results, "kill")[0].starts_with(&format!("{learner} killed")),
         "{results:#}"
     );
 }
@@ -135,7 +135,7 @@ fn a_fault_waits_for_its_condition_or_is_skipped() {
     };
     assert!(start("kill") > start("membership"), "{results:#}");
     let skipped = "skipped: condition never met: 9 voters";
-    assert_eq!(described(&results, "pause"), [skipped]);
+    assert_eq!(descriptions(&results, "pause"), [skipped]);
 }
 
 #[test]
@@ -144,7 +144,7 @@ fn an_entry_that_has_had_no_turn_gets_one_in_overtime() {
         return;
     };
     let results = run(&lab, SLOW, 0);
-    let pauses = described(&results, "pause");
+    let pauses = descriptions(&results, "pause");
     assert_eq!(pauses[1..], ["skipped: earlier faults took too long"]);
 }
 
@@ -178,13 +178,16 @@ fn manual_changes_are_recorded_in_the_history_and_the_report() {
     });
     lab::exits_with(0, &mut command(&["members", "add", "n3"]));
     let ended = run.wait_with_output().expect("it ends");
-    let said = String::from_utf8_lossy(&ended.stderr);
-    assert_eq!(ended.status.code(), Some(0), "{said}");
-    assert_contains(&said, &["ACTION REQUIRED: add n3", "n3: not a member yet"]);
+    let message = String::from_utf8_lossy(&ended.stderr);
+    assert_eq!(ended.status.code(), Some(0), "{message}");
+    assert_contains(
+        &message,
+        &["ACTION REQUIRED: add n3", "n3: not a member yet"],
+    );
 
     let results = lab::read_json(&store.path().join("latest/results.json"));
-    assert!(described(&results, "manual")[0].contains("(3 voters)"));
-    let by_hand = described(&results, "by hand");
+    assert!(descriptions(&results, "manual")[0].contains("(3 voters)"));
+    let by_hand = descriptions(&results, "by hand");
     assert!(by_hand[0].starts_with("members add n3"), "{by_hand:?}");
     let history = std::fs::read_to_string(&history).expect("a history");
     assert!(history.contains("start-by-hand") && history.contains("stop-by-hand"));
@@ -200,8 +203,8 @@ fn a_manual_step_without_a_condition_needs_a_terminal() {
     std::fs::write(&playbook, BY_HAND.replace("    until: {voters: 3}\n", "")).expect("written");
     let output = ordeal(&["run", playbook.to_str().expect("text"), "--on", "lab:never"]);
     assert_eq!(output.status.code(), Some(64));
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert_contains(&said, &["p.yaml:8:", "until: {voters: 4}"]);
+    let message = String::from_utf8_lossy(&output.stderr);
+    assert_contains(&message, &["p.yaml:8:", "until: {voters: 4}"]);
 }
 
 #[test]
@@ -215,6 +218,6 @@ fn changes_that_the_system_does_not_support_are_refused() {
     std::fs::write(&playbook, GROWS.replace("raft-node", "s.yaml")).expect("written");
     let output = ordeal(&["playbook", "lint", playbook.to_str().expect("text")]);
     assert_eq!(output.status.code(), Some(64));
-    let said = lab::text_of(&output);
-    assert_contains(&said, &["does not define how a node joins"]);
+    let message = lab::text_of(&output);
+    assert_contains(&message, &["does not define how a node joins"]);
 }

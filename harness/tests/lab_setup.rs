@@ -53,8 +53,8 @@ fn setup_runs_once_or_on_each_node_and_is_synced() {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         match nemesis.install(&cut, &mut rng).await {
             Ok(_) => {}
-            Err(NemesisError::Unsupported { said, .. }) => {
-                lab::skip("power cut", &said);
+            Err(NemesisError::Unsupported { reason, .. }) => {
+                lab::skip("power cut", &reason);
             }
             Err(error) => panic!("{error}"),
         }

@@ -104,7 +104,7 @@ impl Nemesis {
                 if !daemon.pause(session).await? {
                     return Err(NemesisError::Busy {
                         host: host.to_owned(),
-                        said: "its daemon is not running".into(),
+                        reason: "its daemon is not running".into(),
                     });
                 }
             }

@@ -74,7 +74,7 @@ impl<'a> Agent<'a> {
         if verb == "drop" && !output.is_empty() {
             return Err(NemesisError::Ineffective {
                 host: self.session.name().to_owned(),
-                said: format!("it still reaches {}", output.trim().replace('\n', " ")),
+                reason: format!("it still reaches {}", output.trim().replace('\n', " ")),
             });
         }
         Ok(output.lines().map(str::to_owned).collect())
@@ -134,12 +134,12 @@ impl<'a> Agent<'a> {
 /// Recognizes the agent's messages about unsupported faults and conflicts.
 fn agent_error(error: ControlError) -> NemesisError {
     if let ControlError::Failed { host, output, .. } = &error
-        && let Some((prefix, said)) = output.split_once(": ")
+        && let Some((prefix, reason)) = output.split_once(": ")
     {
-        let (host, said) = (host.clone(), said.to_owned());
+        let (host, reason) = (host.clone(), reason.to_owned());
         match prefix {
-            "unsupported" => return NemesisError::Unsupported { host, said },
-            "busy" => return NemesisError::Busy { host, said },
+            "unsupported" => return NemesisError::Unsupported { host, reason },
+            "busy" => return NemesisError::Busy { host, reason },
             _ => {}
         }
     }

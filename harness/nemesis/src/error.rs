@@ -18,11 +18,11 @@ pub enum NemesisError {
     #[error("host {0}: ordeal has started no daemon there; deploy the system first")]
     NoDaemon(String),
     /// The host does not support the fault. The message says why, and what to do.
-    #[error("host {host}: {said}")]
-    Unsupported { host: String, said: String },
+    #[error("host {host}: {reason}")]
+    Unsupported { host: String, reason: String },
     /// Another fault or a stopped daemon is in the way.
-    #[error("host {host}: {said}")]
-    Busy { host: String, said: String },
+    #[error("host {host}: {reason}")]
+    Busy { host: String, reason: String },
     /// The watchdog healed the fault because it lost contact, the injector died, or the host went down.
     #[error("fault {id} was gone from {hosts} before it was healed")]
     EndedEarly { id: u64, hosts: String },
@@ -36,8 +36,8 @@ pub enum NemesisError {
          run ordeal on a host outside the cluster"
     )]
     NoControlAddress(String),
-    #[error("host {host}: the fault was installed but has no effect: {said}")]
-    Ineffective { host: String, said: String },
+    #[error("host {host}: the fault was installed but has no effect: {reason}")]
+    Ineffective { host: String, reason: String },
     #[error("{install}; undoing the installed part failed, too: {heal}; run `ordeal heal`")]
     Stuck {
         install: Box<NemesisError>,

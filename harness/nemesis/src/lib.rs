@@ -179,7 +179,7 @@ impl Nemesis {
         let uploaded = injector::upload(self.session(host), self.control.kind()).await;
         uploaded.map_err(|error| NemesisError::Unsupported {
             host: host.to_owned(),
-            said: format!("this kernel has no netem, and {error:#}"),
+            reason: format!("this kernel has no netem, and {error:#}"),
         })?;
         self.agent(host).check_support(verb).await
     }
@@ -250,8 +250,8 @@ impl Nemesis {
             .is_some_and(System::starts_when_added)
             && let Some(host) = active.values().find_map(|other| plan.conflict(other))
         {
-            let said = "a node cannot be added and stopped at the same time".into();
-            return Err(NemesisError::Busy { host, said });
+            let reason = "a node cannot be added and stopped at the same time".into();
+            return Err(NemesisError::Busy { host, reason });
         }
         self.journal.lock().install(Entry {
             id,

@@ -22,11 +22,11 @@ pub(super) const PROPERTIES: Properties = Properties {
 pub(super) fn plan(
     on: &mut Target,
     netem: &str,
-    done: &str,
+    effect: &str,
     view: &View,
     rng: &mut dyn Rng,
 ) -> Result<Plan, NemesisError> {
-    Plan::on_each(on.settle(view, rng)?, done, |name| {
+    Plan::on_each(on.settle(view, rng)?, effect, |name| {
         let netem = netem.split(' ').map(str::to_owned);
         let arguments = netem.chain(["--".into()]).chain(view.others(name));
         Ok(Action::Agent(COMMAND, arguments.collect()))

@@ -46,7 +46,7 @@ impl Plan {
     /// One action on each target, with a description such as `n1 n2 paused`.
     pub(crate) fn on_each(
         targets: Vec<String>,
-        done: &str,
+        effect: &str,
         mut action: impl FnMut(&str) -> Result<Action, NemesisError>,
     ) -> Result<Self, NemesisError> {
         let actions = targets
@@ -54,7 +54,7 @@ impl Plan {
             .map(|host| Ok((host.clone(), action(host)?)))
             .collect::<Result<_, NemesisError>>()?;
         Ok(Self {
-            description: format!("{} {done}", targets.join(" ")),
+            description: format!("{} {effect}", targets.join(" ")),
             actions,
             targets,
             ..Self::default()

@@ -64,7 +64,7 @@ async fn send(host: &Host, method: Method, path: &str, body: &str) -> Option<(u1
     ))
 }
 
-/// The numbers in the set, as one node has them in its own state.
+/// The numbers in the set, according to one node's local state.
 pub(crate) fn contents(lab: &Lab, node: &str) -> BTreeSet<u64> {
     let node = node.to_owned();
     let reading = inside(lab, async move |hosts| {
@@ -137,7 +137,7 @@ impl Load {
             .collect()
     }
 
-    /// Has the checker judge the writes so far and a read that found these numbers.
+    /// Checks the history of the writes so far, followed by a read that returned these numbers.
     pub(crate) fn check(&self, found: &BTreeSet<u64>) {
         let mut history = self
             .shared

@@ -82,7 +82,7 @@ pub fn install(packages: &[&str]) -> Result<(), String> {
         .map_err(|why| format!("cannot install {names}: {why}"))
 }
 
-/// Removes what [`install`] has installed on this machine, and returns the names.
+/// Removes the packages that [`install`] added to this machine, and returns their names.
 pub fn remove_installed() -> Result<Vec<String>, String> {
     let removed = run(REMOVE, &[])?;
     Ok(removed

@@ -20,7 +20,7 @@ const EXIT_GRACE: Duration = Duration::from_secs(10);
 const FOLDER: &str = "/run/ordeal/daemons";
 
 /// The folder for copies of the daemons' commands. Unlike [`FOLDER`], it survives a reboot.
-const KEPT_FOLDER: &str = "/var/lib/ordeal/daemons";
+const PERSISTENT_FOLDER: &str = "/var/lib/ordeal/daemons";
 
 /// A program that runs in the foreground until it is stopped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -133,7 +133,7 @@ impl Daemon {
     fn records(&self) -> [String; 2] {
         [
             format!("{}.start", self.pidfile),
-            format!("{KEPT_FOLDER}/{}.start", self.name),
+            format!("{PERSISTENT_FOLDER}/{}.start", self.name),
         ]
     }
 

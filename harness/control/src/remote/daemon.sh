@@ -187,7 +187,7 @@ stop) # GRACE, in hundredths of a second
     echo "$pid $born" >"$pidfile.told"
     all=$(processes)
     kill -s CONT $all 2>/dev/null
-    # The daemon itself tells children that have left its group.
+    # The daemon itself signals children that have left its group.
     kill -s TERM -- "-$pid" 2>/dev/null
     if wait_for "$1" gone; then
         rm -f -- "$pidfile" "$pidfile.told"

@@ -18,7 +18,7 @@ pub enum ControlError {
         problem: ConnectProblem,
         /// The last line of output from `ssh`.
         output: String,
-        /// What the user should do.
+        /// The suggested fix.
         advice: String,
     },
     /// The connection was lost while a command was running. It may or may not have taken effect.

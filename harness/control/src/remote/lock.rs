@@ -71,8 +71,8 @@ impl Use {
     }
 
     /// The uses that exclude this one.
-    fn conflicting(self, how: &str) -> &'static str {
-        match (self, how) {
+    fn conflicting(self, mode: &str) -> &'static str {
+        match (self, mode) {
             (Self::Intervene, _) => "exclusive",
             (Self::Operate, _) => "exclusive operate",
             // An operator may have come after this command took the lock.
@@ -145,14 +145,14 @@ impl ClusterLock {
         }
     }
 
-    async fn lock(control: &Arc<Control>, purpose: Use, how: &str) -> Result<Self, LockError> {
-        let me = serde_json::to_string(&Holder::new()).expect("a holder is plain data");
+    async fn lock(control: &Arc<Control>, purpose: Use, mode: &str) -> Result<Self, LockError> {
+        let holder = serde_json::to_string(&Holder::new()).expect("a holder is plain data");
         let claims: Vec<Claim> = control
             .sessions()
             .map(|session| Claim {
                 session: Arc::clone(session),
                 purpose,
-                me: me.clone(),
+                holder: holder.clone(),
                 selector: control.selector().to_owned(),
             })
             .collect();
@@ -162,7 +162,7 @@ impl ClusterLock {
         // other.
         let (first, rest) = claims.split_at(claims.len().min(1));
         for claims in [first, rest] {
-            let locking = claims.iter().map(|claim| claim.lock(how));
+            let locking = claims.iter().map(|claim| claim.lock(mode));
             for (claim, locked) in claims.iter().zip(join_all(locking).await) {
                 holding.spawn(claim.clone().hold(locked?, taken_over.clone()));
             }
@@ -217,15 +217,15 @@ struct Claim {
     session: Arc<Session>,
     purpose: Use,
     /// A [`Holder`] as JSON.
-    me: String,
+    holder: String,
     selector: String,
 }
 
 impl Claim {
     /// Locks the host, or returns [`LockError::InUse`].
-    async fn lock(&self, how: &str) -> Result<Channel, LockError> {
-        let conflicting = self.purpose.conflicting(how);
-        let arguments = [FOLDER, self.purpose.name(), &self.me, conflicting, how];
+    async fn lock(&self, mode: &str) -> Result<Channel, LockError> {
+        let conflicting = self.purpose.conflicting(mode);
+        let arguments = [FOLDER, self.purpose.name(), &self.holder, conflicting, mode];
         // Without a time limit, because the script runs as long as the lock is held.
         let call = Call::script(SCRIPT, arguments).limit(Duration::ZERO);
         let mut channel = self.session.open_channel(&call).await?;

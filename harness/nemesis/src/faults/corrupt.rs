@@ -29,7 +29,7 @@ impl FaultKind for Corrupt {
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
         let netem = format!("corrupt {}", netem::percent(self.share));
-        let done = format!("sending {} of packets with a wrong bit", self.share);
-        netem::plan(&mut self.on, &netem, &done, view, rng)
+        let effect = format!("sending {} of packets with a wrong bit", self.share);
+        netem::plan(&mut self.on, &netem, &effect, view, rng)
     }
 }

@@ -101,11 +101,11 @@ impl FaultKind for Damage {
             .map_err(NemesisError::BadOptions)?;
         let targets = self.on.settle(view, rng)?;
         let Self { files, how, by, .. } = &*self;
-        let (verb, done) = match how {
+        let (verb, effect) = match how {
             DamageKind::Rollback => ("rollback", format!("{files} as it was {by} earlier")),
             _ => ("damage", format!("a damaged file in {files}")),
         };
-        Plan::on_each(targets, &format!("killed, with {done}"), |name| {
+        Plan::on_each(targets, &format!("killed, with {effect}"), |name| {
             let mut arguments = vec![view.pidfile(name)?.to_owned(), files.clone()];
             if *how == DamageKind::Rollback {
                 arguments.push(by.0.as_secs_f64().to_string());

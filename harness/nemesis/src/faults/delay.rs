@@ -37,7 +37,7 @@ impl FaultKind for Delay {
             netem::span(self.by),
             netem::span(self.jitter)
         );
-        let done = format!("sending packets {} ± {} late", self.by, self.jitter);
-        netem::plan(&mut self.on, &netem, &done, view, rng)
+        let effect = format!("sending packets {} ± {} late", self.by, self.jitter);
+        netem::plan(&mut self.on, &netem, &effect, view, rng)
     }
 }

@@ -97,8 +97,8 @@ impl FaultKind for Disk {
             .as_ref()
             .map(|files| format!(" for {files}"))
             .unwrap_or_default();
-        let done = format!("with a faulty disk{scope}: {}", self.effects().join(", "));
-        Plan::on_each(self.on.settle(view, rng)?, &done, |_| {
+        let effect = format!("with a faulty disk{scope}: {}", self.effects().join(", "));
+        Plan::on_each(self.on.settle(view, rng)?, &effect, |_| {
             Ok(Action::inject(&rule))
         })
     }

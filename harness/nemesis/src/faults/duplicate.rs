@@ -27,7 +27,7 @@ impl FaultKind for Duplicate {
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
         let netem = format!("duplicate {}", netem::percent(self.share));
-        let done = format!("sending {} of packets twice", self.share);
-        netem::plan(&mut self.on, &netem, &done, view, rng)
+        let effect = format!("sending {} of packets twice", self.share);
+        netem::plan(&mut self.on, &netem, &effect, view, rng)
     }
 }

@@ -49,8 +49,8 @@ impl FaultKind for FullDisk {
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
         let targets = self.on.settle(view, rng)?;
         let folder = view.folder_or_data(self.folder.as_ref());
-        let done = format!("without free space in {folder}");
-        Plan::on_each(targets, &done, |_| {
+        let effect = format!("without free space in {folder}");
+        Plan::on_each(targets, &effect, |_| {
             let arguments = vec![folder.to_owned(), self.size_mb_max.to_string()];
             Ok(Action::Agent("fill", arguments))
         })

@@ -29,8 +29,8 @@ impl FaultKind for Loss {
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
         let targets = self.on.settle(view, rng)?;
-        let done = format!("losing {} of incoming packets", self.share);
-        Plan::on_each(targets, &done, |name| {
+        let effect = format!("losing {} of incoming packets", self.share);
+        Plan::on_each(targets, &effect, |name| {
             let control = view.control_of(name)?.to_string();
             let mut arguments = vec![control, format!("{:.6}", self.share.0)];
             arguments.extend(view.others(name));

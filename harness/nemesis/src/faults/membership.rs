@@ -151,7 +151,7 @@ impl Membership {
             Join::SyncFirst => "synced first",
             Join::VoteAtOnce => "votes at once",
         };
-        let done = match (self.change, new) {
+        let effect = match (self.change, new) {
             (Change::Add, _) => format!("{target} added, {how}"),
             (Change::AddLearner, _) => format!("{target} added as a learner"),
             (Change::Promote, _) => format!("{target} promoted"),
@@ -161,7 +161,7 @@ impl Membership {
             (Change::Transfer, _) => format!("leadership transferred to {target}"),
             (Change::Readmit, _) => format!("{target} readmitted"),
         };
-        format!("{done}; before: {now}")
+        format!("{effect}; before: {now}")
     }
 }
 

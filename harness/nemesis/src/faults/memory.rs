@@ -33,8 +33,8 @@ impl FaultKind for Memory {
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
         let targets = self.on.settle(view, rng)?;
-        let done = format!("with {} MB less memory", self.size_mb);
-        Plan::on_each(targets, &done, |_| {
+        let effect = format!("with {} MB less memory", self.size_mb);
+        Plan::on_each(targets, &effect, |_| {
             Ok(Action::Agent("memory", vec![self.size_mb.to_string()]))
         })
     }

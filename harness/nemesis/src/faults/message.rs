@@ -48,7 +48,7 @@ impl Message {
             .map(|share| format!("{share} of "))
             .unwrap_or_default();
         let kind = self.kind.as_deref().unwrap_or("all");
-        let done = match self.action {
+        let effect = match self.action {
             MessageAction::Hold => "are held",
             MessageAction::Cut => "cut their connection",
             MessageAction::Drop => "are dropped",
@@ -56,7 +56,7 @@ impl Message {
             MessageAction::Reorder => "are reordered",
         };
         format!(
-            "{share}{kind} messages from {} to {} {done}",
+            "{share}{kind} messages from {} to {} {effect}",
             from.join(" "),
             to.join(" ")
         )

@@ -27,7 +27,7 @@ impl FaultKind for Rate {
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
         let netem = format!("rate {}kbit", self.kbit.max(1));
-        let done = format!("limited to {} kbit/s", self.kbit);
-        netem::plan(&mut self.on, &netem, &done, view, rng)
+        let effect = format!("limited to {} kbit/s", self.kbit);
+        netem::plan(&mut self.on, &netem, &effect, view, rng)
     }
 }

@@ -30,8 +30,8 @@ impl FaultKind for Reorder {
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
         let (delay, share) = (netem::span(self.by), netem::percent(self.share));
-        let done = format!("sending all but {} of packets {} late", self.share, self.by);
+        let effect = format!("sending all but {} of packets {} late", self.share, self.by);
         let netem = format!("delay {delay} reorder {share}");
-        netem::plan(&mut self.on, &netem, &done, view, rng)
+        netem::plan(&mut self.on, &netem, &effect, view, rng)
     }
 }

@@ -46,8 +46,8 @@ impl FaultKind for Slow {
         let paused = self.every.0.mul_f64(self.share.0);
         let running = self.every.0.saturating_sub(paused);
         let seconds = |span: Duration| format!("{:.3}", span.as_secs_f64());
-        let done = format!("paused for {} of every {}", self.share, self.every);
-        Plan::on_each(targets, &done, |name| {
+        let effect = format!("paused for {} of every {}", self.share, self.every);
+        Plan::on_each(targets, &effect, |name| {
             let pidfile = view.pidfile(name)?.to_owned();
             let arguments = vec![pidfile, seconds(paused), seconds(running)];
             Ok(Action::Agent("pulse", arguments))

@@ -54,7 +54,7 @@ impl FaultKind for Upgrade {
             .with
             .iter()
             .map(|(name, value)| format!("{name}={value}"));
-        let done = format!("changed to {}", changes.collect::<Vec<_>>().join(" "));
-        Plan::on_each(targets, &done, |_| Ok(Action::Upgrade(self.with.clone())))
+        let effect = format!("changed to {}", changes.collect::<Vec<_>>().join(" "));
+        Plan::on_each(targets, &effect, |_| Ok(Action::Upgrade(self.with.clone())))
     }
 }
