@@ -111,7 +111,8 @@ pub(super) fn measure(loaded: &Loaded, tally: &Tally, faults: &[FaultRecord]) ->
 fn never_succeeded(loaded: &Loaded, counts: &Counts) -> Vec<Coverage> {
     let mut goals = Vec::new();
     for (at, load) in loaded.playbook.workloads.iter().enumerate() {
-        let kind = load.kind.name();
+        let kinds = loaded.playbook.workloads.iter().map(|it| it.kind.name());
+        let kind = entry_name(&kinds.collect::<Vec<_>>(), at);
         let line = line_of(loaded, &["workloads".into(), at.into()]);
         let mut require = |what: &str, outcomes: Outcomes| {
             if outcomes.ok == 0 && outcomes.total() > 0 {
@@ -148,12 +149,27 @@ fn never_installed(loaded: &Loaded, faults: &[FaultRecord]) -> Vec<Coverage> {
     for (at, entry) in loaded.playbook.faults.iter().enumerate() {
         let mut planned = faults.iter().filter(|it| it.entry == Some(at)).peekable();
         if planned.peek().is_some() && planned.all(|fault| !fault.installed) {
-            let name = format!("{} installed at least once", entry.fault.kind());
+            // The playbook does not list the faults of a group, so a number would not help.
+            let name = if entry.is_of_group {
+                json!(entry.fault).to_string()
+            } else {
+                let kinds = loaded.playbook.faults.iter().map(|it| it.fault.kind());
+                entry_name(&kinds.collect::<Vec<_>>(), at)
+            };
+            let name = format!("{name} installed at least once");
             let line = line_of(loaded, &["faults".into(), at.into()]);
             goals.push(Coverage::at_least(name, 1, 0, line));
         }
     }
     goals
+}
+
+/// The kind of an entry in a list, with its number if the kind is ambiguous: `kill (entry 2)`.
+fn entry_name(kinds: &[&str], at: usize) -> String {
+    match kinds.iter().filter(|kind| **kind == kinds[at]).count() {
+        1 => kinds[at].to_owned(),
+        _ => format!("{} (entry {})", kinds[at], at + 1),
+    }
 }
 
 fn line_of(loaded: &Loaded, path: &[Step]) -> Option<usize> {
@@ -176,5 +192,28 @@ fn count_of(counts: &Counts, word: &str) -> u64 {
         "fail" => counts.total().fail,
         "info" => counts.total().info,
         _ => counts.errors.get(word).copied().unwrap_or(0),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ordeal_control::yaml::source::Source;
+
+    use super::*;
+
+    #[test]
+    fn goals_distinguish_entries_of_one_kind() {
+        let text = "name: twice\nsystem: {use: raft-node}\nworkloads: [{kind: register}]\n\
+            faults: [{kill: n1, at: [1s]}, {kill: n2, at: [9s]}]\n";
+        let source = Source {
+            file: "twice.yaml".into(),
+            text: text.into(),
+        };
+        let skipped = FaultRecord {
+            entry: Some(1),
+            ..FaultRecord::default()
+        };
+        let goals = never_installed(&crate::playbook::parse(source).unwrap(), &[skipped]);
+        assert_eq!(goals[0].name, "kill (entry 2) installed at least once");
     }
 }
