@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use hdrhistogram::Histogram;
 use ordeal_checker::{Anomaly, Report, Verdict};
+use ordeal_control::names::mentions;
 use ordeal_nemesis::Fault;
 pub use ordeal_nemesis::Grudge;
 use schemars::JsonSchema;
@@ -87,6 +88,16 @@ impl Property {
             verdict: report.verdict,
             reason: report.reason.clone().unwrap_or_default(),
             report,
+        }
+    }
+
+    /// The exit that decided the property [`CRASHES`]. Old runs do not record it; for them, this is
+    /// the only exit of the node, if it had just one.
+    pub fn cited_exit<'a>(&self, exits: &'a [DaemonExit]) -> Option<&'a DaemonExit> {
+        let mut exits = exits.iter().filter(|it| mentions(&self.reason, &it.node));
+        match self.report.details.get("exit_ns") {
+            Some(time_ns) => exits.find(|exit| *time_ns == exit.time_ns),
+            None => exits.next().filter(|_| exits.next().is_none()),
         }
     }
 

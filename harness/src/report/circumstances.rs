@@ -40,11 +40,7 @@ impl Circumstances {
         end_ns: u64,
     ) -> Option<Self> {
         if property.name == CRASHES {
-            let is_named = |exit: &&DaemonExit| mentions(&property.reason, &exit.node);
-            return exits
-                .iter()
-                .find(is_named)
-                .map(|exit| Self::of_crash(exit, faults));
+            return Some(Self::of_crash(property.cited_exit(exits)?, faults));
         }
         let cluster = Cluster { nodes, faults };
         if [AVAILABILITY, INVARIANTS, REPLICAS].contains(&property.name.as_str()) {

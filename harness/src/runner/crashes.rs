@@ -205,6 +205,15 @@ pub(super) struct Evidence {
     pub(super) memory_kills: BTreeMap<String, Vec<String>>,
 }
 
+/// A piece of evidence, and the verdict that it supports.
+struct Finding<'a> {
+    verdict: Verdict,
+    text: String,
+    log: String,
+    /// The exit of the daemon, if it ended.
+    exit: Option<&'a DaemonExit>,
+}
+
 /// Decides if the system crashed.
 pub(super) fn judge(expected: &Crashes, seen: &Evidence, faults: &[FaultRecord]) -> Property {
     // The fault that explains why a daemon ended between two times.
@@ -214,7 +223,7 @@ pub(super) fn judge(expected: &Crashes, seen: &Evidence, faults: &[FaultRecord])
             .filter(|it| it.start_ns <= until_ns && may_end(it, node, from_ns, faults));
         causes.min_by_key(|it| !excuses_errors(it, from_ns))
     };
-    let mut found: Vec<(Verdict, String, String)> = Vec::new();
+    let mut found: Vec<Finding<'_>> = Vec::new();
     for exit in &seen.exits {
         let seconds = exit.time_ns as f64 / 1e9;
         let how = describe(exit.code);
@@ -231,15 +240,24 @@ pub(super) fn judge(expected: &Crashes, seen: &Evidence, faults: &[FaultRecord])
             None if is_error(exit.code) && !reports_shortage(&exit.log) => (Verdict::Invalid, text),
             None => (Verdict::Unknown, text),
         };
-        found.push((verdict, text, exit.log.clone()));
+        found.push(Finding {
+            verdict,
+            text,
+            log: exit.log.clone(),
+            exit: Some(exit),
+        });
     }
     for (node, lines) in &seen.memory_kills {
         let verdict = match explained(node, 0, u64::MAX) {
             Some(_) => Verdict::Valid,
             None => Verdict::Unknown,
         };
-        let text = format!("the kernel of {node} killed a process because memory ran out");
-        found.push((verdict, text, lines.join("\n")));
+        found.push(Finding {
+            verdict,
+            text: format!("the kernel of {node} killed a process because memory ran out"),
+            log: lines.join("\n"),
+            exit: None,
+        });
     }
     for (node, logged) in &seen.errors {
         for (index, error) in logged.iter().enumerate() {
@@ -249,20 +267,31 @@ pub(super) fn judge(expected: &Crashes, seen: &Evidence, faults: &[FaultRecord])
                 None if !reports_shortage(&logged.join("\n")) => Verdict::Invalid,
                 _ => Verdict::Unknown,
             };
-            let text = format!("{node} reported an error in the program");
-            found.push((verdict, text, error.clone()));
+            let unexcused = found.iter().filter(|it| it.verdict != Verdict::Valid);
+            let mut exits = unexcused.filter_map(|it| it.exit);
+            let exit = exits.find(|exit| exit.node == *node && exit.time_ns >= from_ns);
+            found.push(Finding {
+                verdict,
+                text: format!("{node} reported an error in the program"),
+                log: error.clone(),
+                exit,
+            });
         }
     }
     let verdict = match expected {
         Crashes::Allowed => Verdict::Valid,
-        Crashes::None => found.iter().fold(Verdict::Valid, |all, it| all.and(it.0)),
+        Crashes::None => found
+            .iter()
+            .fold(Verdict::Valid, |all, it| all.and(it.verdict)),
     };
     let mut report = Report::new(CRASHES, verdict);
-    if verdict != Verdict::Valid {
-        let first = found.iter().find(|it| it.0 == verdict);
-        report.reason = first.map(|(_, text, _)| text.clone());
+    if verdict != Verdict::Valid
+        && let Some(first) = found.iter().find(|it| it.verdict == verdict)
+    {
+        report.reason = Some(first.text.clone());
+        report.details = json!({"exit_ns": first.exit.map(|exit| exit.time_ns)});
     }
-    for (_, text, log) in &found {
+    for Finding { text, log, .. } in &found {
         report.explanation.push(text.clone());
         let lines: Vec<&str> = log.lines().collect();
         for line in &lines[lines.len().saturating_sub(LOG_LINES_SHOWN)..] {
@@ -547,5 +576,20 @@ mod tests {
             ..fault("full-disk", "n2", 1)
         };
         assert_eq!(verdict(&crashed, &[], &[skipped]), Verdict::Invalid);
+    }
+
+    #[test]
+    fn an_excused_exit_is_not_cited_as_the_crash() {
+        let faults = [change("remove", &["n2"], 1), change("add", &["n2"], 3)];
+        let exits = [2, 4].map(|minute| DaemonExit {
+            time_ns: minute * MINUTE_NS,
+            ..exit(134, "")
+        });
+        let seen = Evidence {
+            exits: exits.to_vec(),
+            ..Evidence::default()
+        };
+        let property = judge(&Crashes::None, &seen, &faults);
+        assert_eq!(property.cited_exit(&exits), Some(&exits[1]));
     }
 }
