@@ -4,6 +4,7 @@ use std::path::Path;
 
 use anyhow::Result;
 use ordeal_checker::Verdict;
+use ordeal_checker::history::segments;
 use serde::{Deserialize, Serialize};
 
 use crate::record::{Mark, RunRecord};
@@ -65,7 +66,8 @@ pub(super) fn runs(store: &Path) -> Result<Vec<RunSummary>> {
 impl RunSummary {
     /// None for a folder that is damaged, or has links, which could lead out of the store.
     pub(super) fn read(folder: &RunFolder) -> Option<RunSummary> {
-        if has_links(folder.path()) || has_links(&folder.file("logs")) {
+        let served = [".", "logs", segments::FOLDER];
+        if served.iter().any(|name| has_links(&folder.file(name))) {
             return None;
         }
         let record: RunRecord = folder.read_json("run.json").ok()?;

@@ -6,6 +6,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::path::PathBuf;
 use std::process::{Child, Stdio};
 
+use ordeal_checker::history::segments;
 use serde_json::json;
 use tempfile::TempDir;
 
@@ -179,7 +180,11 @@ fn only_the_store_is_served_and_only_under_its_own_name() {
     assert_eq!(status("/run/inside/", "localhost"), "200");
     assert_eq!(status("/run/inside/", "example.org"), "421");
     assert_eq!(status("/run/..%2Freport%2Foutside/", "localhost"), "404");
-    std::os::unix::fs::symlink(outside.join("run.json"), inside.join("logs/n1.log"))
-        .expect("a link");
-    assert_eq!(status("/run/inside/", "localhost"), "404");
+    for folder in ["logs", segments::FOLDER] {
+        let link = inside.join(folder).join("link");
+        fs::create_dir_all(inside.join(folder)).expect("the folder is ours");
+        std::os::unix::fs::symlink(outside.join("run.json"), &link).expect("a link");
+        assert_eq!(status("/run/inside/", "localhost"), "404", "{folder}");
+        fs::remove_file(link).expect("the folder is ours");
+    }
 }
