@@ -8,8 +8,6 @@ use ordeal_checker::{Model, Verdict};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::recorder::Recorder;
-
 /// The contents of `run.json`. Fields that were added later have defaults, so that old runs can be
 /// opened.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -170,20 +168,19 @@ pub struct Phase {
 
 impl Phases {
     /// Ends the current phase and starts the next.
-    pub(crate) fn enter(&mut self, name: &str, recorder: &Recorder) {
-        self.end(recorder);
-        let now = recorder.now_ns();
+    pub(crate) fn enter(&mut self, name: &str, now_ns: u64) {
+        self.end(now_ns);
         self.0.push(Phase {
             name: name.into(),
-            start_ns: now,
-            end_ns: now,
+            start_ns: now_ns,
+            end_ns: now_ns,
         });
     }
 
     /// Ends the current phase.
-    pub(crate) fn end(&mut self, recorder: &Recorder) {
+    pub(crate) fn end(&mut self, now_ns: u64) {
         if let Some(last) = self.0.last_mut() {
-            last.end_ns = recorder.now_ns();
+            last.end_ns = now_ns;
         }
     }
 

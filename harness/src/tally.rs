@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
 use crate::recorder::Line;
+use crate::verdict::{Figures, Latency, Outcomes};
 
 /// Number of distinct errors that are counted separately.
 const ERRORS_MAX: usize = 32;
@@ -93,36 +94,6 @@ struct Waiter {
     outcome: Outcome,
     nodes: Vec<usize>,
     found: mpsc::Sender<usize>,
-}
-
-/// Number of operations by outcome.
-#[derive(
-    Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema,
-)]
-pub struct Outcomes {
-    pub ok: u64,
-    pub fail: u64,
-    pub info: u64,
-}
-
-impl Outcomes {
-    pub fn total(self) -> u64 {
-        self.ok + self.fail + self.info
-    }
-
-    fn count(&mut self, outcome: Outcome) {
-        match outcome {
-            Outcome::Ok => self.ok += 1,
-            Outcome::Fail => self.fail += 1,
-            Outcome::Info => self.info += 1,
-        }
-    }
-
-    pub fn add(&mut self, other: Outcomes) {
-        self.ok += other.ok;
-        self.fail += other.fail;
-        self.info += other.info;
-    }
 }
 
 impl Tally {
@@ -317,13 +288,44 @@ impl Counts {
         self.sum(|_, _, _| true)
     }
 
-    /// Outcomes by function, over all periods.
-    pub fn by_function(&self) -> BTreeMap<String, Outcomes> {
+    /// The figures of clients that worked for `seconds`.
+    pub fn figures(&self, seconds: f64) -> Figures {
         let mut functions: BTreeMap<String, Outcomes> = BTreeMap::new();
         for ((_, _, f), outcomes) in &self.outcomes {
             functions.entry(f.clone()).or_default().add(*outcomes);
         }
-        functions
+        let Outcomes { ok, fail, info } = self.total();
+        let timed = self.sum(|period, _, _| period != Period::Final);
+        let latency = |histogram: &Histogram<u64>| {
+            let ms = |quantile| histogram.value_at_quantile(quantile) as f64 / 1e3;
+            Latency {
+                p50_ms: ms(0.5),
+                p90_ms: ms(0.9),
+                p99_ms: ms(0.99),
+                p999_ms: ms(0.999),
+                max_ms: histogram.max() as f64 / 1e3,
+            }
+        };
+        let latencies = self.latencies_us.iter();
+        Figures {
+            ops: ok + fail + info,
+            ok,
+            fail,
+            info,
+            rate: if seconds > 0.0 {
+                (timed.total() as f64 / seconds).round()
+            } else {
+                0.0
+            },
+            seconds,
+            functions,
+            latency: latencies.map(|(f, it)| (f.clone(), latency(it))).collect(),
+            longest_outage_ms: self.longest_outage().as_secs_f64() * 1e3,
+            recovery_ms: self.recovery().map(|it| it.as_secs_f64() * 1e3),
+            client_restarts: self.client_ends,
+            errors: self.errors.clone(),
+            ..Figures::default()
+        }
     }
 }
 
@@ -424,5 +426,15 @@ mod tests {
         tally.count(12, read(), measured(Outcome::Ok, 0));
         tally.exclude_from_recovery(1);
         assert_eq!(tally.counts().recovery(), Some(Duration::from_nanos(2)));
+    }
+
+    #[test]
+    fn the_rate_leaves_out_the_final_reads() {
+        let tally = Tally::new(1);
+        tally.count(1, read(), measured(Outcome::Ok, 0));
+        tally.enter(Period::Final);
+        tally.count(2, read(), measured(Outcome::Ok, 0));
+        let figures = tally.counts().figures(1.0);
+        assert_eq!((figures.ops, figures.rate), (2, 1.0));
     }
 }

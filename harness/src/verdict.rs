@@ -6,16 +6,14 @@
 
 use std::collections::BTreeMap;
 
-use hdrhistogram::Histogram;
 use ordeal_checker::{Anomaly, Report, Verdict};
 use ordeal_control::names::mentions;
 use ordeal_nemesis::Fault;
 pub use ordeal_nemesis::Grudge;
+use ordeal_system::Outcome;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-
-use crate::tally::{Outcomes, Period, Tally};
 
 /// Why the results of a run that is in progress are incomplete.
 pub const STILL_RUNNING: &str = "the run is still in progress";
@@ -149,6 +147,19 @@ pub struct Coverage {
     pub line: Option<usize>,
 }
 
+impl Coverage {
+    /// A goal of at least `wanted`.
+    pub fn at_least(name: String, wanted: u64, got: u64, line: Option<usize>) -> Coverage {
+        Coverage {
+            name,
+            wanted: json!(wanted),
+            got: json!(got),
+            met: got >= wanted,
+            line,
+        }
+    }
+}
+
 /// The health of the harness.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Harness {
@@ -180,6 +191,34 @@ pub struct Figures {
     pub longest_outage_ms: f64,
     /// Time from the final heal until clients of every node succeeded again.
     pub recovery_ms: Option<f64>,
+}
+
+/// Number of operations by outcome.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Outcomes {
+    pub ok: u64,
+    pub fail: u64,
+    pub info: u64,
+}
+
+impl Outcomes {
+    pub fn total(self) -> u64 {
+        self.ok + self.fail + self.info
+    }
+
+    pub fn count(&mut self, outcome: Outcome) {
+        match outcome {
+            Outcome::Ok => self.ok += 1,
+            Outcome::Fail => self.fail += 1,
+            Outcome::Info => self.info += 1,
+        }
+    }
+
+    pub fn add(&mut self, other: Outcomes) {
+        self.ok += other.ok;
+        self.fail += other.fail;
+        self.info += other.info;
+    }
 }
 
 /// Latency quantiles.
@@ -244,47 +283,6 @@ impl FaultRecord {
     /// True if the fault was skipped or refused, and so cannot have had any effect.
     pub fn never_began(&self) -> bool {
         !self.installed && self.end_ns == Some(self.start_ns)
-    }
-}
-
-impl Figures {
-    /// The figures of a run whose clients worked for `seconds`.
-    pub fn new(tally: &Tally, seconds: f64, gauges: GaugeSeries) -> Figures {
-        let counts = tally.counts();
-        let Outcomes { ok, fail, info } = counts.total();
-        let ops = ok + fail + info;
-        let timed = counts.sum(|period, _, _| period != Period::Final);
-        let latency = |histogram: &Histogram<u64>| {
-            let ms = |quantile| histogram.value_at_quantile(quantile) as f64 / 1e3;
-            Latency {
-                p50_ms: ms(0.5),
-                p90_ms: ms(0.9),
-                p99_ms: ms(0.99),
-                p999_ms: ms(0.999),
-                max_ms: histogram.max() as f64 / 1e3,
-            }
-        };
-        let latencies = counts.latencies_us.iter();
-        Figures {
-            ops,
-            ok,
-            fail,
-            info,
-            rate: if seconds > 0.0 {
-                (timed.total() as f64 / seconds).round()
-            } else {
-                0.0
-            },
-            seconds,
-            functions: counts.by_function(),
-            latency: latencies.map(|(f, it)| (f.clone(), latency(it))).collect(),
-            longest_outage_ms: counts.longest_outage().as_secs_f64() * 1e3,
-            recovery_ms: counts.recovery().map(|it| it.as_secs_f64() * 1e3),
-            client_restarts: counts.client_ends,
-            daemon_exits: Vec::new(),
-            errors: counts.errors,
-            gauges,
-        }
     }
 }
 
@@ -419,26 +417,9 @@ fn decide(properties: &[Property], is_complete: bool, harness_ok: bool) -> (Verd
     }
 }
 
-impl Coverage {
-    /// A goal of at least `wanted`.
-    pub fn at_least(name: String, wanted: u64, got: u64, line: Option<usize>) -> Coverage {
-        Coverage {
-            name,
-            wanted: json!(wanted),
-            got: json!(got),
-            met: got >= wanted,
-            line,
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use ordeal_checker::history::{Process, Type};
-
     use super::*;
-    use crate::recorder::Line;
-    use crate::tally::Measurement;
 
     fn property(verdict: Verdict) -> Property {
         Property::new("register", verdict, None)
@@ -467,24 +448,5 @@ mod tests {
         );
         let interrupted = Results::unfinished(false).with_properties(vec![property(Valid)]);
         assert_eq!((interrupted.verdict, interrupted.exit_code), (Unknown, 2));
-    }
-
-    #[test]
-    fn the_rate_leaves_out_the_final_reads() {
-        let read = Line::of(Process::Client(0), Type::Ok, "read", &Value::Null);
-        let measured = Measurement {
-            workload: 0,
-            is_read_only: true,
-            outcome: ordeal_system::Outcome::Ok,
-            home: 0,
-            refused: false,
-            latency: std::time::Duration::from_millis(1),
-        };
-        let tally = Tally::new(1);
-        tally.count(1, read, measured);
-        tally.enter(Period::Final);
-        tally.count(2, read, measured);
-        let figures = Figures::new(&tally, 1.0, GaugeSeries::new());
-        assert_eq!((figures.ops, figures.rate), (2, 1.0));
     }
 }

@@ -23,8 +23,7 @@ use super::summary::Summary;
 use super::timeline::Timeline;
 use super::{Report, ReportError, render_template};
 use crate::store::MASK;
-use crate::tally::Outcomes;
-use crate::verdict::{Coverage, Harness, Property, STILL_RUNNING};
+use crate::verdict::{Coverage, Harness, Outcomes, Property, STILL_RUNNING};
 
 /// The style sheet of all pages.
 pub(crate) const STYLE: &str = concat!(

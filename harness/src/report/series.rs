@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::axis::duration_us;
 use super::operation::Operation;
-use crate::tally::Outcomes;
+use crate::verdict::Outcomes;
 
 #[derive(Debug, Default)]
 pub(super) struct Series {

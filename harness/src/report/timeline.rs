@@ -11,7 +11,7 @@ use super::excerpt::{Excerpt, Moments};
 use super::faults::FaultLog;
 use super::operation::{CONDITION_ERRORS, Line, Operation};
 use super::series::{Series, one};
-use crate::tally::Outcomes;
+use crate::verdict::Outcomes;
 
 const BUCKETS_MAX: u64 = 360;
 const BUCKETS_MIN: usize = 24;

@@ -4,8 +4,7 @@ use ordeal_checker::Verdict;
 
 use super::operator_actions::BY_HAND;
 use crate::playbook::Availability;
-use crate::tally::Outcomes;
-use crate::verdict::{AVAILABILITY, FaultRecord, Property, Violation};
+use crate::verdict::{AVAILABILITY, FaultRecord, Outcomes, Property, Violation};
 
 const SECOND_NS: u64 = 1_000_000_000;
 

@@ -8,14 +8,13 @@ use ordeal_system::workload::Kind;
 use serde_json::json;
 
 use crate::playbook::Loaded;
-use crate::tally::{Counts, Outcomes, Period, Tally};
-use crate::verdict::{Coverage, FaultRecord};
+use crate::tally::{Counts, Period};
+use crate::verdict::{Coverage, FaultRecord, Outcomes};
 
 /// The outcome of every goal. Some goals need not be in the playbook: every kind of operation must
 /// succeed once, and every entry under `faults` must be installed once.
-pub(super) fn measure(loaded: &Loaded, tally: &Tally, faults: &[FaultRecord]) -> Vec<Coverage> {
+pub(super) fn measure(loaded: &Loaded, counts: &Counts, faults: &[FaultRecord]) -> Vec<Coverage> {
     let expect = &loaded.playbook.expect;
-    let counts = tally.counts();
     let line = |keys: &[&str]| {
         let path = ["expect"].into_iter().chain(keys.iter().copied());
         line_of(loaded, &path.map(Step::from).collect::<Vec<_>>())
@@ -51,7 +50,7 @@ pub(super) fn measure(loaded: &Loaded, tally: &Tally, faults: &[FaultRecord]) ->
         ));
     }
     if total.ok > 0 {
-        all.extend(never_succeeded(loaded, &counts));
+        all.extend(never_succeeded(loaded, counts));
     }
     // Such a response may hide corrupted data.
     if counts.unreadable > 0 {
@@ -94,7 +93,7 @@ pub(super) fn measure(loaded: &Loaded, tally: &Tally, faults: &[FaultRecord]) ->
         });
     }
     for (word, share) in &expect.errors {
-        let got = count_of(&counts, word) as f64 / total.total().max(1) as f64;
+        let got = count_of(counts, word) as f64 / total.total().max(1) as f64;
         all.push(Coverage {
             name: format!("share of `{word}`"),
             wanted: json!(format!("at most {share}")),

@@ -134,6 +134,7 @@ pub async fn run(context: RunContext<'_>) -> Result<(RunRecord, Results)> {
     record.phases.clone_from(&outcome.phases);
     record.history_began.clone_from(&outcome.history_began);
     let seconds = outcome.phases.working_seconds();
+    let counts = tally.counts();
     let mut interrupted = None;
     for cause in context.ending.causes() {
         match cause {
@@ -159,7 +160,7 @@ pub async fn run(context: RunContext<'_>) -> Result<(RunRecord, Results)> {
     for part in &mut record.parts {
         part.unreliable = unreliable.map(str::to_owned);
         if let Some(bounds) = &mut part.uncertainty_ns {
-            *bounds = tally.counts().clock_uncertainty_ns;
+            bounds.clone_from(&counts.clock_uncertainty_ns);
         }
     }
     outcome.collect(folder.write_json("run.json", &record));
@@ -176,7 +177,7 @@ pub async fn run(context: RunContext<'_>) -> Result<(RunRecord, Results)> {
         properties.extend(outcome.invariants.take());
         properties.extend(outcome.replicas.take());
         if let Some(promise) = &expect.available {
-            properties.push(availability::judge(promise, &tally.counts().writes, faults));
+            properties.push(availability::judge(promise, &counts.writes, faults));
         }
         properties
     } else {
@@ -189,11 +190,12 @@ pub async fn run(context: RunContext<'_>) -> Result<(RunRecord, Results)> {
              {violation}"
         ));
     }
-    let mut coverage = coverage::measure(&plan.loaded, &tally, &outcome.faults);
+    let mut coverage = coverage::measure(&plan.loaded, &counts, &outcome.faults);
     coverage.extend(crashes::never_recovered(&outcome.unready, &outcome.faults));
     let figures = Figures {
         daemon_exits: outcome.crashes.exits,
-        ..Figures::new(&tally, seconds, outcome.gauges)
+        gauges: outcome.gauges,
+        ..counts.figures(seconds)
     };
     if interrupted.is_none() && outcome.errors.is_empty() {
         outcome.errors.extend(never_worked(&figures));
@@ -391,11 +393,11 @@ async fn run_workloads(
     let gauges = Gauges::start(probes, nodes, &recorder, folder);
     let _membership_log = membership_log::start(context, probes, &recorder);
     let showing = progress.show_counts(tally, &recorder, time.total().0);
-    outcome.phases.enter("before", &recorder);
+    outcome.phases.enter("before", recorder.now_ns());
     progress.phase("before");
     ending.sleep(time.before.0).await;
 
-    outcome.phases.enter("faults", &recorder);
+    outcome.phases.enter("faults", recorder.now_ns());
     progress.phase("faults");
     tally.enter(Period::During);
     scheduler
@@ -405,7 +407,7 @@ async fn run_workloads(
     if context.is_taken_over() {
         stop.send_replace(true);
     }
-    outcome.phases.enter("heal", &recorder);
+    outcome.phases.enter("heal", recorder.now_ns());
     progress.phase("heal");
     scheduler.heal(&recorder).await;
     let members = scheduler.members(nodes).await;
@@ -415,7 +417,7 @@ async fn run_workloads(
     tally.healed(recorder.now_ns());
 
     tally.enter(Period::After);
-    outcome.phases.enter("after", &recorder);
+    outcome.phases.enter("after", recorder.now_ns());
     progress.phase("after");
     ending.sleep(time.after.0).await;
     tally.close(recorder.now_ns());
@@ -424,7 +426,7 @@ async fn run_workloads(
     showing.abort();
     outcome.gauges = gauges.stop();
 
-    outcome.phases.enter("final", &recorder);
+    outcome.phases.enter("final", recorder.now_ns());
     progress.phase("final reads");
     tally.enter(Period::Final);
     if !ending.is_requested() {
@@ -440,7 +442,7 @@ async fn run_workloads(
     outcome.crashes.exits = exits.await.unwrap_or_default();
     outcome.crashes.searches = searches.await.unwrap_or_default();
     outcome.faults.extend(actions.await.unwrap_or_default());
-    outcome.phases.end(&recorder);
+    outcome.phases.end(recorder.now_ns());
     syncing.abort();
     recorder.finish();
     outcome.errors.extend(recorder.error());
