@@ -45,6 +45,11 @@ impl Conditions {
         }
     }
 
+    /// Starts waiting for the `until:` of a fault.
+    pub(super) async fn until(&self, when: &When, seed: u64) -> Option<Condition> {
+        self.start(when.until.as_ref(), when, seed).await
+    }
+
     /// Starts waiting for a condition.
     pub(super) async fn start(
         &self,

@@ -11,11 +11,10 @@ use serde_json::json;
 use tokio::task::JoinHandle;
 
 use super::conditions::{Condition, Conditions};
-use super::ending::Ending;
 use super::events::Events;
 use super::manual_steps::ManualSteps;
 use super::triggered::Triggered;
-use super::{Deployed, Progress, RunContext};
+use super::{Deployed, Plan, RunContext};
 use crate::playbook::{FaultEntry, Until};
 use crate::recorder::Recorder;
 use crate::verdict::{FaultRecord, Settled};
@@ -26,15 +25,25 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The longest extension of the time for faults.
 const OVERTIME_MAX: Duration = Duration::from_secs(60);
 
+/// The nemesis of a run and its results. It outlives the scheduler, so that faults are healed and
+/// reported even after a panic.
 #[derive(Debug)]
-pub(super) struct FaultScheduler {
+pub(super) struct Injection {
     nemesis: Arc<Nemesis>,
     conditions: Conditions,
-    /// True if the plan can change the cluster's membership.
-    members_change: bool,
-    entries: Vec<FaultEntry>,
-    at_once: usize,
-    plan: Vec<PlannedFault>,
+    records: Vec<FaultRecord>,
+    errors: Vec<String>,
+}
+
+#[derive(Debug)]
+pub(super) struct FaultScheduler<'a> {
+    context: &'a RunContext<'a>,
+    entries: &'a [FaultEntry],
+    recorder: &'a Recorder,
+    nemesis: &'a Arc<Nemesis>,
+    conditions: &'a Conditions,
+    /// Time 0 of the schedule. It moves forward by the time spent waiting for an operator.
+    start: Instant,
     /// Faults that are due, but wait for a condition or for earlier faults to end.
     waiting: Vec<(PlannedFault, Option<Condition>)>,
     /// Faults that wait for an event. They do not wait for other faults to end.
@@ -42,8 +51,8 @@ pub(super) struct FaultScheduler {
     active: Vec<ActiveFault>,
     /// Membership changes in progress. They are slow, so other faults continue meanwhile.
     changing: Vec<(StartedFault, JoinHandle<Result<Installed, NemesisError>>)>,
-    records: Vec<FaultRecord>,
-    errors: Vec<String>,
+    records: &'a mut Vec<FaultRecord>,
+    errors: &'a mut Vec<String>,
 }
 
 /// A fault that is being installed.
@@ -61,31 +70,13 @@ struct StartedFault {
 struct ActiveFault {
     /// Index of its record.
     record: usize,
+    /// Index of its entry in the playbook.
+    entry: usize,
     /// Number of the fault in the journal.
     id: u64,
     started: Duration,
     ends: Duration,
     until: Option<Condition>,
-}
-
-/// The clock of the schedule. It is paused while the run waits for an operator.
-#[derive(Debug, Clone, Copy)]
-struct Clock {
-    start: Instant,
-    paused: Duration,
-}
-
-impl Clock {
-    fn new() -> Clock {
-        Clock {
-            start: Instant::now(),
-            paused: Duration::ZERO,
-        }
-    }
-
-    fn now(&self) -> Duration {
-        self.start.elapsed().saturating_sub(self.paused)
-    }
 }
 
 /// Finds the leaders, for faults with the target `leader`.
@@ -97,7 +88,7 @@ fn leaders(probes: &Arc<Probes>) -> Leaders {
     })
 }
 
-impl FaultScheduler {
+impl Injection {
     pub(super) fn new(context: &RunContext<'_>, deployed: &Deployed) -> anyhow::Result<Self> {
         let plan = context.plan;
         let Deployed {
@@ -111,10 +102,9 @@ impl FaultScheduler {
         let members = members.map_err(anyhow::Error::msg)?.map(Arc::new);
         let journal = Journal::create(context.folder.path(), &plan.hosts_of(context.cluster))?;
         let daemons = deployment.daemons().clone();
-        let members_change = plan.members_change();
         let nemesis = Nemesis::new(control, journal, daemons, leaders(&probes))
             .with_deployment(deployment, Arc::clone(&probes))
-            .with_members(members.clone(), members_change);
+            .with_members(members.clone(), plan.members_change());
         let nemesis = Arc::new(nemesis.with_system(&plan.system));
         let events = Events {
             nemesis: Arc::clone(&nemesis),
@@ -122,74 +112,78 @@ impl FaultScheduler {
             probes,
             tally,
         };
-        Ok(FaultScheduler {
+        Ok(Injection {
             nemesis,
             conditions: Conditions::new(events, members),
-            triggered: Vec::new(),
-            members_change,
-            entries: plan.loaded.playbook.faults.0.clone(),
-            at_once: plan.loaded.playbook.faults_at_once,
-            plan: plan.faults.clone(),
-            waiting: Vec::new(),
-            active: Vec::new(),
-            changing: Vec::new(),
             records: Vec::new(),
             errors: Vec::new(),
         })
     }
 
-    /// Closes the nemesis and returns the records of all faults.
-    pub(super) async fn close(self) -> Vec<FaultRecord> {
-        drop(self.conditions);
-        if let Ok(nemesis) = Arc::try_unwrap(self.nemesis) {
-            nemesis.close().await;
-        }
-        self.records
-    }
-
-    /// Indices of the nodes that are members of the cluster now.
-    pub(super) async fn members(&self, nodes: &[Node]) -> Vec<usize> {
-        let configuration = match &self.conditions.members {
-            Some(members) if self.members_change => members.configuration().await,
-            _ => None,
-        };
-        let is_member = |node: &Node| match &configuration {
-            Some(configuration) => configuration.contains(&node.name),
-            None => true,
-        };
-        (0..nodes.len())
-            .filter(|node| is_member(&nodes[*node]))
-            .collect()
-    }
-
     /// Prepares the hosts, so that the first fault is not delayed.
-    pub(super) async fn prepare(&self) -> anyhow::Result<()> {
+    pub(super) async fn prepare(&self, entries: &[FaultEntry]) -> anyhow::Result<()> {
         self.nemesis.prepare().await?;
-        for entry in &self.entries {
+        for entry in entries {
             self.nemesis.can(&entry.fault).await?;
         }
         Ok(())
     }
 
-    /// Failures of the harness since the last call.
-    pub(super) fn take_errors(&mut self) -> Vec<String> {
-        std::mem::take(&mut self.errors)
+    /// The nodes that are members of the cluster now.
+    pub(super) async fn members<'a>(&self, plan: &'a Plan) -> Vec<&'a Node> {
+        let mut nodes = Vec::from_iter(&plan.system.nodes);
+        if let Some(members) = &self.conditions.members
+            && plan.members_change()
+            && let Some(configuration) = members.configuration().await
+        {
+            nodes.retain(|node| configuration.contains(&node.name));
+        }
+        nodes
+    }
+
+    /// Heals any remaining faults. Returns the records of all faults, and the harness's errors.
+    pub(super) async fn close(mut self) -> (Vec<FaultRecord>, Vec<String>) {
+        heal_rest(&self.nemesis, &mut self.errors).await;
+        drop(self.conditions);
+        if let Ok(nemesis) = Arc::try_unwrap(self.nemesis) {
+            nemesis.close().await;
+        }
+        (self.records, self.errors)
+    }
+}
+
+impl<'a> FaultScheduler<'a> {
+    /// Starts the clock of the schedule.
+    pub(super) fn new(
+        context: &'a RunContext<'a>,
+        injection: &'a mut Injection,
+        recorder: &'a Recorder,
+    ) -> Self {
+        FaultScheduler {
+            context,
+            entries: &context.plan.loaded.playbook.faults,
+            recorder,
+            nemesis: &injection.nemesis,
+            conditions: &injection.conditions,
+            start: Instant::now(),
+            waiting: Vec::new(),
+            triggered: Vec::new(),
+            active: Vec::new(),
+            changing: Vec::new(),
+            records: &mut injection.records,
+            errors: &mut injection.errors,
+        }
     }
 
     /// Injects and heals the planned faults, until the time is over or the run ends early.
     ///
     /// On slow hosts, time can run out before each entry of the playbook has had a turn. Those entries
     /// get overtime, which at most doubles the time.
-    pub(super) async fn run(
-        &mut self,
-        recorder: &Recorder,
-        lasts: Duration,
-        progress: &Progress,
-        ending: &Ending,
-    ) {
-        let mut clock = Clock::new();
-        let mut manual_steps = ManualSteps::new(self.conditions.clone());
-        let mut planned = std::mem::take(&mut self.plan).into_iter().peekable();
+    pub(super) async fn run(&mut self) {
+        let RunContext { plan, ending, .. } = self.context;
+        let lasts = plan.loaded.playbook.time.during.0;
+        let mut manual_steps = ManualSteps::new(self.context, self.conditions, self.recorder);
+        let mut planned = plan.faults.clone().into_iter().peekable();
         let mut deadline = lasts;
         while !ending.is_requested() {
             let next_end = self.active.iter().map(|fault| fault.ends).min();
@@ -199,20 +193,22 @@ impl FaultScheduler {
                 || !self.triggered.is_empty()
                 || !self.waiting.is_empty()
                 || self.active.iter().any(|fault| fault.until.is_some());
-            let next_poll = is_polling.then(|| clock.now() + POLL_INTERVAL);
+            let next_poll = is_polling.then(|| self.start.elapsed() + POLL_INTERVAL);
             let next = [next_end, next_start, next_poll].into_iter().flatten();
             let next = next.fold(deadline, Duration::min);
-            ending.sleep(next.saturating_sub(clock.now())).await;
-            let now = clock.now();
-            self.finish_changes(recorder, clock, false).await;
-            self.finish_triggered(recorder, clock, false).await;
-            self.heal_due(recorder, now).await;
+            ending
+                .sleep(next.saturating_sub(self.start.elapsed()))
+                .await;
+            let now = self.start.elapsed();
+            self.finish_changes(false).await;
+            self.finish_triggered(false).await;
+            self.heal_due(now).await;
             if let Some(due) = planned.next_if(|fault| fault.at <= now) {
                 self.enqueue(due).await;
             }
             if now >= lasts {
                 deadline = lasts + lasts.min(OVERTIME_MAX);
-                self.skip_repetitions(recorder);
+                self.skip_repetitions();
                 let is_done = planned.peek().is_none()
                     && self.waiting.is_empty()
                     && self.active.iter().all(|fault| fault.started < lasts);
@@ -225,25 +221,15 @@ impl FaultScheduler {
             };
             let entry = &self.entries[due.entry];
             if let Fault::Manual(instruction) = &entry.fault {
-                let mut record = self.record(recorder, &due);
-                let begin = Instant::now();
-                manual_steps
-                    .step(
-                        &instruction.0,
-                        &entry.when,
-                        &mut record,
-                        recorder,
-                        progress,
-                        ending,
-                    )
-                    .await;
-                clock.paused += begin.elapsed();
-                self.records.push(record);
+                let (record, begin) = (self.add_record(&due), Instant::now());
+                let record = &mut self.records[record];
+                manual_steps.step(&instruction.0, &entry.when, record).await;
+                self.start += begin.elapsed();
             } else {
-                self.start(recorder, due, clock).await;
+                self.install(due).await;
             }
         }
-        self.finish_triggered(recorder, clock, true).await;
+        self.finish_triggered(true).await;
         if !ending.is_requested() {
             self.waiting.extend(planned.map(|fault| (fault, None)));
         }
@@ -253,13 +239,13 @@ impl FaultScheduler {
             } else {
                 why_late(condition)
             };
-            self.skip(recorder, &planned, &reason);
+            self.skip(&planned, &reason);
         }
     }
 
     /// The next fault to start, if its condition holds and not too many others are active.
     async fn next_ready(&mut self) -> Option<PlannedFault> {
-        if self.active.len() >= self.at_once {
+        if self.active.len() >= self.context.plan.loaded.playbook.faults_at_once {
             return None;
         }
         for at in 0..self.waiting.len() {
@@ -282,14 +268,9 @@ impl FaultScheduler {
             let condition = self.conditions.start(after, &entry.when, due.seed).await;
             return self.waiting.push((due, condition));
         }
-        let is_armed = self
-            .triggered
-            .iter()
-            .any(|fault| fault.planned.entry == due.entry);
-        let is_active = self
-            .active
-            .iter()
-            .any(|fault| self.records[fault.record].entry == Some(due.entry));
+        let at = due.entry;
+        let is_armed = self.triggered.iter().any(|it| it.planned.entry == at);
+        let is_active = self.active.iter().any(|it| it.entry == at);
         if !is_armed && !is_active {
             let armed = Triggered::arm(self.conditions.clone(), entry.clone(), due).await;
             self.triggered.push(armed);
@@ -297,7 +278,7 @@ impl FaultScheduler {
     }
 
     /// Records the faults whose event has happened. With `all`, the others are skipped.
-    async fn finish_triggered(&mut self, recorder: &Recorder, clock: Clock, all: bool) {
+    async fn finish_triggered(&mut self, all: bool) {
         let ended: Vec<_> = self
             .triggered
             .extract_if(.., |fault| all || fault.has_ended())
@@ -308,121 +289,99 @@ impl FaultScheduler {
                 self.errors.push(chain("cannot remove a trigger", &error));
             }
             let Some(attempt) = ended.attempt else {
-                let after = self.entries[planned.entry]
-                    .when
-                    .after
-                    .as_ref()
-                    .expect("it waited");
-                self.skip(recorder, &planned, &format!("condition never met: {after}"));
+                let when = &self.entries[planned.entry].when;
+                let after = when.after.as_ref().expect("the fault has an event");
+                self.skip(&planned, &format!("condition never met: {after}"));
                 continue;
             };
             let ago = attempt.began.elapsed();
-            let mut record = self.record(recorder, &planned);
-            record.start_ns = record.start_ns.saturating_sub(ago.as_nanos() as u64);
-            self.records.push(record);
+            let record = self.add_record(&planned);
+            let start_ns = &mut self.records[record].start_ns;
+            *start_ns = start_ns.saturating_sub(ago.as_nanos() as u64);
             let started = StartedFault {
-                record: self.records.len() - 1,
-                started: clock.now().saturating_sub(ago),
+                record,
+                started: self.start.elapsed().saturating_sub(ago),
                 until: attempt.until,
                 planned,
             };
-            self.started(recorder, started, attempt.result, clock).await;
+            self.record_start(started, attempt.result).await;
         }
     }
 
     /// Skips the waiting faults of entries that have had a turn.
-    fn skip_repetitions(&mut self, recorder: &Recorder) {
+    fn skip_repetitions(&mut self) {
         for (planned, condition) in std::mem::take(&mut self.waiting) {
-            if self
-                .records
-                .iter()
-                .any(|it| it.entry == Some(planned.entry))
-            {
-                self.skip(recorder, &planned, &why_late(condition));
+            let entry = Some(planned.entry);
+            if self.records.iter().any(|it| it.entry == entry) {
+                self.skip(&planned, &why_late(condition));
             } else {
                 self.waiting.push((planned, condition));
             }
         }
     }
 
-    fn skip(&mut self, recorder: &Recorder, planned: &PlannedFault, reason: &str) {
-        let mut record = self.record(recorder, planned);
+    fn skip(&mut self, planned: &PlannedFault, reason: &str) {
+        let record = self.add_record(planned);
+        let record = &mut self.records[record];
         record.description = format!("skipped: {reason}");
         record.end_ns = Some(record.start_ns);
-        recorder.nemesis(
-            &format!("failed-{}", record.kind),
-            &json!(record.description),
-        );
-        self.records.push(record);
+        record_failure(self.recorder, record);
     }
 
     /// Heals all faults.
-    pub(super) async fn heal(&mut self, recorder: &Recorder) {
-        self.finish_changes(recorder, Clock::new(), true).await;
+    pub(super) async fn heal(mut self) {
+        self.finish_changes(true).await;
         for fault in std::mem::take(&mut self.active) {
-            self.heal_one(recorder, &fault).await;
+            self.heal_one(&fault).await;
         }
         for error in self.conditions.finish().await {
             self.errors.push(chain("cannot wait for an event", &error));
         }
-        self.heal_rest().await;
+        heal_rest(self.nemesis, self.errors).await;
     }
 
-    /// Heals the faults that have no end in the history, as after an error.
-    pub(super) async fn heal_rest(&mut self) {
-        for healed in self.nemesis.heal_all().await {
-            if let Err(error) = healed {
-                self.errors.push(chain("cannot heal all faults", &error));
-            }
-        }
-    }
-
-    /// The record of a fault that is about to start.
-    fn record(&self, recorder: &Recorder, planned: &PlannedFault) -> FaultRecord {
-        FaultRecord {
+    /// Adds the record of a fault that is about to start, and returns its index.
+    fn add_record(&mut self, planned: &PlannedFault) -> usize {
+        self.records.push(FaultRecord {
             id: self.records.len() as u64,
             entry: Some(planned.entry),
             kind: self.entries[planned.entry].fault.kind().into(),
-            start_ns: recorder.now_ns(),
+            start_ns: self.recorder.now_ns(),
             ..FaultRecord::default()
-        }
+        });
+        self.records.len() - 1
     }
 
-    async fn start(&mut self, recorder: &Recorder, planned: PlannedFault, clock: Clock) {
+    async fn install(&mut self, planned: PlannedFault) {
         let entry = self.entries[planned.entry].clone();
         let mut random = generator::random(planned.seed, "targets", 0);
-        let until = self
-            .conditions
-            .start(entry.when.until.as_ref(), &entry.when, planned.seed)
-            .await;
-        let record = self.record(recorder, &planned);
-        self.records.push(record);
+        let until = self.conditions.until(&entry.when, planned.seed).await;
         let started = StartedFault {
-            record: self.records.len() - 1,
-            started: clock.now(),
+            record: self.add_record(&planned),
+            started: self.start.elapsed(),
             until,
             planned,
         };
-        let nemesis = Arc::clone(&self.nemesis);
+        let nemesis = Arc::clone(self.nemesis);
         let is_slow = entry.fault.installs_in_background();
         let install = async move { nemesis.install(&entry.fault, &mut random).await };
         if is_slow {
             self.changing.push((started, tokio::spawn(install)));
         } else {
             let result = install.await;
-            self.started(recorder, started, result, clock).await;
+            self.record_start(started, result).await;
         }
     }
 
     /// Records finished membership changes. Waits for unfinished ones if `wait` is true.
-    async fn finish_changes(&mut self, recorder: &Recorder, clock: Clock, wait: bool) {
+    async fn finish_changes(&mut self, wait: bool) {
         for (started, task) in std::mem::take(&mut self.changing) {
             if !wait && !task.is_finished() {
                 self.changing.push((started, task));
                 continue;
             }
             match task.await {
-                Ok(result) => self.started(recorder, started, result, clock).await,
+                Ok(result) => self.record_start(started, result).await,
                 Err(error) => self
                     .errors
                     .push(format!("a membership change failed: {error}")),
@@ -431,20 +390,14 @@ impl FaultScheduler {
     }
 
     /// Records whether a fault was installed.
-    async fn started(
-        &mut self,
-        recorder: &Recorder,
-        fault: StartedFault,
-        result: Result<Installed, NemesisError>,
-        clock: Clock,
-    ) {
+    async fn record_start(&mut self, fault: StartedFault, result: Result<Installed, NemesisError>) {
         let record = &mut self.records[fault.record];
         let kind = record.kind.clone();
         let installed = match result {
             Ok(installed) => installed,
             Err(error) => {
                 record.description = chain("not installed", &error);
-                recorder.nemesis(&format!("failed-{kind}"), &json!(record.description));
+                record_failure(self.recorder, record);
                 // Bad timing, such as a pause of a node that is down, only lowers the coverage.
                 if !error.is_only_bad_timing() {
                     self.errors
@@ -470,24 +423,25 @@ impl FaultScheduler {
             "id": record.id, "targets": installed.targets, "grudge": installed.grudge,
             "description": installed.description, "began_ns": record.start_ns,
         });
-        recorder.nemesis(&format!("start-{kind}"), &value);
+        self.recorder.nemesis(&format!("start-{kind}"), &value);
         let active = ActiveFault {
             record: fault.record,
+            entry: fault.planned.entry,
             id: installed.id,
             started: fault.started,
-            ends: clock.now() + lasts,
+            ends: self.start.elapsed() + lasts,
             until: fault.until,
         };
         if installed.is_over {
             // Nothing to heal, but the record needs an end.
-            self.heal_one(recorder, &active).await;
+            self.heal_one(&active).await;
         } else {
             self.active.push(active);
         }
     }
 
     /// Heals the faults whose time is over or whose condition is met.
-    async fn heal_due(&mut self, recorder: &Recorder, now: Duration) {
+    async fn heal_due(&mut self, now: Duration) {
         for fault in std::mem::take(&mut self.active) {
             let is_due = match &fault.until {
                 _ if fault.ends <= now => true,
@@ -495,14 +449,14 @@ impl FaultScheduler {
                 None => false,
             };
             if is_due {
-                self.heal_one(recorder, &fault).await;
+                self.heal_one(&fault).await;
             } else {
                 self.active.push(fault);
             }
         }
     }
 
-    async fn heal_one(&mut self, recorder: &Recorder, fault: &ActiveFault) {
+    async fn heal_one(&mut self, fault: &ActiveFault) {
         let result = self.nemesis.heal(fault.id).await;
         let record = &mut self.records[fault.record];
         let kind = record.kind.clone();
@@ -521,19 +475,29 @@ impl FaultScheduler {
                     record.installed = affected > 0;
                 }
                 if let Some(settled) = &mut record.settled {
-                    settled.lasts_ns = recorder.now_ns() - record.start_ns;
+                    settled.lasts_ns = self.recorder.now_ns() - record.start_ns;
                 }
                 let value = json!({
                     "id": record.id, "targets": record.targets,
                     "dropped_packets": healed.dropped_packets,
                 });
-                record.end_ns = Some(recorder.nemesis(&format!("stop-{kind}"), &value));
+                record.end_ns = Some(self.recorder.nemesis(&format!("stop-{kind}"), &value));
             }
             Err(error) => self
                 .errors
                 .push(chain(&format!("cannot heal {kind}"), &error)),
         }
     }
+}
+
+/// Heals the faults that have no end in the history, as after an error.
+async fn heal_rest(nemesis: &Nemesis, errors: &mut Vec<String>) {
+    let failures = nemesis.heal_all().await.into_iter().filter_map(Result::err);
+    errors.extend(failures.map(|error| chain("cannot heal all faults", &error)));
+}
+
+fn record_failure(recorder: &Recorder, fault: &FaultRecord) {
+    recorder.nemesis(&format!("failed-{}", fault.kind), &json!(fault.description));
 }
 
 fn why_late(condition: Option<Condition>) -> String {

@@ -6,9 +6,8 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 use tokio::sync::mpsc;
 
-use super::Progress;
 use super::conditions::Conditions;
-use super::ending::Ending;
+use super::{Progress, RunContext};
 use crate::playbook::When;
 use crate::recorder::Recorder;
 use crate::verdict::FaultRecord;
@@ -20,35 +19,33 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(600);
 
 #[derive(Debug)]
-pub(super) struct ManualSteps {
-    conditions: Conditions,
+pub(super) struct ManualSteps<'a> {
+    context: &'a RunContext<'a>,
+    conditions: &'a Conditions,
+    recorder: &'a Recorder,
     /// Receives a message for each line typed. Opened by the first step.
     enter: Option<mpsc::UnboundedReceiver<()>>,
 }
 
-impl ManualSteps {
-    pub(super) fn new(conditions: Conditions) -> Self {
+impl<'a> ManualSteps<'a> {
+    pub(super) fn new(
+        context: &'a RunContext<'a>,
+        conditions: &'a Conditions,
+        recorder: &'a Recorder,
+    ) -> Self {
         Self {
+            context,
             conditions,
+            recorder,
             enter: None,
         }
     }
 
     /// Shows an instruction and waits until the operator has followed it.
-    pub(super) async fn step(
-        &mut self,
-        instruction: &str,
-        when: &When,
-        record: &mut FaultRecord,
-        recorder: &Recorder,
-        progress: &Progress,
-        ending: &Ending,
-    ) {
+    pub(super) async fn step(&mut self, instruction: &str, when: &When, record: &mut FaultRecord) {
+        let (recorder, progress) = (self.recorder, self.context.progress);
         let timeout = when.lasts.map_or(DEFAULT_TIMEOUT, |lasts| lasts.mean.0);
-        let condition = self
-            .conditions
-            .start(when.until.as_ref(), when, record.id)
-            .await;
+        let condition = self.conditions.until(when, record.id).await;
         recorder.nemesis(
             "start-manual",
             &json!({"id": record.id, "description": instruction}),
@@ -67,7 +64,7 @@ impl ManualSteps {
 
         let begin = Instant::now();
         let result = loop {
-            if ending.is_requested() {
+            if self.context.ending.is_requested() {
                 break Err("interrupted");
             }
             if begin.elapsed() >= timeout {

@@ -56,7 +56,7 @@ use crate::store::RunFolder;
 use crate::tally::{Period, Tally};
 use crate::verdict::{FaultRecord, Figures, GaugeSeries, Property, Results};
 use clients::Clients;
-use fault_scheduler::FaultScheduler;
+use fault_scheduler::{FaultScheduler, Injection};
 use flight_recorder::FlightRecorder;
 use gauges::Gauges;
 use invariants::InvariantCheck;
@@ -334,12 +334,12 @@ async fn test(
     deployed: &Deployed,
     outcome: &mut RunOutcome,
 ) -> Result<()> {
-    let mut scheduler = FaultScheduler::new(context, deployed)?;
-    let running = run_workloads(context, deployed, &mut scheduler, outcome);
+    let mut injection = Injection::new(context, deployed)?;
+    let running = run_workloads(context, deployed, &mut injection, outcome);
     let result = AssertUnwindSafe(running).catch_unwind().await;
-    scheduler.heal_rest().await;
-    outcome.errors.extend(scheduler.take_errors());
-    outcome.faults.extend(scheduler.close().await);
+    let (faults, errors) = injection.close().await;
+    outcome.faults.extend(faults);
+    outcome.errors.extend(errors);
     result.unwrap_or_else(|_| Err(anyhow!("the run panicked; see stderr")))
 }
 
@@ -347,16 +347,14 @@ async fn test(
 async fn run_workloads(
     context: &RunContext<'_>,
     deployed: &Deployed,
-    scheduler: &mut FaultScheduler,
+    injection: &mut Injection,
     outcome: &mut RunOutcome,
 ) -> Result<()> {
     let (plan, folder, progress) = (context.plan, context.folder, context.progress);
     let (deployment, probes, tally) = (&deployed.deployment, &deployed.probes, &deployed.tally);
     let registration = RunRegistration::new(context.cluster, folder.path())?;
-    scheduler
-        .prepare()
-        .await
-        .context("cannot prepare the hosts for faults")?;
+    let prepared = injection.prepare(&plan.loaded.playbook.faults).await;
+    prepared.context("cannot prepare the hosts for faults")?;
     progress.phase("start clients");
     let clients = Clients::start(plan, context.cluster, &folder.file("logs")).await?;
     let recorder =
@@ -400,19 +398,20 @@ async fn run_workloads(
     outcome.phases.enter("faults", recorder.now_ns());
     progress.phase("faults");
     tally.enter(Period::During);
-    scheduler
-        .run(&recorder, time.during.0, progress, ending)
-        .await;
+    let mut scheduler = FaultScheduler::new(context, injection, &recorder);
+    scheduler.run().await;
 
     if context.is_taken_over() {
         stop.send_replace(true);
     }
     outcome.phases.enter("heal", recorder.now_ns());
     progress.phase("heal");
-    scheduler.heal(&recorder).await;
-    let members = scheduler.members(nodes).await;
-    for node in (0..nodes.len()).filter(|node| !members.contains(node)) {
-        tally.exclude_from_recovery(node);
+    scheduler.heal().await;
+    let members = injection.members(plan).await;
+    for (at, node) in nodes.iter().enumerate() {
+        if members.iter().all(|member| member.name != node.name) {
+            tally.exclude_from_recovery(at);
+        }
     }
     tally.healed(recorder.now_ns());
 
@@ -430,11 +429,10 @@ async fn run_workloads(
     progress.phase("final reads");
     tally.enter(Period::Final);
     if !ending.is_requested() {
-        outcome.unready = wait_ready(probes, members.iter().map(|at| &nodes[*at])).await;
+        outcome.unready = wait_ready(probes, &members).await;
     }
     if !context.is_taken_over() {
         clients.final_reads(plan, Arc::clone(&recording)).await;
-        let members: Vec<_> = members.iter().map(|node| &nodes[*node]).collect();
         outcome.replicas = replicas::compare(probes, &members).await;
         outcome.invariants = invariants.map(InvariantCheck::finish);
     }
@@ -452,8 +450,8 @@ async fn run_workloads(
 }
 
 /// Waits until the nodes are ready, and returns the names of those that time out.
-async fn wait_ready(probes: &Probes, nodes: impl Iterator<Item = &Node>) -> Vec<String> {
-    let waiting = nodes.map(async |node| {
+async fn wait_ready(probes: &Probes, nodes: &[&Node]) -> Vec<String> {
+    let waiting = nodes.iter().map(async |node| {
         let is_ready = probes.wait_ready(node).await.is_ok();
         (!is_ready).then(|| node.name.clone())
     });

@@ -41,15 +41,10 @@ impl Triggered {
         entry: FaultEntry,
         planned: PlannedFault,
     ) -> Triggered {
-        let (after, seed) = (
-            entry.when.after.as_ref().expect("the fault has an event"),
-            planned.seed,
-        );
-        let freeze = entry.fault.freezes_at_event();
-        let watch = conditions
-            .events
-            .watch(after, entry.when.watch.as_ref(), seed, freeze)
-            .await;
+        let (when, seed) = (&entry.when, planned.seed);
+        let after = when.after.as_ref().expect("the fault has an event");
+        let (nodes, freeze) = (when.watch.as_ref(), entry.fault.freezes_at_event());
+        let watch = conditions.events.watch(after, nodes, seed, freeze).await;
         let (cancel, cancelled) = oneshot::channel();
         let task = tokio::spawn(async move {
             let mut watch = match watch {
@@ -110,9 +105,7 @@ impl Attempt {
         event: Event,
     ) -> Attempt {
         let began = Instant::now();
-        let until = conditions
-            .start(entry.when.until.as_ref(), &entry.when, seed)
-            .await;
+        let until = conditions.until(&entry.when, seed).await;
         let cause = format!("; after {} {}", event.node, event.description);
         let mut random = generator::random(seed, "targets", 0);
         let mut result = conditions
