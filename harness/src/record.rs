@@ -50,6 +50,17 @@ pub struct RunRecord {
     pub mark: Option<Mark>,
 }
 
+impl RunRecord {
+    /// How far the timestamps of a node are ahead. None if that was not measured.
+    pub(crate) fn clock_offset_ms(&self, node: &str) -> Option<f64> {
+        let measured = *self.clock_offsets_ms.get(node)?;
+        // The nodes of a lab share one clock, which is more exact than any measurement.
+        let selector = self.cluster["selector"].as_str().unwrap_or_default();
+        let is_lab = selector == "lab" || selector.starts_with("lab:");
+        Some(if is_lab { 0.0 } else { measured })
+    }
+}
+
 /// Which processes of a history belong to a workload, and what they are checked against.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Part {

@@ -21,21 +21,13 @@ pub(super) fn excerpt(folder: &Folder, moments: &Moments) -> Excerpt {
     let Some(began) = began.and_then(|it| humantime::parse_rfc3339_weak(it).ok()) else {
         return excerpt;
     };
-    // The nodes of a lab share one clock, which is more exact than any measurement.
-    let selector = folder.run.cluster["selector"].as_str().unwrap_or_default();
-    let is_lab = selector == "lab" || selector.starts_with("lab:");
     let files = std::fs::read_dir(folder.path.join("logs"));
-    for path in files
-        .into_iter()
-        .flatten()
-        .flatten()
-        .map(|file| file.path())
-    {
+    for file in files.into_iter().flatten().flatten() {
+        let path = file.path();
         let node = path.file_stem().unwrap_or_default().to_string_lossy();
-        let Some(&offset_ms) = folder.run.clock_offsets_ms.get(&*node) else {
+        let Some(offset_ms) = folder.run.clock_offset_ms(&node) else {
             continue;
         };
-        let offset = if is_lab { 0.0 } else { offset_ms / 1e3 };
         let text = std::fs::read(&path).unwrap_or_default();
         let mut written = None;
         for line in String::from_utf8_lossy(&text).lines() {
@@ -52,7 +44,7 @@ pub(super) fn excerpt(folder: &Folder, moments: &Moments) -> Excerpt {
             let time = match written.duration_since(began) {
                 Ok(after) => after.as_secs_f64(),
                 Err(before) => -before.duration().as_secs_f64(),
-            } - offset;
+            } - offset_ms / 1e3;
             if time >= 0.0 {
                 let time_ns = (time * 1e9) as u64;
                 excerpt.offer(

@@ -93,15 +93,16 @@ impl FlightRecorder {
         Ok(Self::Capture { tcpdump, output })
     }
 
-    /// Stops recording and writes `messages.jsonl`. `began` is the start of the history, if any.
+    /// Stops recording and writes `messages.jsonl`, unless the run has no history.
     pub(super) async fn finish(
         self,
         context: &RunContext<'_>,
         deployment: &Deployment,
         record: &RunRecord,
-        began: Option<&str>,
     ) -> Result<()> {
-        let Some(began) = began else { return Ok(()) };
+        let Some(began) = &record.history_began else {
+            return Ok(());
+        };
         let began = humantime::parse_rfc3339(began)?.duration_since(UNIX_EPOCH)?;
         let began_us = began.as_micros() as u64;
         let nodes = &context.plan.system.nodes;
@@ -110,16 +111,10 @@ impl FlightRecorder {
             Self::Trace => {
                 let mut lines = Vec::new();
                 for node in nodes {
-                    // The nodes of a lab share one clock, which is more exact than any measurement.
-                    let offset_ms = record.clock_offsets_ms.get(&node.name);
-                    let offset_ms = offset_ms.filter(|_| context.cluster.kind != Kind::Lab);
-                    let offset = offset_ms.map_or(0, |ms| (ms * 1e3) as i64);
+                    let offset_ms = record.clock_offset_ms(&node.name).unwrap_or(0.0);
+                    let began_us = began_us.saturating_add_signed((offset_ms * 1e3) as i64);
                     let trace = deployment.fetch_trace(node).await?;
-                    lines.extend(parse_trace(
-                        &trace,
-                        node,
-                        began_us.saturating_add_signed(offset),
-                    ));
+                    lines.extend(parse_trace(&trace, node, began_us));
                 }
                 pair(lines, nodes)
             }

@@ -5,75 +5,66 @@
 
 use std::fs::File;
 use std::io::Write;
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use ordeal_system::{Node, Probes};
+use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
+use super::RunContext;
 use crate::record::NodeStatus;
 use crate::recorder::Recorder;
-use crate::store::RunFolder;
 use crate::verdict::{GaugeSeries, GaugeSummary};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const RECORD_INTERVAL_NS: u64 = 1_000_000_000;
 
-/// A running poll of the gauges.
-#[derive(Debug)]
-pub(super) struct Gauges {
-    series: Arc<Mutex<GaugeSeries>>,
-    task: JoinHandle<()>,
-}
-
-impl Gauges {
-    pub(super) fn start(
-        probes: &Arc<Probes>,
-        nodes: &[Node],
-        recorder: &Arc<Recorder>,
-        folder: &RunFolder,
-    ) -> Gauges {
-        let series = Arc::default();
-        let poller = Poller {
-            probes: Arc::clone(probes),
-            recorder: Arc::clone(recorder),
-            file: folder.file("gauges.jsonl"),
-            series: Arc::clone(&series),
-        };
-        let nodes = nodes.to_vec();
-        let task = tokio::spawn(async move {
+/// Polls the nodes until the sender is dropped. The task then returns the summaries.
+pub(super) fn start(
+    context: &RunContext<'_>,
+    probes: &Arc<Probes>,
+    recorder: &Arc<Recorder>,
+) -> (oneshot::Sender<()>, JoinHandle<GaugeSeries>) {
+    let poller = Poller {
+        probes: Arc::clone(probes),
+        recorder: Arc::clone(recorder),
+        series: Mutex::default(),
+    };
+    let nodes = context.plan.system.nodes.clone();
+    let file = context.folder.file("gauges.jsonl");
+    let (stop, stopped) = oneshot::channel();
+    let task = tokio::spawn(async move {
+        tokio::select! {
             // Gauges only help to interpret a run, so it goes on without them.
-            if let Err(error) = poller.run(&nodes).await {
+            Err(error) = poller.run(&nodes, &file) => {
                 tracing::warn!(%error, "cannot write gauges.jsonl");
             }
-        });
-        Gauges { series, task }
-    }
-
-    pub(super) fn stop(self) -> GaugeSeries {
-        self.task.abort();
-        std::mem::take(&mut *self.series.lock().expect("no holder panics"))
-    }
+            _ = stopped => {}
+        }
+        poller.series.into_inner().expect("no holder panics")
+    });
+    (stop, task)
 }
 
 struct Poller {
     probes: Arc<Probes>,
     recorder: Arc<Recorder>,
-    file: std::path::PathBuf,
-    series: Arc<Mutex<GaugeSeries>>,
+    series: Mutex<GaugeSeries>,
 }
 
 impl Poller {
-    async fn run(self, nodes: &[Node]) -> std::io::Result<()> {
+    async fn run(&self, nodes: &[Node], file: &Path) -> std::io::Result<()> {
         if !self.probes.has_status() {
             return Ok(());
         }
-        let file = File::create(&self.file)?;
+        let file = File::create(file)?;
         let polls = nodes.iter().map(|node| self.poll(node, &file));
         futures::future::try_join_all(polls).await.map(|_| ())
     }
 
-    /// Polls a node until the task is aborted. A node that hangs does not delay the others.
+    /// Polls a node until it is cancelled. A node that hangs does not delay the others.
     async fn poll(&self, node: &Node, mut file: &File) -> std::io::Result<()> {
         let mut tick = tokio::time::interval(POLL_INTERVAL);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);

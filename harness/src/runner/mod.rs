@@ -50,7 +50,7 @@ pub use trial::{TriedOperation, try_operations};
 
 use crate::interpreter::Recording;
 use crate::operator::daemons::clock_offset_ms;
-use crate::record::{Phases, RunRecord};
+use crate::record::RunRecord;
 use crate::recorder::Recorder;
 use crate::store::RunFolder;
 use crate::tally::{Period, Tally};
@@ -58,10 +58,8 @@ use crate::verdict::{FaultRecord, Figures, GaugeSeries, Property, Results};
 use clients::Clients;
 use fault_scheduler::{FaultScheduler, Injection};
 use flight_recorder::FlightRecorder;
-use gauges::Gauges;
 use invariants::InvariantCheck;
 use live_check::LiveCheck;
-use operator_actions::OperatorActions;
 
 /// The plan of a run, and the environment in which it executes.
 #[derive(Debug)]
@@ -99,8 +97,6 @@ struct RunOutcome {
     /// An injector did not work, so the system may have seen anything.
     injector_failed: bool,
     faults: Vec<FaultRecord>,
-    phases: Phases,
-    history_began: Option<String>,
     gauges: GaugeSeries,
     crashes: crashes::Evidence,
     /// The members that did not become ready after the final heal.
@@ -131,9 +127,7 @@ pub async fn run(context: RunContext<'_>) -> Result<(RunRecord, Results)> {
     let mut outcome = RunOutcome::default();
     let result = execute(&context, &mut record, &tally, &mut outcome).await;
     outcome.collect(result);
-    record.phases.clone_from(&outcome.phases);
-    record.history_began.clone_from(&outcome.history_began);
-    let seconds = outcome.phases.working_seconds();
+    let seconds = record.phases.working_seconds();
     let counts = tally.counts();
     let mut interrupted = None;
     for cause in context.ending.causes() {
@@ -267,7 +261,7 @@ async fn execute(
                 probes,
                 tally: Arc::clone(tally),
             };
-            test(context, &deployed, outcome).await
+            test(context, &deployed, record, outcome).await
         }
         Some(Err(error)) => Err(error.context("cannot deploy the system")),
         None => Ok(()),
@@ -285,8 +279,7 @@ async fn execute(
     outcome.crashes.errors = errors.unwrap_or_default();
     outcome.crashes.memory_kills = deployment.memory_kills(started.elapsed()).await;
     outcome.collect(deployment.fetch_logs(&folder.file("logs")).await);
-    let began = outcome.history_began.as_deref();
-    outcome.collect(messages.finish(context, &deployment, record, began).await);
+    outcome.collect(messages.finish(context, &deployment, record).await);
     outcome.collect(deployment.down().await);
     result
 }
@@ -332,10 +325,11 @@ async fn stop_others(context: &RunContext<'_>) -> Result<()> {
 async fn test(
     context: &RunContext<'_>,
     deployed: &Deployed,
+    record: &mut RunRecord,
     outcome: &mut RunOutcome,
 ) -> Result<()> {
     let mut injection = Injection::new(context, deployed)?;
-    let running = run_workloads(context, deployed, &mut injection, outcome);
+    let running = run_workloads(context, deployed, record, &mut injection, outcome);
     let result = AssertUnwindSafe(running).catch_unwind().await;
     let (faults, errors) = injection.close().await;
     outcome.faults.extend(faults);
@@ -347,6 +341,7 @@ async fn test(
 async fn run_workloads(
     context: &RunContext<'_>,
     deployed: &Deployed,
+    record: &mut RunRecord,
     injection: &mut Injection,
     outcome: &mut RunOutcome,
 ) -> Result<()> {
@@ -361,7 +356,7 @@ async fn run_workloads(
         Recorder::create(folder.path(), Instant::now()).context("cannot create the history")?;
     let recorder = Arc::new(recorder.merging(plan.loaded.playbook.client_hosts.len()));
     let now = humantime::format_rfc3339_micros(SystemTime::now());
-    outcome.history_began = Some(now.to_string());
+    record.history_began = Some(now.to_string());
     let ending = &context.ending;
     let _live_check = if plan.stop_on_violation {
         let history = folder.file(segments::FILE);
@@ -379,7 +374,7 @@ async fn run_workloads(
         plan.loaded.playbook.faults.0.clone(),
         ended.clone(),
     ));
-    let actions = OperatorActions::default().record(registration, Arc::clone(&recorder), ended);
+    let actions = operator_actions::record(registration, Arc::clone(&recorder), ended);
     let actions = tokio::spawn(actions);
     let (stop, stopped) = watch::channel(false);
     let recording = Recording::new(&recorder, tally);
@@ -388,15 +383,17 @@ async fn run_workloads(
 
     let nodes = &plan.system.nodes;
     let time = &plan.loaded.playbook.time;
-    let gauges = Gauges::start(probes, nodes, &recorder, folder);
+    let (stop_gauges, gauges) = gauges::start(context, probes, &recorder);
     let _membership_log = membership_log::start(context, probes, &recorder);
     let showing = progress.show_counts(tally, &recorder, time.total().0);
-    outcome.phases.enter("before", recorder.now_ns());
-    progress.phase("before");
+    let mut enter = |name: &str| {
+        record.phases.enter(name, recorder.now_ns());
+        progress.phase(if name == "final" { "final reads" } else { name });
+    };
+    enter("before");
     ending.sleep(time.before.0).await;
 
-    outcome.phases.enter("faults", recorder.now_ns());
-    progress.phase("faults");
+    enter("faults");
     tally.enter(Period::During);
     let mut scheduler = FaultScheduler::new(context, injection, &recorder);
     scheduler.run().await;
@@ -404,8 +401,7 @@ async fn run_workloads(
     if context.is_taken_over() {
         stop.send_replace(true);
     }
-    outcome.phases.enter("heal", recorder.now_ns());
-    progress.phase("heal");
+    enter("heal");
     scheduler.heal().await;
     let members = injection.members(plan).await;
     for (at, node) in nodes.iter().enumerate() {
@@ -416,17 +412,16 @@ async fn run_workloads(
     tally.healed(recorder.now_ns());
 
     tally.enter(Period::After);
-    outcome.phases.enter("after", recorder.now_ns());
-    progress.phase("after");
+    enter("after");
     ending.sleep(time.after.0).await;
     tally.close(recorder.now_ns());
     stop.send_replace(true);
     let clients = working.await.context("a client panicked")?;
     showing.abort();
-    outcome.gauges = gauges.stop();
+    drop(stop_gauges);
+    outcome.gauges = gauges.await.unwrap_or_default();
 
-    outcome.phases.enter("final", recorder.now_ns());
-    progress.phase("final reads");
+    enter("final");
     tally.enter(Period::Final);
     if !ending.is_requested() {
         outcome.unready = wait_ready(probes, &members).await;
@@ -440,7 +435,7 @@ async fn run_workloads(
     outcome.crashes.exits = exits.await.unwrap_or_default();
     outcome.crashes.searches = searches.await.unwrap_or_default();
     outcome.faults.extend(actions.await.unwrap_or_default());
-    outcome.phases.end(recorder.now_ns());
+    record.phases.end(recorder.now_ns());
     syncing.abort();
     recorder.finish();
     outcome.errors.extend(recorder.error());

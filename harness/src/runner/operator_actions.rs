@@ -1,6 +1,5 @@
 //! Records `ordeal` commands that operators run on the cluster during a run.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,65 +17,51 @@ pub(super) const BY_HAND: &str = "by hand";
 /// How often the operator log is read.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-#[derive(Debug, Default)]
-pub(super) struct OperatorActions {
-    active: BTreeMap<u64, FaultRecord>,
-    finished: Vec<FaultRecord>,
-}
-
-impl OperatorActions {
-    /// Records actions until `end` becomes true. Returns a record for each.
-    pub(super) async fn record(
-        mut self,
-        mut registration: RunRegistration,
-        recorder: Arc<Recorder>,
-        mut end: watch::Receiver<bool>,
-    ) -> Vec<FaultRecord> {
-        loop {
-            let ended = tokio::time::timeout(POLL_INTERVAL, end.wait_for(|end| *end))
-                .await
-                .is_ok();
-            for event in registration.new_events() {
-                self.record_event(event, &recorder);
-            }
-            if ended {
-                self.finished.extend(self.active.into_values());
-                return self.finished;
-            }
+/// Records actions until `end` becomes true. Returns a record for each.
+pub(super) async fn record(
+    mut registration: RunRegistration,
+    recorder: Arc<Recorder>,
+    mut end: watch::Receiver<bool>,
+) -> Vec<FaultRecord> {
+    let (mut records, mut has_ended) = (Vec::new(), false);
+    while !has_ended {
+        let ending = end.wait_for(|end| *end);
+        has_ended = tokio::time::timeout(POLL_INTERVAL, ending).await.is_ok();
+        for event in registration.new_events() {
+            record_event(event, &mut records, &recorder);
         }
     }
+    records
+}
 
-    fn record_event(&mut self, event: Event, recorder: &Recorder) {
-        // Converts the event's wall-clock time to time since the start of the run.
-        let age_ns = unix_ns().saturating_sub(event.at_ns);
-        let at_ns = recorder.now_ns().saturating_sub(age_ns);
-        let value = json!({"id": event.id, "description": event.command, "outcome": event.outcome,
-                           "at_ns": at_ns});
-        let Some(outcome) = event.outcome else {
-            recorder.nemesis("start-by-hand", &value);
-            let record = FaultRecord {
-                id: event.id,
-                kind: BY_HAND.into(),
-                start_ns: at_ns,
-                description: event.command,
-                installed: true,
-                healed: true,
-                ..FaultRecord::default()
-            };
-            self.active.insert(event.id, record);
-            return;
-        };
-        recorder.nemesis("stop-by-hand", &value);
-        if let Some(mut record) = self.active.remove(&event.id) {
-            record.end_ns = Some(at_ns);
-            if let Outcome::Failed(error) = outcome {
-                // A refused command has changed nothing.
-                if error.starts_with("refused") {
-                    (record.installed, record.end_ns) = (false, Some(record.start_ns));
-                }
-                record.description = format!("{}: {error}", record.description);
+fn record_event(event: Event, records: &mut Vec<FaultRecord>, recorder: &Recorder) {
+    // Converts the event's wall-clock time to time since the start of the run.
+    let age_ns = unix_ns().saturating_sub(event.at_ns);
+    let at_ns = recorder.now_ns().saturating_sub(age_ns);
+    let value = json!({"id": event.id, "description": event.command, "outcome": event.outcome,
+                       "at_ns": at_ns});
+    let Some(outcome) = event.outcome else {
+        recorder.nemesis("start-by-hand", &value);
+        records.push(FaultRecord {
+            id: event.id,
+            kind: BY_HAND.into(),
+            start_ns: at_ns,
+            description: event.command,
+            installed: true,
+            healed: true,
+            ..FaultRecord::default()
+        });
+        return;
+    };
+    recorder.nemesis("stop-by-hand", &value);
+    if let Some(record) = records.iter_mut().rfind(|it| it.id == event.id) {
+        record.end_ns = Some(at_ns);
+        if let Outcome::Failed(error) = outcome {
+            // A refused command has changed nothing.
+            if error.starts_with("refused") {
+                (record.installed, record.end_ns) = (false, Some(record.start_ns));
             }
-            self.finished.push(record);
+            record.description = format!("{}: {error}", record.description);
         }
     }
 }
