@@ -109,13 +109,9 @@ impl<F: FnMut(&[usize]) -> Result<Trials>> Search<'_, F> {
         }
         let none = self.with(Vec::new())?;
         if none.failed > 0 {
-            return Ok((
-                true,
-                vec![format!(
-                    "No fault is needed: {} runs fail without any.",
-                    none.share()
-                )],
-            ));
+            let share = none.share();
+            let conclusion = format!("No fault is needed: {share} runs fail without any.");
+            return Ok((true, vec![conclusion]));
         }
         let mut conclusions = Vec::new();
         for (name, faults) in self.groups() {
@@ -145,17 +141,13 @@ impl<F: FnMut(&[usize]) -> Result<Trials>> Search<'_, F> {
     /// The sets of faults to leave out and to inject alone, by name.
     fn groups(&self) -> BTreeMap<String, Vec<usize>> {
         let mut groups: BTreeMap<String, Vec<usize>> = BTreeMap::new();
-        for Suspect {
-            number,
-            kind,
-            start_seconds,
-        } in self.suspects
-        {
+        for fault in self.suspects {
+            let (number, kind, start_seconds) = (fault.number, &fault.kind, fault.start_seconds);
             let name = match self.suspects.len() {
                 ..=SUSPECTS_MAX => format!("Fault {number} ({kind} at {start_seconds:.1} s)"),
                 _ => format!("The fault kind {kind}"),
             };
-            groups.entry(name).or_default().push(*number);
+            groups.entry(name).or_default().push(number);
         }
         groups
     }
@@ -172,11 +164,8 @@ impl<F: FnMut(&[usize]) -> Result<Trials>> Search<'_, F> {
             }
         }
         let share = self.with(self.all[..fails].to_vec())?.share();
-        let Suspect {
-            number,
-            start_seconds,
-            ..
-        } = &self.suspects[fails - 1];
+        let last = &self.suspects[fails - 1];
+        let (number, start_seconds) = (last.number, last.start_seconds);
         Ok(format!(
             "Inevitable from {start_seconds:.1} s on: {share} runs fail if fault {number} is the last one."
         ))

@@ -68,8 +68,8 @@ pub struct BenchFigures {
 
 /// Runs a number of operations. The history is written to `folder`.
 pub async fn bench(folder: &Path, options: &BenchOptions) -> Result<BenchFigures> {
-    let server = Server::start()?;
-    let plan = plan(server.address, options)?;
+    let server = start_server()?;
+    let plan = plan(server, options)?;
     let start = Instant::now();
     let recorder = Arc::new(Recorder::create(folder, start)?);
     let syncing = tokio::spawn(Arc::clone(&recorder).sync_until_error());
@@ -99,7 +99,7 @@ pub async fn bench(folder: &Path, options: &BenchOptions) -> Result<BenchFigures
         verdict: None,
     };
     if options.wrk {
-        figures.wrk_rate = Some(wrk(server.address, options.clients, seconds)?);
+        figures.wrk_rate = Some(wrk(server, options.clients, seconds)?);
     }
     if !options.no_check {
         let began = Instant::now();
@@ -157,33 +157,27 @@ fn plan(address: SocketAddr, options: &BenchOptions) -> Result<Plan> {
     Ok(Plan::of(loaded, 1)?.with_nodes(vec![node])?)
 }
 
-/// A key-value server with just enough features for a linearizable history of registers.
-struct Server {
-    address: SocketAddr,
-}
-
-impl Server {
-    /// Starts the server on a thread that ends with the process.
-    fn start() -> Result<Server> {
-        let listener = std::net::TcpListener::bind(("127.0.0.1", 0))?;
-        listener.set_nonblocking(true)?;
-        let address = listener.local_addr()?;
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()?;
-        std::thread::spawn(move || {
-            let all = tokio::task::LocalSet::new();
-            let listening = all.run_until(async move {
-                let values = std::rc::Rc::default();
-                let listener = TcpListener::from_std(listener).expect("inside a runtime");
-                while let Ok((stream, _)) = listener.accept().await {
-                    tokio::task::spawn_local(serve(stream, std::rc::Rc::clone(&values)));
-                }
-            });
-            runtime.block_on(listening);
+/// Starts a key-value server with just enough features for a linearizable history of registers. Its
+/// thread ends with the process.
+fn start_server() -> Result<SocketAddr> {
+    let listener = std::net::TcpListener::bind(("127.0.0.1", 0))?;
+    listener.set_nonblocking(true)?;
+    let address = listener.local_addr()?;
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    std::thread::spawn(move || {
+        let all = tokio::task::LocalSet::new();
+        let listening = all.run_until(async move {
+            let values = std::rc::Rc::default();
+            let listener = TcpListener::from_std(listener).expect("inside a runtime");
+            while let Ok((stream, _)) = listener.accept().await {
+                tokio::task::spawn_local(serve(stream, std::rc::Rc::clone(&values)));
+            }
         });
-        Ok(Server { address })
-    }
+        runtime.block_on(listening);
+    });
+    Ok(address)
 }
 
 type Values = std::rc::Rc<std::cell::RefCell<HashMap<Vec<u8>, Vec<u8>>>>;

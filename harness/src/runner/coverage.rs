@@ -20,12 +20,8 @@ pub(super) fn measure(loaded: &Loaded, counts: &Counts, faults: &[FaultRecord]) 
         line_of(loaded, &path.map(Step::from).collect::<Vec<_>>())
     };
     let total = counts.total();
-    let mut all = vec![Coverage::at_least(
-        "operations that succeeded".into(),
-        1,
-        total.ok,
-        None,
-    )];
+    let name = "operations that succeeded".into();
+    let mut all = vec![Coverage::at_least(name, 1, total.ok, None)];
     let periods = [
         ("before", Period::Before, &expect.ok.before),
         ("during", Period::During, &expect.ok.during),
@@ -42,12 +38,8 @@ pub(super) fn measure(loaded: &Loaded, counts: &Counts, faults: &[FaultRecord]) 
     for (kind, wanted) in &expect.faults {
         let installed = faults.iter().filter(|it| it.installed && it.kind == *kind);
         let line = line(&["faults", kind]);
-        all.push(Coverage::at_least(
-            format!("{kind} installed"),
-            *wanted,
-            installed.count() as u64,
-            line,
-        ));
+        let (name, got) = (format!("{kind} installed"), installed.count() as u64);
+        all.push(Coverage::at_least(name, *wanted, got, line));
     }
     if total.ok > 0 {
         all.extend(never_succeeded(loaded, counts));
@@ -65,12 +57,8 @@ pub(super) fn measure(loaded: &Loaded, counts: &Counts, faults: &[FaultRecord]) 
     all.extend(never_installed(loaded, faults));
     if let Some(wanted) = expect.recovery {
         let line = line(&["recovery"]);
-        all.push(within(
-            "recovery on every node",
-            wanted,
-            counts.recovery(),
-            line,
-        ));
+        let got = counts.recovery();
+        all.push(within("recovery on every node", wanted, got, line));
     }
     if let Some(wanted) = expect.outage {
         let line = line(&["outage"]);
@@ -81,19 +69,20 @@ pub(super) fn measure(loaded: &Loaded, counts: &Counts, faults: &[FaultRecord]) 
         && let Some(&got) = counts.clock_uncertainty_ns.iter().max()
     {
         let got = Duration::from_nanos(got);
+        let name = "clock uncertainty (round trip to client hosts)";
         let line = line(&["clock_uncertainty"]);
         all.push(Coverage {
             got: json!(format!("{got:.1?}")),
-            ..within(
-                "clock uncertainty (round trip to client hosts)",
-                wanted,
-                Some(got),
-                line,
-            )
+            ..within(name, wanted, Some(got), line)
         });
     }
     for (word, share) in &expect.errors {
-        let got = count_of(counts, word) as f64 / total.total().max(1) as f64;
+        let count = match word.as_str() {
+            "fail" => total.fail,
+            "info" => total.info,
+            _ => counts.errors.get(word).copied().unwrap_or(0),
+        };
+        let got = count as f64 / total.total().max(1) as f64;
         all.push(Coverage {
             name: format!("share of `{word}`"),
             wanted: json!(format!("at most {share}")),
@@ -183,14 +172,6 @@ fn within(name: &str, wanted: Span, got: Option<Duration>, line: Option<usize>) 
         got: json!(got.map_or_else(|| "never".into(), millis)),
         met: got.is_some_and(|got| got <= wanted.0),
         line,
-    }
-}
-
-fn count_of(counts: &Counts, word: &str) -> u64 {
-    match word {
-        "fail" => counts.total().fail,
-        "info" => counts.total().info,
-        _ => counts.errors.get(word).copied().unwrap_or(0),
     }
 }
 

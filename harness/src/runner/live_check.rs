@@ -9,12 +9,11 @@
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use ordeal_checker::history::{History, Op};
 use ordeal_checker::{Options, check};
+use tokio::sync::oneshot::{self, Receiver, Sender};
 
 use super::ending::{Cause, Ending};
 use super::judge;
@@ -35,35 +34,20 @@ const CHECK_TIME_MAX: Duration = Duration::from_secs(5);
 /// The size at which checking stops, so that a long run needs no more memory.
 const HISTORY_BYTES_MAX: usize = 256 << 20;
 
-/// A thread that checks until this is dropped.
-#[derive(Debug)]
-pub(super) struct LiveCheck {
-    stop: Arc<AtomicBool>,
-}
-
-impl Drop for LiveCheck {
-    fn drop(&mut self) {
-        self.stop.store(true, Ordering::Relaxed);
-    }
-}
-
-impl LiveCheck {
-    /// Starts the thread. The first violation ends the run.
-    pub(super) fn start(
-        history: PathBuf,
-        parts: Vec<Part>,
-        ending: Ending,
-    ) -> std::io::Result<LiveCheck> {
-        let stop = Arc::new(AtomicBool::new(false));
-        let stopped = Arc::clone(&stop);
-        let thread = std::thread::Builder::new().name("live-check".into());
-        thread.spawn(move || match follow(&history, &parts, &stopped) {
-            Ok(None) => {}
-            Ok(Some(reason)) => ending.add(Cause::Violation(reason)),
-            Err(error) => tracing::warn!(%error, "cannot check the history during the run"),
-        })?;
-        Ok(LiveCheck { stop })
-    }
+/// Starts a thread that checks until the result is dropped. The first violation ends the run.
+pub(super) fn start(
+    history: PathBuf,
+    parts: Vec<Part>,
+    ending: Ending,
+) -> std::io::Result<Receiver<()>> {
+    let (run, guard) = oneshot::channel();
+    let thread = std::thread::Builder::new().name("live-check".into());
+    thread.spawn(move || match follow(&history, &parts, &run) {
+        Ok(None) => {}
+        Ok(Some(reason)) => ending.add(Cause::Violation(reason)),
+        Err(error) => tracing::warn!(%error, "cannot check the history during the run"),
+    })?;
+    Ok(guard)
 }
 
 /// The operations of one workload so far.
@@ -101,13 +85,13 @@ impl Workload {
     }
 }
 
-/// Reads and checks a history until a violation is found, or until it is stopped.
-fn follow(file: &Path, parts: &[Part], stop: &AtomicBool) -> std::io::Result<Option<String>> {
+/// Reads and checks a history until a violation is found, or until `run` is closed.
+fn follow(file: &Path, parts: &[Part], run: &Sender<()>) -> std::io::Result<Option<String>> {
     let mut workloads: Vec<Workload> = parts.iter().filter_map(Workload::new).collect();
     let mut input = BufReader::new(File::open(file)?);
     let mut line = Vec::new();
     let mut next_check = Instant::now() + CHECK_INTERVAL;
-    while !stop.load(Ordering::Relaxed) {
+    while !run.is_closed() {
         if input.read_until(b'\n', &mut line)? == 0 || !line.ends_with(b"\n") {
             // The beginning of a line stays in the buffer until the rest of it is written.
             std::thread::sleep(POLL_INTERVAL);
@@ -162,7 +146,7 @@ mod tests {
             uncertainty_ns: None,
         };
         let ending = Ending::default();
-        let _live_check = LiveCheck::start(path, vec![part], ending.clone()).unwrap();
+        let _live_check = start(path, vec![part], ending.clone()).unwrap();
         let mut write = |op: Op| {
             let line = serde_json::to_string(&op).unwrap();
             writeln!(file, "{line}").unwrap();

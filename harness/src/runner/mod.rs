@@ -59,7 +59,6 @@ use clients::Clients;
 use fault_scheduler::{FaultScheduler, Injection};
 use flight_recorder::FlightRecorder;
 use invariants::InvariantCheck;
-use live_check::LiveCheck;
 
 /// The plan of a run, and the environment in which it executes.
 #[derive(Debug)]
@@ -360,7 +359,7 @@ async fn run_workloads(
     let ending = &context.ending;
     let _live_check = if plan.stop_on_violation {
         let history = folder.file(segments::FILE);
-        Some(LiveCheck::start(history, plan.parts(), ending.clone())?)
+        Some(live_check::start(history, plan.parts(), ending.clone())?)
     } else {
         None
     };

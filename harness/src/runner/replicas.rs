@@ -53,33 +53,21 @@ pub(super) async fn compare(probes: &Probes, members: &[&Node]) -> Option<Proper
 /// Describes two nodes that have different data at the same position. `states` has the name, the
 /// position and the hash of each node.
 fn difference(states: &[(&str, &str, &str)]) -> Option<String> {
-    let mut seen: BTreeMap<&str, (&str, &str)> = BTreeMap::new();
-    for (node, position, hash) in states {
-        let (first, first_hash) = *seen.entry(position).or_insert((node, hash));
-        if first_hash != *hash {
-            return Some(format!(
-                "{first} and {node} have different data at position {position} of the log{}",
-                groups(states, position)
-            ));
-        }
-    }
-    None
-}
-
-/// Shows which nodes agree, if more than two are at the position.
-fn groups(states: &[(&str, &str, &str)], position: &str) -> String {
+    let (first, node, position) = states.iter().find_map(|&(node, position, hash)| {
+        let &(first, _, first_hash) = states.iter().find(|state| state.1 == position)?;
+        (first_hash != hash).then_some((first, node, position))
+    })?;
+    let text = format!("{first} and {node} have different data at position {position} of the log");
     let mut by_hash: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for &(node, _, hash) in states.iter().filter(|state| state.1 == position) {
         by_hash.entry(hash).or_default().push(node);
     }
-    if by_hash.values().map(Vec::len).sum::<usize>() <= 2 {
-        return String::new();
+    if by_hash.values().flatten().count() == 2 {
+        return Some(text);
     }
     let sides: Vec<String> = by_hash.values().map(|nodes| nodes.join(" ")).collect();
-    format!(
-        "; nodes grouped by equal data: {}",
-        names::join(&sides, " | ")
-    )
+    let sides = names::join(&sides, " | ");
+    Some(format!("{text}; nodes grouped by equal data: {sides}"))
 }
 
 #[cfg(test)]

@@ -49,20 +49,18 @@ pub async fn try_operations(
     let control = Arc::new(Control::connect(&plan.hosts_of(cluster)).await?);
     let deployment = Deployment::new(Arc::clone(&plan.system), Arc::clone(&control))?;
     let probes = Probes::new(Arc::clone(&plan.system), control).map_err(anyhow::Error::msg)?;
-    let tried = match deployment.up(&probes).await {
-        Ok(()) => try_workloads(plan, logs).await,
-        Err(error) => Err(error.context("cannot deploy the system")),
+    let trying = async {
+        let deployed = deployment.up(&probes).await;
+        deployed.context("cannot deploy the system")?;
+        let mut tried = Vec::new();
+        for planned in plan.loads() {
+            tried.extend(try_workload(plan, planned, logs).await?);
+        }
+        Ok(tried)
     };
+    let tried = trying.await;
     deployment.down().await?;
     tried
-}
-
-async fn try_workloads(plan: &Plan, logs: &Path) -> Result<Vec<TriedOperation>> {
-    let mut tried = Vec::new();
-    for planned in plan.loads() {
-        tried.extend(try_workload(plan, planned, logs).await?);
-    }
-    Ok(tried)
 }
 
 async fn try_workload(

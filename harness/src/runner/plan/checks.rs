@@ -39,25 +39,18 @@ pub(super) fn check_names(
     is_unknown: impl Fn(&str) -> bool,
 ) -> Result<(), YamlError> {
     for (at, entry) in loaded.playbook.faults.iter().enumerate() {
-        let here = |key: &str| ["faults".into(), at.into(), key.into()];
-        let kind = entry.fault.kind();
-        if let Some(name) = entry
-            .fault
-            .names()
-            .into_iter()
-            .find(|name| is_unknown(name))
-        {
-            return Err(unknown_node(loaded, system, &here(kind), &name));
-        }
-        let mut watched = entry.when.watch.iter().flat_map(Target::names);
-        if let Some(name) = watched.find(|name| is_unknown(name)) {
-            return Err(unknown_node(loaded, system, &here("watch"), &name));
+        let check = |key: &str, names: &[String]| {
+            let here = ["faults".into(), at.into(), key.into()];
+            let unknown = names.iter().find(|name| is_unknown(name));
+            unknown.map_or(Ok(()), |it| Err(unknown_node(loaded, system, &here, it)))
+        };
+        check(entry.fault.kind(), &entry.fault.names())?;
+        if let Some(watched) = &entry.when.watch {
+            check("watch", &watched.names())?;
         }
         for (key, condition) in entry.when.conditions() {
-            if let Until::CaughtUp(name) = condition
-                && is_unknown(name)
-            {
-                return Err(unknown_node(loaded, system, &here(key), name));
+            if let Until::CaughtUp(name) = condition {
+                check(key, std::slice::from_ref(name))?;
             }
         }
     }

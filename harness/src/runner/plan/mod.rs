@@ -176,18 +176,16 @@ impl Plan {
 
     /// Writes the playbook with everything that it needs into the run's folder.
     pub(super) fn save(&self, folder: &RunFolder) -> anyhow::Result<()> {
-        let Bundle {
-            playbook,
-            system: (file, text),
-            files,
-        } = Bundle::new(&self.loaded, &self.system)?;
-        folder.write("playbook.yaml", &playbook)?;
-        for (name, original) in &files {
+        let bundle = Bundle::new(&self.loaded, &self.system)?;
+        folder.write("playbook.yaml", &bundle.playbook)?;
+        for (name, original) in &bundle.files {
             folder.keep(name, original)?;
         }
-        std::fs::create_dir_all(folder.path().join(&file).parent().unwrap_or(folder.path()))?;
-        std::fs::write(folder.path().join(&file), secrets::mask(&text).as_bytes())
-            .with_context(|| format!("cannot write {}", file.display()))
+        let (name, text) = bundle.system;
+        let file = folder.path().join(&name);
+        std::fs::create_dir_all(file.parent().unwrap_or(folder.path()))?;
+        std::fs::write(file, secrets::mask(&text).as_bytes())
+            .with_context(|| format!("cannot write {}", name.display()))
     }
 
     /// The system as it is deployed, and as each upgrade changes it.
