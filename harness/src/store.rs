@@ -16,6 +16,7 @@ pub(crate) use ordeal_control::secrets::MASK;
 use ordeal_control::{journal, secrets};
 use rustix::fs::Mode;
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 /// The folder for files that several runs have in common. Each is a hard link to those of the runs.
 const SHARED: &str = ".files";
@@ -185,11 +186,14 @@ impl RunFolder {
         }
     }
 
-    pub fn read_json<T: serde::de::DeserializeOwned>(&self, name: &str) -> Result<T> {
-        let file = self.file(name);
-        let text = fs::read(&file).with_context(|| format!("cannot read {}", file.display()))?;
-        serde_json::from_slice(&text).with_context(|| format!("cannot read {}", file.display()))
+    pub fn read_json<T: DeserializeOwned>(&self, name: &str) -> Result<T> {
+        read_json(&self.file(name))
     }
+}
+
+pub(crate) fn read_json<T: DeserializeOwned>(file: &Path) -> Result<T> {
+    let text = fs::read(file).with_context(|| format!("cannot read {}", file.display()))?;
+    serde_json::from_slice(&text).with_context(|| format!("cannot parse {}", file.display()))
 }
 
 /// True if a run has no results yet, and the process that records it is alive.

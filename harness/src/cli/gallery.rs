@@ -263,5 +263,5 @@ fn terminal(finished: &[CampaignRun]) -> Table {
 fn page(rows: &[Row]) -> anyhow::Result<String> {
     let rows = minijinja::Value::from(minijinja::value::Serde(rows));
     let values = context! { header => HEADER, rows, verdict_column => VERDICT_COLUMN };
-    Ok(render_template(include_str!("gallery.html"), values)?)
+    render_template(include_str!("gallery.html"), values)
 }

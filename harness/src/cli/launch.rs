@@ -226,7 +226,7 @@ pub(super) fn run(
     progress.phase("report");
     let mut report = Report::new(folder.path(), record, results)?;
     if let Err(error) = report.write() {
-        report = report.with_error(format!("{:#}", anyhow::Error::from(error)));
+        report = report.with_error(format!("{error:#}"));
     }
     folder.hand_over();
     progress.finish();

@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use clap::{Args, ValueEnum};
 
 use super::{Context, Exit, UsageError};
-use crate::report::{self, Report, ReportError};
+use crate::report::{self, NotARun, Report};
 
 /// Show the report of a run as text, HTML, XML, Markdown, JSON or SVG
 #[derive(Debug, Args)]
@@ -64,9 +64,11 @@ impl ReportVerb {
         }
         let stored = context.store.join(&self.run);
         let folder = if stored.is_dir() { stored } else { self.run };
-        let report = Report::read_at(&folder, self.at).map_err(|error| match error {
-            error @ ReportError::NotARun { .. } => UsageError::wrap(error),
-            error => error.into(),
+        let report = Report::read_at(&folder, self.at).map_err(|error| {
+            match error.downcast::<NotARun>() {
+                Ok(error) => UsageError::wrap(error),
+                Err(error) => error,
+            }
         })?;
         let format = if context.json {
             Format::Json

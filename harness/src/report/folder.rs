@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
+use anyhow::{Result, bail};
 use ordeal_checker::history::segments;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::ReportError;
+use super::NotARun;
 use crate::record::RunRecord;
-use crate::store;
+use crate::store::{self, read_json};
 use crate::verdict::Results;
 
 /// A run's folder. The history is not loaded, because it can be large.
@@ -23,16 +24,14 @@ pub(super) struct Folder {
 }
 
 impl Folder {
-    pub(super) fn read(path: &Path) -> Result<Self, ReportError> {
+    pub(super) fn read(path: &Path) -> Result<Self> {
         let results = path.join("results.json");
         let results = if results.is_file() {
             read_json(&results)?
         } else if segments::exists(path) {
             Results::unfinished(store::is_running(path))
         } else {
-            return Err(ReportError::NotARun {
-                path: path.to_owned(),
-            });
+            bail!(NotARun(path.to_owned()));
         };
         let run = read_json(&path.join("run.json"))?;
         Ok(Self::new(path, run, results))
@@ -66,19 +65,8 @@ impl Folder {
 pub(super) fn json_lines<T: DeserializeOwned>(path: &Path) -> impl Iterator<Item = T> + use<T> {
     std::fs::File::open(path)
         .into_iter()
-        .flat_map(|file| BufReader::new(file).lines().map_while(Result::ok))
+        .flat_map(|file| BufReader::new(file).lines().map_while(std::io::Result::ok))
         .filter_map(|line| serde_json::from_str(&line).ok())
-}
-
-fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T, ReportError> {
-    let bytes = std::fs::read(path).map_err(|source| ReportError::Read {
-        path: path.to_owned(),
-        source,
-    })?;
-    serde_json::from_slice(&bytes).map_err(|source| ReportError::Parse {
-        path: path.to_owned(),
-        source,
-    })
 }
 
 /// Flattens a JSON object into table rows, without the top-level keys in `skip`:

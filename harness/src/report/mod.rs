@@ -25,6 +25,7 @@ mod timeline;
 
 use std::path::{Path, PathBuf};
 
+use anyhow::{Context as _, Result};
 use circumstances::Circumstances;
 use excerpt::Moments;
 use faults::FaultView;
@@ -47,27 +48,8 @@ pub(crate) use terminal::plain;
 pub const PAGE: &str = "report.html";
 
 #[derive(Debug, thiserror::Error)]
-pub enum ReportError {
-    #[error("{} is not the folder of a run: it has no results.json and no history", path.display())]
-    NotARun { path: PathBuf },
-    #[error("cannot read {}", path.display())]
-    Read {
-        path: PathBuf,
-        source: std::io::Error,
-    },
-    #[error("cannot write {}", path.display())]
-    Write {
-        path: PathBuf,
-        source: std::io::Error,
-    },
-    #[error("cannot parse {}", path.display())]
-    Parse {
-        path: PathBuf,
-        source: serde_json::Error,
-    },
-    #[error("cannot render the HTML page")]
-    Render(#[from] minijinja::Error),
-}
+#[error("{} is not the folder of a run: it has no results.json and no history", .0.display())]
+pub struct NotARun(PathBuf);
 
 /// The report on a run, ready to be rendered in any format.
 #[derive(Debug)]
@@ -84,13 +66,13 @@ pub struct Report {
 
 impl Report {
     /// Reads the folder of a run.
-    pub fn read(path: &Path) -> Result<Self, ReportError> {
+    pub fn read(path: &Path) -> Result<Self> {
         Self::read_at(path, None)
     }
 
     /// Like [`Self::read`], but the page has full detail around one second of the run, instead of
     /// around violations and faults.
-    pub fn read_at(path: &Path, second: Option<f64>) -> Result<Self, ReportError> {
+    pub fn read_at(path: &Path, second: Option<f64>) -> Result<Self> {
         Self::of(
             Folder::read(path)?,
             second.map(|second| (second * 1e9) as u64),
@@ -98,11 +80,11 @@ impl Report {
     }
 
     /// The report on a run that has just finished. Only the history is read from its folder.
-    pub fn new(path: &Path, run: RunRecord, results: Results) -> Result<Self, ReportError> {
+    pub fn new(path: &Path, run: RunRecord, results: Results) -> Result<Self> {
         Self::of(Folder::new(path, run, results), None)
     }
 
-    fn of(folder: Folder, focus_ns: Option<u64>) -> Result<Self, ReportError> {
+    fn of(folder: Folder, focus_ns: Option<u64>) -> Result<Self> {
         // The final reads wait for all nodes to be ready: that is neither an outage nor load.
         let worked_ns = folder.run.phases.final_reads_ns();
         let nodes = Nodes::read(&folder.path);
@@ -155,16 +137,16 @@ impl Report {
     }
 
     /// A self-contained HTML page.
-    pub fn html(&self) -> Result<String, ReportError> {
+    pub fn html(&self) -> Result<String> {
         self.hosted_html(Hosting::File)
     }
 
-    pub(crate) fn hosted_html(&self, hosting: Hosting) -> Result<String, ReportError> {
+    pub(crate) fn hosted_html(&self, hosting: Hosting) -> Result<String> {
         page::render(self, hosting)
     }
 
     /// Throughput, latency and faults as an image.
-    pub fn svg(&self) -> Result<String, ReportError> {
+    pub fn svg(&self) -> Result<String> {
         svg::render(self)
     }
 
@@ -189,10 +171,10 @@ impl Report {
     }
 
     /// Writes the report in all file formats into the run's folder.
-    pub fn write(&self) -> Result<(), ReportError> {
+    pub fn write(&self) -> Result<()> {
         let write = |name: &str, text: String| {
             let path = self.folder.path.join(name);
-            std::fs::write(&path, text).map_err(|source| ReportError::Write { path, source })
+            std::fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))
         };
         write("junit.xml", self.junit())?;
         write("summary.md", self.markdown())?;
@@ -217,12 +199,15 @@ fn moments(results: &Results, nodes: &Nodes) -> Moments {
     )
 }
 
-/// Renders HTML or SVG, and escapes all values.
-pub(crate) fn render_template(
-    source: &str,
-    values: minijinja::Value,
-) -> Result<String, ReportError> {
-    let mut environment = minijinja::Environment::new();
-    environment.set_auto_escape_callback(|_| minijinja::AutoEscape::Html);
-    Ok(environment.render_str(source, values)?)
+/// The template engine for HTML and SVG. It escapes all values.
+pub(crate) fn template_engine() -> minijinja::Environment<'static> {
+    let mut engine = minijinja::Environment::new();
+    engine.set_auto_escape_callback(|_| minijinja::AutoEscape::Html);
+    engine.add_filter("thousands", count);
+    engine
+}
+
+pub(crate) fn render_template(source: &str, values: minijinja::Value) -> Result<String> {
+    let rendered = template_engine().render_str(source, values);
+    rendered.context("cannot render the HTML page")
 }

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use anyhow::Result;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD as BASE64;
 use ordeal_checker::Verdict;
@@ -21,7 +22,7 @@ use super::proof::{Proof, proofs};
 use super::series::{Series, quantile_text};
 use super::summary::Summary;
 use super::timeline::Timeline;
-use super::{Report, ReportError, render_template};
+use super::{Report, render_template};
 use crate::store::MASK;
 use crate::verdict::{Coverage, Harness, Outcomes, Property, STILL_RUNNING};
 
@@ -71,7 +72,7 @@ pub(crate) fn content_security_policy() -> String {
     )
 }
 
-pub(super) fn render(report: &Report, hosting: Hosting) -> Result<String, ReportError> {
+pub(super) fn render(report: &Report, hosting: Hosting) -> Result<String> {
     let Report {
         folder,
         timeline,

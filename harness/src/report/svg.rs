@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 
+use anyhow::Result;
 use minijinja::context;
 use minijinja::value::{Serde, Value};
 use serde::Serialize;
@@ -9,7 +10,7 @@ use serde::Serialize;
 use super::axis::{Linear, Log, Tick, duration_us, seconds, short};
 use super::series::Columns;
 use super::terminal::plain;
-use super::{Report, ReportError, render_template};
+use super::{Report, render_template};
 
 const FAULTS_MAX: usize = 500;
 const HEIGHT: f64 = 140.0;
@@ -22,7 +23,7 @@ struct Chart {
     curves: [(&'static str, String); 3],
 }
 
-pub(super) fn render(report: &Report) -> Result<String, ReportError> {
+pub(super) fn render(report: &Report) -> Result<String> {
     let timeline = &report.timeline;
     let x = Linear {
         top: seconds(timeline.end_ns.max(timeline.bucket_ns)),

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, HashMap};
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 
+use anyhow::{Context as _, Result};
 use ordeal_checker::history::{self, Process, ReadOptions, Type, segments};
 
-use super::ReportError;
 use super::excerpt::{Excerpt, Moments};
 use super::faults::FaultLog;
 use super::operation::{CONDITION_ERRORS, Line, Operation};
@@ -53,11 +53,7 @@ pub(super) struct Timeline {
 
 impl Timeline {
     /// Reads the history of a run. The timeline is empty if there is none, because the run failed early.
-    pub(super) fn read(
-        path: &Path,
-        worked_ns: Option<u64>,
-        moments: &Moments,
-    ) -> Result<Self, ReportError> {
+    pub(super) fn read(path: &Path, worked_ns: Option<u64>, moments: &Moments) -> Result<Self> {
         let timeline = Self::new(worked_ns, moments);
         let filled = match std::fs::File::open(path.join(segments::FILE)) {
             Ok(file) => timeline.fill(BufReader::with_capacity(1 << 20, file)),
@@ -65,10 +61,7 @@ impl Timeline {
             Err(_) if segments::exists(path) => timeline.fill_from_segments(path),
             Err(_) => Ok(timeline),
         };
-        filled.map_err(|source| ReportError::Read {
-            path: path.to_owned(),
-            source,
-        })
+        filled.with_context(|| format!("cannot read {}", path.display()))
     }
 
     fn new(worked_ns: Option<u64>, moments: &Moments) -> Self {
