@@ -22,25 +22,22 @@ pub struct Failure {
 impl Failure {
     /// The first failure of a run. None if it is not invalid.
     pub fn of(results: &Results) -> Option<Failure> {
-        Failure::all(results).into_iter().next()
+        results.first(Verdict::Invalid).map(Failure::new)
     }
 
     /// One failure for each violated property of a run.
     pub fn all(results: &Results) -> Vec<Failure> {
-        let violated = results
-            .properties
-            .iter()
-            .filter(|it| it.verdict == Verdict::Invalid);
-        let failures = violated.map(|property| Failure {
-            property: property.name.clone(),
-            anomaly: property
-                .report
-                .anomalies
-                .first()
-                .map(|worst| worst.name.clone()),
-            broken: broken_levels(&property.report),
-        });
-        failures.collect()
+        let properties = results.properties.iter();
+        let violated = properties.filter(|it| it.verdict == Verdict::Invalid);
+        violated.map(Failure::new).collect()
+    }
+
+    fn new(Property { name, report, .. }: &Property) -> Failure {
+        Failure {
+            property: name.clone(),
+            anomaly: report.anomalies.first().map(|worst| worst.name.clone()),
+            broken: broken_levels(report),
+        }
     }
 
     /// True if a run has the same failure, whatever else went wrong.

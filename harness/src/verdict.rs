@@ -334,6 +334,15 @@ impl Results {
         self.with_properties(properties)
     }
 
+    /// The first property with a verdict.
+    pub fn first(&self, verdict: Verdict) -> Option<&Property> {
+        self.properties.iter().find(|it| it.verdict == verdict)
+    }
+
+    pub fn missed_goals(&self) -> impl Iterator<Item = &Coverage> {
+        self.coverage.iter().filter(|goal| !goal.met)
+    }
+
     /// Seconds from the start of the run until its history first proved a violation.
     pub fn first_proof_seconds(&self) -> Option<f64> {
         let reports = self.properties.iter().map(|property| &property.report);
@@ -350,11 +359,8 @@ impl Results {
 
     /// The first violation in a few words: its kind, or else the reason.
     pub fn finding(&self) -> Option<String> {
-        let mut violated = self.properties.iter();
-        let violated = violated.find(|property| property.verdict == Verdict::Invalid)?;
-        let Report {
-            anomalies, details, ..
-        } = &violated.report;
+        let violated = self.first(Verdict::Invalid)?;
+        let (anomalies, details) = (&violated.report.anomalies, &violated.report.details);
         // Lost writes also cause cycles and reads that disagree. Those are only the symptoms.
         let is_lost = anomalies.iter().any(|anomaly| anomaly.name == "lost");
         Some(if is_lost || details["lost_appends"].is_u64() {

@@ -3,15 +3,17 @@
 
 use std::collections::BTreeSet;
 
+use ordeal_checker::Verdict;
 use ordeal_checker::history::{Op, Type};
 use ordeal_control::names::{join, mentions};
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use super::Report;
 use super::axis::{clip, duration_ns, moment_ns};
 use super::faults::FaultView;
-use super::nodes::Nodes;
-use super::proof::{evidence, is_cut_off, last_response};
+use super::nodes::Cluster;
+use super::proof::{evidence, last_response};
 use crate::verdict::{AVAILABILITY, CRASHES, DaemonExit, INVARIANTS, Property, REPLICAS};
 
 const VALUE_BYTES_MAX: usize = 40;
@@ -32,35 +34,30 @@ pub(super) struct Circumstances {
 }
 
 impl Circumstances {
-    pub(super) fn of(
-        property: &Property,
-        exits: &[DaemonExit],
-        nodes: &Nodes,
-        faults: &[FaultView],
-        end_ns: u64,
-    ) -> Option<Self> {
-        if property.name == CRASHES {
-            return Some(Self::of_crash(property.cited_exit(exits)?, faults));
+    /// None unless the property is violated.
+    pub(super) fn of(property: &Property, run: &Report) -> Option<Self> {
+        if property.verdict != Verdict::Invalid {
+            return None;
         }
-        let cluster = Cluster { nodes, faults };
+        let (cluster, faults) = (&run.cluster, &run.cluster.faults);
+        if property.name == CRASHES {
+            let exit = property.cited_exit(&run.results().figures.daemon_exits)?;
+            return Some(Self::of_crash(exit, faults));
+        }
         if [AVAILABILITY, INVARIANTS, REPLICAS].contains(&property.name.as_str()) {
-            return Some(Self::of_observation(property, &cluster, end_ns));
+            return Some(Self::of_observation(property, cluster, run.timeline.end_ns));
         }
         let report = &property.report;
         let (ops, last) = (evidence(report), last_response(report)?);
         let since_ns = ops.iter().map(|op| op.time).min()?;
-        let worst = report.anomalies.first();
-        let (nodes, faults) = if worst.is_some_and(|anomaly| anomaly.name == "lost") {
-            (
+        let before = || faults_before(since_ns, last.time, faults);
+        let (nodes, faults) = match report.anomalies.first() {
+            Some(worst) if worst.name == "lost" => (
                 cluster.loss(ops, last),
                 faults_between(since_ns, last.time, faults),
-            )
-        } else {
-            let nodes = match worst {
-                Some(_) => cluster.anomaly(ops, last),
-                None => cluster.contradiction(ops, last),
-            };
-            (nodes, faults_before(since_ns, last.time, faults))
+            ),
+            Some(_) => (cluster.anomaly(ops, last), before()),
+            None => (cluster.contradiction(ops, last), before()),
         };
         Some(Self {
             nodes,
@@ -71,7 +68,7 @@ impl Circumstances {
     }
 
     /// A violation that the harness observed itself. Its proof has no operations.
-    fn of_observation(property: &Property, cluster: &Cluster<'_>, end_ns: u64) -> Self {
+    fn of_observation(property: &Property, cluster: &Cluster, end_ns: u64) -> Self {
         let first = property.report.anomalies.first();
         let time_ns = first.and_then(crate::verdict::proven_ns).unwrap_or(end_ns);
         let (time, named) = (moment_ns(time_ns), cluster.named_in(&property.reason));
@@ -83,24 +80,19 @@ impl Circumstances {
         };
         Self {
             nodes,
-            faults: faults_before(faults_since_ns, time_ns, cluster.faults),
+            faults: faults_before(faults_since_ns, time_ns, &cluster.faults),
             since_ns: time_ns,
             proven_ns: time_ns,
         }
     }
 
     fn of_crash(exit: &DaemonExit, faults: &[FaultView]) -> Self {
-        let DaemonExit {
-            node,
-            time_ns,
-            code,
-            ..
-        } = exit;
+        let (node, code, time_ns) = (&exit.node, exit.code, exit.time_ns);
         Self {
-            nodes: format!("{node} exited with code {code} at {}.", moment_ns(*time_ns)),
-            faults: faults_before(*time_ns, *time_ns, faults),
-            since_ns: *time_ns,
-            proven_ns: *time_ns,
+            nodes: format!("{node} exited with code {code} at {}.", moment_ns(time_ns)),
+            faults: faults_before(time_ns, time_ns, faults),
+            since_ns: time_ns,
+            proven_ns: time_ns,
         }
     }
 
@@ -109,19 +101,14 @@ impl Circumstances {
     }
 }
 
-struct Cluster<'a> {
-    nodes: &'a Nodes,
-    faults: &'a [FaultView],
-}
-
-impl Cluster<'_> {
+impl Cluster {
     /// The node that answered an op, with its state: `n5 (cut off, still leading)`.
     fn node(&self, op: &Op) -> String {
         self.node_at(op.node.as_deref().unwrap_or("the system"), op.time)
     }
 
     fn node_at(&self, node: &str, at_ns: u64) -> String {
-        match self.nodes.state(node, at_ns, self.faults).as_str() {
+        match self.state(node, at_ns).as_str() {
             "" => node.to_owned(),
             state => format!("{node} ({state})"),
         }
@@ -129,7 +116,7 @@ impl Cluster<'_> {
 
     /// The nodes that a message mentions: `n1, n3`.
     fn named_in(&self, message: &str) -> String {
-        let nodes = self.nodes.roles.keys();
+        let nodes = self.roles.keys();
         let named: Vec<&String> = nodes.filter(|node| mentions(message, node)).collect();
         if named.is_empty() {
             return "the nodes".into();
@@ -138,9 +125,9 @@ impl Cluster<'_> {
     }
 
     fn outage(&self, at_ns: u64) -> String {
-        let nodes = self.nodes.roles.keys();
+        let nodes = self.roles.keys();
         let leaders: Vec<String> = nodes
-            .filter(|node| self.nodes.is_leader(node, at_ns))
+            .filter(|node| self.is_leader(node, at_ns))
             .map(|node| self.node_at(node, at_ns))
             .collect();
         let time = moment_ns(at_ns);
@@ -165,7 +152,7 @@ impl Cluster<'_> {
             .filter(|op| op.value != last.value)
             .max_by_key(|op| op.time)
         {
-            Some(other) if is_cut_off(other, self.faults) && !is_cut_off(last, self.faults) => {
+            Some(other) if self.is_cut_off(other) && !self.is_cut_off(last) => {
                 format!("{}, but {}.", answer(other), answer(last))
             }
             Some(other) => format!("{}, but {}.", answer(last), answer(other)),
@@ -265,18 +252,11 @@ fn first_few(mut sentences: Vec<String>) -> String {
 
 /// `Fault 3 (partition: n1 n2 | n3)`.
 fn name(fault: &FaultView) -> String {
-    let FaultView {
-        number,
-        kind,
-        targets,
-        description,
-        ..
-    } = fault;
+    let (number, kind, targets) = (fault.number, &fault.kind, &fault.targets);
+    let description = &fault.description;
     if targets.is_empty() || targets.iter().any(|node| mentions(description, node)) {
-        format!(
-            "Fault {number} ({kind}: {})",
-            description.split(';').next().unwrap_or_default()
-        )
+        let effect = description.split(';').next().unwrap_or_default();
+        format!("Fault {number} ({kind}: {effect})")
     } else {
         format!("Fault {number} ({kind} on {})", targets.join(", "))
     }
@@ -289,27 +269,27 @@ mod tests {
 
     #[test]
     fn a_broken_invariant_names_its_node_and_earlier_faults() {
-        let mut nodes = Nodes::default();
+        let mut cluster = Cluster::default();
         for node in ["n1", "n10"] {
-            nodes.roles.insert(node.to_owned(), Vec::new());
+            cluster.roles.insert(node.to_owned(), Vec::new());
         }
-        let kill = FaultView {
+        cluster.faults.push(FaultView {
             number: 1,
             kind: "kill".into(),
             targets: vec!["n10".into()],
             end_ns: 4_000_000_000,
             installed: true,
             ..FaultView::default()
-        };
+        });
         let violation = Violation {
             name: "vote-lost",
             description: "n10 lost its vote".into(),
             time_ns: 5_000_000_000,
         };
         let property = Property::observed(INVARIANTS, &[violation]);
-        let found = Circumstances::of(&property, &[], &nodes, &[kill], 9_000_000_000);
+        let found = Circumstances::of_observation(&property, &cluster, 9_000_000_000);
         assert_eq!(
-            found.unwrap().text(),
+            found.text(),
             "Found in the state of n10 at 5 s. Fault 1 (kill on n10) had ended 1 s earlier."
         );
     }

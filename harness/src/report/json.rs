@@ -8,6 +8,7 @@ use serde::Serialize;
 use super::Report;
 use super::circumstances::Circumstances;
 use super::series::{Series, quantile_us};
+use super::summary::Summary;
 use crate::verdict::Property;
 
 /// The report on a run. Times are nanoseconds since the start of the run.
@@ -109,50 +110,53 @@ impl Operations {
     }
 }
 
-pub(super) fn render(report: &Report) -> JsonReport {
-    let (results, timeline) = (report.results(), &report.timeline);
-    let property = |property: &Property| CheckedProperty {
-        name: property.name.clone(),
-        verdict: property.verdict.name(),
-        reason: property.reason.clone(),
-        anomalies: property
-            .report
-            .anomalies
-            .iter()
-            .map(|it| (it.name.clone(), it.count))
-            .collect(),
-        explanation: property.report.explanation.clone(),
-        circumstances: report.circumstances(property),
-    };
-    let faults = report.faults.iter().map(|fault| Fault {
-        number: fault.number,
-        kind: fault.kind.clone(),
-        targets: fault.targets.clone(),
-        description: fault.description.clone(),
-        start_ns: fault.start_ns,
-        end_ns: fault.end_ns,
-        installed: fault.installed,
-        healed: fault.healed,
-    });
-    JsonReport {
-        version: 1,
-        run: report.folder.name(),
-        seed: report.folder.run.seed.to_string(),
-        verdict: report.summary.banner.class,
-        exit_code: results.exit_code,
-        reason: report.summary.banner.sentence(),
-        properties: results.properties.iter().map(property).collect(),
-        coverage: results
-            .coverage
-            .iter()
-            .map(|goal| (goal.name.clone(), goal.met))
-            .collect(),
-        harness_errors: results.harness.errors.clone(),
-        faults: faults.collect(),
-        operations: Operations::new(&timeline.all),
-        functions: Operations::by_name(&timeline.functions),
-        nodes: Operations::by_name(&timeline.nodes),
-        duration_ns: timeline.end_ns,
-        longest_outage_ns: timeline.outage_ns.map_or(0, |(start, end)| end - start),
+impl Report {
+    pub fn json(&self) -> JsonReport {
+        let (results, timeline) = (self.results(), &self.timeline);
+        let banner = Summary::new(self).banner;
+        let property = |property: &Property| CheckedProperty {
+            name: property.name.clone(),
+            verdict: property.verdict.name(),
+            reason: property.reason.clone(),
+            anomalies: property
+                .report
+                .anomalies
+                .iter()
+                .map(|it| (it.name.clone(), it.count))
+                .collect(),
+            explanation: property.report.explanation.clone(),
+            circumstances: Circumstances::of(property, self),
+        };
+        let faults = self.cluster.faults.iter().map(|fault| Fault {
+            number: fault.number,
+            kind: fault.kind.clone(),
+            targets: fault.targets.clone(),
+            description: fault.description.clone(),
+            start_ns: fault.start_ns,
+            end_ns: fault.end_ns,
+            installed: fault.installed,
+            healed: fault.healed,
+        });
+        JsonReport {
+            version: 1,
+            run: self.folder.name(),
+            seed: self.folder.run.seed.to_string(),
+            verdict: banner.class,
+            exit_code: results.exit_code,
+            reason: banner.sentence(),
+            properties: results.properties.iter().map(property).collect(),
+            coverage: results
+                .coverage
+                .iter()
+                .map(|goal| (goal.name.clone(), goal.met))
+                .collect(),
+            harness_errors: results.harness.errors.clone(),
+            faults: faults.collect(),
+            operations: Operations::new(&timeline.all),
+            functions: Operations::by_name(&timeline.functions),
+            nodes: Operations::by_name(&timeline.nodes),
+            duration_ns: timeline.end_ns,
+            longest_outage_ns: timeline.outage_ns.map_or(0, |(start, end)| end - start),
+        }
     }
 }

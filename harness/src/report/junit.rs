@@ -3,98 +3,76 @@
 //! A violated property and a missed coverage goal are failures. An undecided property and a failure
 //! of the harness are errors. Nothing is `skipped`, because CI systems let skipped tests pass.
 
-use std::fmt::Write as _;
-
 use ordeal_checker::Verdict;
 
 use super::Report;
-use super::folder::text;
+use super::circumstances::Circumstances;
+use super::summary::shortfall;
 
-enum Problem {
-    Failure(String),
-    Error(String),
+const FAILURE: &str = "failure";
+const ERROR: &str = "error";
+
+#[derive(Default)]
+struct Suite {
+    /// The XML of each test case.
+    cases: Vec<String>,
+    failures: usize,
+    errors: usize,
 }
 
-struct Case {
-    class: &'static str,
-    name: String,
-    problem: Option<Problem>,
-}
-
-pub(super) fn render(report: &Report) -> String {
-    let cases = cases(report);
-    let failures = cases
-        .iter()
-        .filter(|c| matches!(c.problem, Some(Problem::Failure(_))))
-        .count();
-    let errors = cases
-        .iter()
-        .filter(|c| matches!(c.problem, Some(Problem::Error(_))))
-        .count();
-    let mut xml = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>\n");
-    let _ = writeln!(
-        xml,
-        "<testsuite name=\"{}\" tests=\"{}\" failures=\"{failures}\" errors=\"{errors}\" skipped=\"0\" time=\"{:.3}\" timestamp=\"{}\">",
-        escape(&report.folder.name()),
-        cases.len(),
-        report.timeline.end_ns as f64 / 1e9,
-        escape(&report.folder.run.started),
-    );
-    for case in cases {
-        let (class, name) = (case.class, escape(&case.name));
-        let _ = write!(
-            xml,
-            "<testcase classname=\"ordeal.{class}\" name=\"{name}\""
-        );
-        let (tag, why) = match case.problem {
-            Some(Problem::Failure(why)) => ("failure", escape(&why)),
-            Some(Problem::Error(why)) => ("error", escape(&why)),
-            None => {
-                xml.push_str("/>\n");
-                continue;
+impl Suite {
+    /// Adds a test case. A problem is [`FAILURE`] or [`ERROR`], with a message.
+    fn add(&mut self, class: &str, name: &str, problem: Option<(&str, String)>) {
+        let name = escape(name);
+        let start = format!("<testcase classname=\"ordeal.{class}\" name=\"{name}\"");
+        self.cases.push(match problem {
+            None => format!("{start}/>\n"),
+            Some((tag, why)) => {
+                self.failures += usize::from(tag == FAILURE);
+                self.errors += usize::from(tag == ERROR);
+                let why = escape(&why);
+                format!("{start}><{tag} message=\"{why}\">{why}</{tag}></testcase>\n")
             }
-        };
-        let _ = writeln!(xml, "><{tag} message=\"{why}\">{why}</{tag}></testcase>");
+        });
     }
-    xml.push_str("</testsuite>\n</testsuites>\n");
-    xml
 }
 
-fn cases(report: &Report) -> Vec<Case> {
-    let results = &report.folder.results;
-    let properties = results.properties.iter().map(|property| Case {
-        class: "properties",
-        name: property.name.clone(),
-        problem: match property.verdict {
-            Verdict::Valid => None,
-            Verdict::Invalid => {
-                let mut lines = vec![property.reason.clone()];
-                lines.extend(report.circumstances(property).map(|it| it.text()));
-                Some(Problem::Failure(lines.join("\n")))
-            }
-            Verdict::Unknown => Some(Problem::Error(property.reason.clone())),
-        },
-    });
-    let coverage = results.coverage.iter().map(|goal| Case {
-        class: "coverage",
-        name: goal.name.clone(),
-        problem: (!goal.met).then(|| {
-            Problem::Failure(format!(
-                "wanted {}, got {}",
-                text(&goal.wanted),
-                text(&goal.got)
-            ))
-        }),
-    });
-    let interrupted = results.interrupted.iter();
-    let mut problems = results.harness.errors.clone();
-    problems.extend(interrupted.map(|when| format!("interrupted: {when}")));
-    let harness = Case {
-        class: "harness",
-        name: "no errors".into(),
-        problem: (!problems.is_empty()).then(|| Problem::Error(problems.join("\n"))),
-    };
-    properties.chain(coverage).chain([harness]).collect()
+impl Report {
+    /// `JUnit` XML. Each property, each coverage goal and the harness is a test case.
+    pub fn junit(&self) -> String {
+        let (results, mut suite) = (self.results(), Suite::default());
+        for property in &results.properties {
+            let mut lines = vec![property.reason.clone()];
+            lines.extend(Circumstances::of(property, self).map(|it| it.text()));
+            let problem = match property.verdict {
+                Verdict::Valid => None,
+                Verdict::Invalid => Some((FAILURE, lines.join("\n"))),
+                Verdict::Unknown => Some((ERROR, lines.join("\n"))),
+            };
+            suite.add("properties", &property.name, problem);
+        }
+        for goal in &results.coverage {
+            let problem = (!goal.met).then(|| (FAILURE, shortfall(goal)));
+            suite.add("coverage", &goal.name, problem);
+        }
+        let interrupted = results.interrupted.iter();
+        let mut errors = results.harness.errors.clone();
+        errors.extend(interrupted.map(|when| format!("interrupted: {when}")));
+        let problem = (!errors.is_empty()).then(|| (ERROR, errors.join("\n")));
+        suite.add("harness", "no errors", problem);
+        format!(
+            "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>\n\
+             <testsuite name=\"{}\" tests=\"{}\" failures=\"{}\" errors=\"{}\" skipped=\"0\" \
+             time=\"{:.3}\" timestamp=\"{}\">\n{}</testsuite>\n</testsuites>\n",
+            escape(&self.folder.name()),
+            suite.cases.len(),
+            suite.failures,
+            suite.errors,
+            self.timeline.end_ns as f64 / 1e9,
+            escape(&self.folder.run.started),
+            suite.cases.concat()
+        )
+    }
 }
 
 /// Escapes text for an attribute or an element. Replaces characters that XML 1.0 does not allow.

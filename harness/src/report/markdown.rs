@@ -1,111 +1,69 @@
 //! A Markdown summary for the page of a CI job.
 
-use std::fmt::Write as _;
-
 use ordeal_checker::Verdict;
 
 use super::Report;
-use super::folder::text;
+use super::summary::{Summary, shortfall};
 
 const FAULTS_SHOWN: usize = 30;
 
-pub(super) fn render(report: &Report) -> String {
-    let Report {
-        folder,
-        summary,
-        faults,
-        ..
-    } = report;
-    let mut out = String::new();
-    let banner = &summary.banner;
-    let sign = match banner.class {
-        "valid" => "✅",
-        "invalid" => "❌",
-        _ => "❔",
-    };
-    let _ = writeln!(
-        out,
-        "## {sign} {}: {}\n",
-        banner.title,
-        escape(&folder.name())
-    );
-    let _ = writeln!(out, "{}\n", escape(&banner.sentence()));
-    if let Some(circumstances) = &summary.circumstances {
-        let _ = writeln!(out, "{}\n", escape(&circumstances.text()));
-    }
-    let _ = writeln!(out, "| | | |\n|---|---|---|");
-    for part in &summary.parts {
-        let _ = writeln!(
-            out,
-            "| {} | {} | {} |",
-            part.mark,
-            part.what,
-            escape(&part.says)
-        );
-    }
-    let _ = writeln!(out, "\n| figure | value | |\n|---|---:|---|");
-    for figure in &summary.figures {
-        let _ = writeln!(
-            out,
-            "| {} | {} | {} |",
-            figure.name,
-            figure.value,
-            escape(&figure.note)
-        );
-    }
-    for property in folder
-        .results
-        .properties
-        .iter()
-        .filter(|p| p.verdict != Verdict::Valid)
-    {
-        let _ = writeln!(
-            out,
-            "\n### {}: {}\n",
-            escape(&property.name),
-            property.verdict.name()
-        );
-        let _ = writeln!(out, "{}\n", escape(&property.reason));
-        for step in &property.report.explanation {
-            let _ = writeln!(out, "1. {}", escape(step));
+impl Report {
+    pub fn markdown(&self) -> String {
+        let (results, summary) = (self.results(), Summary::new(self));
+        let banner = &summary.banner;
+        let sign = match banner.class {
+            "valid" => "✅",
+            "invalid" => "❌",
+            _ => "❔",
+        };
+        let name = escape(&self.folder.name());
+        let mut lines = vec![format!("## {sign} {}: {name}\n", banner.title)];
+        lines.push(escape(&banner.sentence()) + "\n");
+        lines.extend(summary.circumstances.map(|it| escape(&it.text()) + "\n"));
+        lines.push("| | | |\n|---|---|---|".into());
+        for part in &summary.parts {
+            lines.push(row(&[part.mark, part.what, &part.says]));
         }
-    }
-    for goal in folder.results.coverage.iter().filter(|goal| !goal.met) {
-        let (wanted, got) = (text(&goal.wanted), text(&goal.got));
-        let _ = writeln!(
-            out,
-            "\n- goal not met: **{}** (wanted {}, got {})",
-            escape(&goal.name),
-            escape(&wanted),
-            escape(&got)
-        );
-    }
-    for error in &folder.results.harness.errors {
-        let _ = writeln!(out, "\n- harness error: {}", escape(error));
-    }
-    if !faults.is_empty() {
-        let _ = writeln!(
-            out,
-            "\n| # | fault | nodes | start (s) | duration (s) |\n|---:|---|---|---:|---:|"
-        );
-        for fault in faults.iter().take(FAULTS_SHOWN) {
-            let _ = writeln!(
-                out,
-                "| {} | {} | {} | {:.1} | {:.1} |",
-                fault.number,
-                escape(&fault.kind),
-                escape(&fault.targets.join(", ")),
-                fault.start_ns as f64 / 1e9,
-                (fault.end_ns - fault.start_ns) as f64 / 1e9,
-            );
+        lines.push("\n| figure | value | |\n|---|---:|---|".into());
+        for figure in &summary.figures {
+            lines.push(row(&[figure.name, &figure.value, &figure.note]));
         }
+        let properties = results.properties.iter();
+        for property in properties.filter(|it| it.verdict != Verdict::Valid) {
+            let (name, verdict) = (escape(&property.name), property.verdict.name());
+            lines.push(format!("\n### {name}: {verdict}\n"));
+            lines.push(escape(&property.reason) + "\n");
+            let steps = property.report.explanation.iter();
+            lines.extend(steps.map(|step| format!("1. {}", escape(step))));
+        }
+        for goal in results.missed_goals() {
+            let (name, shortfall) = (escape(&goal.name), escape(&shortfall(goal)));
+            lines.push(format!("\n- goal not met: **{name}** ({shortfall})"));
+        }
+        for error in &results.harness.errors {
+            lines.push(format!("\n- harness error: {}", escape(error)));
+        }
+        if !self.cluster.faults.is_empty() {
+            lines.push("\n| # | fault | nodes | start (s) | duration (s) |".into());
+            lines.push("|---:|---|---|---:|---:|".into());
+        }
+        for fault in self.cluster.faults.iter().take(FAULTS_SHOWN) {
+            let (number, nodes) = (fault.number.to_string(), fault.targets.join(", "));
+            let times_ns = [fault.start_ns, fault.end_ns - fault.start_ns];
+            let [start, duration] = times_ns.map(|ns| format!("{:.1}", ns as f64 / 1e9));
+            lines.push(row(&[&number, &fault.kind, &nodes, &start, &duration]));
+        }
+        lines.push(format!(
+            "\nTo repeat this run, use seed {} and the `playbook.yaml` in its folder.\n",
+            self.folder.run.seed
+        ));
+        lines.join("\n")
     }
-    let _ = writeln!(
-        out,
-        "\nTo repeat this run, use seed {} and the `playbook.yaml` in its folder.",
-        folder.run.seed
-    );
-    out
+}
+
+fn row(cells: &[&str]) -> String {
+    let cells: Vec<String> = cells.iter().map(|cell| escape(cell)).collect();
+    format!("| {} |", cells.join(" | "))
 }
 
 /// Escapes markup and joins lines.

@@ -26,17 +26,13 @@ mod timeline;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
-use circumstances::Circumstances;
 use excerpt::Moments;
-use faults::FaultView;
 use folder::Folder;
-use nodes::Nodes;
-use ordeal_checker::Verdict;
-use summary::Summary;
+use nodes::Cluster;
 use timeline::Timeline;
 
 use crate::record::RunRecord;
-use crate::verdict::{Property, Results};
+use crate::verdict::Results;
 
 pub(crate) use axis::{Linear, Tick, count, short};
 pub use json::JsonReport;
@@ -56,9 +52,7 @@ pub struct NotARun(PathBuf);
 pub struct Report {
     folder: Folder,
     timeline: Timeline,
-    nodes: Nodes,
-    faults: Vec<FaultView>,
-    summary: Summary,
+    cluster: Cluster,
     /// The page has full detail around these.
     moments: Moments,
     focus_ns: Option<u64>,
@@ -87,41 +81,21 @@ impl Report {
     fn of(folder: Folder, focus_ns: Option<u64>) -> Result<Self> {
         // The final reads wait for all nodes to be ready: that is neither an outage nor load.
         let worked_ns = folder.run.phases.final_reads_ns();
-        let nodes = Nodes::read(&folder.path);
+        let mut cluster = Cluster::read(&folder.path);
         let moments = match focus_ns {
             Some(focus_ns) => Moments::new(vec![focus_ns], Vec::new()),
-            None => moments(&folder.results, &nodes),
+            None => moments(&folder.results, &cluster),
         };
         let timeline = Timeline::read(&folder.path, worked_ns, &moments)?;
-        let mut faults = faults::views(&folder.results.faults, &timeline.faults, timeline.end_ns);
-        for fault in &mut faults {
-            fault.cut_off = nodes.cut_off_by(fault);
-        }
-        let summary = Summary::new(&folder, &timeline, &nodes, &faults);
+        let faults = faults::views(&folder.results.faults, &timeline.faults, timeline.end_ns);
+        cluster.add_faults(faults);
         Ok(Self {
             folder,
             timeline,
-            nodes,
-            faults,
-            summary,
+            cluster,
             moments,
             focus_ns,
         })
-    }
-
-    /// None unless the property is violated.
-    fn circumstances(&self, property: &Property) -> Option<Circumstances> {
-        if property.verdict != Verdict::Invalid {
-            return None;
-        }
-        let exits = &self.results().figures.daemon_exits;
-        Circumstances::of(
-            property,
-            exits,
-            &self.nodes,
-            &self.faults,
-            self.timeline.end_ns,
-        )
     }
 
     pub fn results(&self) -> &Results {
@@ -132,42 +106,7 @@ impl Report {
     #[must_use]
     pub fn with_error(mut self, error: String) -> Self {
         self.folder.results = self.folder.results.with_error(error);
-        self.summary = Summary::new(&self.folder, &self.timeline, &self.nodes, &self.faults);
         self
-    }
-
-    /// A self-contained HTML page.
-    pub fn html(&self) -> Result<String> {
-        self.hosted_html(Hosting::File)
-    }
-
-    pub(crate) fn hosted_html(&self, hosting: Hosting) -> Result<String> {
-        page::render(self, hosting)
-    }
-
-    /// Throughput, latency and faults as an image.
-    pub fn svg(&self) -> Result<String> {
-        svg::render(self)
-    }
-
-    /// A summary for a CI job's page.
-    pub fn markdown(&self) -> String {
-        markdown::render(self)
-    }
-
-    /// `JUnit` XML. Each property, each coverage goal and the harness is a test case.
-    pub fn junit(&self) -> String {
-        junit::render(self)
-    }
-
-    /// A summary for the terminal.
-    pub fn terminal(&self, color: bool) -> String {
-        terminal::render(self, color)
-    }
-
-    /// The summary as JSON.
-    pub fn json(&self) -> JsonReport {
-        json::render(self)
     }
 
     /// Writes the report in all file formats into the run's folder.
@@ -183,7 +122,7 @@ impl Report {
 }
 
 /// Violations and crashes are major moments. Faults, elections and the start are minor ones.
-fn moments(results: &Results, nodes: &Nodes) -> Moments {
+fn moments(results: &Results, cluster: &Cluster) -> Moments {
     let proofs = results
         .properties
         .iter()
@@ -195,7 +134,7 @@ fn moments(results: &Results, nodes: &Nodes) -> Moments {
         .flatten();
     Moments::new(
         proofs.map(|op| op.time).chain(crashes).collect(),
-        faults.chain(nodes.elections_ns()).chain([0]).collect(),
+        faults.chain(cluster.elections_ns()).chain([0]).collect(),
     )
 }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use ordeal_checker::history::Op;
 use serde::Serialize;
 
 use super::axis::{clip, serialize_seconds};
@@ -16,11 +17,13 @@ const LEADER: &str = "leader";
 const SILENT: &str = "silent";
 
 #[derive(Debug, Default)]
-pub(super) struct Nodes {
+pub(super) struct Cluster {
     /// Each node's changes of role or term, in order.
     pub(super) roles: BTreeMap<String, Vec<Role>>,
     pub(super) is_traced: bool,
     pub(super) memberships: Vec<Membership>,
+    /// In the order they began.
+    pub(super) faults: Vec<FaultView>,
 }
 
 /// What a node regarded itself as, from some time on.
@@ -36,27 +39,26 @@ fn role_at(roles: &[Role], at_ns: u64) -> Option<&Role> {
     roles[..roles.partition_point(|role| role.start_ns <= at_ns)].last()
 }
 
-impl Nodes {
+impl Cluster {
     /// Reads the polls of the nodes. If they traced their role changes, those are more exact.
     pub(super) fn read(folder: &Path) -> Self {
-        let mut nodes = Self {
-            roles: BTreeMap::new(),
-            is_traced: false,
+        let mut cluster = Self {
             memberships: json_lines(&folder.join("members.jsonl")).collect(),
+            ..Self::default()
         };
         let polls = || json_lines::<NodeStatus>(&folder.join("gauges.jsonl"));
         let has_leaders = polls().any(|status| status.leader.is_some());
         for status in polls() {
             let role = Role {
                 start_ns: status.time,
-                name: nodes.polled_role(&status, has_leaders).to_owned(),
+                name: cluster.polled_role(&status, has_leaders).to_owned(),
                 term: status.gauges.get("term").map(|term| *term as u64),
             };
-            nodes.roles.entry(status.node).or_default().push(role);
+            cluster.roles.entry(status.node).or_default().push(role);
         }
         for (node, traced) in traced_roles(folder) {
-            nodes.is_traced = true;
-            let roles = nodes.roles.entry(node).or_default();
+            cluster.is_traced = true;
+            let roles = cluster.roles.entry(node).or_default();
             for polled in roles.iter_mut().filter(|role| role.name != SILENT) {
                 // A poll with a later term shows that the trace has ended.
                 if let Some(exact) =
@@ -68,10 +70,24 @@ impl Nodes {
             roles.extend(traced);
             roles.sort_by_key(|role| role.start_ns);
         }
-        for roles in nodes.roles.values_mut() {
+        for roles in cluster.roles.values_mut() {
             roles.dedup_by(|next, last| (&next.name, next.term) == (&last.name, last.term));
         }
-        nodes
+        cluster
+    }
+
+    pub(super) fn add_faults(&mut self, faults: Vec<FaultView>) {
+        for mut fault in faults {
+            fault.cut_off = self.cut_off_by(&fault);
+            self.faults.push(fault);
+        }
+    }
+
+    /// True if the node of an op could not reach a majority.
+    pub(super) fn is_cut_off(&self, op: &Op) -> bool {
+        let node = op.node.as_deref().unwrap_or_default();
+        let mut active = self.faults.iter().filter(|it| it.is_active(op.time));
+        active.any(|fault| fault.cut_off.contains(node))
     }
 
     fn polled_role(&self, status: &NodeStatus, has_leaders: bool) -> &'static str {
@@ -108,8 +124,8 @@ impl Nodes {
     }
 
     /// A node's state in a few words, such as `cut off, still leading`.
-    pub(super) fn state(&self, node: &str, at_ns: u64, faults: &[FaultView]) -> String {
-        let active = faults.iter().filter(|fault| fault.is_active(at_ns));
+    pub(super) fn state(&self, node: &str, at_ns: u64) -> String {
+        let active = self.faults.iter().filter(|fault| fault.is_active(at_ns));
         let partition = active.clone().find(|fault| fault.cut_off.contains(node));
         let is_verified = partition.map(|fault| fault.verified_ns <= at_ns);
         let state = match (is_verified, self.is_leader(node, at_ns)) {
@@ -137,7 +153,7 @@ impl Nodes {
     }
 
     /// The nodes that a partition leaves without a majority of the voters.
-    pub(super) fn cut_off_by(&self, partition: &FaultView) -> BTreeSet<String> {
+    fn cut_off_by(&self, partition: &FaultView) -> BTreeSet<String> {
         let grudge = &partition.grudge;
         let drops = |a: &str, b: &str| grudge.get(a).is_some_and(|from| from.contains(b));
         let involved = grudge.keys().chain(grudge.values().flatten());
@@ -177,15 +193,15 @@ mod tests {
     }
 
     fn cut_off(voters: &[&str], side: &[&str], other_side: &[&str]) -> BTreeSet<String> {
-        let mut nodes = Nodes::default();
-        nodes.memberships.push(Membership {
+        let mut cluster = Cluster::default();
+        cluster.memberships.push(Membership {
             voters: names(voters),
             ..Membership::default()
         });
         let grudge = names(side)
             .into_iter()
             .map(|node| (node, names(other_side)));
-        nodes.cut_off_by(&FaultView {
+        cluster.cut_off_by(&FaultView {
             grudge: grudge.collect(),
             ..FaultView::default()
         })

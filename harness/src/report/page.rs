@@ -72,63 +72,58 @@ pub(crate) fn content_security_policy() -> String {
     )
 }
 
-pub(super) fn render(report: &Report, hosting: Hosting) -> Result<String> {
-    let Report {
-        folder,
-        timeline,
-        summary,
-        ..
-    } = report;
-    let results = &folder.results;
-    let properties: Vec<_> = results
-        .properties
-        .iter()
-        .map(|it| PropertyView::new(it, report))
-        .collect();
-    let data = PageData::new(
-        report,
-        properties.iter().flat_map(|it| &it.proofs).collect(),
-    );
-    let metadata = serde_json::to_value(&folder.run).unwrap_or_default();
-    let is_live = results.interrupted.as_deref() == Some(STILL_RUNNING);
-    let mut node_rows: Vec<_> = timeline.nodes.iter().map(series_row).collect();
-    node_rows.sort_by_cached_key(|row| ordeal_control::names::order(&row[0]));
-    let page = Page {
-        name: folder.name(),
-        version: env!("CARGO_PKG_VERSION"),
-        hosting,
-        policy: content_security_policy(),
-        style: STYLE,
-        script: SCRIPT,
-        data: script_json(&data),
-        chart: report.svg()?,
-        summary,
-        progress: is_live.then_some([seconds(timeline.end_ns), folder.run.planned_seconds]),
-        seed: folder.run.seed,
-        started: whole_seconds(&folder.run.started),
-        system: text(&folder.run.system["name"]),
-        workload: folder.run.workload.join(", "),
-        properties: &properties,
-        coverage: results.coverage.iter().map(coverage_row).collect(),
-        harness: &results.harness,
-        faults: data
-            .faults
-            .iter()
-            .map(|it| fault_row(it, timeline))
-            .collect(),
-        faults_left_out: report.faults.len() - data.faults.len(),
-        functions: timeline.functions.iter().map(series_row).collect(),
-        nodes: node_rows,
-        errors_left_out: timeline.errors.len().saturating_sub(ERRORS_SHOWN),
-        errors: errors(timeline),
-        unreadable: timeline.unreadable,
-        playbook: clip(&folder.playbook, PLAYBOOK_BYTES_MAX),
-        metadata: rows(&metadata, &["name", "seed", "phases", "playbook"]),
-        again: again(folder),
-        folder: shell_word(&folder.absolute().to_string_lossy()),
-    };
-    let values = minijinja::Value::from(minijinja::value::Serde(&page));
-    render_template(include_str!("templates/page.html"), values)
+impl Report {
+    /// A self-contained HTML page.
+    pub fn html(&self) -> Result<String> {
+        self.hosted_html(Hosting::File)
+    }
+
+    pub(crate) fn hosted_html(&self, hosting: Hosting) -> Result<String> {
+        let (folder, timeline, results) = (&self.folder, &self.timeline, self.results());
+        let view = |property| PropertyView::new(property, self);
+        let properties: Vec<_> = results.properties.iter().map(view).collect();
+        let data = PageData::new(self, properties.iter().flat_map(|it| &it.proofs).collect());
+        let metadata = serde_json::to_value(&folder.run).unwrap_or_default();
+        let is_live = results.interrupted.as_deref() == Some(STILL_RUNNING);
+        let mut node_rows: Vec<_> = timeline.nodes.iter().map(series_row).collect();
+        node_rows.sort_by_cached_key(|row| ordeal_control::names::order(&row[0]));
+        let page = Page {
+            name: folder.name(),
+            version: env!("CARGO_PKG_VERSION"),
+            hosting,
+            policy: content_security_policy(),
+            style: STYLE,
+            script: SCRIPT,
+            data: script_json(&data),
+            chart: self.svg()?,
+            summary: &Summary::new(self),
+            progress: is_live.then_some([seconds(timeline.end_ns), folder.run.planned_seconds]),
+            seed: folder.run.seed,
+            started: whole_seconds(&folder.run.started),
+            system: text(&folder.run.system["name"]),
+            workload: folder.run.workload.join(", "),
+            properties: &properties,
+            coverage: results.coverage.iter().map(coverage_row).collect(),
+            harness: &results.harness,
+            faults: data
+                .faults
+                .iter()
+                .map(|it| fault_row(it, timeline))
+                .collect(),
+            faults_left_out: self.cluster.faults.len() - data.faults.len(),
+            functions: timeline.functions.iter().map(series_row).collect(),
+            nodes: node_rows,
+            errors_left_out: timeline.errors.len().saturating_sub(ERRORS_SHOWN),
+            errors: errors(timeline),
+            unreadable: timeline.unreadable,
+            playbook: clip(&folder.playbook, PLAYBOOK_BYTES_MAX),
+            metadata: rows(&metadata, &["name", "seed", "phases", "playbook"]),
+            again: again(folder),
+            folder: shell_word(&folder.absolute().to_string_lossy()),
+        };
+        let values = minijinja::Value::from(minijinja::value::Serde(&page));
+        render_template(include_str!("templates/page.html"), values)
+    }
 }
 
 /// The values that the template uses.
@@ -219,7 +214,7 @@ impl PropertyView {
         let found = &property.report;
         let mut proofs = match property.verdict {
             Verdict::Valid => Vec::new(),
-            _ => proofs(found, &report.nodes, &report.faults),
+            _ => proofs(found, &report.cluster),
         };
         let shown = fitting(&proofs, PROOF_BYTES_MAX / report.results().properties.len()).len();
         let proofs_left_out = proofs.drain(shown..).count();
@@ -232,7 +227,7 @@ impl PropertyView {
             name: property.name.clone(),
             verdict: property.verdict.name(),
             reason: short(&property.reason),
-            circumstances: report.circumstances(property),
+            circumstances: Circumstances::of(property, report),
             proofs,
             proofs_left_out,
             notes: found.notes.iter().map(|note| short(note)).collect(),

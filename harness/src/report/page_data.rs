@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::axis::{clip, seconds};
+use super::circumstances::Circumstances;
 use super::excerpt::{Excerpt, ExcerptView, script_json};
 use super::faults::FaultView;
 use super::folder::json_lines;
@@ -58,21 +59,19 @@ struct Mark {
 
 impl<'a> PageData<'a> {
     pub(super) fn new(report: &'a Report, proofs: Vec<&'a Proof>) -> Self {
-        let Report {
-            timeline, nodes, ..
-        } = report;
+        let (timeline, cluster) = (&report.timeline, &report.cluster);
         let columns = |all: &'a BTreeMap<String, Series>| {
             let all = all.iter();
             all.map(|(name, series)| (name.as_str(), series.columns(timeline.bucket_ns)))
                 .collect()
         };
-        let faults = fitting(&report.faults, FAULT_BYTES_MAX);
-        let memberships = fitting(&nodes.memberships, MEMBERSHIP_BYTES_MAX);
+        let faults = fitting(&cluster.faults, FAULT_BYTES_MAX);
+        let memberships = fitting(&cluster.memberships, MEMBERSHIP_BYTES_MAX);
         let mut is_truncated =
-            faults.len() < report.faults.len() || memberships.len() < nodes.memberships.len();
+            faults.len() < cluster.faults.len() || memberships.len() < cluster.memberships.len();
         let mut roles = BTreeMap::new();
-        for (node, all) in &nodes.roles {
-            let shown = fitting(all, ROLE_BYTES_MAX / nodes.roles.len());
+        for (node, all) in &cluster.roles {
+            let shown = fitting(all, ROLE_BYTES_MAX / cluster.roles.len());
             is_truncated |= shown.len() < all.len();
             roles.insert(node.as_str(), shown);
         }
@@ -83,7 +82,7 @@ impl<'a> PageData<'a> {
             by_node: columns(&timeline.nodes),
             by_function: columns(&timeline.functions),
             roles,
-            has_exact_roles: nodes.is_traced,
+            has_exact_roles: cluster.is_traced,
             memberships,
             faults,
             is_truncated,
@@ -112,7 +111,7 @@ pub(super) fn fitting<T: Serialize>(items: &[T], bytes_max: usize) -> &[T] {
 fn marks(report: &Report) -> Vec<Mark> {
     let results = report.results();
     let violations = results.properties.iter().filter_map(|property| {
-        let circumstances = report.circumstances(property)?;
+        let circumstances = Circumstances::of(property, report)?;
         Some(Mark {
             kind: "violation",
             since: seconds(circumstances.since_ns),
@@ -139,26 +138,17 @@ fn messages(report: &Report) -> Excerpt {
     let messages = json_lines::<Message>(&report.folder.path.join("messages.jsonl"));
     // Role changes are part of the roles.
     for message in messages.filter(|it| it.to.is_some() || it.term.is_none()) {
-        let Message {
-            time,
-            received,
-            node,
-            to,
-            kind,
-            text,
-            ..
-        } = message;
         let row = (
-            seconds(time),
-            received.map(seconds),
-            node,
-            to,
-            clip(&kind, 20),
-            clip(&text, 300),
+            seconds(message.time),
+            message.received.map(seconds),
+            message.node,
+            message.to,
+            clip(&message.kind, 20),
+            clip(&message.text, 300),
         );
         // Elections are rare, and explain the most.
-        let weight = if kind == "vote" { 1_000 } else { 1 };
-        excerpt.offer([time, time], weight, &row);
+        let weight = if message.kind == "vote" { 1_000 } else { 1 };
+        excerpt.offer([message.time; 2], weight, &row);
     }
     excerpt
 }

@@ -8,8 +8,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::axis::{clip, count};
-use super::faults::FaultView;
-use super::nodes::Nodes;
+use super::nodes::Cluster;
 use super::operation::{Line, Operation};
 
 const BARS_MAX: usize = 60;
@@ -56,18 +55,10 @@ pub(super) fn last_response(report: &Report) -> Option<&Op> {
     responses.max_by_key(|op| (op.time, op.index))
 }
 
-/// True if the node of an op could not reach a majority.
-pub(super) fn is_cut_off(op: &Op, faults: &[FaultView]) -> bool {
-    let node = op.node.as_deref().unwrap_or_default();
-    faults
-        .iter()
-        .any(|fault| fault.is_active(op.time) && fault.cut_off.contains(node))
-}
-
 /// One proof for each anomaly, or one for the counterexample if the model names no anomalies.
-pub(super) fn proofs(report: &Report, nodes: &Nodes, faults: &[FaultView]) -> Vec<Proof> {
+pub(super) fn proofs(report: &Report, cluster: &Cluster) -> Vec<Proof> {
     let proof = |title: &str, ops: &[Op], steps: &[String], details: &Value| {
-        let mut bars = bars(ops, nodes, faults);
+        let mut bars = bars(ops, cluster);
         let bars_left_out = bars.len().saturating_sub(BARS_MAX);
         bars.drain(..bars_left_out);
         Proof {
@@ -95,7 +86,7 @@ pub(super) fn proofs(report: &Report, nodes: &Nodes, faults: &[FaultView]) -> Ve
         // single operation is to blame.
         let last = last_response(report).filter(|_| proof.dependencies.is_null());
         // Nor is a healthy node whose answer reveals that a cut-off one was wrong.
-        let is_suspect = |op: &Op| op.type_ == Type::Ok && op.f == "read" && is_cut_off(op, faults);
+        let is_suspect = |op: &Op| op.type_ == Type::Ok && op.f == "read" && cluster.is_cut_off(op);
         let last = last.filter(|op| is_suspect(op) || !ops.iter().any(is_suspect));
         for bar in &mut proof.bars {
             bar.impossible = last.is_some_and(|op| bar.end_index == Some(op.index));
@@ -156,7 +147,7 @@ fn abridged_json(op: &Op) -> String {
 }
 
 /// Pairs each invocation with its completion.
-fn bars(ops: &[Op], nodes: &Nodes, faults: &[FaultView]) -> Vec<Bar> {
+fn bars(ops: &[Op], cluster: &Cluster) -> Vec<Bar> {
     let mut bars: Vec<Bar> = Vec::new();
     let mut open: HashMap<Process, usize> = HashMap::new();
     for op in ops {
@@ -164,7 +155,7 @@ fn bars(ops: &[Op], nodes: &Nodes, faults: &[FaultView]) -> Vec<Bar> {
         let Ok(line) = serde_json::from_str::<Line<'_>>(&json) else {
             continue;
         };
-        let state = nodes.state(op.node.as_deref().unwrap_or_default(), op.time, faults);
+        let state = cluster.state(op.node.as_deref().unwrap_or_default(), op.time);
         if op.type_ == Type::Invoke {
             open.insert(op.process, bars.len());
             bars.push(Bar {

@@ -6,15 +6,15 @@ use std::collections::BTreeSet;
 use ordeal_checker::Verdict;
 use serde::Serialize;
 
+use super::Report;
 use super::axis::{clip, count, duration_ns, moment_ns, short};
 use super::circumstances::Circumstances;
 use super::faults::FaultView;
-use super::folder::Folder;
-use super::nodes::Nodes;
+use super::folder::text;
 use super::operation::CONDITION_ERRORS;
 use super::series::quantile_text;
 use super::timeline::Timeline;
-use crate::verdict::{GaugeSummary, Property, Results, STILL_RUNNING};
+use crate::verdict::{Coverage, GaugeSummary, Property, Results, STILL_RUNNING};
 
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Summary {
@@ -80,24 +80,17 @@ pub(super) struct Figure {
 }
 
 impl Summary {
-    pub(super) fn new(
-        folder: &Folder,
-        timeline: &Timeline,
-        nodes: &Nodes,
-        faults: &[FaultView],
-    ) -> Self {
-        let results = &folder.results;
-        let mut properties_violated = results.properties.iter();
-        let violated = properties_violated.find(|it| it.verdict == Verdict::Invalid);
-        let exits = &results.figures.daemon_exits;
+    pub(super) fn new(report: &Report) -> Self {
+        let (results, timeline) = (report.results(), &report.timeline);
+        let faults = &report.cluster.faults;
+        let violated = results.first(Verdict::Invalid);
         let mut figures = figures(timeline);
         figures.push(fault_figure(faults));
         figures.extend(term_figure(results));
         figures.extend(client_figure(results));
         Self {
             banner: banner(results, timeline, faults),
-            circumstances: violated
-                .and_then(|it| Circumstances::of(it, exits, nodes, faults, timeline.end_ns)),
+            circumstances: violated.and_then(|it| Circumstances::of(it, report)),
             parts: [properties(results), coverage(results), harness(results)],
             figures,
         }
@@ -116,8 +109,7 @@ pub(crate) fn many(number: usize, noun: &str) -> String {
 /// Shows the most important problem: a violation, then a failure of the harness, then an
 /// interruption, then a property that could not be decided, then missing coverage.
 fn banner(results: &Results, timeline: &Timeline, faults: &[FaultView]) -> Banner {
-    let first = |verdict| results.properties.iter().find(|it| it.verdict == verdict);
-    if let Some(property) = first(Verdict::Invalid) {
+    if let Some(property) = results.first(Verdict::Invalid) {
         return Banner::of_property("Invalid", property);
     }
     if let Some(error) = results.harness.errors.first() {
@@ -137,10 +129,10 @@ fn banner(results: &Results, timeline: &Timeline, faults: &[FaultView]) -> Banne
         };
         return Banner::new("Interrupted", Verdict::Unknown, why);
     }
-    if let Some(property) = first(Verdict::Unknown) {
+    if let Some(property) = results.first(Verdict::Unknown) {
         return Banner::of_property("Unknown", property);
     }
-    let missed = results.coverage.iter().filter(|goal| !goal.met);
+    let missed = results.missed_goals();
     let missed: Vec<&str> = missed.map(|goal| goal.name.as_str()).collect();
     if !missed.is_empty() {
         let why = format!(
@@ -199,6 +191,11 @@ fn coverage(results: &Results) -> Part {
     };
     let says = format!("{met} of {} met", many(coverage.len(), "goal"));
     part("Coverage", "coverage", verdict, says)
+}
+
+/// `wanted 2, got 1`.
+pub(super) fn shortfall(goal: &Coverage) -> String {
+    format!("wanted {}, got {}", text(&goal.wanted), text(&goal.got))
 }
 
 fn harness(results: &Results) -> Part {

@@ -4,11 +4,12 @@ use std::fmt::Write as _;
 
 use anyhow::Result;
 use minijinja::context;
-use minijinja::value::{Serde, Value};
+use minijinja::value::Serde;
 use serde::Serialize;
 
 use super::axis::{Linear, Log, Tick, duration_us, seconds, short};
 use super::series::Columns;
+use super::summary::Summary;
 use super::terminal::plain;
 use super::{Report, render_template};
 
@@ -23,36 +24,37 @@ struct Chart {
     curves: [(&'static str, String); 3],
 }
 
-pub(super) fn render(report: &Report) -> Result<String> {
-    let timeline = &report.timeline;
-    let x = Linear {
-        top: seconds(timeline.end_ns.max(timeline.bucket_ns)),
-        from: 64.0,
-        to: 880.0,
-    };
-    let place = |ns: u64| x.place(seconds(ns).min(x.top));
-    let path = |ys: Vec<Option<f64>>| {
-        let middles =
-            (0..).map(|bucket| place(bucket * timeline.bucket_ns + timeline.bucket_ns / 2));
-        path(middles.zip(ys))
-    };
-    let columns = timeline.all.columns(timeline.bucket_ns);
-    let charts = [throughput(&columns, path), latency(&columns, path)];
-    let faults: Vec<Value> = report
-        .faults
-        .iter()
-        .filter(|fault| fault.installed)
-        .take(FAULTS_MAX)
-        .map(|it| context! { left => place(it.start_ns), right => place(it.end_ns), kind => plain(&it.kind) })
-        .collect();
-    let values = context! {
-        title => format!("{}: {}", report.summary.banner.title, plain(&report.folder.name())),
-        charts => Value::from(Serde(&charts)),
-        times => Value::from(Serde(&x.ticks(10, short))),
-        violation => report.summary.circumstances.as_ref().map(|it| place(it.proven_ns)),
-        faults,
-    };
-    render_template(include_str!("templates/chart.svg"), values)
+impl Report {
+    /// Throughput, latency and faults as an image.
+    pub fn svg(&self) -> Result<String> {
+        let (timeline, summary) = (&self.timeline, Summary::new(self));
+        let x = Linear {
+            top: seconds(timeline.end_ns.max(timeline.bucket_ns)),
+            from: 64.0,
+            to: 880.0,
+        };
+        let place = |ns: u64| x.place(seconds(ns).min(x.top));
+        let path = |ys: Vec<Option<f64>>| {
+            let middles =
+                (0..).map(|bucket| place(bucket * timeline.bucket_ns + timeline.bucket_ns / 2));
+            path(middles.zip(ys))
+        };
+        let columns = timeline.all.columns(timeline.bucket_ns);
+        let charts = [throughput(&columns, path), latency(&columns, path)];
+        let installed = self.cluster.faults.iter().filter(|it| it.installed);
+        let faults = installed.take(FAULTS_MAX).map(|fault| {
+            let (left, right) = (place(fault.start_ns), place(fault.end_ns));
+            context! { left, right, kind => plain(&fault.kind) }
+        });
+        let values = context! {
+            title => format!("{}: {}", summary.banner.title, plain(&self.folder.name())),
+            charts => Serde(&charts),
+            times => Serde(&x.ticks(10, short)),
+            violation => summary.circumstances.as_ref().map(|it| place(it.proven_ns)),
+            faults => faults.collect::<Vec<_>>(),
+        };
+        render_template(include_str!("templates/chart.svg"), values)
+    }
 }
 
 fn throughput(columns: &Columns, path: impl Fn(Vec<Option<f64>>) -> String) -> Chart {
