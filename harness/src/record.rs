@@ -51,6 +51,12 @@ pub struct RunRecord {
 }
 
 impl RunRecord {
+    /// The start in whole seconds: `2026-11-21 22:58:09`.
+    pub(crate) fn started_utc(&self) -> String {
+        let second = self.started.split(['.', 'Z']).next().unwrap_or_default();
+        second.replace('T', " ")
+    }
+
     /// How far the timestamps of a node are ahead. None if that was not measured.
     pub(crate) fn clock_offset_ms(&self, node: &str) -> Option<f64> {
         let measured = *self.clock_offsets_ms.get(node)?;

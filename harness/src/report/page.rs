@@ -3,11 +3,11 @@
 //! The system under test controls what is in the history. The template engine therefore escapes all
 //! text, and the page's content security policy allows only our own script, by its hash.
 
-use std::collections::BTreeMap;
-
 use anyhow::Result;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD as BASE64;
+use minijinja::context;
+use minijinja::value::{Serde, Value};
 use ordeal_checker::Verdict;
 use serde::Serialize;
 use sha2::{Digest, Sha256};
@@ -24,7 +24,7 @@ use super::summary::Summary;
 use super::timeline::Timeline;
 use super::{Report, render_template};
 use crate::store::MASK;
-use crate::verdict::{Coverage, Harness, Outcomes, Property, STILL_RUNNING};
+use crate::verdict::{Outcomes, Property, STILL_RUNNING};
 
 /// The style sheet of all pages.
 pub(crate) const STYLE: &str = concat!(
@@ -87,80 +87,44 @@ impl Report {
         let is_live = results.interrupted.as_deref() == Some(STILL_RUNNING);
         let mut node_rows: Vec<_> = timeline.nodes.iter().map(series_row).collect();
         node_rows.sort_by_cached_key(|row| ordeal_control::names::order(&row[0]));
-        let page = Page {
-            name: folder.name(),
-            version: env!("CARGO_PKG_VERSION"),
-            hosting,
-            policy: content_security_policy(),
-            style: STYLE,
-            script: SCRIPT,
-            data: script_json(&data),
-            chart: self.svg()?,
-            summary: &Summary::new(self),
-            progress: is_live.then_some([seconds(timeline.end_ns), folder.run.planned_seconds]),
-            seed: folder.run.seed,
-            started: whole_seconds(&folder.run.started),
-            system: text(&folder.run.system["name"]),
-            workload: folder.run.workload.join(", "),
-            properties: &properties,
-            coverage: results.coverage.iter().map(coverage_row).collect(),
-            harness: &results.harness,
-            faults: data
-                .faults
-                .iter()
-                .map(|it| fault_row(it, timeline))
-                .collect(),
-            faults_left_out: self.cluster.faults.len() - data.faults.len(),
-            functions: timeline.functions.iter().map(series_row).collect(),
-            nodes: node_rows,
-            errors_left_out: timeline.errors.len().saturating_sub(ERRORS_SHOWN),
-            errors: errors(timeline),
-            unreadable: timeline.unreadable,
-            playbook: clip(&folder.playbook, PLAYBOOK_BYTES_MAX),
-            metadata: rows(&metadata, &["name", "seed", "phases", "playbook"]),
-            again: again(folder),
-            folder: shell_word(&folder.absolute().to_string_lossy()),
+        let fault_rows = data.faults.iter().map(|it| fault_row(it, timeline));
+        let mut errors = Vec::from_iter(&timeline.errors);
+        errors.sort_by_key(|(_, outcomes)| std::cmp::Reverse(outcomes.total()));
+        errors.truncate(ERRORS_SHOWN);
+        let elapsed_and_planned = [seconds(timeline.end_ns), folder.run.planned_seconds];
+        let values = context! {
+            name => folder.name(),
+            version => env!("CARGO_PKG_VERSION"),
+            hosting => Serde(hosting),
+            policy => content_security_policy(),
+            style => STYLE,
+            script => SCRIPT,
+            data => script_json(&data),
+            // For browsers that run no scripts.
+            chart => self.svg()?,
+            progress => Serde(is_live.then_some(elapsed_and_planned)),
+            seed => folder.run.seed,
+            started => folder.run.started_utc(),
+            system => text(&folder.run.system["name"]),
+            workload => folder.run.workload.join(", "),
+            properties => Serde(&properties),
+            coverage => Serde(&results.coverage),
+            harness => Serde(&results.harness),
+            faults => fault_rows.collect::<Vec<_>>(),
+            faults_left_out => self.cluster.faults.len() - data.faults.len(),
+            functions => Serde(timeline.functions.iter().map(series_row).collect::<Vec<_>>()),
+            nodes => Serde(node_rows),
+            errors_left_out => timeline.errors.len() - errors.len(),
+            errors => Serde(errors),
+            unreadable => timeline.unreadable,
+            playbook => clip(&folder.playbook, PLAYBOOK_BYTES_MAX),
+            metadata => Serde(rows(&metadata, &["name", "seed", "phases", "playbook"])),
+            again => again(folder),
+            folder => shell_word(&folder.absolute().to_string_lossy()),
+            ..Serde(Summary::new(self))
         };
-        let values = minijinja::Value::from(minijinja::value::Serde(&page));
         render_template(include_str!("templates/page.html"), values)
     }
-}
-
-/// The values that the template uses.
-#[derive(Debug, Serialize)]
-struct Page<'a> {
-    name: String,
-    version: &'static str,
-    hosting: Hosting,
-    policy: String,
-    style: &'static str,
-    script: &'static str,
-    data: String,
-    /// For browsers that run no scripts.
-    chart: String,
-    #[serde(flatten)]
-    summary: &'a Summary,
-    /// Elapsed and planned seconds of a live run.
-    progress: Option<[f64; 2]>,
-    seed: u64,
-    started: String,
-    system: String,
-    workload: String,
-    properties: &'a [PropertyView],
-    coverage: Vec<CoverageRow>,
-    harness: &'a Harness,
-    faults: Vec<FaultRow<'a>>,
-    faults_left_out: usize,
-    functions: Vec<[String; 7]>,
-    nodes: Vec<[String; 7]>,
-    errors: Vec<ErrorRow>,
-    errors_left_out: usize,
-    unreadable: u64,
-    playbook: String,
-    metadata: BTreeMap<String, String>,
-    again: String,
-    /// Quoted for a shell.
-    folder: String,
 }
 
 /// The command that repeats the run. It works in any folder.
@@ -185,12 +149,6 @@ fn shell_word(word: &str) -> String {
         return word.to_owned();
     }
     format!("'{}'", word.replace('\'', r"'\''"))
-}
-
-/// Shortens `2026-11-21T22:58:09.749650227Z` to `2026-11-21 22:58:09 UTC`.
-fn whole_seconds(timestamp: &str) -> String {
-    let second = timestamp.split(['.', 'Z']).next().unwrap_or_default();
-    format!("{} UTC", second.replace('T', " "))
 }
 
 /// A property and what the checker found.
@@ -245,37 +203,8 @@ impl PropertyView {
     }
 }
 
-#[derive(Debug, Serialize)]
-struct CoverageRow {
-    name: String,
-    wanted: String,
-    got: String,
-    met: bool,
-    line: Option<usize>,
-}
-
-fn coverage_row(coverage: &Coverage) -> CoverageRow {
-    CoverageRow {
-        name: coverage.name.clone(),
-        wanted: text(&coverage.wanted),
-        got: text(&coverage.got),
-        met: coverage.met,
-        line: coverage.line,
-    }
-}
-
-#[derive(Debug, Serialize)]
-struct FaultRow<'a> {
-    #[serde(flatten)]
-    fault: &'a FaultView,
-    from: String,
-    lasted: String,
-    before: String,
-    during: String,
-}
-
 /// Compares the throughput during a fault with that of the five seconds before it.
-fn fault_row<'a>(fault: &'a FaultView, timeline: &Timeline) -> FaultRow<'a> {
+fn fault_row(fault: &FaultView, timeline: &Timeline) -> Value {
     const BEFORE_NS: u64 = 5_000_000_000;
     let rate = |start_ns: u64, end_ns: u64| match end_ns.saturating_sub(start_ns) {
         // Too short to measure.
@@ -284,12 +213,12 @@ fn fault_row<'a>(fault: &'a FaultView, timeline: &Timeline) -> FaultRow<'a> {
             short((timeline.ok_between(start_ns, end_ns) * 1e9 / length_ns as f64).round())
         }
     };
-    FaultRow {
-        fault,
-        from: moment_ns(fault.start_ns),
-        lasted: duration_ns(fault.end_ns - fault.start_ns),
-        before: rate(fault.start_ns.saturating_sub(BEFORE_NS), fault.start_ns),
-        during: rate(fault.start_ns, fault.end_ns),
+    context! {
+        from => moment_ns(fault.start_ns),
+        lasted => duration_ns(fault.end_ns - fault.start_ns),
+        before => rate(fault.start_ns.saturating_sub(BEFORE_NS), fault.start_ns),
+        during => rate(fault.start_ns, fault.end_ns),
+        ..Serde(fault)
     }
 }
 
@@ -299,23 +228,4 @@ fn series_row((name, series): (&String, &Series)) -> [String; 7] {
     let [p50, p99, max] = [0.5, 0.99, 1.0].map(|quantile| quantile_text(&latency, quantile));
     let [ok, fail, info] = [ok, fail, info].map(count);
     [name.clone(), ok, fail, info, p50, p99, max]
-}
-
-#[derive(Debug, Serialize)]
-struct ErrorRow {
-    error: String,
-    fail: String,
-    info: String,
-}
-
-/// The most frequent errors.
-fn errors(timeline: &Timeline) -> Vec<ErrorRow> {
-    let mut errors: Vec<(&String, &Outcomes)> = timeline.errors.iter().collect();
-    errors.sort_by_key(|(_, outcomes)| std::cmp::Reverse(outcomes.total()));
-    let row = |(error, outcomes): (&String, &Outcomes)| ErrorRow {
-        error: error.clone(),
-        fail: count(outcomes.fail),
-        info: count(outcomes.info),
-    };
-    errors.into_iter().take(ERRORS_SHOWN).map(row).collect()
 }
