@@ -111,7 +111,7 @@ pub(super) fn rows(object: &Value, skip: &[&str]) -> BTreeMap<String, String> {
 }
 
 /// A JSON value for display: strings without quotes, nothing for null.
-pub(super) fn text(value: &Value) -> String {
+pub(crate) fn text(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
         Value::Null => String::new(),

@@ -34,7 +34,8 @@ use timeline::Timeline;
 use crate::record::RunRecord;
 use crate::verdict::Results;
 
-pub(crate) use axis::{Linear, Tick, count, short};
+pub(crate) use axis::{Linear, short};
+pub(crate) use folder::text;
 pub use json::JsonReport;
 pub(crate) use page::{Hosting, STYLE, content_security_policy};
 pub(crate) use summary::many;
@@ -142,7 +143,7 @@ fn moments(results: &Results, cluster: &Cluster) -> Moments {
 pub(crate) fn template_engine() -> minijinja::Environment<'static> {
     let mut engine = minijinja::Environment::new();
     engine.set_auto_escape_callback(|_| minijinja::AutoEscape::Html);
-    engine.add_filter("thousands", count);
+    engine.add_filter("thousands", axis::count);
     engine
 }
 

@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use crate::record::RunRecord;
 use crate::store::RunFolder;
-use crate::verdict::Results;
+use crate::verdict::{Property, Results};
 
 /// A value of two runs.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -33,39 +33,31 @@ pub fn compare(first: &RunFolder, second: &RunFolder) -> Result<Vec<Difference>>
     let mut all = vec![text("verdict", a.verdict.name(), b.verdict.name())];
     let found = |results: &Results| results.finding().unwrap_or_default();
     all.push(text("violation", &found(&a), &found(&b)));
-    let names: BTreeSet<&String> = a
-        .properties
-        .iter()
-        .chain(&b.properties)
-        .map(|it| &it.name)
-        .collect();
-    for name in names
-        .into_iter()
-        .filter(|_| a.properties.len() + b.properties.len() > 2)
-    {
-        let verdict = |results: &Results| {
-            let property = results.properties.iter().find(|it| it.name == *name);
-            property.map_or("–", |it| it.verdict.name()).to_owned()
-        };
-        all.push(text(
-            &format!("property {name}"),
-            &verdict(&a),
-            &verdict(&b),
-        ));
+    if a.properties.len() + b.properties.len() > 2 {
+        all.extend(side_by_side(&verdicts(&a), &verdicts(&b)));
     }
-    let settings = [(&run_a, &a), (&run_b, &b)].map(|(run, results)| {
-        let mut all = settings(run);
-        all.extend(counts(results));
-        all
-    });
-    let keys: BTreeSet<&String> = settings.iter().flat_map(BTreeMap::keys).collect();
-    for key in keys {
-        let value = |at: usize| settings[at].get(key).map_or("–", String::as_str);
-        all.push(text(key, value(0), value(1)));
-    }
+    all.extend(side_by_side(&settings(&run_a, &a), &settings(&run_b, &b)));
     all.retain(|it| it.first != it.second || it.what == "verdict");
     all.extend(figures(&a, &b));
     Ok(all)
+}
+
+/// The values of one run, by name.
+type Column = BTreeMap<String, String>;
+
+fn side_by_side(first: &Column, second: &Column) -> Vec<Difference> {
+    let names: BTreeSet<&String> = first.keys().chain(second.keys()).collect();
+    let row = |name: &String| {
+        let [a, b] = [first, second].map(|it| it.get(name).map_or("–", String::as_str));
+        text(name, a, b)
+    };
+    names.into_iter().map(row).collect()
+}
+
+fn verdicts(results: &Results) -> Column {
+    let row = |it: &Property| (format!("property {}", it.name), it.verdict.name().into());
+    // Of two properties with one name, the first is kept.
+    results.properties.iter().rev().map(row).collect()
 }
 
 fn text(what: &str, first: &str, second: &str) -> Difference {
@@ -78,27 +70,22 @@ fn text(what: &str, first: &str, second: &str) -> Difference {
 }
 
 /// The number of anomalies and of faults of each kind.
-fn counts(results: &Results) -> impl Iterator<Item = (String, String)> {
-    let mut counts: BTreeMap<String, u64> = BTreeMap::new();
-    for anomaly in results
-        .properties
-        .iter()
-        .flat_map(|it| &it.report.anomalies)
-    {
-        *counts
-            .entry(format!("anomaly {}", anomaly.name))
-            .or_default() += anomaly.count;
+fn counts(results: &Results) -> BTreeMap<String, u64> {
+    let mut counts = BTreeMap::new();
+    for property in &results.properties {
+        for anomaly in &property.report.anomalies {
+            let name = format!("anomaly {}", anomaly.name);
+            *counts.entry(name).or_default() += anomaly.count;
+        }
     }
     for fault in results.faults.iter().filter(|fault| fault.installed) {
         *counts.entry(format!("fault {}", fault.kind)).or_default() += 1;
     }
     counts
-        .into_iter()
-        .map(|(name, count)| (name, count.to_string()))
 }
 
-/// Parameters, versions and other settings of a run, by name.
-fn settings(run: &RunRecord) -> BTreeMap<String, String> {
+/// Parameters, versions and other settings of a run, and its [`counts`].
+fn settings(run: &RunRecord, results: &Results) -> Column {
     let plain = |value: &serde_json::Value| match value.as_str() {
         Some(text) => text.to_owned(),
         None => value.to_string(),
@@ -108,6 +95,8 @@ fn settings(run: &RunRecord) -> BTreeMap<String, String> {
         ("seed".to_owned(), run.seed.to_string()),
         ("system".to_owned(), plain(&run.system["name"])),
     ]);
+    let counts = counts(results).into_iter();
+    all.extend(counts.map(|(name, count)| (name, count.to_string())));
     let own = run.parameters.iter();
     all.extend(own.map(|(name, value)| (format!("parameter {name}"), value.clone())));
     let of_system = run.system["parameters"].as_object().into_iter().flatten();

@@ -3,14 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, Result};
+use minijinja::context;
 use minijinja::value::{Serde, Value};
-use minijinja::{AutoEscape, Environment, context};
-use serde::Serialize;
 
 use super::campaign::Campaign;
 use super::comparison::compare;
 use super::summary::RunSummary;
-use crate::report::{Linear, Report, STYLE, Tick, content_security_policy, count, short};
+use crate::report::{Linear, Report, STYLE, content_security_policy, short, template_engine};
 use crate::store::RunFolder;
 
 const TEMPLATES: [(&str, &str); 5] = [
@@ -25,21 +24,15 @@ const TEMPLATES: [(&str, &str); 5] = [
 pub(super) type Query = Vec<(String, String)>;
 
 fn render(name: &str, title: &str, values: Value) -> Result<String> {
-    let mut environment = Environment::new();
-    environment.set_auto_escape_callback(|_| AutoEscape::Html);
-    environment.add_filter("thousands", count);
+    let mut engine = template_engine();
     for (name, source) in TEMPLATES {
-        environment
-            .add_template(name, source)
-            .expect("the built-in templates are valid");
+        engine.add_template(name, source)?;
     }
     let policy = content_security_policy();
     let version = env!("CARGO_PKG_VERSION");
     let values = context! { title, policy, version, style => STYLE, ..values };
-    let template = environment.get_template(name).expect("it was added");
-    template
-        .render(values)
-        .with_context(|| format!("cannot render {name}"))
+    let page = engine.get_template(name)?.render(values);
+    page.with_context(|| format!("cannot render {name}"))
 }
 
 /// The list of runs. `query` can select a `playbook`, a `system` and a `verdict`. A static page has no
@@ -53,11 +46,8 @@ pub(super) fn index(all: &[RunSummary], query: &Query, is_static: bool) -> Resul
         };
         links.entry(kind).or_default().insert(file, name);
     }
-    let overviews = Value::from(Serde(&links));
-    let mut runs: Vec<&RunSummary> = all.iter().collect();
-    let total = runs.len();
     let mut choices: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
-    for run in &runs {
+    for run in all {
         for (name, value) in properties(run) {
             choices.entry(name).or_default().insert(value.to_owned());
         }
@@ -70,14 +60,17 @@ pub(super) fn index(all: &[RunSummary], query: &Query, is_static: bool) -> Resul
         let wanted = filter.get(name).copied().unwrap_or_default();
         wanted.is_empty() || value == wanted
     };
+    let mut runs = Vec::from_iter(all);
     runs.retain(|run| properties(run).into_iter().all(fits));
-    let (runs, choices) = (Value::from(Serde(&runs)), Value::from(Serde(&choices)));
-    let filter = Value::from(Serde(&filter));
-    render(
-        "index.html",
-        "Runs",
-        context! { overviews, runs, total, choices, filter, is_static },
-    )
+    let values = context! {
+        overviews => Serde(links),
+        runs => Serde(runs),
+        total => all.len(),
+        choices => Serde(choices),
+        filter => Serde(filter),
+        is_static,
+    };
+    render("index.html", "Runs", values)
 }
 
 /// The properties by which runs can be filtered.
@@ -155,39 +148,22 @@ pub(super) fn comparison(first: &RunFolder, second: &RunFolder) -> Result<String
     )
 }
 
-/// A dot of a trend.
-#[derive(Debug, Serialize)]
-struct Dot {
-    x: f64,
-    y: f64,
-    run: String,
-    verdict: &'static str,
-    label: String,
-}
-
-#[derive(Debug, Serialize)]
-struct Chart {
-    name: &'static str,
-    ticks: Vec<Tick>,
-    dots: Vec<Dot>,
-}
-
 /// The runs of one playbook over time.
 fn trend(runs: &[RunSummary], playbook: &str) -> Result<String> {
     let mut runs = runs.to_vec();
     runs.retain(|run| run.playbook == playbook && !run.is_trial && run.ops > 0);
     runs.reverse();
-    let charts = [
+    let charts = vec![
         chart("Operations per second", &runs, |run| run.rate),
         chart("Latency, 99th percentile (ms)", &runs, |run| run.p99_ms),
         chart("Longest outage (ms)", &runs, |run| run.outage_ms),
     ];
     let title = format!("Trend of {playbook}");
-    let (runs, charts) = (Value::from(Serde(&runs)), Value::from(Serde(&charts)));
+    let runs = Value::from(Serde(&runs));
     render("trend.html", &title, context! { runs, charts })
 }
 
-fn chart(name: &'static str, runs: &[RunSummary], measure: fn(&RunSummary) -> f64) -> Chart {
+fn chart(name: &'static str, runs: &[RunSummary], measure: fn(&RunSummary) -> f64) -> Value {
     let top = runs.iter().map(measure).fold(1.0, f64::max);
     let y = Linear {
         top: top * 1.05,
@@ -195,16 +171,14 @@ fn chart(name: &'static str, runs: &[RunSummary], measure: fn(&RunSummary) -> f6
         to: 10.0,
     };
     let step = 980.0 / runs.len().max(2) as f64;
-    let dots = runs.iter().enumerate().map(|(at, run)| Dot {
-        x: (80.0 + step * (at as f64 + 0.5)).round(),
-        y: y.place(measure(run)),
-        run: run.run.clone(),
-        verdict: run.verdict,
-        label: short(measure(run)),
+    let dots = runs.iter().enumerate().map(|(at, run)| {
+        context! {
+            x => (80.0 + step * (at as f64 + 0.5)).round(),
+            y => y.place(measure(run)),
+            run => run.run.as_str(),
+            verdict => run.verdict,
+            label => short(measure(run)),
+        }
     });
-    Chart {
-        name,
-        ticks: y.ticks(4, short),
-        dots: dots.collect(),
-    }
+    context! { name, ticks => Serde(y.ticks(4, short)), dots => dots.collect::<Vec<_>>() }
 }

@@ -3,7 +3,6 @@
 //!
 //! Checking the host protects against DNS rebinding.
 
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -76,7 +75,7 @@ pub async fn serve(
 async fn answer(
     site: Arc<Site>,
     request: Request<Incoming>,
-) -> Result<Response<Full<Bytes>>, Infallible> {
+) -> http::Result<Response<Full<Bytes>>> {
     let host = request
         .headers()
         .get(HOST)
@@ -90,10 +89,8 @@ async fn answer(
         let query = request.uri().query().unwrap_or_default().as_bytes();
         let query: Query = form_urlencoded::parse(query).into_owned().collect();
         let _rendering = site.rendering.acquire().await;
-        let rendering = tokio::task::spawn_blocking({
-            let site = Arc::clone(&site);
-            move || page(&site.store, &path, &query)
-        });
+        let store = site.store.clone();
+        let rendering = tokio::task::spawn_blocking(move || page(&store, &path, &query));
         match rendering.await {
             Ok(Ok(Some(page))) => (StatusCode::OK, page),
             Ok(Ok(None)) => (StatusCode::NOT_FOUND, "no such page".to_owned()),
@@ -108,23 +105,15 @@ async fn answer(
         StatusCode::OK => "text/html; charset=utf-8",
         _ => "text/plain; charset=utf-8",
     };
-    let mut response = Response::new(Full::from(page));
-    *response.status_mut() = status;
-    let headers = response.headers_mut();
-    headers.insert(CONTENT_TYPE, http::HeaderValue::from_static(kind));
-    let policy = content_security_policy()
-        .parse()
-        .expect("the policy is ASCII");
-    headers.insert("content-security-policy", policy);
-    for (name, value) in [
-        ("x-content-type-options", "nosniff"),
-        ("x-frame-options", "DENY"),
-        ("referrer-policy", "no-referrer"),
-        ("cache-control", "no-store"),
-    ] {
-        headers.insert(name, http::HeaderValue::from_static(value));
-    }
-    Ok(response)
+    Response::builder()
+        .status(status)
+        .header(CONTENT_TYPE, kind)
+        .header("content-security-policy", content_security_policy())
+        .header("x-content-type-options", "nosniff")
+        .header("x-frame-options", "DENY")
+        .header("referrer-policy", "no-referrer")
+        .header("cache-control", "no-store")
+        .body(Full::from(page))
 }
 
 /// True if a `Host` header names this server by its address, or as `localhost`.
@@ -143,20 +132,14 @@ fn is_own(host: &str, address: SocketAddr) -> bool {
 /// Renders the page at a path. Returns `None` if there is none.
 fn page(store: &Path, path: &str, query: &Query) -> Result<Option<String>> {
     let parts: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
-    // Only names from the list, so that no path leads out of the store.
-    let run = |name: &str| -> Result<Option<RunFolder>> {
-        Ok(store::list(store)?
-            .into_iter()
-            .find(|run| run.name() == name && RunSummary::read(run).is_some()))
-    };
+    // Neither a name nor a link may lead out of the store.
+    let run = |name: &str| store::find(store, name).filter(|run| RunSummary::read(run).is_some());
     match parts[..] {
         [] | ["index.html"] => pages::index(&runs(store)?, query, false).map(Some),
         ["compare.html"] => {
             let names = query.iter().filter(|(name, _)| name == "run");
-            let selected = names
-                .map(|(_, name)| run(name))
-                .collect::<Result<Vec<_>>>()?;
-            match &selected.into_iter().flatten().collect::<Vec<_>>()[..] {
+            let selected: Vec<RunFolder> = names.filter_map(|(_, name)| run(name)).collect();
+            match &selected[..] {
                 // The list shows the newest run first.
                 [second, first] => pages::comparison(first, second).map(Some),
                 _ => pages::index(&runs(store)?, query, false).map(Some),
@@ -168,7 +151,7 @@ fn page(store: &Path, path: &str, query: &Query) -> Result<Option<String>> {
             overview.map(|overview| overview.render(&runs)).transpose()
         }
         ["run", name] | ["run", name, "index.html"] => {
-            let Some(run) = run(name)? else {
+            let Some(run) = run(name) else {
                 return Ok(None);
             };
             let at = query.iter().find(|(name, _)| name == "at");

@@ -8,6 +8,7 @@ use ordeal_checker::history::segments;
 use serde::{Deserialize, Serialize};
 
 use crate::record::{Mark, RunRecord};
+use crate::report::text;
 use crate::store::{self, RunFolder};
 use crate::verdict::{Figures, Harness};
 
@@ -86,18 +87,10 @@ impl RunSummary {
             folder: folder.clone(),
             mark: record.mark.clone(),
             run: folder.name(),
+            started: record.started_utc(),
             playbook: record.name,
-            system: record.system["name"]
-                .as_str()
-                .unwrap_or_default()
-                .to_owned(),
+            system: text(&record.system["name"]),
             seed: record.seed,
-            started: record
-                .started
-                .split('.')
-                .next()
-                .unwrap_or_default()
-                .replace('T', " "),
             verdict,
             reason: head.map(Head::reason).unwrap_or_default(),
             ops: figures.ops,
@@ -139,10 +132,7 @@ mod tests {
         let head = Head {
             verdict: Verdict::Invalid,
             properties: vec![property(Verdict::Unknown), property(Verdict::Invalid)],
-            harness: Harness {
-                ok: true,
-                errors: Vec::new(),
-            },
+            harness: Harness::default(),
             figures: Figures::default(),
             interrupted: None,
         };
