@@ -20,13 +20,12 @@ fn sources() -> Vec<Source> {
     fn walk(folder: &Path, top: &Path, found: &mut Vec<Source>) {
         let entries = std::fs::read_dir(folder).expect("the folder can be listed");
         for entry in entries {
-            let path = entry.expect("an entry can be read").path();
-            let name = path
-                .file_name()
-                .unwrap_or_default()
-                .to_string_lossy()
-                .into_owned();
-            if ["target", "store", ".git", ".vagrant"].contains(&name.as_str()) {
+            let entry = entry.expect("an entry can be read");
+            let (path, name) = (entry.path(), entry.file_name());
+            let is_generated = ["target", "store", ".git", ".vagrant"]
+                .iter()
+                .any(|it| name == *it);
+            if is_generated && !folder.ends_with("src") {
                 continue;
             }
             if path.is_dir() && !path.is_symlink() {
@@ -47,14 +46,9 @@ fn sources() -> Vec<Source> {
 }
 
 fn rust() -> Vec<Source> {
-    sources()
-        .into_iter()
-        .filter(|source| {
-            Path::new(&source.path)
-                .extension()
-                .is_some_and(|e| e == "rs")
-        })
-        .collect()
+    let mut files = sources();
+    files.retain(|it| Path::new(&it.path).extension() == Some("rs".as_ref()));
+    files
 }
 
 /// Fails with all offenders at once.
@@ -150,7 +144,7 @@ fn no_unfinished_code_is_committed() {
 }
 
 /// The workspace's own crates that a crate depends on, by kind of dependency.
-fn own_dependencies(folder: &str, kind: &str) -> Vec<String> {
+fn own_dependencies(folder: &str, kind: &str) -> String {
     let text = std::fs::read_to_string(root().join(folder).join("Cargo.toml"));
     let text = text.expect("every crate has a manifest");
     let section = text
@@ -159,55 +153,30 @@ fn own_dependencies(folder: &str, kind: &str) -> Vec<String> {
     let names = section.unwrap_or_default().lines().skip(1);
     let names = names.filter_map(|line| line.split(['.', ' ', '=']).next());
     let own = names.filter(|name| name.starts_with("ordeal"));
-    let mut own: Vec<String> = own.map(str::to_owned).collect();
-    own.sort();
-    own
+    let mut own: Vec<&str> = own.map(|name| name.trim_start_matches("ordeal-")).collect();
+    own.sort_unstable();
+    own.join(" ")
 }
 
 #[test]
 fn crates_depend_only_on_the_layers_below_them() {
-    let table: [(&str, &[&str], &[&str]); 10] = [
-        ("checker", &[], &[]),
-        ("harness/control", &[], &[]),
-        (
-            "harness/system",
-            &["ordeal-control", "ordeal-injector"],
-            &["ordeal-checker"],
-        ),
-        (
-            "harness/nemesis",
-            &["ordeal-control", "ordeal-injector", "ordeal-system"],
-            &[],
-        ),
-        (
-            "harness",
-            &[
-                "ordeal-checker",
-                "ordeal-control",
-                "ordeal-injector",
-                "ordeal-nemesis",
-                "ordeal-system",
-            ],
-            &[],
-        ),
-        ("harness/injector", &["ordeal-sys"], &[]),
-        ("harness/injector/sys", &[], &[]),
-        ("harness/xtask", &[], &[]),
-        ("node", &["ordeal-raft"], &["ordeal-checker"]),
-        ("node/raft", &[], &[]),
+    // The folder, its dependencies, and those of its tests, without the prefix `ordeal-`.
+    let table = [
+        ("checker", "", ""),
+        ("harness/control", "", ""),
+        ("harness/system", "control injector", "checker"),
+        ("harness/nemesis", "control injector system", ""),
+        ("harness", "checker control injector nemesis system", ""),
+        ("harness/injector", "sys", ""),
+        ("harness/injector/sys", "", ""),
+        ("harness/xtask", "", ""),
+        ("node", "raft", "checker"),
+        ("node/raft", "", ""),
     ];
     assert_eq!(table.len(), crates().len(), "every crate is in the table");
     for (folder, dependencies, in_tests) in table {
-        assert_eq!(
-            own_dependencies(folder, "dependencies"),
-            dependencies,
-            "{folder}"
-        );
-        assert_eq!(
-            own_dependencies(folder, "dev-dependencies"),
-            in_tests,
-            "tests of {folder}"
-        );
+        let found = ["dependencies", "dev-dependencies"].map(|kind| own_dependencies(folder, kind));
+        assert_eq!(found, [dependencies, in_tests], "{folder}");
     }
 }
 

@@ -235,7 +235,11 @@ fn series<'a>(all: &'a mut BTreeMap<String, Series>, name: &str) -> &'a mut Seri
 mod tests {
     use std::fmt::Write as _;
 
+    use serde_json::json;
+
     use super::*;
+
+    const SECOND: u64 = 1_000_000_000;
 
     fn read(text: &str) -> Timeline {
         Timeline::new(None, &Moments::default())
@@ -281,57 +285,39 @@ mod tests {
         assert_eq!(shown(compressed), shown(read(text)));
     }
 
+    /// The history of one client, from the start, end and outcome of each operation.
+    fn history(operations: &[(u64, u64, &str)]) -> String {
+        let line = |time, kind| json!({"time": time, "process": 0, "type": kind, "f": "w"});
+        let mut text = String::new();
+        for &(start, end, outcome) in operations {
+            let _ = writeln!(text, "{}\n{}", line(start, "invoke"), line(end, outcome));
+        }
+        text
+    }
+
     #[test]
     fn idle_clients_are_not_an_outage() {
-        let timeline = read(
-            r#"{"time":0,"process":0,"type":"invoke","f":"w"}
-{"time":1000000,"process":0,"type":"ok","f":"w"}
-{"time":2000000,"process":0,"type":"invoke","f":"w"}
-{"time":9000000,"process":0,"type":"ok","f":"w"}
-{"time":60000000000,"process":0,"type":"invoke","f":"w"}
-{"time":60001000000,"process":0,"type":"ok","f":"w"}"#,
-        );
-        assert_eq!(timeline.outage_ns, Some((1_000_000, 9_000_000)));
+        let text = history(&[(0, 1, "ok"), (2, 9, "ok"), (SECOND, SECOND + 1, "ok")]);
+        assert_eq!(read(&text).outage_ns, Some((1, 9)));
     }
 
     #[test]
     fn an_outage_goes_on_while_clients_pause_after_failures() {
-        let timeline = read(
-            r#"{"time":0,"process":0,"type":"invoke","f":"w"}
-{"time":1000,"process":0,"type":"fail","f":"w"}
-{"time":2000000000,"process":0,"type":"invoke","f":"w"}
-{"time":2000001000,"process":0,"type":"ok","f":"w"}"#,
-        );
-        assert_eq!(timeline.outage_ns, Some((0, 2_000_001_000)));
+        let text = history(&[(0, 1, "fail"), (SECOND, SECOND + 1, "ok")]);
+        assert_eq!(read(&text).outage_ns, Some((0, SECOND + 1)));
     }
 
     #[test]
     fn waiting_for_the_final_reads_is_not_an_outage() {
-        let text = r#"{"time":0,"process":0,"type":"invoke","f":"w"}
-{"time":1000000,"process":0,"type":"ok","f":"w"}
-{"time":2000000,"process":0,"type":"invoke","f":"r"}
-{"time":90000000,"process":0,"type":"ok","f":"r"}"#;
-        let worked = Timeline::new(Some(5_000_000), &Moments::default());
-        let timeline = worked.fill(text.as_bytes()).expect("reading from memory");
-        assert_eq!(timeline.outage_ns, Some((1_000_000, 5_000_000)));
+        let text = history(&[(0, 1, "ok"), (2, 90, "ok")]);
+        let timeline = Timeline::new(Some(5), &Moments::default()).fill(text.as_bytes());
+        assert_eq!(timeline.unwrap().outage_ns, Some((1, 5)));
     }
 
     #[test]
     fn merging_buckets_loses_no_operation() {
-        let mut text = String::new();
-        for second in 0..10_000_u64 {
-            let time = second * 1_000_000_000;
-            let _ = writeln!(
-                text,
-                r#"{{"time":{time},"process":0,"type":"invoke","f":"w"}}"#
-            );
-            let _ = writeln!(
-                text,
-                r#"{{"time":{},"process":0,"type":"ok","f":"w"}}"#,
-                time + 2000
-            );
-        }
-        let timeline = read(&text);
+        let operations = (0..10_000).map(|at| (at * SECOND, at * SECOND + 2_000, "ok"));
+        let timeline = read(&history(&operations.collect::<Vec<_>>()));
         assert!(timeline.all.buckets.len() <= BUCKETS_MAX as usize);
         assert_eq!(timeline.all.latency().len(), 10_000);
         assert!((timeline.ok_between(0, u64::MAX) - 10_000.0).abs() < 1.0);

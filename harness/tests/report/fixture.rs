@@ -77,28 +77,14 @@ impl Plan {
     }
 
     fn results(&self, faults: &[Value]) -> Value {
-        let mut properties = vec![json!({
-            "name": "no acknowledged write is lost", "verdict": "valid", "reason": "",
-            "report": {"verdict": "valid", "model": "set", "figures": check_figures(812, 1)},
-        })];
-        if self.broken == Broken::LostOrder {
-            properties.insert(0, lost_order());
-        }
-        if self.broken == Broken::LostItem {
-            properties.insert(0, lost_item());
-        }
-        if self.broken == Broken::StaleRead {
-            properties.insert(0, stale_read());
-        } else {
-            properties.insert(
-                0,
-                json!({
-                    "name": "linearizable registers", "verdict": "valid", "reason": "",
-                    "report": {"verdict": "valid", "model": "register",
-                               "figures": check_figures(9_341, 10)},
-                }),
-            );
-        }
+        let registers = held("linearizable registers", "register");
+        let mut properties = match self.broken {
+            Broken::Nothing => vec![registers],
+            Broken::StaleRead => vec![stale_read()],
+            Broken::LostOrder => vec![registers, lost_order()],
+            Broken::LostItem => vec![registers, lost_item()],
+        };
+        properties.push(held("no acknowledged write is lost", "set"));
         let errors: &[&str] = if self.harness_ok {
             &[]
         } else {
@@ -188,8 +174,11 @@ fn lost_item() -> Value {
     checked("queue", total_queue::MODEL, ops)
 }
 
-fn check_figures(ops: u64, keys: u64) -> Value {
-    json!({"ops": ops, "keys": keys, "elapsed_ms": 18.7, "memory_bytes": 1 << 20})
+/// A valid property.
+fn held(name: &str, model: &str) -> Value {
+    let figures = json!({"ops": 9_341, "keys": 10, "elapsed_ms": 18.7, "memory_bytes": 1 << 20});
+    let report = json!({"verdict": "valid", "model": model, "figures": figures});
+    json!({"name": name, "verdict": "valid", "reason": "", "report": report})
 }
 
 fn run(seconds: u64) -> Value {
