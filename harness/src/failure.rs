@@ -1,4 +1,4 @@
-//! The kind of a failure, to tell if another run fails in the same way.
+//! The kind of a failure, to decide whether another run fails in the same way.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -83,7 +83,7 @@ impl fmt::Display for Failure {
 }
 
 /// The levels that the checker found violated. For registers, these are the guarantees that could
-/// still hold: causal consistency tells lost writes from stale reads.
+/// still hold: causal consistency separates lost writes from stale reads.
 fn broken_levels(report: &Report) -> BTreeSet<String> {
     let levels = report.details["levels"].as_object().into_iter().flatten();
     let levels = levels.filter(|(_, status)| *status == "violated");

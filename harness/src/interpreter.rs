@@ -4,7 +4,7 @@
 //! outcome of an operation is unknown, it may still take effect later. The worker then continues
 //! with a new process number.
 //!
-//! A client program that answers with nonsense ends the run: its answers must not count as the
+//! A client program that gives a malformed answer ends the run: its answers must not count as the
 //! system's. So does one that crashes all the time.
 
 use std::sync::Arc;

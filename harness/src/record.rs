@@ -67,7 +67,7 @@ impl RunRecord {
     }
 }
 
-/// Which processes of a history belong to a workload, and what they are checked against.
+/// The processes of one workload in a history, and the model that checks them.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Part {
     /// The workload's kind.
@@ -78,9 +78,9 @@ pub struct Part {
     pub level: Option<Level>,
     /// The first of its slots.
     pub first: usize,
-    /// How many slots it has.
+    /// The number of its slots.
     pub clients: usize,
-    /// How many slots the run has.
+    /// The number of slots in the run.
     pub all: usize,
     /// The reason why its history proves nothing about the system, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -102,7 +102,7 @@ impl Part {
     }
 }
 
-/// The place of a run in a campaign.
+/// The position of a run in a campaign.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mark {
     pub campaign: String,

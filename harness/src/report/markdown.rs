@@ -22,7 +22,7 @@ impl Report {
         lines.extend(summary.circumstances.map(|it| escape(&it.text()) + "\n"));
         lines.push("| | | |\n|---|---|---|".into());
         for part in &summary.parts {
-            lines.push(row(&[part.mark, part.what, &part.says]));
+            lines.push(row(&[part.mark, part.name, &part.status]));
         }
         lines.push("\n| figure | value | |\n|---|---:|---|".into());
         for figure in &summary.figures {

@@ -26,7 +26,7 @@ pub(super) struct Cluster {
     pub(super) faults: Vec<FaultView>,
 }
 
-/// What a node regarded itself as, from some time on.
+/// A node's role in its own view, from some time on.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Role {
     #[serde(rename = "start", serialize_with = "serialize_seconds")]

@@ -119,7 +119,7 @@ impl Report {
             unreadable => timeline.unreadable,
             playbook => clip(&folder.playbook, PLAYBOOK_BYTES_MAX),
             metadata => Serde(rows(&metadata, &["name", "seed", "phases", "playbook"])),
-            again => again(folder),
+            rerun_command => rerun_command(folder),
             folder => shell_word(&folder.absolute().to_string_lossy()),
             ..Serde(Summary::new(self))
         };
@@ -128,7 +128,7 @@ impl Report {
 }
 
 /// The command that repeats the run. It works in any folder.
-fn again(folder: &Folder) -> String {
+fn rerun_command(folder: &Folder) -> String {
     let playbook = if folder.playbook.contains(MASK) {
         // Secret parameters are not stored.
         format!("{} --set NAME=VALUE", shell_word(&folder.run.playbook))
@@ -151,7 +151,7 @@ fn shell_word(word: &str) -> String {
     format!("'{}'", word.replace('\'', r"'\''"))
 }
 
-/// A property and what the checker found.
+/// A property with the checker's findings.
 #[derive(Debug, Serialize)]
 struct PropertyView {
     name: String,

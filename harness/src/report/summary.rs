@@ -33,31 +33,31 @@ pub(super) struct Banner {
     /// `valid`, `invalid` or `unknown`.
     pub(super) class: &'static str,
     /// The property that decided the verdict, if one did.
-    pub(super) what: Option<String>,
-    pub(super) why: String,
+    pub(super) property: Option<String>,
+    pub(super) reason: String,
 }
 
 impl Banner {
-    fn new(title: &'static str, verdict: Verdict, why: impl Into<String>) -> Self {
+    fn new(title: &'static str, verdict: Verdict, reason: impl Into<String>) -> Self {
         Self {
             title,
             class: verdict.name(),
-            what: None,
-            why: clip(&why.into(), 2_000),
+            property: None,
+            reason: clip(&reason.into(), 2_000),
         }
     }
 
     fn of_property(title: &'static str, property: &Property) -> Self {
         Self {
-            what: Some(property.name.clone()),
+            property: Some(property.name.clone()),
             ..Self::new(title, property.verdict, &property.reason)
         }
     }
 
     pub(super) fn sentence(&self) -> String {
-        match &self.what {
-            Some(what) => format!("{what}: {}", self.why),
-            None => self.why.clone(),
+        match &self.property {
+            Some(name) => format!("{name}: {}", self.reason),
+            None => self.reason.clone(),
         }
     }
 }
@@ -67,8 +67,8 @@ impl Banner {
 pub(super) struct Part {
     pub(super) class: &'static str,
     pub(super) mark: &'static str,
-    pub(super) what: &'static str,
-    pub(super) says: String,
+    pub(super) name: &'static str,
+    pub(super) status: String,
     pub(super) anchor: &'static str,
 }
 
@@ -117,17 +117,17 @@ fn banner(results: &Results, timeline: &Timeline, faults: &[FaultView]) -> Banne
         return Banner::new("Harness failed", Verdict::Unknown, error);
     }
     if results.interrupted.as_deref() == Some(STILL_RUNNING) {
-        let why = "The run is still in progress. These are its figures so far.";
-        return Banner::new("Running", Verdict::Unknown, why);
+        let reason = "The run is still in progress. These are its figures so far.";
+        return Banner::new("Running", Verdict::Unknown, reason);
     }
     if let Some(when) = &results.interrupted {
         let is_checked = !results.properties.is_empty() || timeline.total().total() == 0;
-        let why = if is_checked {
+        let reason = if is_checked {
             format!("{when}. No violation was found until then.")
         } else {
             format!("{when}. Run `ordeal recheck` to check what was recorded.")
         };
-        return Banner::new("Interrupted", Verdict::Unknown, why);
+        return Banner::new("Interrupted", Verdict::Unknown, reason);
     }
     if let Some(property) = results.first(Verdict::Unknown) {
         return Banner::of_property("Unknown", property);
@@ -135,24 +135,24 @@ fn banner(results: &Results, timeline: &Timeline, faults: &[FaultView]) -> Banne
     let missed = results.missed_goals();
     let missed: Vec<&str> = missed.map(|goal| goal.name.as_str()).collect();
     if !missed.is_empty() {
-        let why = format!(
+        let reason = format!(
             "No violation was found, but too little happened to be sure. Goals not met: {}.",
             missed.join(", ")
         );
-        return Banner::new("Insufficient coverage", Verdict::Unknown, why);
+        return Banner::new("Insufficient coverage", Verdict::Unknown, reason);
     }
     if results.verdict != Verdict::Valid {
         return Banner::new("Unknown", Verdict::Unknown, "No property was checked.");
     }
-    let why = format!(
+    let reason = format!(
         "All properties held during {} and {}.",
         many(faults.iter().filter(|it| it.installed).count(), "fault"),
         many(timeline.total().total() as usize, "operation"),
     );
-    Banner::new("Valid", Verdict::Valid, why)
+    Banner::new("Valid", Verdict::Valid, reason)
 }
 
-fn part(what: &'static str, anchor: &'static str, verdict: Verdict, says: String) -> Part {
+fn part(name: &'static str, anchor: &'static str, verdict: Verdict, status: String) -> Part {
     let mark = match verdict {
         Verdict::Valid => "✓",
         Verdict::Invalid => "✗",
@@ -161,8 +161,8 @@ fn part(what: &'static str, anchor: &'static str, verdict: Verdict, says: String
     Part {
         class: verdict.name(),
         mark,
-        what,
-        says,
+        name,
+        status,
         anchor,
     }
 }
@@ -172,13 +172,13 @@ fn properties(results: &Results) -> Part {
     let with = |verdict| properties.iter().filter(|p| p.verdict == verdict).count();
     let (invalid, unknown) = (with(Verdict::Invalid), with(Verdict::Unknown));
     let all = properties.len();
-    let (verdict, says) = match all {
+    let (verdict, status) = match all {
         0 => (Verdict::Unknown, "none checked".to_owned()),
         _ if invalid > 0 => (Verdict::Invalid, format!("{invalid} of {all} violated")),
         _ if unknown > 0 => (Verdict::Unknown, format!("{unknown} of {all} undecided")),
         _ => (Verdict::Valid, format!("{} held", many(all, "property"))),
     };
-    part("Properties", "properties", verdict, says)
+    part("Properties", "properties", verdict, status)
 }
 
 fn coverage(results: &Results) -> Part {
@@ -189,8 +189,8 @@ fn coverage(results: &Results) -> Part {
     } else {
         Verdict::Unknown
     };
-    let says = format!("{met} of {} met", many(coverage.len(), "goal"));
-    part("Coverage", "coverage", verdict, says)
+    let status = format!("{met} of {} met", many(coverage.len(), "goal"));
+    part("Coverage", "coverage", verdict, status)
 }
 
 /// `wanted 2, got 1`.
@@ -199,7 +199,7 @@ pub(super) fn shortfall(goal: &Coverage) -> String {
 }
 
 fn harness(results: &Results) -> Part {
-    let (verdict, says) = match results.harness.errors.len() {
+    let (verdict, status) = match results.harness.errors.len() {
         0 => match results.interrupted.as_deref() {
             Some(STILL_RUNNING) => (Verdict::Unknown, "in progress".to_owned()),
             Some(when) => (Verdict::Unknown, format!("interrupted: {when}")),
@@ -207,7 +207,7 @@ fn harness(results: &Results) -> Part {
         },
         errors => (Verdict::Unknown, many(errors, "error")),
     };
-    part("Harness", "harness", verdict, says)
+    part("Harness", "harness", verdict, status)
 }
 
 fn figures(timeline: &Timeline) -> Vec<Figure> {
@@ -296,8 +296,8 @@ fn fault_figure(faults: &[FaultView]) -> Figure {
         faults.iter().partition(|it| it.installed);
     let kinds: BTreeSet<&str> = installed.iter().map(|it| it.kind.as_str()).collect();
     let mut notes = Vec::from_iter(kinds);
-    let why = missing.first().map_or("", |fault| &fault.description);
-    let missing = format!("{} not installed ({why})", missing.len());
+    let reason = missing.first().map_or("", |fault| &fault.description);
+    let missing = format!("{} not installed ({reason})", missing.len());
     if installed.len() < faults.len() {
         notes.push(&missing);
     }

@@ -24,7 +24,11 @@ impl Report {
         lines.extend(summary.circumstances.map(|it| plain(&it.text()) + "\n"));
         for part in &summary.parts {
             let mark = paint(part.class, part.mark);
-            lines.push(format!("  {mark} {:<11} {}", part.what, plain(&part.says)));
+            lines.push(format!(
+                "  {mark} {:<11} {}",
+                part.name,
+                plain(&part.status)
+            ));
         }
         lines.push(String::new());
         for figure in &summary.figures {

@@ -26,7 +26,7 @@ use crate::verdict::{CRASHES, Coverage, DaemonExit, FaultRecord, Property};
 /// on for that long after the run.
 const WATCH_SECONDS: u16 = 5;
 
-/// How long to wait after a host could not be asked.
+/// How long to wait after a host was unreachable.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The shortest pause between two searches of the logs.
@@ -336,7 +336,7 @@ fn may_end(fault: &FaultRecord, node: &String, from_ns: u64, all: &[FaultRecord]
 }
 
 /// True if the fault certainly explains a crash at `from_ns` or later. An operator, a wrong clock
-/// or a fault that is long over may have caused one, but nothing says so.
+/// or a fault that is long over may have caused one, but that is not certain.
 fn excuses_errors(fault: &FaultRecord, from_ns: u64) -> bool {
     let applies = match Fault::excuse(&fault.kind) {
         Excuse::Nothing | Excuse::ExitWhileActive => false,

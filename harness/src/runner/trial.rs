@@ -39,8 +39,8 @@ pub struct TriedOperation {
     pub problem: Option<String>,
 }
 
-/// Deploys the plan's system, tries its operations, and stops it again. `logs` is the folder for what
-/// client programs write to stderr.
+/// Deploys the plan's system, tries its operations, and stops it again. `logs` is the folder for
+/// the stderr of client programs.
 pub async fn try_operations(
     plan: &Plan,
     cluster: &Cluster,

@@ -1,4 +1,4 @@
-//! Compares two runs: verdicts, figures, and what was different about them.
+//! Compares two runs: verdicts, figures, and settings.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -140,29 +140,29 @@ fn sibling<'a>(scopes: &Scopes<'a>, module: &[&'a str], path: &[&'a str]) -> Opt
 /// Describes the shortest cycle through each module that is part of one.
 pub(crate) fn cycles(imports: &Imports) -> Vec<String> {
     let mut found = BTreeMap::new();
-    for way in imports.keys().filter_map(|module| cycle(imports, module)) {
-        let steps = way.windows(2).map(|step| {
+    for route in imports.keys().filter_map(|module| cycle(imports, module)) {
+        let steps = route.windows(2).map(|step| {
             let place = &imports[step[0]][step[1]];
             format!("{} imports {} ({place})", step[0], step[1])
         });
         let steps = steps.collect::<Vec<_>>().join(", ");
-        found.entry(BTreeSet::from_iter(way)).or_insert(steps);
+        found.entry(BTreeSet::from_iter(route)).or_insert(steps);
     }
     found.into_values().collect()
 }
 
-/// The shortest way from a module back to itself, if there is one.
+/// The shortest route from a module back to itself, if there is one.
 fn cycle<'a>(imports: &'a Imports, start: &'a str) -> Option<Vec<&'a str>> {
-    let mut ways = VecDeque::from([vec![start]]);
+    let mut routes = VecDeque::from([vec![start]]);
     let mut seen = BTreeSet::new();
-    while let Some(way) = ways.pop_front() {
-        for next in imports[*way.last()?].keys() {
-            let longer = [way.as_slice(), &[next]].concat();
+    while let Some(route) = routes.pop_front() {
+        for next in imports[*route.last()?].keys() {
+            let longer = [route.as_slice(), &[next]].concat();
             if next == start {
                 return Some(longer);
             }
             if seen.insert(next) {
-                ways.push_back(longer);
+                routes.push_back(longer);
             }
         }
     }

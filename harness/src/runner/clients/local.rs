@@ -22,7 +22,7 @@ const FINAL_READS_TIME: Duration = Duration::from_secs(30);
 const STARTS_PER_PROCESSOR: usize = 2;
 
 /// Creates a worker for each client of each workload. Fails if a client program does not answer a
-/// first operation, or answers with nonsense. `logs` is the folder for the programs' stderr.
+/// first operation, or answers in the wrong format. `logs` is the folder for the programs' stderr.
 /// With `client_hosts`, only the share of the host with the index `host` is created.
 pub(in crate::runner) async fn start(plan: &Plan, host: usize, logs: &Path) -> Result<Vec<Worker>> {
     std::fs::create_dir_all(logs).with_context(|| format!("cannot create {}", logs.display()))?;

@@ -1,6 +1,6 @@
 //! Polls the Raft state of every node during a run, and checks the protocol's invariants.
 //!
-//! This finds a broken rule when it is broken. Clients notice only if further faults turn it into
+//! This detects a violation when it happens. Clients notice only if further faults turn it into
 //! lost data.
 
 mod rules;
