@@ -10,8 +10,8 @@ use std::time::Instant;
 
 use anyhow::{Result, ensure};
 use ordeal::playbook::matrix;
-use ordeal::record::Mark;
 use ordeal::runner::Plan;
+use ordeal::store::record::Mark;
 use ordeal_control::cluster::Kind;
 use serde_json::{Value, json};
 

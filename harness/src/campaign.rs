@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use ordeal_checker::Verdict;
 use serde::Serialize;
 
-use crate::record::RunRecord;
 use crate::store::RunFolder;
+use crate::store::record::RunRecord;
 use crate::verdict::Results;
 
 /// The results of one run.

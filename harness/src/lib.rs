@@ -10,20 +10,15 @@
 )]
 
 mod campaign;
-mod cause;
 pub mod cli;
 pub mod doctor;
-pub mod failure;
+mod explain;
 mod hunt;
-pub mod interpreter;
 pub mod operator;
 pub mod playbook;
-pub mod record;
-pub mod recorder;
 pub mod report;
 pub mod runner;
 pub mod site;
 pub mod stderr;
 pub mod store;
-pub mod tally;
 pub mod verdict;

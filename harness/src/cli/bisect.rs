@@ -11,10 +11,10 @@ use serde::Serialize;
 
 use super::run::Set;
 use super::{Context, Exit, UsageError, launch};
-use crate::failure::Failure;
 use crate::report::many;
 use crate::runner::{Plan, Progress};
 use crate::verdict::Results;
+use crate::verdict::failure::Failure;
 
 /// The probability of naming the right commit that the search aims for.
 const CONFIDENCE: f64 = 0.95;

@@ -13,10 +13,10 @@ use serde::Serialize;
 use super::{Context, Exit, UsageError, launch};
 use crate::campaign::{CampaignRun, without_repeats};
 use crate::playbook::matrix::Cell;
-use crate::record::RunRecord;
 use crate::runner::{Plan, Progress};
 use crate::stderr::note;
 use crate::store;
+use crate::store::record::RunRecord;
 
 #[derive(Debug)]
 pub(super) struct Campaign {

@@ -16,8 +16,8 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::{Context, Exit, UsageError};
-use crate::record::{Part, RunRecord};
 use crate::runner::judge;
+use crate::store::record::{Part, RunRecord};
 
 /// Check a recorded history: JSON, Jepsen's EDN, logs and store folders, and others; gzip or zstd
 #[derive(Debug, Args)]

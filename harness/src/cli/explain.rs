@@ -10,10 +10,10 @@ use ordeal_control::yaml::units::Span;
 use super::shrink::changed;
 use super::table::table;
 use super::{Context, Exit, UsageError, launch};
-use crate::cause::{self, Experiment, Explanation, Suspect, Trials};
-use crate::failure::Failure;
+use crate::explain::{self, Experiment, Explanation, Suspect, Trials};
 use crate::playbook::{FaultEntry, Faults};
 use crate::runner::{Plan, Progress};
+use crate::verdict::failure::Failure;
 use crate::verdict::{FaultRecord, Results};
 
 /// Each repetition goes on for this long after the recorded violation and its faults.
@@ -50,7 +50,7 @@ impl Explain {
         let progress = Progress::brief(context.json);
         progress.tell(&format!("looking for the cause of {failure}"));
         let cluster = launch::RunCluster::prepare(context, [&plan], false, &progress)?;
-        let explanation = cause::explain(&suspects, |numbers| {
+        let explanation = explain::explain(&suspects, |numbers| {
             let kept = suspects
                 .iter()
                 .zip(&entries)

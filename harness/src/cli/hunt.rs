@@ -19,10 +19,10 @@ use super::launch::{self, RunCluster};
 use super::run::{Set, Shard};
 use super::shrink::{Effort, Shrunk, changed, shrink};
 use super::{Context, Exit, UsageError};
-use crate::failure::Failure;
 use crate::hunt::{Attempt, Corpus, Mutator, Schedule, behaviours};
 use crate::runner::{Plan, Progress};
 use crate::store::{self, RunFolder};
+use crate::verdict::failure::Failure;
 
 const FILE: &str = "hunt.json";
 /// One run in this many starts from a new schedule of the playbook.

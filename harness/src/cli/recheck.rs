@@ -6,11 +6,11 @@ use ordeal_checker::Model;
 use ordeal_checker::transactions::Level;
 
 use super::{Context, Exit, launch};
-use crate::record::RunRecord;
 use crate::report::Report;
 use crate::runner::judge;
 use crate::stderr::note;
 use crate::store;
+use crate::store::record::RunRecord;
 use crate::verdict::Results;
 
 /// Check the history of a run again

@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::campaign::{self, Summary};
 use super::table::table;
 use super::{Context, Exit, UsageError};
-use crate::record::RunRecord;
+use crate::store::record::RunRecord;
 use crate::store::{self, RunFolder};
 use crate::verdict::Results;
 

@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 
 use super::playbook::timetable;
 use super::{Context, Exit, UsageError, launch};
-use crate::failure::Failure;
 use crate::report::many;
 use crate::runner::{Plan, Progress};
 use crate::store::RunFolder;
 use crate::verdict::Results;
+use crate::verdict::failure::Failure;
 
 /// A shortened run continues for this long after the violation.
 const AFTER_PROOF: Duration = Duration::from_secs(1);

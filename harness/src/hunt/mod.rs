@@ -12,7 +12,7 @@ use rand::Rng;
 use rand::seq::IndexedRandom;
 use serde::{Deserialize, Serialize};
 
-use crate::failure::Failure;
+use crate::verdict::failure::Failure;
 pub(crate) use schedule::{Mutator, Schedule};
 
 /// A run of a hunt.

@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::NotARun;
-use crate::record::RunRecord;
+use crate::store::record::RunRecord;
 use crate::store::{self, read_json};
 use crate::verdict::Results;
 

@@ -31,7 +31,7 @@ use folder::Folder;
 use nodes::Cluster;
 use timeline::Timeline;
 
-use crate::record::RunRecord;
+use crate::store::record::RunRecord;
 use crate::verdict::Results;
 
 pub(crate) use axis::{Linear, short};

@@ -9,7 +9,7 @@ use serde::Serialize;
 use super::axis::{clip, serialize_seconds};
 use super::faults::FaultView;
 use super::folder::json_lines;
-use crate::record::{Membership, Message, NodeStatus};
+use crate::store::record::{Membership, Message, NodeStatus};
 
 const POLL_LAG_NS: u64 = 500_000_000;
 const LEADER: &str = "leader";

@@ -14,7 +14,7 @@ use super::operation::CONDITION_ERRORS;
 use super::proof::Proof;
 use super::series::{Columns, Series};
 use super::{Report, logs};
-use crate::record::{Membership, Message};
+use crate::store::record::{Membership, Message};
 
 const MESSAGE_BYTES_MAX: usize = 1_200_000;
 const FAULT_BYTES_MAX: usize = 200_000;

@@ -17,10 +17,10 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 use super::Plan;
+use super::clients::worker::{Recording, run_workers};
 use super::judge;
-use crate::interpreter::{Recording, run_workers};
-use crate::recorder::Recorder;
-use crate::tally::Tally;
+use super::recorder::Recorder;
+use super::tally::Tally;
 
 const REQUEST_BYTES_MAX: usize = 64 << 10;
 

@@ -7,8 +7,8 @@ use ordeal_control::yaml::units::Span;
 use ordeal_system::workload::Kind;
 use serde_json::json;
 
+use super::tally::{Counts, Period};
 use crate::playbook::Loaded;
-use crate::tally::{Counts, Period};
 use crate::verdict::{Coverage, FaultRecord, Outcomes};
 
 /// The outcome of every goal. Some goals need not be in the playbook: every kind of operation must

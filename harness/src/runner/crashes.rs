@@ -18,8 +18,8 @@ use serde_json::json;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
+use super::recorder::Recorder;
 use crate::playbook::{Crashes, FaultEntry};
-use crate::recorder::Recorder;
 use crate::verdict::{CRASHES, Coverage, DaemonExit, FaultRecord, Property};
 
 /// How long to wait on a host for a daemon to end, before asking again. The command on the host goes

@@ -13,10 +13,10 @@ use tokio::task::JoinHandle;
 use super::conditions::{Condition, Conditions};
 use super::events::Events;
 use super::manual_steps::ManualSteps;
+use super::recorder::Recorder;
 use super::triggered::Triggered;
 use super::{Deployed, Plan, RunContext};
 use crate::playbook::{FaultEntry, Until};
-use crate::recorder::Recorder;
 use crate::verdict::{FaultRecord, Settled};
 
 /// How often `after:` and `until:` conditions are checked.

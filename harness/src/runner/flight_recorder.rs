@@ -19,7 +19,7 @@ use tempfile::NamedTempFile;
 use tokio::process::{Child, Command};
 
 use super::{Plan, RunContext};
-use crate::record::{Message, RunRecord};
+use crate::store::record::{Message, RunRecord};
 
 const PACKETS_MAX: &str = "500000";
 

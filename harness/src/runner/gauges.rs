@@ -14,8 +14,8 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 use super::RunContext;
-use crate::record::NodeStatus;
-use crate::recorder::Recorder;
+use super::recorder::Recorder;
+use crate::store::record::NodeStatus;
 use crate::verdict::{GaugeSeries, GaugeSummary};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

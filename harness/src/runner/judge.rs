@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use ordeal_checker::history::{self, ReadOptions};
 use ordeal_checker::{Options, Report, Source, Task, Uncertainty, Verdict, check_source};
 
-use crate::record::Part;
+use crate::store::record::Part;
 use crate::verdict::Property;
 
 /// How to check a workload's part of a history.

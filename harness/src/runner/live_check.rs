@@ -17,7 +17,7 @@ use tokio::sync::oneshot::{self, Receiver, Sender};
 
 use super::ending::{Cause, Ending};
 use super::judge;
-use crate::record::Part;
+use crate::store::record::Part;
 
 /// How long to wait when there is nothing new to read.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

@@ -10,8 +10,8 @@ use ordeal_system::{Members, Probes};
 use tokio::task::JoinSet;
 
 use super::RunContext;
-use crate::record::Membership;
-use crate::recorder::Recorder;
+use super::recorder::Recorder;
+use crate::store::record::Membership;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// If the plan changes nothing, an operator still can.

@@ -22,7 +22,9 @@ mod membership_log;
 mod operator_actions;
 mod plan;
 mod progress;
+mod recorder;
 mod replicas;
+mod tally;
 mod trial;
 mod triggered;
 
@@ -48,17 +50,17 @@ pub use plan::Plan;
 pub use progress::Progress;
 pub use trial::{TriedOperation, try_operations};
 
-use crate::interpreter::Recording;
 use crate::operator::daemons::clock_offset_ms;
-use crate::record::RunRecord;
-use crate::recorder::Recorder;
 use crate::store::RunFolder;
-use crate::tally::{Period, Tally};
+use crate::store::record::RunRecord;
 use crate::verdict::{FaultRecord, Figures, GaugeSeries, Property, Results};
 use clients::Clients;
+use clients::worker::Recording;
 use fault_scheduler::{FaultScheduler, Injection};
 use flight_recorder::FlightRecorder;
 use invariants::InvariantCheck;
+use recorder::Recorder;
+use tally::{Period, Tally};
 
 /// The plan of a run, and the environment in which it executes.
 #[derive(Debug)]

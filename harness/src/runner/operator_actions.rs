@@ -8,7 +8,7 @@ use ordeal_control::wall_clock::unix_ns;
 use serde_json::json;
 use tokio::sync::watch;
 
-use crate::recorder::Recorder;
+use super::recorder::Recorder;
 use crate::verdict::FaultRecord;
 
 /// The kind of fault that an operator's command is recorded as.

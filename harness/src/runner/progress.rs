@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 use indicatif::{ProgressBar, ProgressStyle};
 use tokio::task::JoinHandle;
 
-use crate::recorder::Recorder;
+use super::recorder::Recorder;
+use super::tally::Tally;
 use crate::stderr::note;
-use crate::tally::Tally;
 
 #[derive(Debug)]
 pub struct Progress {

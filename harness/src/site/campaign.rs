@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::summary::RunSummary;
 use crate::campaign::{CampaignRun, without_repeats};
-use crate::record::Mark;
+use crate::store::record::Mark;
 use crate::verdict::Results;
 
 /// These labels come first, in this order.

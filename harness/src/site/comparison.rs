@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::Result;
 use serde::Serialize;
 
-use crate::record::RunRecord;
 use crate::store::RunFolder;
+use crate::store::record::RunRecord;
 use crate::verdict::{Property, Results};
 
 /// A value of two runs.

@@ -7,8 +7,8 @@ use ordeal_checker::Verdict;
 use ordeal_checker::history::segments;
 use serde::{Deserialize, Serialize};
 
-use crate::record::{Mark, RunRecord};
 use crate::report::text;
+use crate::store::record::{Mark, RunRecord};
 use crate::store::{self, RunFolder};
 use crate::verdict::{Figures, Harness};
 

@@ -95,7 +95,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::recorder::{Line, Recorder};
+    use crate::runner::recorder::{Line, Recorder};
 
     /// A host with one client: the offset and rate of its clock, and for each operation the two
     /// delays of the round trip before it, and its duration.

@@ -12,7 +12,7 @@ use ordeal_system::Client;
 use ordeal_system::generator::Slot;
 use tokio::sync::watch;
 
-use crate::interpreter::{Following, Sink, Worker, run_workers};
+use super::worker::{Following, Sink, Worker, run_workers};
 use crate::runner::plan::Plan;
 
 /// The final reads may take this long, or a quarter of the run if that is more.

@@ -4,10 +4,11 @@
 //! what the result proves, although their clocks differ.
 
 mod clock;
+mod host;
 pub(super) mod local;
 mod protocol;
 mod remote;
-mod worker;
+pub(super) mod worker;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -18,11 +19,11 @@ use ordeal_control::cluster::Cluster;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-pub use worker::serve_as_worker;
+pub use host::serve_as_worker;
 
 use super::plan::Plan;
-use crate::interpreter::{Recording, Sink, Worker, run_workers};
 use remote::ClientHost;
+use worker::{Recording, Sink, Worker, run_workers};
 
 pub(super) enum Clients {
     Local(Vec<Worker>),

@@ -7,7 +7,7 @@
 use ordeal_system::{ClientFailure, Node};
 use serde::{Deserialize, Serialize};
 
-use crate::tally::Measurement;
+use crate::runner::tally::Measurement;
 
 /// The folder on a client host for the program, the system's files and the logs of client programs.
 pub(super) const FOLDER: &str = "/opt/ordeal-worker";

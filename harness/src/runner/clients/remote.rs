@@ -14,10 +14,10 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::protocol::{Assignment, Event, FOLDER, Tick, Timestamp};
-use crate::interpreter::{Recording, Sink};
+use super::worker::{Recording, Sink};
 use crate::playbook::bundle::Bundle;
-use crate::recorder::Line;
 use crate::runner::plan::Plan;
+use crate::runner::recorder::Line;
 
 /// Includes the installation of client libraries.
 const START_TIMEOUT: Duration = Duration::from_secs(600);

@@ -1,195 +1,333 @@
-//! `ordeal worker`: runs a share of a run's clients on a client host, and reports on stdout.
+//! Executes the operations that generators produce, and records them.
+//!
+//! Each worker is a task that executes one operation at a time, as one logical process. If the
+//! outcome of an operation is unknown, it may still take effect later. The worker then continues
+//! with a new process number.
+//!
+//! A client program that gives a malformed answer ends the run: its answers must not count as the
+//! system's. So does one that crashes all the time.
 
-use std::io::{self, BufWriter, Stdout, Write};
-use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
-use ordeal_control::yaml::source::Source;
-use ordeal_system::ClientFailure;
-use serde::de::DeserializeOwned;
-use tokio::runtime::Runtime;
-use tokio::sync::watch;
+use ordeal_checker::history::{Process, Type};
+use ordeal_system::generator::{Completion, Generator, Invocation, Pace, Slot};
+use ordeal_system::turns::next_turn;
+use ordeal_system::workload::Kind;
+use ordeal_system::{Answer, ClientFailure, Connection, Outcome};
+use serde_json::Value;
+use tokio::sync::{SetOnce, watch};
+use tokio::task::JoinSet;
 
-use super::clock::{Clock, RoundTrip};
-use super::local;
-use super::protocol::{Assignment, Event, FOLDER, Tick, Timestamp};
-use crate::interpreter::{Sink, run_workers};
-use crate::playbook;
-use crate::recorder::Line;
-use crate::runner::plan::Plan;
-use crate::tally::Measurement;
+use crate::runner::recorder::{Line, Recorder};
+use crate::runner::tally::{Measurement, Tally};
 
-/// The pause between two round trips.
-const TICK_INTERVAL: Duration = Duration::from_millis(10);
-
-/// The number of round trips before the first operation, so that it has tight bounds.
-const WARM_UP_TICKS: usize = 16;
-
-/// Reads an assignment from stdin and carries it out.
-pub fn serve_as_worker(runtime: &Runtime) -> Result<()> {
-    let assignment: Assignment = receive()?;
-    let folder = Path::new(FOLDER);
-    let loaded = playbook::parse(Source {
-        file: folder.join("playbook.yaml"),
-        text: assignment.playbook,
-    })?;
-    let plan = Plan::of(loaded, assignment.seed)?.with_nodes(assignment.nodes)?;
-    plan.system.prepare_clients(&|_| ())?;
-    let workers = runtime.block_on(local::start(&plan, assignment.host, &folder.join("logs")))?;
-
-    let link = Arc::new(Link::new(plan.widens_intervals()));
-    link.lock().send(&Event::Ready);
-    let workers = link.round(
-        runtime,
-        run_workers(workers, link.clone(), link.stop.subscribe()),
-    )?;
-    let sink = link.clone();
-    link.round(runtime, async move {
-        local::final_reads(&plan, workers, sink).await;
-    })
-}
-
-fn receive<T: DeserializeOwned>() -> Result<T> {
-    let line = io::stdin().lines().next().context("the run has ended")??;
-    Ok(serde_json::from_str(&line)?)
-}
-
-/// The connection to the run.
+/// A client of the system under test.
 #[derive(Debug)]
-struct Link {
-    /// Times are read under this lock, so that no line is sent after a later watermark.
-    state: Mutex<State>,
-    stop: watch::Sender<bool>,
-    widens_intervals: bool,
+pub(crate) struct Worker {
+    /// Number of the current process.
+    pub(crate) process: u64,
+    /// Number of workers. A new process number is the old one plus this.
+    pub(crate) processes: u64,
+    /// Index of the node that this worker belongs to.
+    pub(crate) home: usize,
+    /// Index of the node that it calls. Differs from `home` while it follows the leader.
+    pub(crate) node: usize,
+    /// The names of all nodes.
+    pub(crate) nodes: Arc<[Arc<str>]>,
+    /// Which node to call after one has refused an operation.
+    pub(crate) following: Following,
+    pub(crate) connection: Connection,
+    /// Index of the workload.
+    pub(crate) workload: usize,
+    /// The kind of the workload, which determines the format of the answers.
+    pub(crate) kind: Kind,
+    /// Pause after the node was unavailable.
+    pub(crate) rest: Duration,
+    pub(crate) generator: Box<dyn Generator>,
+    /// Schedule of the operations. None means one after the other.
+    pub(crate) pace: Option<Pace>,
+    /// Number of operations left to invoke.
+    pub(crate) left: u64,
 }
 
+/// What a worker does when its node refuses operations, because it is not the leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Following {
+    /// It stays with its node.
+    Never,
+    /// The client follows the leader. No node has refused an operation yet.
+    Ready,
+    /// The client follows the leader, and tries another node if it gets no answer. Counts
+    /// consecutive failures.
+    Active(u32),
+}
+
+/// How many operations in a row a node may fail before the worker looks for another leader.
+const FAILURES_MAX: u32 = 5;
+
+/// Receives the operations of workers.
+pub(crate) trait Sink: Send + Sync {
+    /// Called before the request is sent. Returns the time of the invocation.
+    fn invoke(&self, line: Line<'_>) -> u64;
+
+    /// Makes sure that the invocations up to a time are in the history even if this process is killed.
+    fn flush(&self, _time_ns: u64) {}
+
+    /// Returns how long the process must wait before its next operation.
+    fn complete(&self, line: Line<'_>, measurement: Measurement) -> Duration;
+
+    fn fail(&self, failure: ClientFailure);
+
+    /// True if further operations are pointless.
+    fn has_failed(&self) -> bool {
+        false
+    }
+}
+
+/// The history and the counts of a run.
 #[derive(Debug)]
-struct State {
-    start: Instant,
-    output: BufWriter<Stdout>,
-    /// None before the first round trip.
-    clock: Option<Clock>,
+pub(crate) struct Recording {
+    pub(crate) recorder: Arc<Recorder>,
+    pub(crate) tally: Arc<Tally>,
+    /// Set by the first client that failed permanently. All workers stop then.
+    pub(crate) failure: SetOnce<String>,
 }
 
-impl Link {
-    fn new(widens_intervals: bool) -> Link {
-        let state = State {
-            start: Instant::now(),
-            output: BufWriter::with_capacity(64 << 10, io::stdout()),
-            clock: None,
-        };
-        Link {
-            state: Mutex::new(state),
-            stop: watch::Sender::new(false),
-            widens_intervals,
-        }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("no writer panics")
-    }
-
-    /// Runs `work`, and keeps the bounds of the clock tight meanwhile.
-    fn round<T: Send + 'static>(
-        &self,
-        runtime: &Runtime,
-        work: impl Future<Output = T> + Send + 'static,
-    ) -> Result<T> {
-        for _ in 0..WARM_UP_TICKS {
-            self.tick()?;
-        }
-        let work = runtime.spawn(work);
-        while !work.is_finished() {
-            std::thread::sleep(TICK_INTERVAL);
-            self.tick()?;
-        }
-        let result = runtime.block_on(work)?;
-        // Notices a jump of the clock during the last operations.
-        self.tick()?;
-        let mut state = self.lock();
-        state.send(&Event::Done);
-        state.output.flush()?;
-        Ok(result)
-    }
-
-    /// Asks the run for the time.
-    fn tick(&self) -> Result<()> {
-        let sent = self.lock().ask_time()?;
-        let tick: Tick = receive()?;
-        if tick.stop {
-            self.stop.send_replace(true);
-        }
-        let mut state = self.lock();
-        let trip = RoundTrip {
-            sent,
-            answer: tick.time_ns,
-            received: state.now(),
-        };
-        if let Err(why) = state.clock.get_or_insert(Clock::new(trip)).update(trip) {
-            state.send(&Event::Failed(ClientFailure::Invalid(why.to_owned())));
-        }
-        Ok(())
+impl Recording {
+    pub(crate) fn new(recorder: &Arc<Recorder>, tally: &Arc<Tally>) -> Arc<Recording> {
+        Arc::new(Recording {
+            recorder: Arc::clone(recorder),
+            tally: Arc::clone(tally),
+            failure: SetOnce::new(),
+        })
     }
 }
 
-impl State {
-    fn now(&self) -> u64 {
-        self.start.elapsed().as_nanos() as u64
-    }
-
-    /// Returns the local time of the request.
-    fn ask_time(&mut self) -> io::Result<u64> {
-        let sent = self.now();
-        let watermark_ns = self.clock.as_ref().map_or(0, |clock| clock.earliest(sent));
-        self.send(&Event::AskTime { watermark_ns });
-        self.output.flush()?;
-        Ok(sent)
-    }
-
-    /// The earliest possible time, and the wait until the latest has passed.
-    fn read_clock(&self) -> (Timestamp, Duration) {
-        let now = self.now();
-        let clock = self
-            .clock
-            .as_ref()
-            .expect("a round begins with round trips");
-        let at = Timestamp {
-            time_ns: clock.earliest(now),
-            uncertainty_ns: clock.uncertainty(now).as_nanos() as u64,
-        };
-        (at, clock.wait(now))
-    }
-
-    fn send(&mut self, event: &Event<Line<'_>>) {
-        // If the run is gone, the next round trip fails and ends the program.
-        let _ = serde_json::to_writer(&mut self.output, event);
-        let _ = self.output.write_all(b"\n");
-    }
-}
-
-impl Sink for Link {
+impl Sink for Recording {
     fn invoke(&self, line: Line<'_>) -> u64 {
-        let mut state = self.lock();
-        let (at, _) = state.read_clock();
-        state.send(&Event::Invoked(at, line));
-        at.time_ns
+        self.recorder.record(line)
+    }
+
+    fn flush(&self, time_ns: u64) {
+        self.recorder.flush(time_ns);
     }
 
     fn complete(&self, line: Line<'_>, measurement: Measurement) -> Duration {
-        let mut state = self.lock();
-        let (mut at, mut wait) = state.read_clock();
-        if self.widens_intervals {
-            at.time_ns += at.uncertainty_ns;
-        } else {
-            wait = Duration::ZERO;
-        }
-        state.send(&Event::Completed(at, line, measurement));
-        wait
+        let time_ns = self.recorder.record(line);
+        self.tally.count(time_ns, line, measurement);
+        Duration::ZERO
     }
 
     fn fail(&self, failure: ClientFailure) {
-        self.lock().send(&Event::Failed(failure));
+        let why = match failure {
+            ClientFailure::Invalid(why) => why,
+            ClientFailure::Ended(why) if self.tally.client_ended() => {
+                format!("client programs end too often; the last time, {why}")
+            }
+            ClientFailure::Ended(_) => return,
+        };
+        // Only the first failure is kept.
+        let _ = self.failure.set(why);
+    }
+
+    fn has_failed(&self) -> bool {
+        self.failure.initialized() || self.recorder.error().is_some()
+    }
+}
+
+/// Runs workers until they have no operations left or must stop, and returns them. Pending
+/// operations are always completed, because their outcomes belong in the history.
+pub(crate) async fn run_workers(
+    workers: Vec<Worker>,
+    sink: Arc<dyn Sink>,
+    stop: watch::Receiver<bool>,
+) -> Vec<Worker> {
+    let mut tasks = JoinSet::new();
+    let start = Instant::now();
+    for worker in workers {
+        tasks.spawn(worker.run(Arc::clone(&sink), stop.clone(), start));
+    }
+    tasks.join_all().await
+}
+
+impl Worker {
+    /// The position of this worker among all workers of the run.
+    pub(crate) fn slot(&self) -> Slot {
+        Slot {
+            number: (self.process % self.processes) as usize,
+            of: self.processes as usize,
+        }
+    }
+
+    /// Tries the client with an operation that is not recorded.
+    pub(crate) async fn start(&mut self, trial: &Invocation) -> Result<(), String> {
+        match self.connection.start(self.process, trial).await {
+            Ok(answer) => self.result(trial, &answer).map(drop),
+            Err(ClientFailure::Ended(why) | ClientFailure::Invalid(why)) => {
+                Err(self.describe_failure(trial, &why))
+            }
+        }
+    }
+
+    /// The value to record for an operation: its result if it succeeded, otherwise its argument.
+    fn result<'a>(
+        &self,
+        invocation: &'a Invocation,
+        answer: &'a Answer,
+    ) -> Result<&'a Value, String> {
+        if answer.outcome != Outcome::Ok {
+            return Ok(&invocation.value);
+        }
+        let result = self.kind.result(invocation, answer.value.as_ref());
+        result.map_err(|expected| {
+            let got = match &answer.value {
+                Some(value) => format!("the value {value}"),
+                None => "no value".to_owned(),
+            };
+            self.describe_failure(
+                invocation,
+                &format!("it answered with {got}; expected {expected}"),
+            )
+        })
+    }
+
+    fn describe_failure(&self, invocation: &Invocation, why: &str) -> String {
+        let Invocation { f, key, value } = invocation;
+        let on_key = key.as_ref().map(|key| format!(" on {key}"));
+        let (on_key, node) = (on_key.unwrap_or_default(), &self.nodes[self.node]);
+        format!(
+            "the client of the workload `{}` on {node} failed at `{f} {value}`{on_key}: {why}",
+            self.kind.name()
+        )
+    }
+
+    async fn run(
+        mut self,
+        sink: Arc<dyn Sink>,
+        mut stop: watch::Receiver<bool>,
+        start: Instant,
+    ) -> Worker {
+        while self.left > 0 && !*stop.borrow_and_update() && !sink.has_failed() {
+            let Some(invocation) = self.generator.next() else {
+                break;
+            };
+            let due = self
+                .pace
+                .as_mut()
+                .map(|pace| start + Duration::from_nanos(pace.take()));
+            if let Some(due) = due
+                && !sleep_until(due, &mut stop).await
+            {
+                break;
+            }
+            self.left -= 1;
+            let answer = self.operate(&invocation, due, &*sink).await;
+            let has_leader = self.follow_leader(&answer).await;
+            if answer.unavailable && !has_leader && due.is_none() {
+                sleep_until(Instant::now() + self.rest, &mut stop).await;
+            }
+        }
+        self
+    }
+
+    async fn operate(
+        &mut self,
+        invocation: &Invocation,
+        due: Option<Instant>,
+        sink: &dyn Sink,
+    ) -> Answer {
+        let process = self.process;
+        let node = &self.nodes[self.node];
+        let line = |kind, value| Line {
+            key: invocation.key.as_deref(),
+            node: Some(node),
+            ..Line::of(Process::Client(process as u32), kind, &invocation.f, value)
+        };
+        let start = due.unwrap_or_else(Instant::now);
+        let time_ns = sink.invoke(line(Type::Invoke, &invocation.value));
+        // Lets other workers record their invocations, so that a single flush writes them all.
+        next_turn().await;
+        sink.flush(time_ns);
+        let answer = self.connection.call(process, invocation).await;
+        let (outcome, value, error) = match self.result(invocation, &answer) {
+            Ok(value) => (answer.outcome, value, answer.error.as_deref()),
+            Err(why) => {
+                sink.fail(ClientFailure::Invalid(why));
+                (Outcome::Info, &invocation.value, Some("wrong-format"))
+            }
+        };
+        let kind = match outcome {
+            Outcome::Ok => Type::Ok,
+            Outcome::Fail => Type::Fail,
+            Outcome::Info => Type::Info,
+        };
+        let measurement = Measurement {
+            workload: self.workload,
+            home: self.home,
+            is_read_only: invocation.is_read_only(),
+            outcome,
+            // For a worker that stays with its node, a redirect is the best a follower can do.
+            refused: self.following == Following::Never
+                && answer.refusal.is_some_and(|it| it.leader.is_some()),
+            latency: start.elapsed(),
+        };
+        let completed = Line {
+            error,
+            revision: answer.revision,
+            ..line(kind, value)
+        };
+        let wait = sink.complete(completed, measurement);
+        if let Some(failure) = answer.client_failure.clone() {
+            sink.fail(failure.map(|why| self.describe_failure(invocation, why)));
+        }
+        if !wait.is_zero() {
+            tokio::time::sleep(wait).await;
+        }
+        let completion = match outcome {
+            Outcome::Ok => Completion::Ok(value),
+            Outcome::Fail => Completion::Fail,
+            Outcome::Info => Completion::Info,
+        };
+        self.generator.completed(invocation, completion);
+        if outcome == Outcome::Info {
+            self.process += self.processes;
+        }
+        answer
+    }
+
+    /// Moves to the leader after a refusal, and to another node if the leader does not answer. Returns
+    /// true if it has just found a leader.
+    async fn follow_leader(&mut self, answer: &Answer) -> bool {
+        let failures = match self.following {
+            Following::Never => return false,
+            Following::Ready if answer.refusal.is_none() => return false,
+            Following::Ready => 0,
+            Following::Active(failures) => failures,
+        };
+        let is_refused = answer.refusal.is_some();
+        let failures = if answer.unavailable { failures + 1 } else { 0 };
+        self.following = Following::Active(failures);
+        let leader = answer.refusal.and_then(|refusal| refusal.leader);
+        let leader = leader.filter(|leader| *leader != self.node);
+        let is_lost =
+            answer.unavailable && (answer.outcome == Outcome::Info || failures > FAILURES_MAX);
+        if is_refused || is_lost {
+            self.node = leader.unwrap_or((self.node + 1) % self.nodes.len());
+            self.connection.move_to(self.node).await;
+        }
+        // Otherwise nodes that name each other as the leader would be asked without a pause.
+        leader.is_some() && failures <= 1
+    }
+}
+
+/// Sleeps until a time. Returns false if the worker must stop first.
+async fn sleep_until(until: Instant, stop: &mut watch::Receiver<bool>) -> bool {
+    if until <= Instant::now() {
+        return true;
+    }
+    tokio::select! {
+        () = tokio::time::sleep_until(until.into()) => true,
+        _ = stop.wait_for(|stop| *stop) => false,
     }
 }

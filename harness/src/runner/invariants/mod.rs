@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 
 use super::ending::{Cause, Ending};
 use super::plan::Plan;
-use crate::recorder::Recorder;
+use super::recorder::Recorder;
 use crate::verdict::{INVARIANTS, Property};
 use rules::{Invariants, Sample};
 

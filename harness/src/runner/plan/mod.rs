@@ -24,8 +24,8 @@ use serde_json::{Value, json};
 use crate::playbook::bundle::Bundle;
 use crate::playbook::matrix::Cell;
 use crate::playbook::{self, FAULTS_MAX, FaultEntry, Faults, Loaded, Until, When};
-use crate::record::{Mark, Part, Phases, RunRecord};
 use crate::store::RunFolder;
+use crate::store::record::{Mark, Part, Phases, RunRecord};
 use crate::verdict::{FaultRecord, Results};
 use checks::{check_names, founders, is_certainly_unknown, system};
 

@@ -1,5 +1,7 @@
 //! The store keeps a folder for each run: `store/<YYYYMMDDTHHMMSS>-<playbook>`.
 
+pub mod record;
+
 use std::collections::HashMap;
 use std::fs::{self, File, TryLockError};
 use std::io::ErrorKind;

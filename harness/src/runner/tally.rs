@@ -9,7 +9,7 @@ use ordeal_system::{Outcome, UNREADABLE_VALUE};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
-use crate::recorder::Line;
+use super::recorder::Line;
 use crate::verdict::{Figures, Latency, Outcomes};
 
 /// Number of distinct errors that are counted separately.
@@ -26,7 +26,7 @@ const LATENCY_US_MAX: u64 = 600_000_000;
 
 /// The part of a run that an operation is counted for.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Period {
+pub(crate) enum Period {
     /// Before the first fault.
     #[default]
     Before,
@@ -40,26 +40,26 @@ pub enum Period {
 
 /// The facts about a completed operation that are counted, but are not part of the history.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub struct Measurement {
+pub(crate) struct Measurement {
     /// Index of the workload.
-    pub workload: usize,
-    pub is_read_only: bool,
-    pub outcome: Outcome,
+    pub(crate) workload: usize,
+    pub(crate) is_read_only: bool,
+    pub(crate) outcome: Outcome,
     /// Index of the worker's own node.
-    pub home: usize,
+    pub(crate) home: usize,
     /// The node refused the operation and named the leader.
-    pub refused: bool,
+    pub(crate) refused: bool,
     /// Time since the operation was due or, without a rate, since it was invoked.
-    pub latency: Duration,
+    pub(crate) latency: Duration,
 }
 
 /// The counts of a run, shared by its workers.
 #[derive(Debug)]
-pub struct Tally(Mutex<Counts>);
+pub(crate) struct Tally(Mutex<Counts>);
 
 /// The counts so far. Times are nanoseconds since the start of the run.
 #[derive(Debug, Default, Clone)]
-pub struct Counts {
+pub(crate) struct Counts {
     period: Period,
     waiters: Vec<Waiter>,
     last_ok_ns: u64,
@@ -69,22 +69,22 @@ pub struct Counts {
     /// For each node, its first success or redirect to the leader after the final heal.
     recovered_ns: Vec<Option<u64>>,
     /// How often a client program ended and had to be restarted.
-    pub client_ends: u64,
+    pub(crate) client_ends: u64,
     /// The largest uncertainty of a time that a client host has recorded, for each second.
-    pub clock_uncertainty_ns: Vec<u64>,
+    pub(crate) clock_uncertainty_ns: Vec<u64>,
     /// Outcomes by period, index of the workload, and function.
     outcomes: BTreeMap<(Period, usize, String), Outcomes>,
     /// For each workload and key with a final read: true if one succeeded.
     final_reads: BTreeMap<(usize, String), bool>,
-    pub errors: BTreeMap<String, u64>,
+    pub(crate) errors: BTreeMap<String, u64>,
     /// Outcomes of all operations but reads, by second of the run.
-    pub writes: Vec<Outcomes>,
+    pub(crate) writes: Vec<Outcomes>,
     /// The same, by index of the workload.
-    pub workload_writes: BTreeMap<usize, Outcomes>,
+    pub(crate) workload_writes: BTreeMap<usize, Outcomes>,
     /// The number of successful responses without a readable value.
-    pub unreadable: u64,
+    pub(crate) unreadable: u64,
     /// Latencies of `ok` operations by function.
-    pub latencies_us: BTreeMap<String, Histogram<u64>>,
+    pub(crate) latencies_us: BTreeMap<String, Histogram<u64>>,
 }
 
 /// Waits for an operation, and receives the index of its node.
@@ -97,7 +97,7 @@ struct Waiter {
 }
 
 impl Tally {
-    pub fn new(nodes: usize) -> Tally {
+    pub(crate) fn new(nodes: usize) -> Tally {
         Tally(Mutex::new(Counts {
             recovered_ns: vec![None; nodes],
             ..Counts::default()
@@ -109,21 +109,21 @@ impl Tally {
     }
 
     /// Counts operations for `period` from now on.
-    pub fn enter(&self, period: Period) {
+    pub(crate) fn enter(&self, period: Period) {
         self.lock().period = period;
     }
 
     /// Starts measuring the recovery time.
-    pub fn healed(&self, time_ns: u64) {
+    pub(crate) fn healed(&self, time_ns: u64) {
         self.lock().healed_ns = Some(time_ns);
     }
 
     /// Ignores a node that is not a member when measuring the recovery time.
-    pub fn exclude_from_recovery(&self, node: usize) {
+    pub(crate) fn exclude_from_recovery(&self, node: usize) {
         self.lock().recovered_ns[node] = Some(0);
     }
 
-    pub fn count(&self, time_ns: u64, line: Line<'_>, op: Measurement) {
+    pub(crate) fn count(&self, time_ns: u64, line: Line<'_>, op: Measurement) {
         let mut counts = self.lock();
         counts.count(time_ns, line, op);
         counts.waiters.retain(|waiter| {
@@ -137,7 +137,7 @@ impl Tally {
     }
 
     /// Waits until an operation completes on one of some nodes, and returns the node.
-    pub async fn next(&self, f: &str, outcome: Outcome, nodes: Vec<usize>) -> usize {
+    pub(crate) async fn next(&self, f: &str, outcome: Outcome, nodes: Vec<usize>) -> usize {
         let (found, mut node) = mpsc::channel(1);
         self.lock().waiters.push(Waiter {
             f: f.to_owned(),
@@ -151,14 +151,14 @@ impl Tally {
     }
 
     /// Counts a client program that ended. Returns true if that happens too often.
-    pub fn client_ended(&self) -> bool {
+    pub(crate) fn client_ended(&self) -> bool {
         let mut counts = self.lock();
         counts.client_ends += 1;
         let ends = counts.client_ends;
         ends > CLIENT_ENDS_MAX && ends * OPERATIONS_PER_CLIENT_END > counts.total().total()
     }
 
-    pub fn note_clock_uncertainty(&self, time_ns: u64, uncertainty_ns: u64) {
+    pub(crate) fn note_clock_uncertainty(&self, time_ns: u64, uncertainty_ns: u64) {
         let second = (time_ns / 1_000_000_000) as usize;
         let bounds = &mut self.lock().clock_uncertainty_ns;
         if bounds.len() <= second {
@@ -168,16 +168,16 @@ impl Tally {
     }
 
     /// Ends the measurement of outages: one may last until now.
-    pub fn close(&self, time_ns: u64) {
+    pub(crate) fn close(&self, time_ns: u64) {
         self.lock().note_gap(time_ns);
     }
 
-    pub fn total(&self) -> Outcomes {
+    pub(crate) fn total(&self) -> Outcomes {
         self.lock().total()
     }
 
     /// A snapshot of all counts.
-    pub fn counts(&self) -> Counts {
+    pub(crate) fn counts(&self) -> Counts {
         self.lock().clone()
     }
 }
@@ -249,7 +249,7 @@ impl Counts {
     }
 
     /// The numbers of a workload's keys whose final read was tried, and for which it succeeded.
-    pub fn keys_read(&self, workload: usize) -> (u64, u64) {
+    pub(crate) fn keys_read(&self, workload: usize) -> (u64, u64) {
         let tried = self
             .final_reads
             .iter()
@@ -261,20 +261,20 @@ impl Counts {
     }
 
     /// The longest time without an `ok` operation.
-    pub fn longest_outage(&self) -> Duration {
+    pub(crate) fn longest_outage(&self) -> Duration {
         Duration::from_nanos(self.longest_gap_ns)
     }
 
     /// Time from the final heal until clients of every node succeeded again. None if those of some
     /// node never did.
-    pub fn recovery(&self) -> Option<Duration> {
+    pub(crate) fn recovery(&self) -> Option<Duration> {
         let recovered: Option<Vec<u64>> = self.recovered_ns.iter().copied().collect();
         let last = recovered?.into_iter().max()?;
         Some(Duration::from_nanos(last.saturating_sub(self.healed_ns?)))
     }
 
     /// The outcomes of the operations that `select` accepts by period, workload and function.
-    pub fn sum(&self, select: impl Fn(Period, usize, &str) -> bool) -> Outcomes {
+    pub(crate) fn sum(&self, select: impl Fn(Period, usize, &str) -> bool) -> Outcomes {
         let mut sum = Outcomes::default();
         for ((period, workload, f), outcomes) in &self.outcomes {
             if select(*period, *workload, f) {
@@ -284,12 +284,12 @@ impl Counts {
         sum
     }
 
-    pub fn total(&self) -> Outcomes {
+    pub(crate) fn total(&self) -> Outcomes {
         self.sum(|_, _, _| true)
     }
 
     /// The figures of clients that worked for `seconds`.
-    pub fn figures(&self, seconds: f64) -> Figures {
+    pub(crate) fn figures(&self, seconds: f64) -> Figures {
         let mut functions: BTreeMap<String, Outcomes> = BTreeMap::new();
         for ((_, _, f), outcomes) in &self.outcomes {
             functions.entry(f.clone()).or_default().add(*outcomes);

@@ -31,7 +31,7 @@ const BUFFER_BYTES_MAX: usize = 64 << 10;
 const SEGMENT_BYTES: u64 = 512 << 20;
 
 #[derive(Debug)]
-pub struct Recorder {
+pub(crate) struct Recorder {
     start: Instant,
     lines: Mutex<Lines>,
     /// No line with an earlier time is left in the buffer.
@@ -65,25 +65,25 @@ struct Lines {
 
 /// A line of the history. The recorder adds `index` and `time`.
 #[derive(Clone, Copy, Debug, Serialize)]
-pub struct Line<'a> {
-    pub process: Process,
+pub(crate) struct Line<'a> {
+    pub(crate) process: Process,
     #[serde(rename = "type")]
-    pub kind: Type,
-    pub f: &'a str,
+    pub(crate) kind: Type,
+    pub(crate) f: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub key: Option<&'a str>,
-    pub value: &'a Value,
+    pub(crate) key: Option<&'a str>,
+    pub(crate) value: &'a Value,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub error: Option<&'a str>,
+    pub(crate) error: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub node: Option<&'a str>,
+    pub(crate) node: Option<&'a str>,
     /// The revision that the system returned.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub revision: Option<u64>,
+    pub(crate) revision: Option<u64>,
 }
 
 impl<'a> Line<'a> {
-    pub fn of(process: Process, kind: Type, f: &'a str, value: &'a Value) -> Line<'a> {
+    pub(crate) fn of(process: Process, kind: Type, f: &'a str, value: &'a Value) -> Line<'a> {
         Line {
             process,
             kind,
@@ -121,7 +121,7 @@ impl<'a> From<&'a Op> for Line<'a> {
 
 impl Recorder {
     /// Creates the history in the folder of a run that started at `start`.
-    pub fn create(run: &Path, start: Instant) -> io::Result<Recorder> {
+    pub(crate) fn create(run: &Path, start: Instant) -> io::Result<Recorder> {
         let mut file = File::create_new(run.join(segments::FILE))?;
         file.write_all(b"{\"ordeal\":\"history\",\"version\":1}\n")?;
         Ok(Recorder {
@@ -146,7 +146,7 @@ impl Recorder {
 
     /// Expects lines from this number of client hosts.
     #[must_use]
-    pub fn merging(self, hosts: usize) -> Recorder {
+    pub(crate) fn merging(self, hosts: usize) -> Recorder {
         self.lines().watermarks = vec![0; hosts];
         self
     }
@@ -160,26 +160,26 @@ impl Recorder {
     }
 
     /// Nanoseconds since the start of the run.
-    pub fn now_ns(&self) -> u64 {
+    pub(crate) fn now_ns(&self) -> u64 {
         self.start.elapsed().as_nanos() as u64
     }
 
     /// Records an action of the nemesis. Returns its time.
-    pub fn nemesis(&self, f: &str, value: &Value) -> u64 {
+    pub(crate) fn nemesis(&self, f: &str, value: &Value) -> u64 {
         let time_ns = self.record(Line::of(Process::Nemesis, Type::Info, f, value));
         self.flush(time_ns);
         time_ns
     }
 
     /// Passes all lines up to a time to the kernel, unless another caller has done so.
-    pub fn flush(&self, time_ns: u64) {
+    pub(crate) fn flush(&self, time_ns: u64) {
         if time_ns >= self.written_ns.load(Ordering::Acquire) {
             self.write(&mut self.lines());
         }
     }
 
     /// Adds a line to the buffer. Returns its time.
-    pub fn record(&self, line: Line<'_>) -> u64 {
+    pub(crate) fn record(&self, line: Line<'_>) -> u64 {
         let encoded = line.encode();
         let mut lines = self.lines();
         // Under the lock, so that times in the file never decrease.
@@ -192,13 +192,13 @@ impl Recorder {
     }
 
     /// Records a line of a client host.
-    pub fn insert(&self, time_ns: u64, line: Line<'_>) {
+    pub(crate) fn insert(&self, time_ns: u64, line: Line<'_>) {
         let encoded = line.encode();
         self.lines().insert(time_ns, encoded);
     }
 
     /// Notes that a client host has sent all its lines with a time before `watermark_ns`.
-    pub fn advance(&self, host: usize, watermark_ns: u64) {
+    pub(crate) fn advance(&self, host: usize, watermark_ns: u64) {
         let mut lines = self.lines();
         lines.watermarks[host] = watermark_ns;
         let complete_ns = lines.complete_ns();
@@ -226,12 +226,12 @@ impl Recorder {
     }
 
     /// Ends the history.
-    pub fn fail(&self, why: String) {
+    pub(crate) fn fail(&self, why: String) {
         self.error.get_or_init(|| why);
     }
 
     /// Why recording stopped, for example because the disk is full.
-    pub fn error(&self) -> Option<String> {
+    pub(crate) fn error(&self) -> Option<String> {
         self.error.get().cloned()
     }
 
@@ -251,7 +251,7 @@ impl Recorder {
     }
 
     /// Syncs the history, and compresses the rest of a long one.
-    pub fn finish(&self) {
+    pub(crate) fn finish(&self) {
         self.sync();
         let mut segments = self.segments();
         segments.wait();
@@ -262,7 +262,7 @@ impl Recorder {
     }
 
     /// Syncs regularly until nothing can be recorded any more.
-    pub async fn sync_until_error(self: Arc<Self>) {
+    pub(crate) async fn sync_until_error(self: Arc<Self>) {
         while self.error().is_none() {
             tokio::time::sleep(SYNC_INTERVAL).await;
             let recorder = Arc::clone(&self);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use ordeal_checker::{Report, Verdict};
 use serde::{Deserialize, Serialize};
 
-use crate::verdict::{Property, Results, proven_ns};
+use super::{Property, Results, proven_ns};
 
 /// A violated property, and how it was violated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,6 +4,8 @@
 //! worked. A violation is reported even if coverage is short or the harness failed; anything else
 //! that is missing makes the verdict unknown.
 
+pub mod failure;
+
 use std::collections::BTreeMap;
 
 use ordeal_checker::{Anomaly, Report, Verdict};

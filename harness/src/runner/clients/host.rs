@@ -1,0 +1,195 @@
+//! `ordeal worker`: runs a share of a run's clients on a client host, and reports on stdout.
+
+use std::io::{self, BufWriter, Stdout, Write};
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result};
+use ordeal_control::yaml::source::Source;
+use ordeal_system::ClientFailure;
+use serde::de::DeserializeOwned;
+use tokio::runtime::Runtime;
+use tokio::sync::watch;
+
+use super::clock::{Clock, RoundTrip};
+use super::local;
+use super::protocol::{Assignment, Event, FOLDER, Tick, Timestamp};
+use super::worker::{Sink, run_workers};
+use crate::playbook;
+use crate::runner::plan::Plan;
+use crate::runner::recorder::Line;
+use crate::runner::tally::Measurement;
+
+/// The pause between two round trips.
+const TICK_INTERVAL: Duration = Duration::from_millis(10);
+
+/// The number of round trips before the first operation, so that it has tight bounds.
+const WARM_UP_TICKS: usize = 16;
+
+/// Reads an assignment from stdin and carries it out.
+pub fn serve_as_worker(runtime: &Runtime) -> Result<()> {
+    let assignment: Assignment = receive()?;
+    let folder = Path::new(FOLDER);
+    let loaded = playbook::parse(Source {
+        file: folder.join("playbook.yaml"),
+        text: assignment.playbook,
+    })?;
+    let plan = Plan::of(loaded, assignment.seed)?.with_nodes(assignment.nodes)?;
+    plan.system.prepare_clients(&|_| ())?;
+    let workers = runtime.block_on(local::start(&plan, assignment.host, &folder.join("logs")))?;
+
+    let link = Arc::new(Link::new(plan.widens_intervals()));
+    link.lock().send(&Event::Ready);
+    let workers = link.round(
+        runtime,
+        run_workers(workers, link.clone(), link.stop.subscribe()),
+    )?;
+    let sink = link.clone();
+    link.round(runtime, async move {
+        local::final_reads(&plan, workers, sink).await;
+    })
+}
+
+fn receive<T: DeserializeOwned>() -> Result<T> {
+    let line = io::stdin().lines().next().context("the run has ended")??;
+    Ok(serde_json::from_str(&line)?)
+}
+
+/// The connection to the run.
+#[derive(Debug)]
+struct Link {
+    /// Times are read under this lock, so that no line is sent after a later watermark.
+    state: Mutex<State>,
+    stop: watch::Sender<bool>,
+    widens_intervals: bool,
+}
+
+#[derive(Debug)]
+struct State {
+    start: Instant,
+    output: BufWriter<Stdout>,
+    /// None before the first round trip.
+    clock: Option<Clock>,
+}
+
+impl Link {
+    fn new(widens_intervals: bool) -> Link {
+        let state = State {
+            start: Instant::now(),
+            output: BufWriter::with_capacity(64 << 10, io::stdout()),
+            clock: None,
+        };
+        Link {
+            state: Mutex::new(state),
+            stop: watch::Sender::new(false),
+            widens_intervals,
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().expect("no writer panics")
+    }
+
+    /// Runs `work`, and keeps the bounds of the clock tight meanwhile.
+    fn round<T: Send + 'static>(
+        &self,
+        runtime: &Runtime,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> Result<T> {
+        for _ in 0..WARM_UP_TICKS {
+            self.tick()?;
+        }
+        let work = runtime.spawn(work);
+        while !work.is_finished() {
+            std::thread::sleep(TICK_INTERVAL);
+            self.tick()?;
+        }
+        let result = runtime.block_on(work)?;
+        // Notices a jump of the clock during the last operations.
+        self.tick()?;
+        let mut state = self.lock();
+        state.send(&Event::Done);
+        state.output.flush()?;
+        Ok(result)
+    }
+
+    /// Asks the run for the time.
+    fn tick(&self) -> Result<()> {
+        let sent = self.lock().ask_time()?;
+        let tick: Tick = receive()?;
+        if tick.stop {
+            self.stop.send_replace(true);
+        }
+        let mut state = self.lock();
+        let trip = RoundTrip {
+            sent,
+            answer: tick.time_ns,
+            received: state.now(),
+        };
+        if let Err(why) = state.clock.get_or_insert(Clock::new(trip)).update(trip) {
+            state.send(&Event::Failed(ClientFailure::Invalid(why.to_owned())));
+        }
+        Ok(())
+    }
+}
+
+impl State {
+    fn now(&self) -> u64 {
+        self.start.elapsed().as_nanos() as u64
+    }
+
+    /// Returns the local time of the request.
+    fn ask_time(&mut self) -> io::Result<u64> {
+        let sent = self.now();
+        let watermark_ns = self.clock.as_ref().map_or(0, |clock| clock.earliest(sent));
+        self.send(&Event::AskTime { watermark_ns });
+        self.output.flush()?;
+        Ok(sent)
+    }
+
+    /// The earliest possible time, and the wait until the latest has passed.
+    fn read_clock(&self) -> (Timestamp, Duration) {
+        let now = self.now();
+        let clock = self
+            .clock
+            .as_ref()
+            .expect("a round begins with round trips");
+        let at = Timestamp {
+            time_ns: clock.earliest(now),
+            uncertainty_ns: clock.uncertainty(now).as_nanos() as u64,
+        };
+        (at, clock.wait(now))
+    }
+
+    fn send(&mut self, event: &Event<Line<'_>>) {
+        // If the run is gone, the next round trip fails and ends the program.
+        let _ = serde_json::to_writer(&mut self.output, event);
+        let _ = self.output.write_all(b"\n");
+    }
+}
+
+impl Sink for Link {
+    fn invoke(&self, line: Line<'_>) -> u64 {
+        let mut state = self.lock();
+        let (at, _) = state.read_clock();
+        state.send(&Event::Invoked(at, line));
+        at.time_ns
+    }
+
+    fn complete(&self, line: Line<'_>, measurement: Measurement) -> Duration {
+        let mut state = self.lock();
+        let (mut at, mut wait) = state.read_clock();
+        if self.widens_intervals {
+            at.time_ns += at.uncertainty_ns;
+        } else {
+            wait = Duration::ZERO;
+        }
+        state.send(&Event::Completed(at, line, measurement));
+        wait
+    }
+
+    fn fail(&self, failure: ClientFailure) {
+        self.lock().send(&Event::Failed(failure));
+    }
+}
