@@ -17,8 +17,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 use super::Plan;
+use super::checks::judge;
 use super::clients::worker::{Recording, run_workers};
-use super::judge;
 use super::recorder::Recorder;
 use super::tally::Tally;
 

@@ -3,30 +3,17 @@
 //! If a phase fails or the run is interrupted, it still heals all faults, stops the system and checks
 //! what was recorded. Errors of the harness are collected and never blamed on the system.
 
-mod availability;
 mod bench;
+mod checks;
 mod clients;
-mod conditions;
-mod coverage;
-mod crashes;
 mod ending;
-mod events;
-mod fault_scheduler;
-mod flight_recorder;
-mod gauges;
-mod invariants;
-pub mod judge;
-mod live_check;
-mod manual_steps;
-mod membership_log;
-mod operator_actions;
+mod faults;
+mod monitors;
 mod plan;
 mod progress;
 mod recorder;
-mod replicas;
 mod tally;
 mod trial;
-mod triggered;
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -44,6 +31,7 @@ use ordeal_system::{Deployment, Node, Probes};
 use tokio::sync::watch;
 
 pub use bench::{BenchFigures, BenchOptions, bench};
+pub use checks::judge;
 pub use clients::serve_as_worker;
 pub use ending::{Cause, Ending};
 pub use plan::Plan;
@@ -54,11 +42,13 @@ use crate::operator::daemons::clock_offset_ms;
 use crate::store::RunFolder;
 use crate::store::record::RunRecord;
 use crate::verdict::{FaultRecord, Figures, GaugeSeries, Property, Results};
+use checks::invariants::InvariantCheck;
+use checks::{availability, coverage, crashes, live_check, replicas};
 use clients::Clients;
 use clients::worker::Recording;
-use fault_scheduler::{FaultScheduler, Injection};
-use flight_recorder::FlightRecorder;
-use invariants::InvariantCheck;
+use faults::scheduler::{FaultScheduler, Injection};
+use monitors::flight_recorder::FlightRecorder;
+use monitors::{gauges, membership_log, operator_actions};
 use recorder::Recorder;
 use tally::{Period, Tally};
 
@@ -82,7 +72,7 @@ impl RunContext<'_> {
 
 /// Handles to the running system.
 #[derive(Clone)]
-struct Deployed {
+pub(crate) struct Deployed {
     control: Arc<Control>,
     deployment: Arc<Deployment>,
     probes: Arc<Probes>,

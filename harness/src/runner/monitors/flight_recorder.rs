@@ -18,7 +18,7 @@ use serde::Deserialize;
 use tempfile::NamedTempFile;
 use tokio::process::{Child, Command};
 
-use super::{Plan, RunContext};
+use crate::runner::{Plan, RunContext};
 use crate::store::record::{Message, RunRecord};
 
 const PACKETS_MAX: &str = "500000";
@@ -27,7 +27,7 @@ const PACKETS_MAX: &str = "500000";
 const HAS_PAYLOAD: &str = "(udp or ip[2:2] - ((ip[0] & 15) << 2) - ((tcp[12] & 240) >> 2) > 0)";
 
 #[derive(Debug)]
-pub(super) enum FlightRecorder {
+pub(crate) enum FlightRecorder {
     Off,
     Trace,
     Capture {
@@ -62,7 +62,7 @@ impl Plan {
 
 impl FlightRecorder {
     /// Starts recording if the plan asks for it. Call this before the daemons start.
-    pub(super) async fn start(plan: &Plan, deployment: &mut Deployment) -> Result<Self> {
+    pub(crate) async fn start(plan: &Plan, deployment: &mut Deployment) -> Result<Self> {
         if plan.captures_packets() {
             Self::capture(&plan.system.nodes).context("cannot start tcpdump")
         } else if plan.loaded.playbook.flight_recorder {
@@ -94,7 +94,7 @@ impl FlightRecorder {
     }
 
     /// Stops recording and writes `messages.jsonl`, unless the run has no history.
-    pub(super) async fn finish(
+    pub(crate) async fn finish(
         self,
         context: &RunContext<'_>,
         deployment: &Deployment,

@@ -13,10 +13,10 @@ use tokio::task::JoinHandle;
 use super::conditions::{Condition, Conditions};
 use super::events::Events;
 use super::manual_steps::ManualSteps;
-use super::recorder::Recorder;
 use super::triggered::Triggered;
-use super::{Deployed, Plan, RunContext};
 use crate::playbook::{FaultEntry, Until};
+use crate::runner::recorder::Recorder;
+use crate::runner::{Deployed, Plan, RunContext};
 use crate::verdict::{FaultRecord, Settled};
 
 /// How often `after:` and `until:` conditions are checked.
@@ -28,7 +28,7 @@ const OVERTIME_MAX: Duration = Duration::from_secs(60);
 /// The nemesis of a run and its results. It outlives the scheduler, so that faults are healed and
 /// reported even after a panic.
 #[derive(Debug)]
-pub(super) struct Injection {
+pub(crate) struct Injection {
     nemesis: Arc<Nemesis>,
     conditions: Conditions,
     records: Vec<FaultRecord>,
@@ -36,7 +36,7 @@ pub(super) struct Injection {
 }
 
 #[derive(Debug)]
-pub(super) struct FaultScheduler<'a> {
+pub(crate) struct FaultScheduler<'a> {
     context: &'a RunContext<'a>,
     entries: &'a [FaultEntry],
     recorder: &'a Recorder,
@@ -89,7 +89,7 @@ fn leaders(probes: &Arc<Probes>) -> Leaders {
 }
 
 impl Injection {
-    pub(super) fn new(context: &RunContext<'_>, deployed: &Deployed) -> anyhow::Result<Self> {
+    pub(crate) fn new(context: &RunContext<'_>, deployed: &Deployed) -> anyhow::Result<Self> {
         let plan = context.plan;
         let Deployed {
             control,
@@ -121,7 +121,7 @@ impl Injection {
     }
 
     /// Prepares the hosts, so that the first fault is not delayed.
-    pub(super) async fn prepare(&self, entries: &[FaultEntry]) -> anyhow::Result<()> {
+    pub(crate) async fn prepare(&self, entries: &[FaultEntry]) -> anyhow::Result<()> {
         self.nemesis.prepare().await?;
         for entry in entries {
             self.nemesis.can(&entry.fault).await?;
@@ -130,7 +130,7 @@ impl Injection {
     }
 
     /// The nodes that are members of the cluster now.
-    pub(super) async fn members<'a>(&self, plan: &'a Plan) -> Vec<&'a Node> {
+    pub(crate) async fn members<'a>(&self, plan: &'a Plan) -> Vec<&'a Node> {
         let mut nodes = Vec::from_iter(&plan.system.nodes);
         if let Some(members) = &self.conditions.members
             && plan.members_change()
@@ -142,7 +142,7 @@ impl Injection {
     }
 
     /// Heals any remaining faults. Returns the records of all faults, and the harness's errors.
-    pub(super) async fn close(mut self) -> (Vec<FaultRecord>, Vec<String>) {
+    pub(crate) async fn close(mut self) -> (Vec<FaultRecord>, Vec<String>) {
         heal_rest(&self.nemesis, &mut self.errors).await;
         drop(self.conditions);
         if let Ok(nemesis) = Arc::try_unwrap(self.nemesis) {
@@ -154,7 +154,7 @@ impl Injection {
 
 impl<'a> FaultScheduler<'a> {
     /// Starts the clock of the schedule.
-    pub(super) fn new(
+    pub(crate) fn new(
         context: &'a RunContext<'a>,
         injection: &'a mut Injection,
         recorder: &'a Recorder,
@@ -179,7 +179,7 @@ impl<'a> FaultScheduler<'a> {
     ///
     /// On slow hosts, time can run out before each entry of the playbook has had a turn. Those entries
     /// get overtime, which at most doubles the time.
-    pub(super) async fn run(&mut self) {
+    pub(crate) async fn run(&mut self) {
         let RunContext { plan, ending, .. } = self.context;
         let lasts = plan.loaded.playbook.time.during.0;
         let mut manual_steps = ManualSteps::new(self.context, self.conditions, self.recorder);
@@ -329,7 +329,7 @@ impl<'a> FaultScheduler<'a> {
     }
 
     /// Heals all faults.
-    pub(super) async fn heal(mut self) {
+    pub(crate) async fn heal(mut self) {
         self.finish_changes(true).await;
         for fault in std::mem::take(&mut self.active) {
             self.heal_one(&fault).await;

@@ -20,7 +20,7 @@ const INTERVAL: Duration = Duration::from_millis(100);
 
 /// Asks the members until all of them are at the same position. Returns `None` if the system does not
 /// say how to ask, or if that does not happen in time: lagging is not a violation.
-pub(super) async fn compare(probes: &Probes, members: &[&Node]) -> Option<Property> {
+pub(crate) async fn compare(probes: &Probes, members: &[&Node]) -> Option<Property> {
     let start = Instant::now();
     let (mut has_answer, mut error) = (false, None);
     while start.elapsed() < CATCH_UP_TIMEOUT {

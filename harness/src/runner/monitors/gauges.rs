@@ -13,8 +13,8 @@ use ordeal_system::{Node, Probes};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-use super::RunContext;
-use super::recorder::Recorder;
+use crate::runner::RunContext;
+use crate::runner::recorder::Recorder;
 use crate::store::record::NodeStatus;
 use crate::verdict::{GaugeSeries, GaugeSummary};
 
@@ -22,7 +22,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const RECORD_INTERVAL_NS: u64 = 1_000_000_000;
 
 /// Polls the nodes until the sender is dropped. The task then returns the summaries.
-pub(super) fn start(
+pub(crate) fn start(
     context: &RunContext<'_>,
     probes: &Arc<Probes>,
     recorder: &Arc<Recorder>,

@@ -2,8 +2,8 @@
 
 use ordeal_checker::Verdict;
 
-use super::operator_actions::BY_HAND;
 use crate::playbook::Availability;
+use crate::runner::monitors::operator_actions::BY_HAND;
 use crate::verdict::{AVAILABILITY, FaultRecord, Outcomes, Property, Violation};
 
 const SECOND_NS: u64 = 1_000_000_000;
@@ -13,7 +13,7 @@ const SECOND_NS: u64 = 1_000_000_000;
 const FAILED_SECONDS_MIN: usize = 3;
 
 /// `writes` has the outcomes of each second of the run.
-pub(super) fn judge(
+pub(crate) fn judge(
     promise: &Availability,
     writes: &[Outcomes],
     faults: &[FaultRecord],

@@ -16,9 +16,9 @@ use ordeal_checker::Verdict;
 use ordeal_system::RaftProbe;
 use tokio::task::JoinSet;
 
-use super::ending::{Cause, Ending};
-use super::plan::Plan;
-use super::recorder::Recorder;
+use crate::runner::ending::{Cause, Ending};
+use crate::runner::plan::Plan;
+use crate::runner::recorder::Recorder;
 use crate::verdict::{INVARIANTS, Property};
 use rules::{Invariants, Sample};
 
@@ -27,7 +27,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const INTERVAL_PER_GROUP: Duration = Duration::from_millis(5);
 
 /// Polls the nodes until it is finished or dropped.
-pub(super) struct InvariantCheck {
+pub(crate) struct InvariantCheck {
     observed: Arc<Mutex<Observed>>,
     pollers: JoinSet<()>,
 }
@@ -41,7 +41,7 @@ struct Observed {
 
 impl InvariantCheck {
     /// Must be called before the first fault. Returns `None` if the system has no Raft state.
-    pub(super) async fn start(
+    pub(crate) async fn start(
         plan: &Plan,
         recorder: &Arc<Recorder>,
         ending: &Ending,
@@ -76,7 +76,7 @@ impl InvariantCheck {
         }))
     }
 
-    pub(super) fn finish(self) -> Property {
+    pub(crate) fn finish(self) -> Property {
         let observed = self.observed.lock().expect("no holder panics");
         if observed.errors.len() == self.pollers.len()
             && observed.invariants.violations.is_empty()

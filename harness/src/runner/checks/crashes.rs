@@ -18,8 +18,8 @@ use serde_json::json;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use super::recorder::Recorder;
 use crate::playbook::{Crashes, FaultEntry};
+use crate::runner::recorder::Recorder;
 use crate::verdict::{CRASHES, Coverage, DaemonExit, FaultRecord, Property};
 
 /// How long to wait on a host for a daemon to end, before asking again. The command on the host goes
@@ -75,7 +75,7 @@ const SHORTAGES: [&str; 6] = [
 ];
 
 /// Records the daemons that end by themselves, until the run is over.
-pub(super) async fn watch(
+pub(crate) async fn watch(
     deployment: Arc<Deployment>,
     recorder: Arc<Recorder>,
     over: watch::Receiver<bool>,
@@ -119,7 +119,7 @@ async fn watch_node(
 
 /// A search of the logs during the run.
 #[derive(Debug)]
-pub(super) struct LogSearch {
+pub(crate) struct LogSearch {
     start_ns: u64,
     end_ns: u64,
     /// The number of errors in each node's log.
@@ -128,7 +128,7 @@ pub(super) struct LogSearch {
 
 /// Searches the logs until the run is over, to learn when each error was logged. Does nothing if
 /// none of the faults could explain an error.
-pub(super) async fn watch_logs(
+pub(crate) async fn watch_logs(
     deployment: Arc<Deployment>,
     recorder: Arc<Recorder>,
     faults: Vec<FaultEntry>,
@@ -179,7 +179,7 @@ fn logged_between(searches: &[LogSearch], node: &str, index: usize) -> (u64, u64
 }
 
 /// The regular expressions for errors in the nodes' logs. `own` has the system's texts.
-pub(super) fn patterns(own: &[String]) -> Vec<String> {
+pub(crate) fn patterns(own: &[String]) -> Vec<String> {
     let mut patterns = ERRORS.map(str::to_owned).to_vec();
     for text in own {
         let mut escaped = String::new();
@@ -196,13 +196,13 @@ pub(super) fn patterns(own: &[String]) -> Vec<String> {
 
 /// Signs of crashes, collected during and after a run.
 #[derive(Debug, Default)]
-pub(super) struct Evidence {
-    pub(super) exits: Vec<DaemonExit>,
+pub(crate) struct Evidence {
+    pub(crate) exits: Vec<DaemonExit>,
     /// Lines in the log of each node that reveal an error in the program.
-    pub(super) errors: BTreeMap<String, Vec<String>>,
-    pub(super) searches: Vec<LogSearch>,
+    pub(crate) errors: BTreeMap<String, Vec<String>>,
+    pub(crate) searches: Vec<LogSearch>,
     /// Lines in the kernel log of each node about processes killed for lack of memory.
-    pub(super) memory_kills: BTreeMap<String, Vec<String>>,
+    pub(crate) memory_kills: BTreeMap<String, Vec<String>>,
 }
 
 /// A piece of evidence, and the verdict that it supports.
@@ -215,7 +215,7 @@ struct Finding<'a> {
 }
 
 /// Decides if the system crashed.
-pub(super) fn judge(expected: &Crashes, seen: &Evidence, faults: &[FaultRecord]) -> Property {
+pub(crate) fn judge(expected: &Crashes, seen: &Evidence, faults: &[FaultRecord]) -> Property {
     // The fault that explains why a daemon ended between two times.
     let explained = |node: &String, from_ns: u64, until_ns: u64| {
         let causes = faults
@@ -305,7 +305,7 @@ pub(super) fn judge(expected: &Crashes, seen: &Evidence, faults: &[FaultRecord])
 /// Unmet goals for the nodes that never came back from a power cut. A daemon may end when its disk
 /// fails, but must start again from the data that it had synced. `unready` has the members that were not
 /// ready at the end of the run.
-pub(super) fn never_recovered(unready: &[String], faults: &[FaultRecord]) -> Vec<Coverage> {
+pub(crate) fn never_recovered(unready: &[String], faults: &[FaultRecord]) -> Vec<Coverage> {
     let only_lost_power = |node: &&String| {
         let mut causes = faults
             .iter()

@@ -9,8 +9,8 @@ use std::time::Duration;
 use ordeal_system::{Members, Probes};
 use tokio::task::JoinSet;
 
-use super::RunContext;
-use super::recorder::Recorder;
+use crate::runner::RunContext;
+use crate::runner::recorder::Recorder;
 use crate::store::record::Membership;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -18,7 +18,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Polls the nodes until the result is dropped. Does nothing for a system without `members`.
-pub(super) fn start(
+pub(crate) fn start(
     context: &RunContext<'_>,
     probes: &Arc<Probes>,
     recorder: &Arc<Recorder>,

@@ -8,17 +8,17 @@ use ordeal_control::wall_clock::unix_ns;
 use serde_json::json;
 use tokio::sync::watch;
 
-use super::recorder::Recorder;
+use crate::runner::recorder::Recorder;
 use crate::verdict::FaultRecord;
 
 /// The kind of fault that an operator's command is recorded as.
-pub(super) const BY_HAND: &str = "by hand";
+pub(crate) const BY_HAND: &str = "by hand";
 
 /// How often the operator log is read.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Records actions until `end` becomes true. Returns a record for each.
-pub(super) async fn record(
+pub(crate) async fn record(
     mut registration: RunRegistration,
     recorder: Arc<Recorder>,
     mut end: watch::Receiver<bool>,

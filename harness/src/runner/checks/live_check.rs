@@ -15,8 +15,8 @@ use ordeal_checker::history::{History, Op};
 use ordeal_checker::{Options, check};
 use tokio::sync::oneshot::{self, Receiver, Sender};
 
-use super::ending::{Cause, Ending};
 use super::judge;
+use crate::runner::ending::{Cause, Ending};
 use crate::store::record::Part;
 
 /// How long to wait when there is nothing new to read.
@@ -35,7 +35,7 @@ const CHECK_TIME_MAX: Duration = Duration::from_secs(5);
 const HISTORY_BYTES_MAX: usize = 256 << 20;
 
 /// Starts a thread that checks until the result is dropped. The first violation ends the run.
-pub(super) fn start(
+pub(crate) fn start(
     history: PathBuf,
     parts: Vec<Part>,
     ending: Ending,

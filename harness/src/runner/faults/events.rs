@@ -9,8 +9,8 @@ use ordeal_injector::Trigger;
 use ordeal_nemesis::{Nemesis, NemesisError, Target};
 use ordeal_system::{Outcome, Probes, StatusCondition, System, generator};
 
-use super::tally::Tally;
 use crate::playbook::Until;
+use crate::runner::tally::Tally;
 
 #[derive(Debug, Clone)]
 pub(super) struct Events {

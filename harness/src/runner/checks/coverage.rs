@@ -7,13 +7,13 @@ use ordeal_control::yaml::units::Span;
 use ordeal_system::workload::Kind;
 use serde_json::json;
 
-use super::tally::{Counts, Period};
 use crate::playbook::Loaded;
+use crate::runner::tally::{Counts, Period};
 use crate::verdict::{Coverage, FaultRecord, Outcomes};
 
 /// The outcome of every goal. Some goals need not be in the playbook: every kind of operation must
 /// succeed once, and every entry under `faults` must be installed once.
-pub(super) fn measure(loaded: &Loaded, counts: &Counts, faults: &[FaultRecord]) -> Vec<Coverage> {
+pub(crate) fn measure(loaded: &Loaded, counts: &Counts, faults: &[FaultRecord]) -> Vec<Coverage> {
     let expect = &loaded.playbook.expect;
     let line = |keys: &[&str]| {
         let path = ["expect"].into_iter().chain(keys.iter().copied());

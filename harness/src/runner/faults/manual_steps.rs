@@ -7,9 +7,9 @@ use serde_json::json;
 use tokio::sync::mpsc;
 
 use super::conditions::Conditions;
-use super::recorder::Recorder;
-use super::{Progress, RunContext};
 use crate::playbook::When;
+use crate::runner::recorder::Recorder;
+use crate::runner::{Progress, RunContext};
 use crate::verdict::FaultRecord;
 
 /// How often the end of a step is checked.

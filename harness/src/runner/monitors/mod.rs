@@ -1,0 +1,6 @@
+//! Background tasks that record the state of the cluster during a run. They judge nothing.
+
+pub(super) mod flight_recorder;
+pub(super) mod gauges;
+pub(super) mod membership_log;
+pub(super) mod operator_actions;
