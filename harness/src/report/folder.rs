@@ -10,21 +10,22 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::NotARun;
+use super::text::text;
 use crate::store::record::RunRecord;
 use crate::store::{self, read_json};
 use crate::verdict::Results;
 
 /// A run's folder. The history is not loaded, because it can be large.
 #[derive(Debug)]
-pub(super) struct Folder {
-    pub(super) path: PathBuf,
-    pub(super) run: RunRecord,
-    pub(super) results: Results,
-    pub(super) playbook: String,
+pub(crate) struct Folder {
+    pub(crate) path: PathBuf,
+    pub(crate) run: RunRecord,
+    pub(crate) results: Results,
+    pub(crate) playbook: String,
 }
 
 impl Folder {
-    pub(super) fn read(path: &Path) -> Result<Self> {
+    pub(crate) fn read(path: &Path) -> Result<Self> {
         let results = path.join("results.json");
         let results = if results.is_file() {
             read_json(&results)?
@@ -37,7 +38,7 @@ impl Folder {
         Ok(Self::new(path, run, results))
     }
 
-    pub(super) fn new(path: &Path, run: RunRecord, results: Results) -> Self {
+    pub(crate) fn new(path: &Path, run: RunRecord, results: Results) -> Self {
         Self {
             path: path.to_owned(),
             run,
@@ -46,13 +47,13 @@ impl Folder {
         }
     }
 
-    pub(super) fn absolute(&self) -> PathBuf {
+    pub(crate) fn absolute(&self) -> PathBuf {
         let path = self.path.canonicalize();
         path.unwrap_or_else(|_| self.path.clone())
     }
 
     /// The name of the run, as `ordeal` commands take it: the name of its folder.
-    pub(super) fn name(&self) -> String {
+    pub(crate) fn name(&self) -> String {
         self.absolute()
             .file_name()
             .unwrap_or_default()
@@ -62,7 +63,7 @@ impl Folder {
 }
 
 /// The lines of a file that can be parsed. The file may be missing, and its last line incomplete.
-pub(super) fn json_lines<T: DeserializeOwned>(path: &Path) -> impl Iterator<Item = T> + use<T> {
+pub(crate) fn json_lines<T: DeserializeOwned>(path: &Path) -> impl Iterator<Item = T> + use<T> {
     std::fs::File::open(path)
         .into_iter()
         .flat_map(|file| BufReader::new(file).lines().map_while(std::io::Result::ok))
@@ -71,7 +72,7 @@ pub(super) fn json_lines<T: DeserializeOwned>(path: &Path) -> impl Iterator<Item
 
 /// Flattens a JSON object into table rows, without the top-level keys in `skip`:
 /// `versions · kernel` and `6.1.0`.
-pub(super) fn rows(object: &Value, skip: &[&str]) -> BTreeMap<String, String> {
+pub(crate) fn rows(object: &Value, skip: &[&str]) -> BTreeMap<String, String> {
     const ROWS_MAX: usize = 200;
     fn walk(name: String, value: &Value, rows: &mut BTreeMap<String, String>) {
         if rows.len() >= ROWS_MAX {
@@ -108,13 +109,4 @@ pub(super) fn rows(object: &Value, skip: &[&str]) -> BTreeMap<String, String> {
         }
     }
     rows
-}
-
-/// A JSON value for display: strings without quotes, nothing for null.
-pub(crate) fn text(value: &Value) -> String {
-    match value {
-        Value::String(text) => text.clone(),
-        Value::Null => String::new(),
-        other => other.to_string(),
-    }
 }

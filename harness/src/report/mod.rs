@@ -3,43 +3,27 @@
 //! A report is made only from the files in the run's folder, so it can be made again at any time.
 //! Its size is bounded, however long the history is.
 
-mod axis;
-mod circumstances;
-mod excerpt;
-mod faults;
+mod analysis;
 mod folder;
-mod json;
-mod junit;
-mod logs;
-mod markdown;
-mod nodes;
-mod operation;
-mod page;
-mod page_data;
-mod proof;
-mod series;
-mod summary;
-mod svg;
-mod terminal;
-mod timeline;
+mod formats;
+mod text;
 
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
-use excerpt::Moments;
-use folder::Folder;
-use nodes::Cluster;
-use timeline::Timeline;
 
 use crate::store::record::RunRecord;
 use crate::verdict::Results;
+use analysis::cluster::Cluster;
+use analysis::excerpt::Moments;
+use analysis::timeline::Timeline;
+use analysis::{faults, proof};
+use folder::Folder;
 
-pub(crate) use axis::{Linear, short};
-pub(crate) use folder::text;
-pub use json::JsonReport;
-pub(crate) use page::{Hosting, STYLE, content_security_policy};
-pub(crate) use summary::many;
-pub(crate) use terminal::plain;
+pub(crate) use formats::axis::Linear;
+pub use formats::json::JsonReport;
+pub(crate) use formats::page::{Hosting, STYLE, content_security_policy};
+pub(crate) use text::{many, plain, short, text};
 
 /// File name of the HTML page in a run's folder.
 pub const PAGE: &str = "report.html";
@@ -143,7 +127,7 @@ fn moments(results: &Results, cluster: &Cluster) -> Moments {
 pub(crate) fn template_engine() -> minijinja::Environment<'static> {
     let mut engine = minijinja::Environment::new();
     engine.set_auto_escape_callback(|_| minijinja::AutoEscape::Html);
-    engine.add_filter("thousands", axis::count);
+    engine.add_filter("thousands", text::count);
     engine
 }
 

@@ -8,7 +8,7 @@ use std::collections::BinaryHeap;
 use serde::Serialize;
 use serde_json::value::RawValue;
 
-use super::axis::seconds;
+use crate::report::text::seconds;
 
 /// A major moment gets this many times as much context as a minor one.
 const MAJOR_WEIGHT: u64 = 10;
@@ -17,13 +17,13 @@ const MAJOR_HEAD_START_NS: u64 = 50_000_000;
 
 /// Sorted times, in nanoseconds since the start of the run.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Moments {
+pub(crate) struct Moments {
     major: Vec<u64>,
     minor: Vec<u64>,
 }
 
 impl Moments {
-    pub(super) fn new(mut major: Vec<u64>, mut minor: Vec<u64>) -> Self {
+    pub(crate) fn new(mut major: Vec<u64>, mut minor: Vec<u64>) -> Self {
         major.sort_unstable();
         minor.sort_unstable();
         Self { major, minor }
@@ -67,7 +67,7 @@ impl Moments {
 }
 
 #[derive(Debug)]
-pub(super) struct Excerpt {
+pub(crate) struct Excerpt {
     moments: Moments,
     /// Distance, start, number and JSON of each row. The most distant one is on top.
     rows: BinaryHeap<(u64, u64, u64, String)>,
@@ -79,7 +79,7 @@ pub(super) struct Excerpt {
 }
 
 impl Excerpt {
-    pub(super) fn new(moments: &Moments, bytes_max: usize) -> Self {
+    pub(crate) fn new(moments: &Moments, bytes_max: usize) -> Self {
         Self {
             moments: moments.clone(),
             rows: BinaryHeap::new(),
@@ -91,7 +91,7 @@ impl Excerpt {
     }
 
     /// Offers a row about a period. Its distance is divided by `weight`, so heavy rows are kept longer.
-    pub(super) fn offer(
+    pub(crate) fn offer(
         &mut self,
         [start_ns, end_ns]: [u64; 2],
         weight: u64,
@@ -113,7 +113,7 @@ impl Excerpt {
         }
     }
 
-    pub(super) fn view(&self) -> ExcerptView {
+    pub(crate) fn view(&self) -> ExcerptView {
         let mut rows: Vec<_> = self.rows.iter().collect();
         rows.sort_unstable_by_key(|(_, start_ns, number, _)| (start_ns, number));
         let rows: Vec<&str> = rows.iter().map(|(.., row)| row.as_str()).collect();
@@ -130,7 +130,7 @@ impl Excerpt {
 }
 
 #[derive(Debug, Serialize)]
-pub(super) struct ExcerptView {
+pub(crate) struct ExcerptView {
     /// In order of time.
     rows: Box<RawValue>,
     total: u64,
@@ -139,7 +139,7 @@ pub(super) struct ExcerptView {
 }
 
 /// JSON that is safe inside a `<script>` element.
-pub(super) fn script_json(value: &impl Serialize) -> String {
+pub(crate) fn script_json(value: &impl Serialize) -> String {
     let json = serde_json::to_string(value).expect("all keys are strings");
     if json.contains('<') {
         json.replace('<', "\\u003c")

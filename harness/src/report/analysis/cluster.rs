@@ -6,9 +6,9 @@ use std::path::Path;
 use ordeal_checker::history::Op;
 use serde::Serialize;
 
-use super::axis::{clip, serialize_seconds};
 use super::faults::FaultView;
-use super::folder::json_lines;
+use crate::report::folder::json_lines;
+use crate::report::text::{clip, serialize_seconds};
 use crate::store::record::{Membership, Message, NodeStatus};
 
 const POLL_LAG_NS: u64 = 500_000_000;
@@ -17,18 +17,18 @@ const LEADER: &str = "leader";
 const SILENT: &str = "silent";
 
 #[derive(Debug, Default)]
-pub(super) struct Cluster {
+pub(crate) struct Cluster {
     /// Each node's changes of role or term, in order.
-    pub(super) roles: BTreeMap<String, Vec<Role>>,
-    pub(super) is_traced: bool,
-    pub(super) memberships: Vec<Membership>,
+    pub(crate) roles: BTreeMap<String, Vec<Role>>,
+    pub(crate) is_traced: bool,
+    pub(crate) memberships: Vec<Membership>,
     /// In the order they began.
-    pub(super) faults: Vec<FaultView>,
+    pub(crate) faults: Vec<FaultView>,
 }
 
 /// A node's role in its own view, from some time on.
 #[derive(Clone, Debug, Serialize)]
-pub(super) struct Role {
+pub(crate) struct Role {
     #[serde(rename = "start", serialize_with = "serialize_seconds")]
     start_ns: u64,
     name: String,
@@ -41,7 +41,7 @@ fn role_at(roles: &[Role], at_ns: u64) -> Option<&Role> {
 
 impl Cluster {
     /// Reads the polls of the nodes. If they traced their role changes, those are more exact.
-    pub(super) fn read(folder: &Path) -> Self {
+    pub(crate) fn read(folder: &Path) -> Self {
         let mut cluster = Self {
             memberships: json_lines(&folder.join("members.jsonl")).collect(),
             ..Self::default()
@@ -76,7 +76,7 @@ impl Cluster {
         cluster
     }
 
-    pub(super) fn add_faults(&mut self, faults: Vec<FaultView>) {
+    pub(crate) fn add_faults(&mut self, faults: Vec<FaultView>) {
         for mut fault in faults {
             fault.cut_off = self.cut_off_by(&fault);
             self.faults.push(fault);
@@ -84,7 +84,7 @@ impl Cluster {
     }
 
     /// True if the node of an op could not reach a majority.
-    pub(super) fn is_cut_off(&self, op: &Op) -> bool {
+    pub(crate) fn is_cut_off(&self, op: &Op) -> bool {
         let node = op.node.as_deref().unwrap_or_default();
         let mut active = self.faults.iter().filter(|it| it.is_active(op.time));
         active.any(|fault| fault.cut_off.contains(node))
@@ -108,7 +108,7 @@ impl Cluster {
     }
 
     /// The times at which a node became the leader.
-    pub(super) fn elections_ns(&self) -> impl Iterator<Item = u64> {
+    pub(crate) fn elections_ns(&self) -> impl Iterator<Item = u64> {
         let roles = self.roles.values().flatten();
         roles
             .filter(|role| role.name == LEADER)
@@ -119,12 +119,12 @@ impl Cluster {
         Some(&role_at(self.roles.get(node)?, at_ns)?.name)
     }
 
-    pub(super) fn is_leader(&self, node: &str, at_ns: u64) -> bool {
+    pub(crate) fn is_leader(&self, node: &str, at_ns: u64) -> bool {
         self.role(node, at_ns) == Some(LEADER)
     }
 
     /// A node's state in a few words, such as `cut off, still leading`.
-    pub(super) fn state(&self, node: &str, at_ns: u64) -> String {
+    pub(crate) fn state(&self, node: &str, at_ns: u64) -> String {
         let active = self.faults.iter().filter(|fault| fault.is_active(at_ns));
         let partition = active.clone().find(|fault| fault.cut_off.contains(node));
         let is_verified = partition.map(|fault| fault.verified_ns <= at_ns);

@@ -7,20 +7,20 @@ use hdrhistogram::Histogram;
 use ordeal_checker::history::Type;
 use serde::Serialize;
 
-use super::axis::duration_us;
 use super::operation::Operation;
+use crate::report::text::duration_us;
 use crate::verdict::Outcomes;
 
 #[derive(Debug, Default)]
-pub(super) struct Series {
-    pub(super) outcomes: Outcomes,
-    pub(super) buckets: Vec<Bucket>,
+pub(crate) struct Series {
+    pub(crate) outcomes: Outcomes,
+    pub(crate) buckets: Vec<Bucket>,
 }
 
 #[derive(Debug)]
-pub(super) struct Bucket {
+pub(crate) struct Bucket {
     /// A false condition counts as `ok` here.
-    pub(super) outcomes: Outcomes,
+    pub(crate) outcomes: Outcomes,
     /// Latencies of `ok` operations, in microseconds.
     latency: Histogram<u32>,
     /// The longest latency of an operation that failed or timed out.
@@ -29,18 +29,18 @@ pub(super) struct Bucket {
 
 /// A series with one value per bucket: rates per second, and latencies in seconds.
 #[derive(Debug, Serialize)]
-pub(super) struct Columns {
-    pub(super) ok: Vec<f64>,
-    pub(super) fail: Vec<f64>,
-    pub(super) info: Vec<f64>,
-    pub(super) p50: Vec<Option<f64>>,
+pub(crate) struct Columns {
+    pub(crate) ok: Vec<f64>,
+    pub(crate) fail: Vec<f64>,
+    pub(crate) info: Vec<f64>,
+    pub(crate) p50: Vec<Option<f64>>,
     p90: Vec<Option<f64>>,
-    pub(super) p99: Vec<Option<f64>>,
-    pub(super) wait: Vec<Option<f64>>,
+    pub(crate) p99: Vec<Option<f64>>,
+    pub(crate) wait: Vec<Option<f64>>,
 }
 
 impl Series {
-    pub(super) fn add(&mut self, operation: &Operation, bucket_ns: u64) {
+    pub(crate) fn add(&mut self, operation: &Operation, bucket_ns: u64) {
         self.outcomes.add(one(operation.outcome));
         let Some(end_ns) = operation.end_ns else {
             return;
@@ -73,7 +73,7 @@ impl Series {
     }
 
     /// Doubles the length of the buckets.
-    pub(super) fn merge_neighbours(&mut self) {
+    pub(crate) fn merge_neighbours(&mut self) {
         let mut buckets = std::mem::take(&mut self.buckets).into_iter();
         while let Some(mut left) = buckets.next() {
             if let Some(right) = buckets.next() {
@@ -86,7 +86,7 @@ impl Series {
     }
 
     /// Latencies of all `ok` operations, in microseconds.
-    pub(super) fn latency(&self) -> Histogram<u32> {
+    pub(crate) fn latency(&self) -> Histogram<u32> {
         let mut sum = histogram();
         for bucket in &self.buckets {
             sum += &bucket.latency;
@@ -94,7 +94,7 @@ impl Series {
         sum
     }
 
-    pub(super) fn columns(&self, bucket_ns: u64) -> Columns {
+    pub(crate) fn columns(&self, bucket_ns: u64) -> Columns {
         let rates = |count: fn(Outcomes) -> u64| {
             let hundredths =
                 |bucket: &Bucket| count(bucket.outcomes) as f64 * 1e11 / bucket_ns as f64;
@@ -122,16 +122,16 @@ impl Series {
     }
 }
 
-pub(super) fn quantile_us(latency: &Histogram<u32>, quantile: f64) -> Option<u64> {
+pub(crate) fn quantile_us(latency: &Histogram<u32>, quantile: f64) -> Option<u64> {
     (!latency.is_empty()).then(|| latency.value_at_quantile(quantile))
 }
 
 /// A quantile with its unit, or a dash if no operation succeeded.
-pub(super) fn quantile_text(latency: &Histogram<u32>, quantile: f64) -> String {
+pub(crate) fn quantile_text(latency: &Histogram<u32>, quantile: f64) -> String {
     quantile_us(latency, quantile).map_or_else(|| "–".to_owned(), |us| duration_us(us as f64))
 }
 
-pub(super) fn one(outcome: Type) -> Outcomes {
+pub(crate) fn one(outcome: Type) -> Outcomes {
     Outcomes {
         ok: u64::from(outcome == Type::Ok),
         fail: u64::from(outcome == Type::Fail),

@@ -5,9 +5,9 @@
 
 use ordeal_checker::Verdict;
 
-use super::Report;
-use super::circumstances::Circumstances;
-use super::summary::shortfall;
+use crate::report::Report;
+use crate::report::analysis::circumstances::Circumstances;
+use crate::report::analysis::summary::shortfall;
 
 const FAILURE: &str = "failure";
 const ERROR: &str = "error";

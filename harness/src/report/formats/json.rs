@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::Report;
-use super::circumstances::Circumstances;
-use super::series::{Series, quantile_us};
-use super::summary::Summary;
+use crate::report::Report;
+use crate::report::analysis::circumstances::Circumstances;
+use crate::report::analysis::series::{Series, quantile_us};
+use crate::report::analysis::summary::Summary;
 use crate::verdict::Property;
 
 /// The report on a run. Times are nanoseconds since the start of the run.

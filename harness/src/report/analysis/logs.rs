@@ -5,9 +5,9 @@
 
 use std::time::SystemTime;
 
-use super::axis::{clip, seconds};
 use super::excerpt::{Excerpt, Moments};
-use super::folder::Folder;
+use crate::report::folder::Folder;
+use crate::report::text::{clip, seconds};
 
 const BYTES_MAX: usize = 700_000;
 const LINE_BYTES_MAX: usize = 600;
@@ -15,7 +15,7 @@ const LINE_BYTES_MAX: usize = 600;
 const PREFIX_BYTES: usize = 64;
 
 /// Rows of time, node and text. Empty for runs that did not record when their history began.
-pub(super) fn excerpt(folder: &Folder, moments: &Moments) -> Excerpt {
+pub(crate) fn excerpt(folder: &Folder, moments: &Moments) -> Excerpt {
     let mut excerpt = Excerpt::new(moments, BYTES_MAX);
     let began = folder.run.history_began.as_deref();
     let Some(began) = began.and_then(|it| humantime::parse_rfc3339_weak(it).ok()) else {

@@ -7,11 +7,11 @@ use minijinja::context;
 use minijinja::value::Serde;
 use serde::Serialize;
 
-use super::axis::{Linear, Log, Tick, duration_us, seconds, short};
-use super::series::Columns;
-use super::summary::Summary;
-use super::terminal::plain;
-use super::{Report, render_template};
+use super::axis::{Linear, Log, Tick};
+use crate::report::analysis::series::Columns;
+use crate::report::analysis::summary::Summary;
+use crate::report::text::{duration_us, plain, seconds, short};
+use crate::report::{Report, render_template};
 
 const FAULTS_MAX: usize = 500;
 const HEIGHT: f64 = 140.0;

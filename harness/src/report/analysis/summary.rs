@@ -6,35 +6,34 @@ use std::collections::BTreeSet;
 use ordeal_checker::Verdict;
 use serde::Serialize;
 
-use super::Report;
-use super::axis::{clip, count, duration_ns, moment_ns, short};
 use super::circumstances::Circumstances;
 use super::faults::FaultView;
-use super::folder::text;
 use super::operation::CONDITION_ERRORS;
 use super::series::quantile_text;
 use super::timeline::Timeline;
+use crate::report::Report;
+use crate::report::text::{clip, count, duration_ns, many, moment_ns, short, text};
 use crate::verdict::{Coverage, GaugeSummary, Property, Results, STILL_RUNNING};
 
 #[derive(Clone, Debug, Serialize)]
-pub(super) struct Summary {
-    pub(super) banner: Banner,
+pub(crate) struct Summary {
+    pub(crate) banner: Banner,
     /// When and where the violation was proven.
-    pub(super) circumstances: Option<Circumstances>,
+    pub(crate) circumstances: Option<Circumstances>,
     /// Properties, coverage and harness, in this order.
-    pub(super) parts: [Part; 3],
-    pub(super) figures: Vec<Figure>,
+    pub(crate) parts: [Part; 3],
+    pub(crate) figures: Vec<Figure>,
 }
 
 /// The verdict and the reason for it.
 #[derive(Clone, Debug, Serialize)]
-pub(super) struct Banner {
-    pub(super) title: &'static str,
+pub(crate) struct Banner {
+    pub(crate) title: &'static str,
     /// `valid`, `invalid` or `unknown`.
-    pub(super) class: &'static str,
+    pub(crate) class: &'static str,
     /// The property that decided the verdict, if one did.
-    pub(super) property: Option<String>,
-    pub(super) reason: String,
+    pub(crate) property: Option<String>,
+    pub(crate) reason: String,
 }
 
 impl Banner {
@@ -54,7 +53,7 @@ impl Banner {
         }
     }
 
-    pub(super) fn sentence(&self) -> String {
+    pub(crate) fn sentence(&self) -> String {
         match &self.property {
             Some(name) => format!("{name}: {}", self.reason),
             None => self.reason.clone(),
@@ -64,23 +63,23 @@ impl Banner {
 
 /// One of the three parts of a verdict.
 #[derive(Clone, Debug, Serialize)]
-pub(super) struct Part {
-    pub(super) class: &'static str,
-    pub(super) mark: &'static str,
-    pub(super) name: &'static str,
-    pub(super) status: String,
-    pub(super) anchor: &'static str,
+pub(crate) struct Part {
+    pub(crate) class: &'static str,
+    pub(crate) mark: &'static str,
+    pub(crate) name: &'static str,
+    pub(crate) status: String,
+    pub(crate) anchor: &'static str,
 }
 
 #[derive(Clone, Debug, Serialize)]
-pub(super) struct Figure {
-    pub(super) name: &'static str,
-    pub(super) value: String,
-    pub(super) note: String,
+pub(crate) struct Figure {
+    pub(crate) name: &'static str,
+    pub(crate) value: String,
+    pub(crate) note: String,
 }
 
 impl Summary {
-    pub(super) fn new(report: &Report) -> Self {
+    pub(crate) fn new(report: &Report) -> Self {
         let (results, timeline) = (report.results(), &report.timeline);
         let faults = &report.cluster.faults;
         let violated = results.first(Verdict::Invalid);
@@ -94,15 +93,6 @@ impl Summary {
             parts: [properties(results), coverage(results), harness(results)],
             figures,
         }
-    }
-}
-
-/// `1 fault`, `3 faults`.
-pub(crate) fn many(number: usize, noun: &str) -> String {
-    match number {
-        1 => format!("1 {noun}"),
-        _ if noun.ends_with('y') => format!("{number} {}ies", &noun[..noun.len() - 1]),
-        _ => format!("{} {noun}s", count(number as u64)),
     }
 }
 
@@ -194,7 +184,7 @@ fn coverage(results: &Results) -> Part {
 }
 
 /// `wanted 2, got 1`.
-pub(super) fn shortfall(goal: &Coverage) -> String {
+pub(crate) fn shortfall(goal: &Coverage) -> String {
     format!("wanted {}, got {}", text(&goal.wanted), text(&goal.got))
 }
 

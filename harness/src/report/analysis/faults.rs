@@ -4,32 +4,32 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::axis::{clip, serialize_seconds};
 use super::operation::Line;
+use crate::report::text::{clip, serialize_seconds};
 use crate::verdict::{FaultRecord, Grudge};
 
 const DESCRIPTION_BYTES_MAX: usize = 400;
 
 /// A row of the table of faults, and a bar on the timeline.
 #[derive(Clone, Debug, Default, Serialize)]
-pub(super) struct FaultView {
+pub(crate) struct FaultView {
     /// Counted from 1, in order of time.
-    pub(super) number: usize,
-    pub(super) kind: String,
-    pub(super) targets: Vec<String>,
-    pub(super) description: String,
+    pub(crate) number: usize,
+    pub(crate) kind: String,
+    pub(crate) targets: Vec<String>,
+    pub(crate) description: String,
     /// For a partition: which nodes drop whose packets, and which are left without a majority.
-    pub(super) grudge: Grudge,
-    pub(super) cut_off: BTreeSet<String>,
+    pub(crate) grudge: Grudge,
+    pub(crate) cut_off: BTreeSet<String>,
     #[serde(rename = "start", serialize_with = "serialize_seconds")]
-    pub(super) start_ns: u64,
+    pub(crate) start_ns: u64,
     #[serde(rename = "end", serialize_with = "serialize_seconds")]
-    pub(super) end_ns: u64,
+    pub(crate) end_ns: u64,
     /// The fault took effect at some time between its start and this one.
     #[serde(rename = "verified", serialize_with = "serialize_seconds")]
-    pub(super) verified_ns: u64,
-    pub(super) installed: bool,
-    pub(super) healed: bool,
+    pub(crate) verified_ns: u64,
+    pub(crate) installed: bool,
+    pub(crate) healed: bool,
 }
 
 impl FaultView {
@@ -53,18 +53,18 @@ impl FaultView {
         }
     }
 
-    pub(super) fn is_active(&self, at_ns: u64) -> bool {
+    pub(crate) fn is_active(&self, at_ns: u64) -> bool {
         self.installed && (self.start_ns..=self.end_ns).contains(&at_ns)
     }
 
-    pub(super) fn affects(&self, node: &str) -> bool {
+    pub(crate) fn affects(&self, node: &str) -> bool {
         self.targets.iter().any(|target| target == node)
     }
 }
 
 /// All faults in the order they began. A run that is live or was killed has no records yet, so its
 /// faults come from the history.
-pub(super) fn views(records: &[FaultRecord], log: &FaultLog, run_end_ns: u64) -> Vec<FaultView> {
+pub(crate) fn views(records: &[FaultRecord], log: &FaultLog, run_end_ns: u64) -> Vec<FaultView> {
     let mut faults: Vec<FaultView> = match records {
         [] => log.0.values().cloned().collect(),
         _ => records.iter().map(|it| FaultView::new(it, log)).collect(),
@@ -80,7 +80,7 @@ pub(super) fn views(records: &[FaultRecord], log: &FaultLog, run_end_ns: u64) ->
 
 /// The faults according to the history, by id.
 #[derive(Debug, Default)]
-pub(super) struct FaultLog(BTreeMap<u64, FaultView>);
+pub(crate) struct FaultLog(BTreeMap<u64, FaultView>);
 
 /// The value of a `start-` or `stop-` line of the nemesis.
 #[derive(Deserialize)]
@@ -95,7 +95,7 @@ struct Action {
 }
 
 impl FaultLog {
-    pub(super) fn add(&mut self, line: &Line<'_>) {
+    pub(crate) fn add(&mut self, line: &Line<'_>) {
         let Ok(action) = serde_json::from_str::<Action>(&line.value) else {
             return;
         };

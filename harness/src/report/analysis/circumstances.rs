@@ -9,11 +9,11 @@ use ordeal_control::names::{join, mentions};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::Report;
-use super::axis::{clip, duration_ns, moment_ns};
+use super::cluster::Cluster;
 use super::faults::FaultView;
-use super::nodes::Cluster;
 use super::proof::{evidence, last_response};
+use crate::report::Report;
+use crate::report::text::{clip, duration_ns, moment_ns};
 use crate::verdict::{AVAILABILITY, CRASHES, DaemonExit, INVARIANTS, Property, REPLICAS};
 
 const VALUE_BYTES_MAX: usize = 40;
@@ -22,20 +22,20 @@ const ANSWERS_NAMED: usize = 3;
 
 /// The circumstances of a violation, in words.
 #[derive(Clone, Debug, Serialize, JsonSchema)]
-pub(super) struct Circumstances {
+pub(crate) struct Circumstances {
     /// The nodes whose answers prove the violation, and their states.
     nodes: String,
     /// The faults that were active then, or shortly before.
     faults: String,
     /// The start of the first operation of the proof, in nanoseconds since the start of the run.
-    pub(super) since_ns: u64,
+    pub(crate) since_ns: u64,
     /// The time at which the violation was proven.
-    pub(super) proven_ns: u64,
+    pub(crate) proven_ns: u64,
 }
 
 impl Circumstances {
     /// None unless the property is violated.
-    pub(super) fn of(property: &Property, run: &Report) -> Option<Self> {
+    pub(crate) fn of(property: &Property, run: &Report) -> Option<Self> {
         if property.verdict != Verdict::Invalid {
             return None;
         }
@@ -96,7 +96,7 @@ impl Circumstances {
         }
     }
 
-    pub(super) fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         format!("{} {}", self.nodes, self.faults)
     }
 }

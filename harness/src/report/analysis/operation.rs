@@ -6,30 +6,30 @@ use ordeal_checker::history::{History, Process, Type, ValueId};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::value::RawValue;
 
-use super::axis::{clip, seconds};
+use crate::report::text::{clip, seconds};
 
 const NAME_BYTES_MAX: usize = 60;
 const VALUE_BYTES_MAX: usize = 300;
 
 /// Errors of conditional operations whose condition was false: another value, a lock that is held.
 /// The system worked as it should, so the report counts them as answered.
-pub(super) const CONDITION_ERRORS: [&str; 2] = ["mismatch", "held"];
+pub(crate) const CONDITION_ERRORS: [&str; 2] = ["mismatch", "held"];
 
 /// A line of a history. Keys and values are JSON text, or empty for null.
 #[derive(Deserialize)]
-pub(super) struct Line<'a> {
+pub(crate) struct Line<'a> {
     #[serde(default)]
     index: u64,
-    pub(super) time: u64,
-    pub(super) process: Process,
+    pub(crate) time: u64,
+    pub(crate) process: Process,
     #[serde(rename = "type")]
-    pub(super) type_: Type,
+    pub(crate) type_: Type,
     #[serde(borrow)]
-    pub(super) f: Cow<'a, str>,
+    pub(crate) f: Cow<'a, str>,
     #[serde(borrow, default, deserialize_with = "unparsed")]
     key: Cow<'a, str>,
     #[serde(borrow, default, deserialize_with = "unparsed")]
-    pub(super) value: Cow<'a, str>,
+    pub(crate) value: Cow<'a, str>,
     error: Option<String>,
     node: Option<String>,
 }
@@ -40,7 +40,7 @@ fn unparsed<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Cow<'de, str>,
 }
 
 impl<'a> Line<'a> {
-    pub(super) fn of(history: &'a History, row: usize) -> Self {
+    pub(crate) fn of(history: &'a History, row: usize) -> Self {
         let op = history.row(row);
         let json = |id: ValueId| {
             if id.is_null() {
@@ -66,24 +66,24 @@ impl<'a> Line<'a> {
 }
 
 #[derive(Debug)]
-pub(super) struct Operation {
+pub(crate) struct Operation {
     index: u64,
-    pub(super) start_ns: u64,
+    pub(crate) start_ns: u64,
     /// None if it never completed.
-    pub(super) end_ns: Option<u64>,
+    pub(crate) end_ns: Option<u64>,
     process: Process,
-    pub(super) node: String,
-    pub(super) f: String,
+    pub(crate) node: String,
+    pub(crate) f: String,
     key: String,
     argument: String,
     result: String,
-    pub(super) outcome: Type,
-    pub(super) error: String,
+    pub(crate) outcome: Type,
+    pub(crate) error: String,
 }
 
 impl Operation {
     /// An operation whose outcome is not known yet.
-    pub(super) fn invoke(line: &Line<'_>) -> Self {
+    pub(crate) fn invoke(line: &Line<'_>) -> Self {
         let key = line.key.trim_matches('"');
         Self {
             index: line.index,
@@ -100,7 +100,7 @@ impl Operation {
         }
     }
 
-    pub(super) fn complete(&mut self, line: &Line<'_>) {
+    pub(crate) fn complete(&mut self, line: &Line<'_>) {
         self.end_ns = Some(line.time);
         self.outcome = line.type_;
         self.result = value(line);
@@ -112,14 +112,14 @@ impl Operation {
     }
 
     /// True if the operation succeeded, or if only its condition was false.
-    pub(super) fn is_answered(&self) -> bool {
+    pub(crate) fn is_answered(&self) -> bool {
         match self.outcome {
             Type::Fail => CONDITION_ERRORS.contains(&self.error.as_str()),
             outcome => outcome == Type::Ok,
         }
     }
 
-    pub(super) fn latency_us(&self) -> u64 {
+    pub(crate) fn latency_us(&self) -> u64 {
         self.end_ns.unwrap_or(0).saturating_sub(self.start_ns) / 1_000
     }
 }

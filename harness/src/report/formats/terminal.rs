@@ -2,8 +2,9 @@
 
 use ordeal_checker::Verdict;
 
-use super::Report;
-use super::summary::{Summary, shortfall};
+use crate::report::Report;
+use crate::report::analysis::summary::{Summary, shortfall};
+use crate::report::text::plain;
 
 const STEPS_SHOWN: usize = 12;
 const STEPS_FIRST: usize = 4;
@@ -63,11 +64,4 @@ impl Report {
         }
         lines.join("\n") + "\n"
     }
-}
-
-/// Removes control characters: a history must not send commands to the terminal.
-pub(crate) fn plain(text: &str) -> String {
-    text.chars()
-        .map(|c| if c.is_control() { ' ' } else { c })
-        .collect()
 }

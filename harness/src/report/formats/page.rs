@@ -12,17 +12,17 @@ use ordeal_checker::Verdict;
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 
-use super::axis::{clip, count, duration_ns, duration_us, moment_ns, seconds, short};
-use super::circumstances::Circumstances;
-use super::excerpt::script_json;
-use super::faults::FaultView;
-use super::folder::{Folder, rows, text};
 use super::page_data::{PageData, fitting};
-use super::proof::{Proof, proofs};
-use super::series::{Series, quantile_text};
-use super::summary::Summary;
-use super::timeline::Timeline;
-use super::{Report, render_template};
+use crate::report::analysis::circumstances::Circumstances;
+use crate::report::analysis::excerpt::script_json;
+use crate::report::analysis::faults::FaultView;
+use crate::report::analysis::proof::{Proof, proofs};
+use crate::report::analysis::series::{Series, quantile_text};
+use crate::report::analysis::summary::Summary;
+use crate::report::analysis::timeline::Timeline;
+use crate::report::folder::{Folder, rows};
+use crate::report::text::{clip, count, duration_ns, duration_us, moment_ns, seconds, short, text};
+use crate::report::{Report, render_template};
 use crate::store::MASK;
 use crate::verdict::{Outcomes, Property, STILL_RUNNING};
 

@@ -7,9 +7,9 @@ use ordeal_checker::history::{Op, Process, Type};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::axis::{clip, count};
-use super::nodes::Cluster;
+use super::cluster::Cluster;
 use super::operation::{Line, Operation};
+use crate::report::text::{clip, count};
 
 const BARS_MAX: usize = 60;
 const LIST_VALUES_MAX: usize = 8;
@@ -17,7 +17,7 @@ const STEPS_MAX: usize = 150;
 const STEP_BYTES_MAX: usize = 1_000;
 
 #[derive(Debug, Serialize)]
-pub(super) struct Proof {
+pub(crate) struct Proof {
     title: String,
     /// How often the anomaly was found, if more than once.
     frequency: String,
@@ -42,7 +42,7 @@ struct Bar {
 }
 
 /// The operations that prove a violation.
-pub(super) fn evidence(report: &Report) -> &[Op] {
+pub(crate) fn evidence(report: &Report) -> &[Op] {
     match report.anomalies.first() {
         Some(worst) if report.counterexample.is_empty() => &worst.ops,
         _ => &report.counterexample,
@@ -50,13 +50,13 @@ pub(super) fn evidence(report: &Report) -> &[Op] {
 }
 
 /// The op that completed the proof of a violation.
-pub(super) fn last_response(report: &Report) -> Option<&Op> {
+pub(crate) fn last_response(report: &Report) -> Option<&Op> {
     let responses = evidence(report).iter().filter(|op| op.type_ == Type::Ok);
     responses.max_by_key(|op| (op.time, op.index))
 }
 
 /// One proof for each anomaly, or one for the counterexample if the model names no anomalies.
-pub(super) fn proofs(report: &Report, cluster: &Cluster) -> Vec<Proof> {
+pub(crate) fn proofs(report: &Report, cluster: &Cluster) -> Vec<Proof> {
     let proof = |title: &str, ops: &[Op], steps: &[String], details: &Value| {
         let mut bars = bars(ops, cluster);
         let bars_left_out = bars.len().saturating_sub(BARS_MAX);

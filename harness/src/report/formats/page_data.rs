@@ -4,16 +4,17 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::axis::{clip, seconds};
-use super::circumstances::Circumstances;
-use super::excerpt::{Excerpt, ExcerptView, script_json};
-use super::faults::FaultView;
-use super::folder::json_lines;
-use super::nodes::Role;
-use super::operation::CONDITION_ERRORS;
-use super::proof::Proof;
-use super::series::{Columns, Series};
-use super::{Report, logs};
+use crate::report::Report;
+use crate::report::analysis::circumstances::Circumstances;
+use crate::report::analysis::cluster::Role;
+use crate::report::analysis::excerpt::{Excerpt, ExcerptView, script_json};
+use crate::report::analysis::faults::FaultView;
+use crate::report::analysis::logs;
+use crate::report::analysis::operation::CONDITION_ERRORS;
+use crate::report::analysis::proof::Proof;
+use crate::report::analysis::series::{Columns, Series};
+use crate::report::folder::json_lines;
+use crate::report::text::{clip, seconds};
 use crate::store::record::{Membership, Message};
 
 const MESSAGE_BYTES_MAX: usize = 1_200_000;

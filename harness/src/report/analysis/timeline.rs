@@ -29,23 +29,23 @@ const ERROR_WEIGHT: u64 = 30;
 
 /// A summary of a history. Times are nanoseconds since the start of the run.
 #[derive(Debug)]
-pub(super) struct Timeline {
-    pub(super) bucket_ns: u64,
-    pub(super) all: Series,
-    pub(super) nodes: BTreeMap<String, Series>,
-    pub(super) functions: BTreeMap<String, Series>,
+pub(crate) struct Timeline {
+    pub(crate) bucket_ns: u64,
+    pub(crate) all: Series,
+    pub(crate) nodes: BTreeMap<String, Series>,
+    pub(crate) functions: BTreeMap<String, Series>,
     /// Outcomes of operations with errors, by error.
-    pub(super) errors: BTreeMap<String, Outcomes>,
-    pub(super) operations: Excerpt,
-    pub(super) faults: FaultLog,
-    pub(super) first_error_ns: Option<u64>,
-    pub(super) end_ns: u64,
+    pub(crate) errors: BTreeMap<String, Outcomes>,
+    pub(crate) operations: Excerpt,
+    pub(crate) faults: FaultLog,
+    pub(crate) first_error_ns: Option<u64>,
+    pub(crate) end_ns: u64,
     /// The longest time without an answer while operations were pending.
-    pub(super) outage_ns: Option<(u64, u64)>,
+    pub(crate) outage_ns: Option<(u64, u64)>,
     /// When the clients stopped and only the final reads were left.
-    pub(super) worked_ns: u64,
+    pub(crate) worked_ns: u64,
     /// Lines that could not be parsed. If the harness was killed, the last line is incomplete.
-    pub(super) unreadable: u64,
+    pub(crate) unreadable: u64,
     pending: HashMap<Process, Operation>,
     last_ok_ns: Option<u64>,
     last_client_ns: u64,
@@ -53,7 +53,7 @@ pub(super) struct Timeline {
 
 impl Timeline {
     /// Reads the history of a run. The timeline is empty if there is none, because the run failed early.
-    pub(super) fn read(path: &Path, worked_ns: Option<u64>, moments: &Moments) -> Result<Self> {
+    pub(crate) fn read(path: &Path, worked_ns: Option<u64>, moments: &Moments) -> Result<Self> {
         let timeline = Self::new(worked_ns, moments);
         let filled = match std::fs::File::open(path.join(segments::FILE)) {
             Ok(file) => timeline.fill(BufReader::with_capacity(1 << 20, file)),
@@ -199,19 +199,19 @@ impl Timeline {
         }
     }
 
-    pub(super) fn total(&self) -> Outcomes {
+    pub(crate) fn total(&self) -> Outcomes {
         self.all.outcomes
     }
 
     /// Number of conditional operations whose condition was false.
-    pub(super) fn conditions_false(&self) -> u64 {
+    pub(crate) fn conditions_false(&self) -> u64 {
         let errors = CONDITION_ERRORS.iter();
         let outcomes = errors.filter_map(|error| self.errors.get(*error));
         outcomes.map(|outcomes| outcomes.fail).sum()
     }
 
     /// Approximate number of operations that were answered between two times.
-    pub(super) fn ok_between(&self, start_ns: u64, end_ns: u64) -> f64 {
+    pub(crate) fn ok_between(&self, start_ns: u64, end_ns: u64) -> f64 {
         let width = self.bucket_ns as f64;
         let (start, end) = (start_ns as f64 / width, end_ns as f64 / width);
         let share = |position: usize| {

@@ -2,8 +2,8 @@
 
 use ordeal_checker::Verdict;
 
-use super::Report;
-use super::summary::{Summary, shortfall};
+use crate::report::Report;
+use crate::report::analysis::summary::{Summary, shortfall};
 
 const FAULTS_SHOWN: usize = 30;
 

@@ -1,0 +1,10 @@
+//! The output formats. Each adds a method to [`Report`](super::Report).
+
+pub(super) mod axis;
+pub(super) mod json;
+mod junit;
+mod markdown;
+pub(super) mod page;
+mod page_data;
+mod svg;
+mod terminal;
