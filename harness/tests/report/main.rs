@@ -1,13 +1,10 @@
 //! Reports that `ordeal report` makes from the folder of a run.
 
-#[path = "report/browser.rs"]
 mod browser;
-#[path = "report/fixture.rs"]
 mod fixture;
+#[path = "../lab/mod.rs"]
 mod lab;
-#[path = "report/page.rs"]
 mod page;
-#[path = "report/site.rs"]
 mod site;
 
 use std::path::Path;
