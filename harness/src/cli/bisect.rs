@@ -9,8 +9,9 @@ use clap::Args;
 use ordeal_checker::Verdict;
 use serde::Serialize;
 
+use super::launch::Launcher;
 use super::run::Set;
-use super::{Context, Exit, UsageError, launch};
+use super::{Context, Exit, UsageError};
 use crate::report::many;
 use crate::runner::{Plan, Progress};
 use crate::verdict::Results;
@@ -111,12 +112,10 @@ impl Builder {
 }
 
 struct Search<'a> {
-    context: &'a Context,
     plan: Plan,
     runs_max: u32,
     builder: Builder,
-    cluster: launch::RunCluster,
-    progress: Progress,
+    launcher: Launcher<'a>,
 }
 
 impl Bisect {
@@ -129,19 +128,16 @@ impl Bisect {
         let here = here.or_else(|_| git(&["rev-parse", "HEAD"]))?;
         let builder = Builder::start(self.build);
         let progress = Progress::brief(context.json);
-        let cluster = launch::RunCluster::prepare(context, [&plan], false, &progress)?;
+        let launcher = Launcher::prepare(context, [&plan], false, progress)?;
         let search = Search {
-            context,
             plan,
             runs_max: self.runs,
             builder,
-            cluster,
-            progress,
+            launcher,
         };
         let finding = search.run(&commits);
         let back = git(&["checkout", "-q", &here]);
-        search.cluster.release(&search.progress)?;
-        search.progress.finish();
+        search.launcher.release()?;
         let finding = finding?;
         back?;
         context.print(&finding, finding.text()?)?;
@@ -218,7 +214,7 @@ impl Search<'_> {
         let steps = commits.len().ilog2() + 1;
         let is_enough = |passes: &u32| rate.confidence(*passes, steps) >= CONFIDENCE;
         let passed_runs = (1..self.runs_max).find(is_enough).unwrap_or(self.runs_max);
-        self.progress.tell(&format!(
+        self.launcher.progress.tell(&format!(
             "{failure}: {} of {} runs failed; a good commit must pass {passed_runs}",
             rate.failed, rate.runs
         ));
@@ -226,7 +222,8 @@ impl Search<'_> {
         let commits = first_bad(commits, |commit| {
             let judgement = self.judge(commit, &failure, passed_runs)?;
             good_commits += u32::from(judgement == Judgement::Good);
-            self.progress
+            self.launcher
+                .progress
                 .tell(&format!("{commit}: {judgement:?}").to_lowercase());
             Ok(judgement)
         })?;
@@ -241,7 +238,7 @@ impl Search<'_> {
     /// Finds out how the bad commit fails, and how often.
     fn measure(&self, commit: &str) -> anyhow::Result<(Failure, FailureRate)> {
         const FAILURES_ENOUGH: u32 = 4;
-        self.builder.build(commit, &self.progress)?;
+        self.builder.build(commit, &self.launcher.progress)?;
         let (mut failure, mut failed, mut runs) = (None, 0, 0);
         while failed < FAILURES_ENOUGH && runs < self.runs_max {
             let results = self.run_once(commit)?;
@@ -263,8 +260,8 @@ impl Search<'_> {
 
     /// Only valid runs count in favour of a commit. It gets twice as many attempts as it needs.
     fn judge(&self, commit: &str, failure: &Failure, needed: u32) -> anyhow::Result<Judgement> {
-        if let Err(error) = self.builder.build(commit, &self.progress) {
-            self.progress.tell(&format!("{error:#}"));
+        if let Err(error) = self.builder.build(commit, &self.launcher.progress) {
+            self.launcher.progress.tell(&format!("{error:#}"));
             return Ok(Judgement::Skipped);
         }
         let mut passed = 0;
@@ -287,8 +284,8 @@ impl Search<'_> {
         let mut plan = Plan::of(loaded, seed)?;
         plan.stop_on_violation = true;
         plan.purpose = Some(format!("bisect: commit {commit}"));
-        let ran = launch::run(self.context, plan, &self.cluster, &self.progress)?;
-        if ran.interrupted {
+        let ran = self.launcher.run(plan)?;
+        if self.launcher.is_interrupted() {
             bail!("interrupted");
         }
         Ok(ran.report.results().clone())

@@ -10,7 +10,8 @@ use ordeal_checker::Verdict;
 use ordeal_control::cluster::Kind;
 use serde::Serialize;
 
-use super::{Context, Exit, UsageError, launch};
+use super::launch::{self, Launcher};
+use super::{Context, Exit, UsageError};
 use crate::campaign::{CampaignRun, without_repeats};
 use crate::playbook::matrix::Cell;
 use crate::runner::{Plan, Progress};
@@ -80,12 +81,13 @@ impl Campaign {
             ));
         }
         let mut ran = Ok(());
-        if !self.cells.is_empty() {
-            let cluster = launch::RunCluster::prepare(context, &plans, keep, &progress)?;
-            ran = self.run_all(context, &cluster, &progress, &mut finished);
-            ran = ran.and(cluster.release(&progress));
+        if self.cells.is_empty() {
+            progress.finish();
+        } else {
+            let launcher = Launcher::prepare(context, &plans, keep, progress)?;
+            ran = self.run_all(&launcher, &mut finished);
+            ran = ran.and(launcher.release());
         }
-        progress.finish();
         context.print(&Summary::of(&finished), table(&finished))?;
         let skipped = planned - finished.len();
         if skipped > 0 {
@@ -129,27 +131,23 @@ impl Campaign {
         Ok(plans)
     }
 
-    fn run_all(
-        &self,
-        context: &Context,
-        cluster: &launch::RunCluster,
-        progress: &Progress,
-        finished: &mut Vec<CampaignRun>,
-    ) -> anyhow::Result<()> {
+    fn run_all(&self, launcher: &Launcher, finished: &mut Vec<CampaignRun>) -> anyhow::Result<()> {
         let mut clock = Clock::new(&self.cells);
         for (at, cell) in self.cells.iter().enumerate() {
             let eta = humantime::format_duration(clock.left(at));
-            progress.place(&format!("{}/{} eta {eta}", at + 1, self.cells.len()));
+            launcher
+                .progress
+                .place(&format!("{}/{} eta {eta}", at + 1, self.cells.len()));
             let mut plan = Plan::of_cell(cell, &self.name, self.of).map_err(UsageError::wrap)?;
             plan.stop_on_violation = self.stop_on_violation;
-            let ran = launch::run(context, plan, cluster, progress)?;
+            let ran = launcher.run(plan)?;
             clock.took(cell);
             let one = CampaignRun::read(&ran.folder, ran.folder.read_json("run.json")?);
             let one = one.context("the run has no results")?;
             let is_expected = one.verdict == one.expected;
-            progress.tell(&self.line(at, &one));
+            launcher.progress.tell(&self.line(at, &one));
             finished.push(one);
-            if ran.interrupted || self.fail_fast && !is_expected {
+            if launcher.is_interrupted() || self.fail_fast && !is_expected {
                 break;
             }
         }

@@ -5,7 +5,8 @@ use std::path::Path;
 
 use clap::{Args, ValueEnum};
 
-use super::{Context, Exit, UsageError, launch};
+use super::launch::{self, Launcher};
+use super::{Context, Exit, UsageError};
 use crate::runner::{Plan, Progress};
 
 /// Test a correct cluster, then find the bug in a faulty one
@@ -61,20 +62,15 @@ impl Demo {
         launch::check(context, &plans[0].1)?;
         let progress = Progress::new(context.json);
         let all = plans.iter().map(|(_, plan)| plan);
-        let cluster = launch::RunCluster::prepare(context, all, self.keep, &progress)?;
-        let exit = show(context, plans, &cluster, &progress);
-        cluster.release(&progress)?;
+        let launcher = Launcher::prepare(context, all, self.keep, progress)?;
+        let exit = show(context, plans, &launcher);
+        launcher.release()?;
         exit
     }
 }
 
 /// Runs each part and prints its results. Stops after an unexpected result.
-fn show(
-    context: &Context,
-    plans: Vec<(Part, Plan)>,
-    cluster: &launch::RunCluster,
-    progress: &Progress,
-) -> anyhow::Result<Exit> {
+fn show(context: &Context, plans: Vec<(Part, Plan)>, launcher: &Launcher) -> anyhow::Result<Exit> {
     for (part, plan) in plans {
         if part == Part::Broken {
             context.print_text(
@@ -82,7 +78,7 @@ fn show(
             )?;
         }
         launch::check(context, &plan)?;
-        let run = launch::run(context, plan, cluster, progress)?;
+        let run = launcher.run(plan)?;
         let exit = launch::show(context, &run.report)?;
         if exit == part.expected() {
             context.print_text(match part {

@@ -7,9 +7,10 @@ use clap::Args;
 use ordeal_checker::Verdict;
 use ordeal_control::yaml::units::Span;
 
+use super::launch::{self, Launcher};
 use super::shrink::changed;
 use super::table::table;
-use super::{Context, Exit, UsageError, launch};
+use super::{Context, Exit, UsageError};
 use crate::explain::{self, Experiment, Explanation, Suspect, Trials};
 use crate::playbook::{FaultEntry, Faults};
 use crate::runner::{Plan, Progress};
@@ -49,7 +50,7 @@ impl Explain {
         let (suspects, entries) = cut_after(proof.unwrap_or(Duration::MAX), &mut plan, &results);
         let progress = Progress::brief(context.json);
         progress.tell(&format!("looking for the cause of {failure}"));
-        let cluster = launch::RunCluster::prepare(context, [&plan], false, &progress)?;
+        let launcher = Launcher::prepare(context, [&plan], false, progress)?;
         let explanation = explain::explain(&suspects, |numbers| {
             let kept = suspects
                 .iter()
@@ -63,13 +64,13 @@ impl Explain {
             variant.purpose = Some(format!("explain {name}: faults {}", list(numbers)));
             let mut trials = Trials::default();
             for _ in 0..self.times {
-                let ran = launch::run(context, variant.clone(), &cluster, &progress)?;
-                if ran.interrupted {
+                let ran = launcher.run(variant.clone())?;
+                if launcher.is_interrupted() {
                     bail!("interrupted before the cause was found");
                 }
                 count(&mut trials, ran.report.results(), &failure);
             }
-            progress.tell(&format!(
+            launcher.progress.tell(&format!(
                 "faults {}: {} of {} runs failed",
                 list(numbers),
                 trials.failed,
@@ -77,8 +78,7 @@ impl Explain {
             ));
             Ok(trials)
         });
-        cluster.release(&progress)?;
-        progress.finish();
+        launcher.release()?;
         let explanation = explanation?;
         context.print(&explanation, text(&explanation))?;
         Ok(if explanation.is_explained {

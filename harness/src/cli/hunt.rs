@@ -15,7 +15,7 @@ use ordeal_system::generator;
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
 
-use super::launch::{self, RunCluster};
+use super::launch::{self, Launcher};
 use super::run::{Set, Shard};
 use super::shrink::{Effort, Shrunk, changed, shrink};
 use super::{Context, Exit, UsageError};
@@ -101,7 +101,6 @@ impl Hunt {
             id: format!("{} {}", plan.digest(), self.seed),
             options: &self,
             context,
-            progress: Progress::brief(context.json),
             plan,
             corpus: Corpus::default(),
             summary: Summary::default(),
@@ -110,10 +109,10 @@ impl Hunt {
         let mut result = Ok(());
         if !self.time.0.is_zero() {
             launch::check(context, &hunter.plan)?;
-            let cluster = RunCluster::prepare(context, [&hunter.plan], false, &hunter.progress)?;
-            result = hunter.hunt(&cluster).and(cluster.release(&hunter.progress));
+            let progress = Progress::brief(context.json);
+            let launcher = Launcher::prepare(context, [&hunter.plan], false, progress)?;
+            result = hunter.hunt(&launcher).and(launcher.release());
         }
-        hunter.progress.finish();
         let summary = &hunter.summary;
         context.print(summary, summary)?;
         context.conclude(summary.exit(), result)
@@ -124,7 +123,6 @@ struct Hunter<'a> {
     id: String,
     options: &'a Hunt,
     context: &'a Context,
-    progress: Progress,
     plan: Plan,
     corpus: Corpus,
     summary: Summary,
@@ -158,22 +156,23 @@ impl Hunter<'_> {
     }
 
     /// Searches for failures. Up to a third of the time is spent on shrinking them.
-    fn hunt(&mut self, cluster: &RunCluster) -> anyhow::Result<()> {
+    fn hunt(&mut self, launcher: &Launcher) -> anyhow::Result<()> {
         let (start, time) = (Instant::now(), self.options.time.0);
         let mut harness_failures = 0;
-        while !cluster.is_interrupted() {
+        while !launcher.is_interrupted() {
             let left = time.saturating_sub(start.elapsed());
-            self.progress
+            launcher
+                .progress
                 .place(&format!("{} left", Span::seconds(left.as_secs())));
             let findings = &self.summary.findings;
             let open: Vec<usize> = (0..findings.len())
                 .filter(|at| findings[*at].smallest.is_none())
                 .collect();
             if left <= time / 3 && !open.is_empty() {
-                self.shrink(cluster, open[0], left / open.len() as u32)?;
+                self.shrink(launcher, open[0], left / open.len() as u32)?;
             } else if left.is_zero() {
                 break;
-            } else if let Some(error) = self.attempt(cluster)? {
+            } else if let Some(error) = self.attempt(launcher)? {
                 harness_failures += 1;
                 if harness_failures == HARNESS_FAILURES_MAX {
                     bail!("the harness failed in {harness_failures} runs in a row: {error}");
@@ -208,12 +207,12 @@ impl Hunter<'_> {
     }
 
     /// Runs one schedule. Returns the error of the harness if that left it undecided.
-    fn attempt(&mut self, cluster: &RunCluster) -> anyhow::Result<Option<String>> {
+    fn attempt(&mut self, launcher: &Launcher) -> anyhow::Result<Option<String>> {
         let (schedule, plan) = self.next_plan()?;
-        let ran = launch::run(self.context, plan, cluster, &self.progress)?;
+        let ran = launcher.run(plan)?;
         let results = ran.report.results();
         let failures = Failure::all(results);
-        if ran.interrupted && failures.is_empty() {
+        if launcher.is_interrupted() && failures.is_empty() {
             return Ok(None);
         }
         // Not the run's verdict: some faults of a random schedule cannot be installed.
@@ -244,7 +243,7 @@ impl Hunter<'_> {
         ran.folder.hand_over();
         let new = self.add(&ran.folder, record);
         let (number, name) = (self.summary.runs, ran.folder.name());
-        self.progress.tell(&format!(
+        launcher.progress.tell(&format!(
             "{number:>4} {name}: {outcome}; new behaviours: {new}"
         ));
         Ok(results
@@ -257,7 +256,7 @@ impl Hunter<'_> {
 
     fn shrink(
         &mut self,
-        cluster: &RunCluster,
+        launcher: &Launcher,
         finding: usize,
         time: Duration,
     ) -> anyhow::Result<()> {
@@ -270,15 +269,8 @@ impl Hunter<'_> {
             deadline: Some(Instant::now() + time),
         };
         let failure = finding.failure.clone();
-        let (shrunk, _) = shrink(
-            self.context,
-            cluster,
-            &self.progress,
-            &folder,
-            failure.clone(),
-            effort,
-        )?;
-        if !cluster.is_interrupted() {
+        let (shrunk, _) = shrink(launcher, &folder, failure.clone(), effort)?;
+        if !launcher.is_interrupted() {
             let mut record: Record = folder.read_json(FILE)?;
             record.shrunk.push((failure, shrunk.clone()));
             folder.write_json(FILE, &record)?;

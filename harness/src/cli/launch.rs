@@ -1,4 +1,4 @@
-//! Executes a plan and writes its report, for all commands that start runs.
+//! The [`Launcher`], through which every command starts its runs.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -26,10 +26,12 @@ const DISK_MB: u32 = 512;
 #[error("{0}")]
 struct ClusterInUse(String);
 
-/// The cluster for one run or several, locked until the last one has ended.
+/// Runs plans on a cluster, which stays locked until the last one has ended.
 #[derive(Debug)]
-pub(super) struct RunCluster {
-    cluster: Cluster,
+pub(super) struct Launcher<'a> {
+    context: &'a Context,
+    pub(super) progress: Progress,
+    pub(super) cluster: Cluster,
     /// The lab that was started for the runs, and has to be stopped afterwards.
     started_lab: Option<String>,
     lock: ClusterLock,
@@ -38,21 +40,21 @@ pub(super) struct RunCluster {
     runtime: Runtime,
 }
 
-impl RunCluster {
+impl<'a> Launcher<'a> {
     /// Installs what the runs need on this machine, then opens and enters the selected cluster. If it
     /// is a lab that is not running, starts it with enough nodes for all plans, and with disks if any
     /// of them has disk faults.
-    pub(super) fn prepare<'a>(
-        context: &Context,
-        plans: impl IntoIterator<Item = &'a Plan>,
+    pub(super) fn prepare<'p>(
+        context: &'a Context,
+        plans: impl IntoIterator<Item = &'p Plan>,
         keep: bool,
-        progress: &Progress,
-    ) -> anyhow::Result<RunCluster> {
+        progress: Progress,
+    ) -> anyhow::Result<Self> {
         let selector = context.run_selector();
         let (mut nodes, mut disk_mb) = (1, None);
         for plan in plans {
             // Before the cluster is entered: a lab has no network to download from.
-            prepare_systems(plan, kind(selector), progress)?;
+            prepare_systems(plan, kind(selector), &progress)?;
             plan.prepare_flight_recorder(kind(selector))?;
             let playbook = &plan.loaded.playbook;
             nodes = nodes.max(playbook.nodes + playbook.client_hosts.len());
@@ -75,10 +77,10 @@ impl RunCluster {
             lab::up(name, nodes as u16, disk_mb)?;
             started_lab = Some(name.to_owned());
         }
-        match Self::open(selector, nodes, progress) {
-            Ok(cluster) => Ok(RunCluster {
+        match Self::open(context, nodes, progress) {
+            Ok(launcher) => Ok(Self {
                 started_lab: started_lab.filter(|_| !keep),
-                ..cluster
+                ..launcher
             }),
             Err(error) => {
                 // Two commands can start the same lab at once. It belongs to the one that has the lock.
@@ -91,8 +93,8 @@ impl RunCluster {
     }
 
     /// Enters a cluster and locks the hosts that runs with this number of nodes use.
-    fn open(selector: &str, nodes: usize, progress: &Progress) -> anyhow::Result<RunCluster> {
-        let cluster = cluster::open(selector)?;
+    fn open(context: &'a Context, nodes: usize, progress: Progress) -> anyhow::Result<Self> {
+        let cluster = cluster::open(context.run_selector())?;
         cluster.enter()?;
         let mut used = cluster.clone();
         used.hosts.truncate(nodes);
@@ -108,7 +110,9 @@ impl RunCluster {
         })?;
         let (interrupt, interrupted) = watch::channel(None);
         runtime.spawn(listen(interrupt));
-        Ok(RunCluster {
+        Ok(Self {
+            context,
+            progress,
             cluster,
             started_lab: None,
             lock,
@@ -117,8 +121,37 @@ impl RunCluster {
         })
     }
 
-    pub(super) fn cluster(&self) -> &Cluster {
-        &self.cluster
+    /// Runs a plan, and writes its results and report to the store.
+    pub(super) fn run(&self, plan: Plan) -> anyhow::Result<FinishedRun> {
+        let plan = plan.on(&self.cluster).map_err(UsageError::wrap)?;
+        let folder = RunFolder::create(&self.context.store, &plan.loaded.playbook.name)?;
+        if plan.purpose.is_none() {
+            folder.make_latest()?;
+        }
+        self.progress
+            .tell(&format!("run {} with seed {}", folder.name(), plan.seed));
+        let ending = Ending::default();
+        let run = RunContext {
+            plan: &plan,
+            cluster: &self.cluster,
+            folder: &folder,
+            progress: &self.progress,
+            ending: ending.clone(),
+        };
+        let (record, results) = self.block_on(async {
+            tokio::select! {
+                ran = runner::run(run) => ran,
+                never = self.end_early(ending) => match never {},
+            }
+        })?;
+        self.progress.phase("report");
+        let mut report = Report::new(folder.path(), record, results)?;
+        if let Err(error) = report.write() {
+            report = report.with_error(format!("{error:#}"));
+        }
+        folder.hand_over();
+        self.progress.finish();
+        Ok(FinishedRun { folder, report })
     }
 
     pub(super) fn is_interrupted(&self) -> bool {
@@ -144,12 +177,13 @@ impl RunCluster {
     }
 
     /// Stops the lab if `prepare` started it.
-    pub(super) fn release(self, progress: &Progress) -> anyhow::Result<()> {
+    pub(super) fn release(self) -> anyhow::Result<()> {
         drop(self.lock);
         if let Some(name) = self.started_lab {
-            progress.phase("lab down");
+            self.progress.phase("lab down");
             lab::down(&name).with_context(|| format!("cannot stop lab {name}"))?;
         }
+        self.progress.finish();
         Ok(())
     }
 }
@@ -192,49 +226,6 @@ fn lab_name(selector: &str) -> Option<&str> {
 pub(super) struct FinishedRun {
     pub(super) folder: RunFolder,
     pub(super) report: Report,
-    /// True if the user interrupted the run.
-    pub(super) interrupted: bool,
-}
-
-/// Runs a plan, and writes its results and report to the store.
-pub(super) fn run(
-    context: &Context,
-    plan: Plan,
-    cluster: &RunCluster,
-    progress: &Progress,
-) -> anyhow::Result<FinishedRun> {
-    let plan = plan.on(&cluster.cluster).map_err(UsageError::wrap)?;
-    let folder = RunFolder::create(&context.store, &plan.loaded.playbook.name)?;
-    if plan.purpose.is_none() {
-        folder.make_latest()?;
-    }
-    progress.tell(&format!("run {} with seed {}", folder.name(), plan.seed));
-    let ending = Ending::default();
-    let run = RunContext {
-        plan: &plan,
-        cluster: &cluster.cluster,
-        folder: &folder,
-        progress,
-        ending: ending.clone(),
-    };
-    let (record, results) = cluster.runtime.block_on(async {
-        tokio::select! {
-            ran = runner::run(run) => ran,
-            never = cluster.end_early(ending) => match never {},
-        }
-    })?;
-    progress.phase("report");
-    let mut report = Report::new(folder.path(), record, results)?;
-    if let Err(error) = report.write() {
-        report = report.with_error(format!("{error:#}"));
-    }
-    folder.hand_over();
-    progress.finish();
-    Ok(FinishedRun {
-        folder,
-        report,
-        interrupted: cluster.is_interrupted(),
-    })
 }
 
 /// Handles signals. The first one ends the run in an orderly way, the third one exits immediately.

@@ -2,7 +2,8 @@
 
 use clap::Args;
 
-use super::{Context, Exit, launch};
+use super::launch::{self, Launcher};
+use super::{Context, Exit};
 use crate::runner::{Plan, Progress};
 use crate::store::RunFolder;
 
@@ -24,9 +25,9 @@ impl Replay {
         let recorded = context.open_run(&self.run)?;
         let progress = Progress::new(context.json);
         let plan = Plan::replay(&recorded)?;
-        let cluster = launch::RunCluster::prepare(context, [&plan], false, &progress)?;
-        let replayed = self.replay(context, &recorded, &cluster, &progress);
-        let released = cluster.release(&progress);
+        let launcher = Launcher::prepare(context, [&plan], false, progress)?;
+        let replayed = self.replay(context, &recorded, &launcher);
+        let released = launcher.release();
         context.conclude(replayed?, released)
     }
 
@@ -34,18 +35,17 @@ impl Replay {
         &self,
         context: &Context,
         recorded: &RunFolder,
-        cluster: &launch::RunCluster,
-        progress: &Progress,
+        launcher: &Launcher,
     ) -> anyhow::Result<Exit> {
         let mut worst = Exit::Valid;
         let (mut invalid, mut done) = (0, 0);
         while done < self.times {
-            let ran = launch::run(context, Plan::replay(recorded)?, cluster, progress)?;
+            let ran = launcher.run(Plan::replay(recorded)?)?;
             let exit = launch::show(context, &ran.report)?;
             done += 1;
             invalid += u32::from(exit == Exit::Invalid);
             worst = worse(worst, exit);
-            if ran.interrupted && done < self.times {
+            if launcher.is_interrupted() && done < self.times {
                 worst = worse(worst, Exit::Unknown);
                 break;
             }

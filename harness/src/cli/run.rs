@@ -8,7 +8,8 @@ use std::str::FromStr;
 use clap::Args;
 
 use super::campaign::{self, Campaign};
-use super::{Context, Exit, UsageError, launch};
+use super::launch::{self, Launcher};
+use super::{Context, Exit, UsageError};
 use crate::playbook::matrix::{self, Cell};
 use crate::playbook::{self, Loaded};
 use crate::runner::{Plan, Progress};
@@ -148,9 +149,9 @@ impl Run {
             .map_err(UsageError::wrap)?;
         launch::check(context, &plan)?;
         let progress = Progress::new(context.json);
-        let cluster = launch::RunCluster::prepare(context, [&plan], self.keep, &progress)?;
-        let ran = launch::run(context, plan, &cluster, &progress);
-        let released = cluster.release(&progress);
+        let launcher = Launcher::prepare(context, [&plan], self.keep, progress)?;
+        let ran = launcher.run(plan);
+        let released = launcher.release();
         let exit = launch::show(context, &ran?.report)?;
         context.conclude(exit, released)
     }

@@ -6,8 +6,9 @@ use clap::Args;
 use ordeal_control::yaml::units::{Count, Span};
 use serde::{Deserialize, Serialize};
 
+use super::launch::Launcher;
 use super::playbook::timetable;
-use super::{Context, Exit, UsageError, launch};
+use super::{Context, Exit, UsageError};
 use crate::report::many;
 use crate::runner::{Plan, Progress};
 use crate::store::RunFolder;
@@ -61,11 +62,11 @@ impl Shrink {
         };
         let progress = Progress::brief(context.json);
         let plan = Plan::replay(&recorded)?;
-        let cluster = launch::RunCluster::prepare(context, [&plan], false, &progress)?;
+        let launcher = Launcher::prepare(context, [&plan], false, progress)?;
         let before = size(&plan, &results);
         let effort = self.effort;
-        let shrunk = shrink(context, &cluster, &progress, &recorded, failure, effort);
-        cluster.release(&progress)?;
+        let shrunk = shrink(&launcher, &recorded, failure, effort);
+        launcher.release()?;
         let (shrunk, plan) = shrunk?;
         let Shrunk {
             run,
@@ -101,17 +102,13 @@ pub(super) struct Shrunk {
 
 /// Searches for the smallest plan with a failure of a recorded run.
 pub(super) fn shrink(
-    context: &Context,
-    cluster: &launch::RunCluster,
-    progress: &Progress,
+    launcher: &Launcher,
     recorded: &RunFolder,
     failure: Failure,
     effort: Effort,
 ) -> anyhow::Result<(Shrunk, Plan)> {
     let mut search = Search {
-        context,
-        cluster,
-        progress,
+        launcher,
         effort,
         smallest: recorded.name(),
         failure,
@@ -128,9 +125,7 @@ struct Failing {
 }
 
 struct Search<'a> {
-    context: &'a Context,
-    cluster: &'a launch::RunCluster,
-    progress: &'a Progress,
+    launcher: &'a Launcher<'a>,
     /// The remaining effort.
     effort: Effort,
     /// The name of the run with the smallest failing plan.
@@ -142,7 +137,8 @@ struct Search<'a> {
 
 impl Search<'_> {
     fn all(&mut self, plan: Plan, results: Results) -> anyhow::Result<(Shrunk, Plan)> {
-        self.progress
+        self.launcher
+            .progress
             .tell(&format!("looking for smaller runs with {}", self.failure));
         let mut failing = Failing { plan, results };
         let failure = self.failure.clone();
@@ -168,7 +164,7 @@ impl Search<'_> {
             failed: 0,
             repeated: 0,
         };
-        while shrunk.repeated < self.effort.confirm && !self.cluster.is_interrupted() {
+        while shrunk.repeated < self.effort.confirm && !self.launcher.is_interrupted() {
             shrunk.repeated += 1;
             shrunk.failed += u32::from(self.try_once(&failing.plan)?.is_some());
         }
@@ -187,12 +183,13 @@ impl Search<'_> {
         };
         for _ in 0..self.effort.tries {
             let is_late = self.effort.deadline.is_some_and(|it| it < Instant::now());
-            if self.effort.runs == 0 || is_late || self.cluster.is_interrupted() {
+            if self.effort.runs == 0 || is_late || self.launcher.is_interrupted() {
                 return Ok(false);
             }
             self.effort.runs -= 1;
             if let Some((name, results)) = self.try_once(&smaller)? {
-                self.progress
+                self.launcher
+                    .progress
                     .tell(&format!("failed in the same way when {what}"));
                 self.smallest = name;
                 *failing = Failing {
@@ -202,7 +199,8 @@ impl Search<'_> {
                 return Ok(true);
             }
         }
-        self.progress
+        self.launcher
+            .progress
             .tell(&format!("did not fail in the same way when {what}"));
         Ok(false)
     }
@@ -236,7 +234,7 @@ impl Search<'_> {
             purpose: Some(self.purpose.clone()),
             ..plan.clone()
         };
-        let ran = launch::run(self.context, plan, self.cluster, self.progress)?;
+        let ran = self.launcher.run(plan)?;
         let results = ran.report.results();
         let failed = self.failure.is_in(results);
         Ok(failed.then(|| (ran.folder.name(), results.clone())))

@@ -9,9 +9,10 @@ use ordeal_system::workload::{Kind, Load};
 use ordeal_system::{Node, compile, find};
 use serde_json::json;
 
+use super::launch::{self, Launcher};
 use super::run::Set;
 use super::table::table;
-use super::{Context, Exit, UsageError, launch};
+use super::{Context, Exit, UsageError};
 use crate::playbook;
 use crate::runner::{Plan, Progress, TriedOperation, try_operations};
 
@@ -38,15 +39,14 @@ impl Try {
         let plan = self.plan()?;
         launch::check(context, &plan)?;
         let progress = Progress::new(context.json);
-        let cluster = launch::RunCluster::prepare(context, [&plan], false, &progress)?;
-        let plan = plan.on(cluster.cluster()).map_err(UsageError::wrap);
-        progress.phase("try");
+        let launcher = Launcher::prepare(context, [&plan], false, progress)?;
+        let plan = plan.on(&launcher.cluster).map_err(UsageError::wrap);
+        launcher.progress.phase("try");
         let tried = plan.and_then(|plan| {
             let logs = tempfile::tempdir()?;
-            cluster.block_on(try_operations(&plan, cluster.cluster(), logs.path()))
+            launcher.block_on(try_operations(&plan, &launcher.cluster, logs.path()))
         });
-        cluster.release(&progress)?;
-        progress.finish();
+        launcher.release()?;
         let tried = tried?;
         context.print(&tried, text(&tried))?;
         Ok(if tried.iter().any(|one| one.problem.is_some()) {
