@@ -7,8 +7,7 @@ use clap::Args;
 use ordeal_checker::Verdict;
 use ordeal_control::yaml::units::Span;
 
-use super::launch::{self, Launcher};
-use super::shrink::changed;
+use super::launch::{self, Launcher, changed};
 use super::table::table;
 use super::{Context, Exit, UsageError};
 use crate::explain::{self, Experiment, Explanation, Suspect, Trials};

@@ -15,9 +15,9 @@ use ordeal_system::generator;
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
 
-use super::launch::{self, Launcher};
+use super::launch::{self, Launcher, changed};
 use super::run::{Set, Shard};
-use super::shrink::{Effort, Shrunk, changed, shrink};
+use super::shrink::{Effort, Shrunk, shrink};
 use super::{Context, Exit, UsageError};
 use crate::hunt::{Attempt, Corpus, Mutator, Schedule, behaviours};
 use crate::runner::{Plan, Progress};

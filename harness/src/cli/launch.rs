@@ -12,7 +12,7 @@ use tokio::sync::watch;
 
 use super::context::runtime;
 use super::{Context, Exit, UsageError, signals};
-use crate::playbook::FaultEntry;
+use crate::playbook::{FaultEntry, Playbook};
 use crate::report::Report;
 use crate::runner::{self, Cause, Ending, Plan, Progress, RunContext};
 use crate::stderr::note;
@@ -196,6 +196,15 @@ pub(super) fn check(context: &Context, plan: &Plan) -> anyhow::Result<()> {
         plan.check_for_lab().map_err(UsageError::wrap)?;
     }
     Ok(())
+}
+
+/// Applies a change to the playbook. Returns `None` if the result is not valid.
+pub(super) fn changed(plan: &Plan, change: impl FnOnce(&mut Playbook)) -> Option<Plan> {
+    let mut loaded = plan.loaded.clone();
+    change(&mut loaded.playbook);
+    // A smaller plan need not reach the coverage goals.
+    loaded.playbook.expect = loaded.playbook.expect.without_coverage();
+    Plan::of(loaded.written_again().ok()?, plan.seed).ok()
 }
 
 /// Installs and builds what the plan's systems need on this machine.

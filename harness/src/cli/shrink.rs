@@ -6,7 +6,7 @@ use clap::Args;
 use ordeal_control::yaml::units::{Count, Span};
 use serde::{Deserialize, Serialize};
 
-use super::launch::Launcher;
+use super::launch::{Launcher, changed};
 use super::playbook::timetable;
 use super::{Context, Exit, UsageError};
 use crate::report::many;
@@ -68,12 +68,8 @@ impl Shrink {
         let shrunk = shrink(&launcher, &recorded, failure, effort);
         launcher.release()?;
         let (shrunk, plan) = shrunk?;
-        let Shrunk {
-            run,
-            size,
-            failed,
-            repeated,
-        } = &shrunk;
+        let (run, size) = (&shrunk.run, &shrunk.size);
+        let (failed, repeated) = (shrunk.failed, shrunk.repeated);
         let again = format!("it failed again in {failed} of {repeated} runs");
         if *run == recorded.name() {
             context.print(
@@ -107,19 +103,24 @@ pub(super) fn shrink(
     failure: Failure,
     effort: Effort,
 ) -> anyhow::Result<(Shrunk, Plan)> {
-    let mut search = Search {
+    let search = Search {
         launcher,
         effort,
-        smallest: recorded.name(),
         failure,
         purpose: format!("shrink {}", recorded.name()),
+        smallest: Failing {
+            run: recorded.name(),
+            plan: Plan::replay(recorded)?,
+            results: recorded.read_json("results.json")?,
+        },
     };
-    search.all(Plan::replay(recorded)?, recorded.read_json("results.json")?)
+    search.run()
 }
 
-/// A failing plan and its results.
+/// A run that failed.
 #[derive(Debug)]
 struct Failing {
+    run: String,
     plan: Plan,
     results: Results,
 }
@@ -128,57 +129,40 @@ struct Search<'a> {
     launcher: &'a Launcher<'a>,
     /// The remaining effort.
     effort: Effort,
-    /// The name of the run with the smallest failing plan.
-    smallest: String,
+    smallest: Failing,
     /// The failure that every smaller run must have, too.
     failure: Failure,
     purpose: String,
 }
 
 impl Search<'_> {
-    fn all(&mut self, plan: Plan, results: Results) -> anyhow::Result<(Shrunk, Plan)> {
-        self.launcher
-            .progress
-            .tell(&format!("looking for smaller runs with {}", self.failure));
-        let mut failing = Failing { plan, results };
-        let failure = self.failure.clone();
-        let cut_off = |failing: &Failing| cut_off(failing, &failure);
-        self.narrow(&mut failing, "stopped right after the violation", cut_off)?;
-        let lone_workload = |failing: &Failing| lone_workload(failing, &failure);
-        self.narrow(
-            &mut failing,
-            "reduced to the failing workload",
-            lone_workload,
-        )?;
-        self.faults(&mut failing)?;
-        while self.narrow(&mut failing, "run with half of the clients", fewer_clients)? {}
-        while self.narrow(&mut failing, "run with half of the keys", fewer_keys)? {}
-        while self.narrow(
-            &mut failing,
-            "run with half of the operations",
-            fewer_operations,
-        )? {}
+    fn run(mut self) -> anyhow::Result<(Shrunk, Plan)> {
+        let progress = &self.launcher.progress;
+        progress.tell(&format!("looking for smaller runs with {}", self.failure));
+        self.narrow("stopped right after the violation", self.cut_off())?;
+        self.narrow("reduced to the failing workload", self.lone_workload())?;
+        self.remove_faults()?;
+        while self.narrow("run with half of the clients", self.fewer_clients())? {}
+        while self.narrow("run with half of the keys", self.fewer_keys())? {}
+        while self.narrow("run with half of the operations", self.fewer_operations())? {}
+        let Failing { run, plan, results } = &self.smallest;
         let mut shrunk = Shrunk {
-            run: self.smallest.clone(),
-            size: size(&failing.plan, &failing.results),
+            run: run.clone(),
+            size: size(plan, results),
             failed: 0,
             repeated: 0,
         };
         while shrunk.repeated < self.effort.confirm && !self.launcher.is_interrupted() {
             shrunk.repeated += 1;
-            shrunk.failed += u32::from(self.try_once(&failing.plan)?.is_some());
+            shrunk.failed += u32::from(self.try_once(plan)?.is_some());
         }
-        Ok((shrunk, failing.plan))
+        Ok((shrunk, self.smallest.plan))
     }
 
-    /// Tries a smaller plan, and keeps it if it still fails.
-    fn narrow(
-        &mut self,
-        failing: &mut Failing,
-        what: &str,
-        less: impl Fn(&Failing) -> Option<Plan>,
-    ) -> anyhow::Result<bool> {
-        let Some(smaller) = less(failing) else {
+    /// Tries a smaller plan, if there is one, and keeps it if it still fails.
+    fn narrow(&mut self, what: &str, smaller: Option<Plan>) -> anyhow::Result<bool> {
+        let progress = &self.launcher.progress;
+        let Some(smaller) = smaller else {
             return Ok(false);
         };
         for _ in 0..self.effort.tries {
@@ -187,40 +171,31 @@ impl Search<'_> {
                 return Ok(false);
             }
             self.effort.runs -= 1;
-            if let Some((name, results)) = self.try_once(&smaller)? {
-                self.launcher
-                    .progress
-                    .tell(&format!("failed in the same way when {what}"));
-                self.smallest = name;
-                *failing = Failing {
-                    plan: smaller,
-                    results,
-                };
+            if let Some(failing) = self.try_once(&smaller)? {
+                progress.tell(&format!("failed in the same way when {what}"));
+                self.smallest = failing;
                 return Ok(true);
             }
         }
-        self.launcher
-            .progress
-            .tell(&format!("did not fail in the same way when {what}"));
+        progress.tell(&format!("did not fail in the same way when {what}"));
         Ok(false)
     }
 
     /// Removes faults: first all at once, then half of them, and so on down to single ones.
-    fn faults(&mut self, failing: &mut Failing) -> anyhow::Result<()> {
-        let mut chunk = failing.plan.loaded.playbook.faults.len();
+    fn remove_faults(&mut self) -> anyhow::Result<()> {
+        let mut chunk = self.smallest.plan.loaded.playbook.faults.len();
         while chunk > 0 {
-            let mut end = failing.plan.loaded.playbook.faults.len();
+            let mut end = self.smallest.plan.loaded.playbook.faults.len();
             while end > 0 {
                 let start = end.saturating_sub(chunk);
                 let what = match end - start {
                     1 => format!("run without fault {end}"),
                     _ => format!("run without faults {} to {end}", start + 1),
                 };
-                self.narrow(failing, &what, |failing| {
-                    changed(&failing.plan, |playbook| {
-                        playbook.faults.drain(start..end);
-                    })
-                })?;
+                let smaller = changed(&self.smallest.plan, |playbook| {
+                    playbook.faults.drain(start..end);
+                });
+                self.narrow(&what, smaller)?;
                 end = start;
             }
             chunk /= 2;
@@ -228,107 +203,98 @@ impl Search<'_> {
         Ok(())
     }
 
-    /// Runs a plan once. Returns the run's name and results if it fails in the same way.
-    fn try_once(&mut self, plan: &Plan) -> anyhow::Result<Option<(String, Results)>> {
-        let plan = Plan {
+    /// Runs a plan once. Returns the run if it fails in the same way.
+    fn try_once(&self, plan: &Plan) -> anyhow::Result<Option<Failing>> {
+        let ran = self.launcher.run(Plan {
             purpose: Some(self.purpose.clone()),
             ..plan.clone()
-        };
-        let ran = self.launcher.run(plan)?;
+        })?;
         let results = ran.report.results();
-        let failed = self.failure.is_in(results);
-        Ok(failed.then(|| (ran.folder.name(), results.clone())))
+        Ok(self.failure.is_in(results).then(|| Failing {
+            run: ran.folder.name(),
+            plan: plan.clone(),
+            results: results.clone(),
+        }))
     }
-}
 
-/// Applies a change to the playbook. Returns `None` if the result is not valid.
-pub(super) fn changed(
-    plan: &Plan,
-    change: impl FnOnce(&mut crate::playbook::Playbook),
-) -> Option<Plan> {
-    let mut loaded = plan.loaded.clone();
-    change(&mut loaded.playbook);
-    // A smaller plan need not reach the coverage goals.
-    loaded.playbook.expect = loaded.playbook.expect.without_coverage();
-    Plan::of(loaded.written_again().ok()?, plan.seed).ok()
-}
-
-fn cut_off(failing: &Failing, failure: &Failure) -> Option<Plan> {
-    let proof = failure.proven_after(&failing.results)?;
-    let time = &failing.plan.loaded.playbook.time;
-    let enough = in_tenths(proof + AFTER_PROOF).saturating_sub(time.before.0);
-    if enough + Duration::from_secs(1) >= time.during.0 + time.after.0 {
-        return None;
+    fn cut_off(&self) -> Option<Plan> {
+        let proof = self.failure.proven_after(&self.smallest.results)?;
+        let time = &self.smallest.plan.loaded.playbook.time;
+        let enough = in_tenths(proof + AFTER_PROOF).saturating_sub(time.before.0);
+        if enough + Duration::from_secs(1) >= time.during.0 + time.after.0 {
+            return None;
+        }
+        changed(&self.smallest.plan, |playbook| {
+            playbook.time.after = Span(enough.saturating_sub(playbook.time.during.0));
+            playbook.time.during = Span(enough.min(playbook.time.during.0));
+            let during = playbook.time.during.0;
+            playbook
+                .faults
+                .retain(|entry| entry.when.at.iter().all(|at| at.0 < during));
+        })
     }
-    changed(&failing.plan, |playbook| {
-        playbook.time.after = Span(enough.saturating_sub(playbook.time.during.0));
-        playbook.time.during = Span(enough.min(playbook.time.during.0));
-        let during = playbook.time.during.0;
-        playbook
-            .faults
-            .retain(|entry| entry.when.at.iter().all(|at| at.0 < during));
-    })
+
+    fn lone_workload(&self) -> Option<Plan> {
+        let properties = &self.smallest.results.properties;
+        let loads = &self.smallest.plan.loaded.playbook.workloads;
+        if loads.len() < 2 {
+            return None;
+        }
+        let at = properties.iter().position(|it| self.failure.is_of(it))?;
+        // The properties that follow those of the workloads belong to none.
+        let load = loads.get(at)?;
+        changed(&self.smallest.plan, |playbook| {
+            playbook.workloads = vec![load.clone()];
+        })
+    }
+
+    fn fewer_clients(&self) -> Option<Plan> {
+        let nodes = self.smallest.plan.loaded.playbook.nodes;
+        let loads = &self.smallest.plan.loaded.playbook.workloads;
+        // Keep at least two processes.
+        if loads.iter().all(|load| load.clients.on(nodes) < 4) {
+            return None;
+        }
+        let half = |count: Count| Count::of((count.on(nodes) / 2).max(1));
+        changed(&self.smallest.plan, |playbook| {
+            for load in &mut playbook.workloads {
+                load.clients = half(load.clients);
+                load.readers = load.readers.map(half);
+            }
+        })
+    }
+
+    fn fewer_keys(&self) -> Option<Plan> {
+        let keys =
+            |load: &ordeal_system::workload::Load| load.keys.unwrap_or_else(|| load.kind.keys());
+        let loads = &self.smallest.plan.loaded.playbook.workloads;
+        if loads.iter().all(|load| keys(load) < 2) {
+            return None;
+        }
+        changed(&self.smallest.plan, |playbook| {
+            for load in &mut playbook.workloads {
+                load.keys = Some((keys(load) / 2).max(1));
+            }
+        })
+    }
+
+    fn fewer_operations(&self) -> Option<Plan> {
+        let loads = self.smallest.plan.loaded.playbook.workloads.len() as u64;
+        let ops = self.smallest.results.figures.ops / loads;
+        if ops < 20 {
+            return None;
+        }
+        changed(&self.smallest.plan, |playbook| {
+            for load in &mut playbook.workloads {
+                load.operations = Some(ops / 2);
+            }
+        })
+    }
 }
 
 /// Rounds down to tenths of a second.
 fn in_tenths(span: Duration) -> Duration {
     Duration::from_millis(span.as_millis() as u64 / 100 * 100)
-}
-
-fn lone_workload(failing: &Failing, failure: &Failure) -> Option<Plan> {
-    let properties = &failing.results.properties;
-    let loads = &failing.plan.loaded.playbook.workloads;
-    if loads.len() < 2 {
-        return None;
-    }
-    let at = properties.iter().position(|it| failure.is_of(it))?;
-    // The properties that follow those of the workloads belong to none.
-    let load = loads.get(at)?;
-    changed(&failing.plan, |playbook| {
-        playbook.workloads = vec![load.clone()];
-    })
-}
-
-fn fewer_clients(failing: &Failing) -> Option<Plan> {
-    let nodes = failing.plan.loaded.playbook.nodes;
-    let loads = &failing.plan.loaded.playbook.workloads;
-    // Keep at least two processes.
-    if loads.iter().all(|load| load.clients.on(nodes) < 4) {
-        return None;
-    }
-    let half = |count: Count| Count::of((count.on(nodes) / 2).max(1));
-    changed(&failing.plan, |playbook| {
-        for load in &mut playbook.workloads {
-            load.clients = half(load.clients);
-            load.readers = load.readers.map(half);
-        }
-    })
-}
-
-fn fewer_keys(failing: &Failing) -> Option<Plan> {
-    let keys = |load: &ordeal_system::workload::Load| load.keys.unwrap_or_else(|| load.kind.keys());
-    let loads = &failing.plan.loaded.playbook.workloads;
-    if loads.iter().all(|load| keys(load) < 2) {
-        return None;
-    }
-    changed(&failing.plan, |playbook| {
-        for load in &mut playbook.workloads {
-            load.keys = Some((keys(load) / 2).max(1));
-        }
-    })
-}
-
-fn fewer_operations(failing: &Failing) -> Option<Plan> {
-    let loads = failing.plan.loaded.playbook.workloads.len() as u64;
-    let ops = failing.results.figures.ops / loads;
-    if ops < 20 {
-        return None;
-    }
-    changed(&failing.plan, |playbook| {
-        for load in &mut playbook.workloads {
-            load.operations = Some(ops / 2);
-        }
-    })
 }
 
 /// Describes the size of a plan.
