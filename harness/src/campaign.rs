@@ -1,12 +1,13 @@
 //! The stored runs of a campaign, and which one counts if a run was repeated.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use ordeal_checker::Verdict;
 use serde::Serialize;
 
-use crate::store::RunFolder;
 use crate::store::record::RunRecord;
+use crate::store::{self, RunFolder};
 use crate::verdict::Results;
 
 /// The results of one run.
@@ -75,6 +76,42 @@ impl CampaignRun {
             found: results.finding(),
             versions: record.versions,
         })
+    }
+}
+
+/// The part of a campaign that is in a store.
+#[derive(Default)]
+pub(crate) struct Stored {
+    pub(crate) runs: Vec<CampaignRun>,
+    /// The number of planned runs.
+    pub(crate) of: usize,
+    pub(crate) other_campaigns: BTreeSet<String>,
+}
+
+impl Stored {
+    pub(crate) fn read(store: &Path, name: &str) -> anyhow::Result<Stored> {
+        let mut stored = Stored::default();
+        for folder in store::list(store)? {
+            let Ok(record) = folder.read_json::<RunRecord>("run.json") else {
+                continue;
+            };
+            let Some(mark) = &record.mark else { continue };
+            if mark.campaign == name {
+                stored.of = stored.of.max(mark.of);
+                stored.runs.extend(CampaignRun::read(&folder, record));
+            } else {
+                stored.other_campaigns.insert(mark.campaign.clone());
+            }
+        }
+        stored.runs = without_repeats(stored.runs);
+        Ok(stored)
+    }
+
+    /// The number of planned runs without results.
+    pub(crate) fn missing(&self) -> usize {
+        let complete = self.runs.iter().filter(|run| run.is_complete);
+        let numbers: BTreeSet<usize> = complete.map(|run| run.number).collect();
+        self.of.saturating_sub(numbers.len())
     }
 }
 

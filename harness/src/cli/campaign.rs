@@ -12,11 +12,10 @@ use serde::Serialize;
 
 use super::launch::{self, Launcher};
 use super::{Context, Exit, UsageError};
-use crate::campaign::{CampaignRun, without_repeats};
+use crate::campaign::{CampaignRun, Stored};
 use crate::playbook::matrix::Cell;
 use crate::runner::{Plan, Progress};
 use crate::stderr::note;
-use crate::store;
 use crate::store::record::RunRecord;
 
 #[derive(Debug)]
@@ -59,7 +58,10 @@ impl Campaign {
         keep: bool,
         table: fn(&[CampaignRun]) -> Table,
     ) -> anyhow::Result<(Vec<CampaignRun>, Exit)> {
-        let plans = self.check(context)?;
+        let plans = distinct_plans(&self.cells, &self.name, self.of)?;
+        for plan in &plans {
+            launch::check(context, plan)?;
+        }
         let progress = Progress::brief(context.json);
         if self.cells.is_empty() {
             progress.tell("this shard has no runs");
@@ -117,36 +119,21 @@ impl Campaign {
         finished
     }
 
-    /// Checks all plans before the first run. Returns one for each combination.
-    fn check(&self, context: &Context) -> anyhow::Result<Vec<Plan>> {
-        let mut checked = BTreeSet::new();
-        let mut plans = Vec::new();
-        for cell in &self.cells {
-            if checked.insert((&cell.labels, &cell.loaded.playbook.name)) {
-                let plan = Plan::of_cell(cell, &self.name, self.of).map_err(UsageError::wrap)?;
-                launch::check(context, &plan)?;
-                plans.push(plan);
-            }
-        }
-        Ok(plans)
-    }
-
     fn run_all(&self, launcher: &Launcher, finished: &mut Vec<CampaignRun>) -> anyhow::Result<()> {
-        let mut clock = Clock::new(&self.cells);
+        let start = Instant::now();
         for (at, cell) in self.cells.iter().enumerate() {
-            let eta = humantime::format_duration(clock.left(at));
+            let eta = humantime::format_duration(time_left(&self.cells, at, start.elapsed()));
             launcher
                 .progress
                 .place(&format!("{}/{} eta {eta}", at + 1, self.cells.len()));
             let mut plan = Plan::of_cell(cell, &self.name, self.of).map_err(UsageError::wrap)?;
             plan.stop_on_violation = self.stop_on_violation;
             let ran = launcher.run(plan)?;
-            clock.took(cell);
-            let one = CampaignRun::read(&ran.folder, ran.folder.read_json("run.json")?);
-            let one = one.context("the run has no results")?;
-            let is_expected = one.verdict == one.expected;
-            launcher.progress.tell(&self.line(at, &one));
-            finished.push(one);
+            let run = CampaignRun::read(&ran.folder, ran.folder.read_json("run.json")?);
+            let run = run.context("the run has no results")?;
+            let is_expected = run.verdict == run.expected;
+            launcher.progress.tell(&self.line(at, &run));
+            finished.push(run);
             if launcher.is_interrupted() || self.fail_fast && !is_expected {
                 break;
             }
@@ -155,24 +142,34 @@ impl Campaign {
     }
 
     /// A line of output for a finished run.
-    fn line(&self, at: usize, one: &CampaignRun) -> String {
-        let labels: Vec<String> = one.labels.iter().map(|(k, v)| format!("{k}={v}")).collect();
-        let caught = one.caught_after.map(|after| format!(" after {after:.1}s"));
-        let verdict = match one.exit_code {
+    fn line(&self, at: usize, run: &CampaignRun) -> String {
+        let labels: Vec<String> = run.labels.iter().map(|(k, v)| format!("{k}={v}")).collect();
+        let caught = run.caught_after.map(|after| format!(" after {after:.1}s"));
+        let verdict = match run.exit_code {
             3 => "harness failed",
-            _ => one.verdict.name(),
+            _ => run.verdict.name(),
         };
         format!(
             "{:>4}/{} {} seed {}: {verdict}{}, {} operations, {}",
             at + 1,
             self.cells.len(),
             labels.join(" "),
-            one.seed,
+            run.seed,
             caught.unwrap_or_default(),
-            one.ops,
-            one.run,
+            run.ops,
+            run.run,
         )
     }
+}
+
+/// One plan for each combination of a campaign with `of` runs, whatever the seed.
+pub(super) fn distinct_plans(cells: &[Cell], name: &str, of: usize) -> anyhow::Result<Vec<Plan>> {
+    let mut seen = BTreeSet::new();
+    cells
+        .iter()
+        .filter(|cell| seen.insert((&cell.labels, &cell.loaded.playbook.name)))
+        .map(|cell| Plan::of_cell(cell, name, of).map_err(UsageError::wrap))
+        .collect()
 }
 
 /// Keeps the runs whose playbook, system file and uploaded files have not changed.
@@ -195,37 +192,14 @@ fn up_to_date(
     Ok(runs)
 }
 
-/// Estimates the remaining time. Runs take longer than planned, so it measures their overhead.
-struct Clock<'a> {
-    cells: &'a [Cell],
-    began: Instant,
-    planned: Duration,
-    done: u32,
-}
-
-impl<'a> Clock<'a> {
-    fn new(cells: &'a [Cell]) -> Self {
-        Clock {
-            cells,
-            began: Instant::now(),
-            planned: Duration::ZERO,
-            done: 0,
-        }
-    }
-
-    fn took(&mut self, cell: &Cell) {
-        self.planned += cell.planned().0;
-        self.done += 1;
-    }
-
-    /// The estimated time for the remaining runs, in whole seconds.
-    fn left(&self, at: usize) -> Duration {
-        let overhead = self.began.elapsed().saturating_sub(self.planned);
-        let overhead = overhead.checked_div(self.done).unwrap_or_default();
-        let left = &self.cells[at..];
-        let planned: Duration = left.iter().map(|cell| cell.planned().0).sum();
-        Duration::from_secs((planned + overhead * left.len() as u32).as_secs())
-    }
+/// Estimates the time for the runs after the first `done`, in whole seconds. Runs take longer than
+/// planned, so it adds their mean overhead so far.
+fn time_left(cells: &[Cell], done: usize, elapsed: Duration) -> Duration {
+    let planned = |cells: &[Cell]| cells.iter().map(|cell| cell.planned().0).sum::<Duration>();
+    let (past, left) = cells.split_at(done);
+    let overhead = elapsed.saturating_sub(planned(past));
+    let overhead = overhead.checked_div(done as u32).unwrap_or_default();
+    Duration::from_secs((planned(left) + overhead * left.len() as u32).as_secs())
 }
 
 /// The JSON output of a campaign.
@@ -246,18 +220,18 @@ impl<'a> Summary<'a> {
 
 fn grouped(finished: &[CampaignRun]) -> Vec<Group> {
     let mut groups: BTreeMap<&BTreeMap<String, String>, Vec<&CampaignRun>> = BTreeMap::new();
-    for one in finished {
-        groups.entry(&one.labels).or_default().push(one);
+    for run in finished {
+        groups.entry(&run.labels).or_default().push(run);
     }
     groups.values().map(|runs| Group::of(runs)).collect()
 }
 
 impl Group {
     fn of(runs: &[&CampaignRun]) -> Group {
-        let found = |verdict| runs.iter().filter(|one| one.verdict == verdict).count();
-        let functions: BTreeSet<&String> = runs.iter().flat_map(|one| one.latency.keys()).collect();
+        let found = |verdict| runs.iter().filter(|run| run.verdict == verdict).count();
+        let functions: BTreeSet<&String> = runs.iter().flat_map(|run| run.latency.keys()).collect();
         let latency = functions.into_iter().filter_map(|f| {
-            let of_f = || runs.iter().filter_map(|one| one.latency.get(f));
+            let of_f = || runs.iter().filter_map(|run| run.latency.get(f));
             let both = (
                 median(of_f().map(|it| it.0))?,
                 median(of_f().map(|it| it.1))?,
@@ -270,12 +244,12 @@ impl Group {
             valid: found(Verdict::Valid),
             invalid: found(Verdict::Invalid),
             unknown: found(Verdict::Unknown),
-            harness_failed: runs.iter().filter(|one| one.exit_code == 3).count(),
-            rate: median(runs.iter().map(|one| one.rate)),
-            outage: median(runs.iter().map(|one| one.outage)),
+            harness_failed: runs.iter().filter(|run| run.exit_code == 3).count(),
+            rate: median(runs.iter().map(|run| run.rate)),
+            outage: median(runs.iter().map(|run| run.outage)),
             latency: latency.collect(),
-            caught_after: median(runs.iter().filter_map(|one| one.caught_after)),
-            found: runs.iter().find_map(|one| one.found.clone()),
+            caught_after: median(runs.iter().filter_map(|run| run.caught_after)),
+            found: runs.iter().find_map(|run| run.found.clone()),
         }
     }
 
@@ -284,25 +258,19 @@ impl Group {
         let seconds = |value: Option<f64>| value.map_or(String::new(), |it| format!("{it:.1}s"));
         let latency = |(f, (p50, p99)): (&String, &(f64, f64))| format!("{f} {p50:.1}/{p99:.1}");
         let latency: Vec<String> = self.latency.iter().map(latency).collect();
-        let counts = [
-            self.runs,
-            self.valid,
-            self.invalid,
-            self.unknown,
-            self.harness_failed,
-        ];
-        let mut row: Vec<String> = counts.iter().map(ToString::to_string).collect();
-        row.push(self.rate.map_or(String::new(), |rate| format!("{rate:.0}")));
-        row.extend([
+        let found = self.found.as_ref().and_then(|it| it.lines().next());
+        vec![
+            self.runs.to_string(),
+            self.valid.to_string(),
+            self.invalid.to_string(),
+            self.unknown.to_string(),
+            self.harness_failed.to_string(),
+            self.rate.map_or(String::new(), |rate| format!("{rate:.0}")),
             latency.join(" "),
             seconds(self.outage),
             seconds(self.caught_after),
-            self.found
-                .iter()
-                .filter_map(|it| it.lines().next())
-                .collect(),
-        ]);
-        row
+            found.unwrap_or_default().to_owned(),
+        ]
     }
 }
 
@@ -314,7 +282,7 @@ fn median(values: impl Iterator<Item = f64>) -> Option<f64> {
 
 /// A table with a row for each combination.
 pub(super) fn table(finished: &[CampaignRun]) -> Table {
-    let names: BTreeSet<&String> = finished.iter().flat_map(|one| one.labels.keys()).collect();
+    let names: BTreeSet<&String> = finished.iter().flat_map(|run| run.labels.keys()).collect();
     let figures = [
         "runs",
         "valid",
@@ -335,40 +303,8 @@ pub(super) fn table(finished: &[CampaignRun]) -> Table {
     table
 }
 
-/// The part of a campaign that is in a store.
-#[derive(Default)]
-struct Stored {
-    runs: Vec<CampaignRun>,
-    /// The number of planned runs.
-    of: usize,
-    other_campaigns: BTreeSet<String>,
-}
-
-impl Stored {
-    fn read(store: &Path, name: &str) -> anyhow::Result<Stored> {
-        let mut stored = Stored::default();
-        for folder in store::list(store)? {
-            let Ok(record) = folder.read_json::<RunRecord>("run.json") else {
-                continue;
-            };
-            let Some(mark) = &record.mark else { continue };
-            if mark.campaign == name {
-                stored.of = stored.of.max(mark.of);
-                stored.runs.extend(CampaignRun::read(&folder, record));
-            } else {
-                stored.other_campaigns.insert(mark.campaign.clone());
-            }
-        }
-        stored.runs = without_repeats(stored.runs);
-        Ok(stored)
-    }
-}
-
-/// The finished runs of a campaign in a store, and the number of planned runs.
-///
-/// # Errors
-/// Fails if there are none, with the names of the campaigns that the store has.
-pub(super) fn recorded(store: &Path, name: &str) -> anyhow::Result<(Vec<CampaignRun>, usize)> {
+/// Reads a campaign from a store. If it has no runs there, the error names the other campaigns.
+pub(super) fn recorded(store: &Path, name: &str) -> anyhow::Result<Stored> {
     let stored = Stored::read(store, name)?;
     if stored.runs.is_empty() {
         let names = Vec::from_iter(stored.other_campaigns);
@@ -380,28 +316,18 @@ pub(super) fn recorded(store: &Path, name: &str) -> anyhow::Result<(Vec<Campaign
         let message = format!("unknown campaign {name} in {}: {known}", store.display());
         return Err(UsageError(message).into());
     }
-    Ok((stored.runs, stored.of))
-}
-
-/// The number of planned runs without results.
-pub(super) fn missing(finished: &[CampaignRun], of: usize) -> usize {
-    let numbers: BTreeSet<usize> = finished
-        .iter()
-        .filter(|one| one.is_complete)
-        .map(|one| one.number)
-        .collect();
-    of.saturating_sub(numbers.len())
+    Ok(stored)
 }
 
 /// The worst result of all runs. A violation is bad only if it was not expected, and a run that should
 /// have found one is as bad as an unknown verdict.
 fn exit(finished: &[CampaignRun], skipped: usize) -> Exit {
     let any = |is_bad: fn(&CampaignRun) -> bool| finished.iter().any(is_bad);
-    if any(|one| one.verdict == Verdict::Invalid && one.expected != Verdict::Invalid) {
+    if any(|run| run.verdict == Verdict::Invalid && run.expected != Verdict::Invalid) {
         Exit::Invalid
-    } else if any(|one| one.exit_code == 3) {
+    } else if any(|run| run.exit_code == 3) {
         Exit::Harness
-    } else if any(|one| one.verdict != one.expected) || skipped > 0 {
+    } else if any(|run| run.verdict != run.expected) || skipped > 0 {
         Exit::Unknown
     } else {
         Exit::Valid

@@ -97,7 +97,7 @@ struct Row {
 impl Gallery {
     pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
         if self.recorded {
-            let (mut finished, _) = campaign::recorded(&context.store, NAME)?;
+            let mut finished = campaign::recorded(&context.store, NAME)?.runs;
             finished.retain(|run| self.selects(&run.labels, run.expected));
             // Shards end in any order.
             finished.sort_by_key(|run| (run.number, run.seed));
@@ -146,15 +146,17 @@ impl Gallery {
             );
             return Err(UsageError(message).into());
         }
-        let seeds = (0..self.repeat).map(|at| seed.wrapping_add(at));
-        let again = seeds.flat_map(|seed| {
-            rows.iter().map(move |cell| Cell {
-                seed,
-                ..cell.clone()
-            })
-        });
-        let numbered = again.zip(1..).map(|(cell, number)| Cell { number, ..cell });
-        Ok(numbered.collect())
+        let mut cells = Vec::new();
+        for round in 0..self.repeat {
+            for row in &rows {
+                cells.push(Cell {
+                    number: cells.len() + 1,
+                    seed: seed.wrapping_add(round),
+                    ..row.clone()
+                });
+            }
+        }
+        Ok(cells)
     }
 
     fn selects(&self, labels: &BTreeMap<String, String>, expected: Verdict) -> bool {
@@ -202,10 +204,7 @@ fn rows(finished: &[CampaignRun]) -> Vec<Row> {
 fn row(runs: &[&CampaignRun]) -> Row {
     let first = runs[0];
     let label = |name: &str| first.labels.get(name).cloned().unwrap_or_default();
-    let unexpected = runs
-        .iter()
-        .filter(|run| run.verdict != run.expected)
-        .count();
+    let is_unexpected = runs.iter().any(|run| run.verdict != run.expected);
     // A violation counts, even if only one of the runs has found it.
     let worst = runs.iter().find(|run| run.verdict == Verdict::Invalid);
     let worst = worst.or_else(|| runs.iter().find(|run| run.verdict == Verdict::Unknown));
@@ -215,7 +214,7 @@ fn row(runs: &[&CampaignRun]) -> Row {
     if runs.len() > 1 {
         verdict = format!("{verdict} in {} of {}", same_verdict.count(), runs.len());
     }
-    if unexpected > 0 {
+    if is_unexpected {
         verdict = format!("{verdict}, expected {}", first.expected.name());
     }
     Row {
@@ -235,7 +234,7 @@ fn row(runs: &[&CampaignRun]) -> Row {
             shown.seed.to_string(),
         ],
         verdict: shown.verdict.name(),
-        is_unexpected: unexpected > 0,
+        is_unexpected,
     }
 }
 

@@ -1,12 +1,14 @@
 //! `ordeal playbook`: lists, copies, checks and explains playbooks without running them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use ordeal_control::cluster::Kind;
 use ordeal_control::yaml::source::{Document, Source};
 
+use super::campaign::distinct_plans;
 use super::run::Set;
 use super::table::table;
 use super::{Context, Exit, UsageError, launch, shipped};
@@ -134,15 +136,7 @@ fn lint(context: &Context, file: &Path, set: &BTreeMap<String, String>) -> anyho
         Document::Playbook => vec![Plan::read(file, set, Some(1))?],
         Document::Matrix => {
             let sheet = matrix::read(file)?;
-            let mut cells = sheet.cells(set, 1)?;
-            let mut seen = BTreeSet::new();
-            cells.retain(|cell| {
-                seen.insert((cell.labels.clone(), cell.loaded.playbook.name.clone()))
-            });
-            let plans = cells
-                .iter()
-                .map(|cell| Plan::of_cell(cell, &sheet.matrix.name, 1));
-            plans.collect::<Result<_, _>>()?
+            distinct_plans(&sheet.cells(set, 1)?, &sheet.matrix.name, 1)?
         }
         Document::System => {
             Plan::check_system(file)?;
@@ -164,7 +158,6 @@ fn lint(context: &Context, file: &Path, set: &BTreeMap<String, String>) -> anyho
 
 /// Describes a plan in text and as a table.
 fn explain(plan: &Plan) -> String {
-    use std::fmt::Write;
     let playbook = &plan.loaded.playbook;
     let time = &playbook.time;
     let mut text = format!(
@@ -196,7 +189,6 @@ fn explain(plan: &Plan) -> String {
 
 /// A table of the faults of a plan, with start time and duration.
 pub(super) fn timetable(plan: &Plan) -> comfy_table::Table {
-    use std::fmt::Write;
     let playbook = &plan.loaded.playbook;
     let mut table = table(["at", "for", "fault"]);
     for due in &plan.faults {

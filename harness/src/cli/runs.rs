@@ -106,16 +106,16 @@ impl Runs {
 
 /// Summarizes the runs of a campaign, and reports how many are missing.
 fn campaign(context: &Context, name: &str) -> anyhow::Result<()> {
-    let (finished, of) = campaign::recorded(&context.store, name)?;
-    let missing = campaign::missing(&finished, of);
-    let mut text = campaign::table(&finished).to_string();
+    let stored = campaign::recorded(&context.store, name)?;
+    let (missing, of) = (stored.missing(), stored.of);
+    let mut text = campaign::table(&stored.runs).to_string();
     if missing > 0 {
         let _ = write!(
             text,
             "\n{missing} of {of} planned runs are missing from this store"
         );
     }
-    context.print(&Summary::of(&finished), text)
+    context.print(&Summary::of(&stored.runs), text)
 }
 
 /// Runs that did not finish are listed as `unfinished`.
