@@ -31,33 +31,20 @@ enum Part {
     Broken,
 }
 
-impl Part {
-    /// The name of the playbook.
-    fn playbook(self) -> &'static Path {
-        Path::new(match self {
-            Part::Sound => "quickstart",
-            Part::Broken => "canary/stale-reads",
-        })
-    }
-
-    fn expected(self) -> Exit {
-        match self {
-            Part::Sound => Exit::Valid,
-            Part::Broken => Exit::Invalid,
-        }
-    }
-}
+const PLAYBOOKS: [(Part, &str); 2] = [
+    (Part::Sound, "quickstart"),
+    (Part::Broken, "canary/stale-reads"),
+];
 
 impl Demo {
     pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
-        let parts = self
-            .part
-            .map_or(vec![Part::Sound, Part::Broken], |part| vec![part]);
-        let read = |part: &Part| -> anyhow::Result<(Part, Plan)> {
-            let plan = Plan::read(part.playbook(), &BTreeMap::new(), None);
-            Ok((*part, plan.map_err(UsageError::wrap)?))
-        };
-        let plans: Vec<(Part, Plan)> = parts.iter().map(read).collect::<anyhow::Result<_>>()?;
+        let mut plans = Vec::new();
+        for (part, name) in PLAYBOOKS {
+            if self.part.is_none_or(|wanted| wanted == part) {
+                let plan = Plan::read(Path::new(name), &BTreeMap::new(), None);
+                plans.push((part, plan.map_err(UsageError::wrap)?));
+            }
+        }
         // The second part is checked later, so that the first works without the package ordeal-canaries.
         launch::check(context, &plans[0].1)?;
         let progress = Progress::new(context.json);
@@ -79,18 +66,15 @@ fn show(context: &Context, plans: Vec<(Part, Plan)>, launcher: &Launcher) -> any
         }
         launch::check(context, &plan)?;
         let run = launcher.run(plan)?;
-        let exit = launch::show(context, &run.report)?;
-        if exit == part.expected() {
-            context.print_text(match part {
-                Part::Sound => "\nThe correct cluster passed.",
-                Part::Broken => "\nThe bug was detected.",
-            })?;
-        } else if exit == Exit::Valid {
-            let folder = run.folder.path().display();
-            context.print_text(format!("\nThe bug was not detected; see {folder}"))?;
-            return Ok(Exit::Unknown);
-        } else {
-            return Ok(exit);
+        match (part, launch::show(context, &run.report)?) {
+            (Part::Sound, Exit::Valid) => context.print_text("\nThe correct cluster passed.")?,
+            (Part::Broken, Exit::Invalid) => context.print_text("\nThe bug was detected.")?,
+            (Part::Broken, Exit::Valid) => {
+                let folder = run.folder.path().display();
+                context.print_text(format!("\nThe bug was not detected; see {folder}"))?;
+                return Ok(Exit::Unknown);
+            }
+            (_, exit) => return Ok(exit),
         }
     }
     Ok(Exit::Valid)

@@ -308,24 +308,13 @@ impl Summary {
 
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Summary {
-            runs,
-            undecided,
-            behaviours,
-            findings,
-        } = self;
-        write!(
-            f,
-            "runs: {runs}, undecided: {undecided}, behaviours: {behaviours}, findings: {}",
-            findings.len()
-        )?;
+        let (runs, findings) = (self.runs, &self.findings);
+        write!(f, "runs: {runs}, undecided: {}, ", self.undecided)?;
+        write!(f, "behaviours: {}, ", self.behaviours)?;
+        write!(f, "findings: {}", findings.len())?;
         for finding in findings {
-            writeln!(
-                f,
-                "\n\n{}\n  found in:   {} of {runs} runs",
-                finding.failure,
-                finding.runs.len()
-            )?;
+            writeln!(f, "\n\n{}", finding.failure)?;
+            writeln!(f, "  found in:   {} of {runs} runs", finding.runs.len())?;
             let mut run = &finding.runs[0];
             if let Some(smallest) = &finding.smallest {
                 writeln!(f, "  smallest:   {}", smallest.size)?;

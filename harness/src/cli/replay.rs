@@ -5,7 +5,6 @@ use clap::Args;
 use super::launch::{self, Launcher};
 use super::{Context, Exit};
 use crate::runner::{Plan, Progress};
-use crate::store::RunFolder;
 
 /// Repeat a run with the same operations and faults, on the current build of the system
 #[derive(Debug, Args)]
@@ -26,44 +25,28 @@ impl Replay {
         let progress = Progress::new(context.json);
         let plan = Plan::replay(&recorded)?;
         let launcher = Launcher::prepare(context, [&plan], false, progress)?;
-        let replayed = self.replay(context, &recorded, &launcher);
+        let replayed = self.replay(context, &plan, &launcher);
         let released = launcher.release();
         context.conclude(replayed?, released)
     }
 
-    fn replay(
-        &self,
-        context: &Context,
-        recorded: &RunFolder,
-        launcher: &Launcher,
-    ) -> anyhow::Result<Exit> {
-        let mut worst = Exit::Valid;
-        let (mut invalid, mut done) = (0, 0);
-        while done < self.times {
-            let ran = launcher.run(Plan::replay(recorded)?)?;
-            let exit = launch::show(context, &ran.report)?;
-            done += 1;
-            invalid += u32::from(exit == Exit::Invalid);
-            worst = worse(worst, exit);
-            if launcher.is_interrupted() && done < self.times {
-                worst = worse(worst, Exit::Unknown);
+    fn replay(&self, context: &Context, plan: &Plan, launcher: &Launcher) -> anyhow::Result<Exit> {
+        let mut exits = Vec::new();
+        for _ in 0..self.times {
+            exits.push(launch::show(context, &launcher.run(plan.clone())?.report)?);
+            if launcher.is_interrupted() {
                 break;
             }
         }
         if self.times > 1 {
-            context.print_text(format!("{invalid} of {done} replays were invalid"))?;
+            let invalid = exits.iter().filter(|exit| **exit == Exit::Invalid).count();
+            context.print_text(format!("{invalid} of {} replays were invalid", exits.len()))?;
         }
-        Ok(worst)
+        if exits.len() < self.times as usize {
+            exits.push(Exit::Unknown);
+        }
+        let worst_first = [Exit::Invalid, Exit::Harness, Exit::Unknown];
+        let worst = worst_first.into_iter().find(|exit| exits.contains(exit));
+        Ok(worst.unwrap_or(Exit::Valid))
     }
-}
-
-/// The worse of two results: a violation, then a harness failure, then an unknown verdict.
-fn worse(one: Exit, other: Exit) -> Exit {
-    let severity = |exit| match exit {
-        Exit::Valid => 0,
-        Exit::Unknown => 1,
-        Exit::Harness | Exit::Usage => 2,
-        Exit::Invalid => 3,
-    };
-    std::cmp::max_by_key(other, one, |exit| severity(*exit))
 }

@@ -5,6 +5,7 @@ use std::io::IsTerminal;
 use std::path::PathBuf;
 use std::str::FromStr;
 
+use anyhow::ensure;
 use clap::Args;
 
 use super::campaign::{self, Campaign};
@@ -208,19 +209,15 @@ impl Run {
 
     /// All shards of a campaign need the same seed, so it must be given explicitly.
     fn first_seed(&self, fixed: bool, own: Option<u64>) -> anyhow::Result<u64> {
-        match self.seed.or(own) {
-            Some(seed) => Ok(seed),
-            None if self.shard.is_some() && !fixed => Err(UsageError(
-                "--shard requires --seed, because all shards need the same plan".into(),
-            )
-            .into()),
-            None if self.resume && !fixed => Err(UsageError(
-                "--resume requires the --seed that the campaign was started with".into(),
-            )
-            .into()),
-            // Short enough to read, and incrementing it cannot overflow.
-            None => Ok(rand::random::<u64>() >> 32),
+        let seed = self.seed.or(own);
+        if seed.is_none() && !fixed {
+            let why = "--shard requires --seed, because all shards need the same plan";
+            ensure!(self.shard.is_none(), UsageError(why.into()));
+            let why = "--resume requires the --seed that the campaign was started with";
+            ensure!(!self.resume, UsageError(why.into()));
         }
+        // Short enough to read, and incrementing it cannot overflow.
+        Ok(seed.unwrap_or_else(|| rand::random::<u64>() >> 32))
     }
 }
 

@@ -82,16 +82,15 @@ impl Try {
             joins: false,
         };
         let system = compile(&source, &BTreeMap::new(), vec![node]).map_err(UsageError::wrap)?;
-        let load = |kind: &Kind| -> Load {
-            serde_json::from_value(json!({"kind": kind, "clients": 1, "keys": 2}))
-                .expect("a workload")
-        };
-        let loads = Kind::ALL.iter().map(load);
-        let loads = loads.filter(|load| {
-            let needed = load.kind.needs(load);
-            system.check_operations(load.kind.name(), needed).is_ok()
-        });
-        let loads: Vec<Load> = loads.collect();
+        let mut loads = Vec::new();
+        for kind in Kind::ALL {
+            let load = json!({"kind": kind, "clients": 1, "keys": 2});
+            let load: Load = serde_json::from_value(load)?;
+            let needed = kind.needs(&load);
+            if system.check_operations(kind.name(), needed).is_ok() {
+                loads.push(load);
+            }
+        }
         if loads.is_empty() {
             let message = format!(
                 "{}: no workload can use these operations; see `ordeal playbook operations`",
