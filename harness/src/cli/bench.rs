@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use clap::Args;
 
+use super::context::block_on;
 use super::{Context, Exit};
 use crate::runner::{self, BenchFigures, BenchOptions};
 use crate::stderr::note;
@@ -30,7 +31,7 @@ impl Bench {
         for round in 1..=self.rounds {
             // Uses the store, so that the result includes the disk that runs are written to.
             let folder = tempfile::TempDir::with_prefix_in(".bench.", &context.store)?;
-            let figures = context.block_on(runner::bench(folder.path(), &self.options))?;
+            let figures = block_on(runner::bench(folder.path(), &self.options))?;
             note(format_args!("round {round}: {}", throughput(&figures)));
             rounds.push(figures);
         }

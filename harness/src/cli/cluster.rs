@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use ordeal_control::lock::{ClusterLock, Use};
+use ordeal_control::lock::Use;
 
 use super::cluster_backup::verify;
 use super::cluster_status::{health, status};
-use super::operate::{Command, SystemOptions, Target, on_record};
-use super::{Context, Exit, signals};
+use super::operate::{Command, SystemOptions};
+use super::signals::until_interrupted;
+use super::{Context, Exit};
 use crate::operator::Operator;
 use crate::operator::daemons::Verb;
 
@@ -133,7 +134,7 @@ struct Nodes {
 
 impl Action {
     /// The kind of lock that the action needs. None if it only reads.
-    fn purpose(&self) -> Option<Use> {
+    fn lock(&self) -> Option<Use> {
         match self {
             Self::Status | Self::Health | Self::Watch { .. } | Self::Logs { .. } => None,
             Self::Deploy { join: false, .. } | Self::Restore { .. } => Some(Use::Exclusive),
@@ -151,7 +152,7 @@ impl ClusterVerb {
             file, verify: true, ..
         } = &self.action
         {
-            return verify(context, file);
+            return verify(context, file).map(|()| Exit::Valid);
         }
         let target = self.system.find(context)?;
         if let Action::Deploy { .. } = self.action {
@@ -160,83 +161,59 @@ impl ClusterVerb {
             target.system.prepare_machine(target.cluster.kind, &tell)?;
         }
         target.cluster.enter()?;
-        context.block_on(async {
-            let work = Box::pin(self.act(context, &target));
-            if self.action.purpose().is_none() {
-                work.await
-            } else {
-                on_record(&target.cluster, work).await
-            }
+        target.operate(self.action.lock(), async |operator| {
+            let command = Command {
+                context,
+                target: &target,
+                operator,
+                force: self.force,
+            };
+            Box::pin(self.execute(command)).await
         })
     }
 
-    async fn act(&self, context: &Context, target: &Target) -> anyhow::Result<Exit> {
-        let operator = &Operator::connect(&target.cluster, Arc::clone(&target.system)).await?;
-        let _lock = match self.action.purpose() {
-            Some(purpose) => Some(ClusterLock::acquire(&operator.control, purpose).await?),
-            None => None,
-        };
-        let command = Command {
-            context,
-            target,
-            operator,
-            force: self.force,
-        };
-        let (verb, nodes) = match &self.action {
+    async fn execute(&self, command: Command<'_>) -> anyhow::Result<Exit> {
+        let (context, operator) = (command.context, command.operator);
+        match &self.action {
             Action::Health => return health(context, operator).await,
             Action::Status => {
                 let (result, text) = status(operator).await;
                 context.print(&result, text)?;
-                return Ok(Exit::Valid);
             }
-            Action::Watch { every } => return watch(context, operator, *every).await,
-            Action::Logs { nodes, lines } => return command.logs(nodes, *lines).await,
-            Action::Deploy { nodes, join } => return command.deploy(nodes, *join).await,
-            Action::Upgrade { nodes, binary } => {
-                return command.upgrade(&nodes.nodes, binary).await;
-            }
-            Action::Wipe(nodes) => return command.wipe(&nodes.nodes).await,
-            Action::Backup { file, node, .. } => {
-                return command.backup(file, node.as_deref()).await;
-            }
-            Action::Restore { file, nodes } => return command.restore(file, nodes).await,
-            Action::Recover { node } => return command.recover(node).await,
-            Action::Start(nodes) => (Verb::Start, nodes),
-            Action::Stop(nodes) => (Verb::Stop, nodes),
-            Action::Restart(nodes) => (Verb::Restart, nodes),
-            Action::Kill(nodes) => (Verb::Kill, nodes),
-            Action::Pause(nodes) => (Verb::Pause, nodes),
-            Action::Resume(nodes) => (Verb::Resume, nodes),
-        };
-        command.control(verb, &nodes.nodes).await
+            Action::Watch { every } => until_interrupted(watch(context, operator, *every)).await?,
+            Action::Logs { nodes, lines } => command.logs(nodes, *lines).await?,
+            Action::Deploy { nodes, join } => command.deploy(nodes, *join).await?,
+            Action::Upgrade { nodes, binary } => command.upgrade(&nodes.nodes, binary).await?,
+            Action::Wipe(Nodes { nodes }) => command.wipe(nodes).await?,
+            Action::Backup { file, node, .. } => command.backup(file, node.as_deref()).await?,
+            Action::Restore { file, nodes } => command.restore(file, nodes).await?,
+            Action::Recover { node } => command.recover(node).await?,
+            Action::Start(Nodes { nodes }) => command.control(Verb::Start, nodes).await?,
+            Action::Stop(Nodes { nodes }) => command.control(Verb::Stop, nodes).await?,
+            Action::Restart(Nodes { nodes }) => command.control(Verb::Restart, nodes).await?,
+            Action::Kill(Nodes { nodes }) => command.control(Verb::Kill, nodes).await?,
+            Action::Pause(Nodes { nodes }) => command.control(Verb::Pause, nodes).await?,
+            Action::Resume(Nodes { nodes }) => command.control(Verb::Resume, nodes).await?,
+        }
+        Ok(Exit::Valid)
     }
 }
 
-/// Shows the status repeatedly until it is interrupted.
-async fn watch(
-    context: &Context,
-    operator: &Operator<'_>,
-    every: Duration,
-) -> anyhow::Result<Exit> {
-    let watching = async {
-        loop {
-            let reconnected;
-            let operator = if operator.unreachable.is_empty() {
-                operator
-            } else {
-                let system = Arc::clone(&operator.system);
-                reconnected = Operator::connect(operator.cluster, system).await?;
-                &reconnected
-            };
-            let (result, text) = status(operator).await;
-            // Moves to the top left and clears the screen.
-            let clear = if context.color { "\x1b[H\x1b[2J" } else { "" };
-            context.print(&result, format!("{clear}{text}"))?;
-            tokio::time::sleep(every).await;
-        }
-    };
-    tokio::select! {
-        ended = watching => ended,
-        _ = signals::interrupted() => Ok(Exit::Valid),
+/// Shows the status repeatedly.
+async fn watch(context: &Context, operator: &Operator<'_>, every: Duration) -> anyhow::Result<()> {
+    loop {
+        let reconnected;
+        let operator = if operator.unreachable.is_empty() {
+            operator
+        } else {
+            let system = Arc::clone(&operator.system);
+            reconnected = Operator::connect(operator.cluster, system).await?;
+            &reconnected
+        };
+        let (result, text) = status(operator).await;
+        // Moves to the top left and clears the screen.
+        let clear = if context.color { "\x1b[H\x1b[2J" } else { "" };
+        context.print(&result, format!("{clear}{text}"))?;
+        tokio::time::sleep(every).await;
     }
 }

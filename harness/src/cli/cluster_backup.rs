@@ -26,7 +26,7 @@ use serde_json::json;
 
 use super::cluster_nodes::names;
 use super::operate::{Command, authorize, host};
-use super::{Context, Exit, Refused, UsageError};
+use super::{Context, Refused, UsageError};
 use crate::operator::Operator;
 use crate::operator::daemons::Verb;
 use crate::operator::raft_node::{Group, RaftNode, Status};
@@ -92,7 +92,7 @@ fn data_of<'a>(operator: &'a Operator<'_>) -> anyhow::Result<&'a str> {
 
 impl Command<'_> {
     /// Copies a node's data into a file.
-    pub(super) async fn backup(&self, file: &Path, node: Option<&str>) -> anyhow::Result<Exit> {
+    pub(super) async fn backup(&self, file: &Path, node: Option<&str>) -> anyhow::Result<()> {
         ensure!(
             self.force || !file.exists(),
             UsageError(format!(
@@ -143,12 +143,11 @@ impl Command<'_> {
              `ordeal cluster restore {file}`",
             packed.len() as f64 / 1e6
         );
-        self.context.print(&manifest, text)?;
-        Ok(Exit::Valid)
+        self.context.print(&manifest, text)
     }
 
     /// Makes the survivor of a lost majority the only voter.
-    pub(super) async fn recover(&self, node: &str) -> anyhow::Result<Exit> {
+    pub(super) async fn recover(&self, node: &str) -> anyhow::Result<()> {
         let operator = self.operator;
         let host = host(operator.cluster, node)?;
         let daemon = operator.daemon(host).await?;
@@ -197,8 +196,7 @@ impl Command<'_> {
         operator.start(host, &daemon, true).await?;
         let text = format!("{name} is the only voter{}", steps_to_rejoin(&others));
         let result = json!({"recovered": name, "said": output});
-        self.context.print(&result, text)?;
-        Ok(Exit::Valid)
+        self.context.print(&result, text)
     }
 }
 
@@ -399,7 +397,7 @@ pub(super) fn steps_to_rejoin(others: &[&Host]) -> String {
 }
 
 /// Checks a backup: its digest, and that a node could start from it.
-pub(super) fn verify(context: &Context, file: &Path) -> anyhow::Result<Exit> {
+pub(super) fn verify(context: &Context, file: &Path) -> anyhow::Result<()> {
     let backup = Backup::read(file)?;
     let folder = tempfile::tempdir().context("cannot create a temporary folder")?;
     let unpacked = process::Command::new("tar")
@@ -434,8 +432,7 @@ pub(super) fn verify(context: &Context, file: &Path) -> anyhow::Result<Exit> {
         backup.manifest.cluster,
         backup.manifest.taken
     );
-    context.print(&backup.manifest, text)?;
-    Ok(Exit::Valid)
+    context.print(&backup.manifest, text)
 }
 
 /// Makes a stopped node the only voter of its groups; returns the program's output.

@@ -13,7 +13,7 @@ use serde_json::json;
 use super::cluster_backup::{Backup, steps_to_rejoin};
 use super::cluster_nodes::names;
 use super::operate::{Command, authorize, hosts, node, remember_system};
-use super::{Exit, Refused, UsageError};
+use super::{Refused, UsageError};
 use crate::operator::{Operator, daemons};
 
 /// How long a node that joins may take to respond.
@@ -29,7 +29,7 @@ impl<'a> Command<'a> {
     }
 
     /// Installs the system on hosts and starts it, as a new cluster or as nodes that join one.
-    pub(super) async fn deploy(&self, nodes: &[String], join: bool) -> anyhow::Result<Exit> {
+    pub(super) async fn deploy(&self, nodes: &[String], join: bool) -> anyhow::Result<()> {
         let (target, operator) = (self.target, self.operator);
         let hosts = self.hosts_or_all(nodes)?;
         let is_chosen = |host: &Host| hosts.iter().any(|chosen| chosen.id == host.id);
@@ -102,12 +102,11 @@ impl<'a> Command<'a> {
         let system = &system.definition.name;
         let result = json!({"system": system, "nodes": nodes, "digests": deployment.digests});
         let text = format!("{system} is deployed on {}{next}", names(&hosts));
-        self.context.print(&result, text)?;
-        Ok(Exit::Valid)
+        self.context.print(&result, text)
     }
 
     /// Creates a cluster with one node from a backup.
-    pub(super) async fn restore(&self, file: &Path, nodes: &[String]) -> anyhow::Result<Exit> {
+    pub(super) async fn restore(&self, file: &Path, nodes: &[String]) -> anyhow::Result<()> {
         let backup = Backup::read(file)?;
         let (cluster, operator) = (&self.target.cluster, self.operator);
         let all: Vec<&Host> = cluster.hosts.iter().collect();
@@ -189,8 +188,7 @@ impl<'a> Command<'a> {
         );
         let join: Vec<&str> = joining.iter().map(|host| host.name.as_str()).collect();
         let result = json!({"restored": host.name, "join": join});
-        self.context.print(&result, text)?;
-        Ok(Exit::Valid)
+        self.context.print(&result, text)
     }
 }
 

@@ -10,8 +10,8 @@ use ordeal_control::cluster::Host;
 use ordeal_control::daemon::Daemon;
 use serde_json::{Value, json};
 
+use super::UsageError;
 use super::operate::{Command, authorize, hosts};
-use super::{Exit, UsageError};
 use crate::operator::Operator;
 use crate::operator::daemons::Verb;
 
@@ -49,7 +49,7 @@ impl<'a> Command<'a> {
     }
 
     /// Performs an action on the daemons of some nodes.
-    pub(super) async fn control(&self, verb: Verb, nodes: &[String]) -> anyhow::Result<Exit> {
+    pub(super) async fn control(&self, verb: Verb, nodes: &[String]) -> anyhow::Result<()> {
         let daemons = self.daemons(nodes).await?;
         let hosts: Vec<&Host> = daemons.iter().map(|(host, _)| *host).collect();
         self.check_quorum(verb, &hosts).await?;
@@ -80,16 +80,16 @@ impl<'a> Command<'a> {
         Ok(json!({"node": host.name, "daemon": daemon.name, "state": state}))
     }
 
-    fn finish(&self, done: &[Value]) -> anyhow::Result<Exit> {
+    fn finish(&self, done: &[Value]) -> anyhow::Result<()> {
         if self.context.json {
             self.context.print(&done, "")?;
         }
-        Ok(Exit::Valid)
+        Ok(())
     }
 
     /// Replaces the program of some nodes, one node at a time. A node that does not work with the new
     /// program gets the old one back.
-    pub(super) async fn upgrade(&self, nodes: &[String], program: &Path) -> anyhow::Result<Exit> {
+    pub(super) async fn upgrade(&self, nodes: &[String], program: &Path) -> anyhow::Result<()> {
         ensure!(
             program.is_file(),
             UsageError(format!("{} does not exist", program.display()))
@@ -112,7 +112,7 @@ impl<'a> Command<'a> {
     }
 
     /// Kills nodes and deletes their data. Nodes that are not members have nothing to lose.
-    pub(super) async fn wipe(&self, nodes: &[String]) -> anyhow::Result<Exit> {
+    pub(super) async fn wipe(&self, nodes: &[String]) -> anyhow::Result<()> {
         let hosts = if nodes.is_empty() {
             self.operator.started_hosts().await?
         } else {
@@ -138,12 +138,11 @@ impl<'a> Command<'a> {
         }
         let wiped: Vec<&str> = daemons.iter().map(|(host, _)| host.name.as_str()).collect();
         let text = format!("wiped {}", wiped.join(", "));
-        self.context.print(&json!({"wiped": wiped}), text)?;
-        Ok(Exit::Valid)
+        self.context.print(&json!({"wiped": wiped}), text)
     }
 
     /// Prints the last lines of the nodes' logs. Without names, hosts without a log are left out.
-    pub(super) async fn logs(&self, nodes: &[String], lines: u32) -> anyhow::Result<Exit> {
+    pub(super) async fn logs(&self, nodes: &[String], lines: u32) -> anyhow::Result<()> {
         let chosen = self.hosts_or_all(nodes)?;
         let log = async |host: &Host| -> anyhow::Result<String> {
             let log = self.operator.daemon(host).await?.log;
@@ -167,8 +166,7 @@ impl<'a> Command<'a> {
         }
         let text = logs.iter().map(|(node, log)| format!("==> {node}\n{log}"));
         self.context
-            .print(&logs, text.collect::<Vec<_>>().join("\n"))?;
-        Ok(Exit::Valid)
+            .print(&logs, text.collect::<Vec<_>>().join("\n"))
     }
 }
 

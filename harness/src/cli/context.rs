@@ -1,6 +1,5 @@
 //! The global options, output, and the async runtime for all commands.
 
-use std::future::Future;
 use std::io::{IsTerminal, Write};
 use std::path::PathBuf;
 
@@ -117,14 +116,6 @@ impl Context {
         self.on.as_deref()
     }
 
-    /// Runs a future on a new [`runtime`].
-    pub fn block_on<T>(
-        &self,
-        future: impl Future<Output = anyhow::Result<T>>,
-    ) -> anyhow::Result<T> {
-        runtime()?.block_on(future)
-    }
-
     /// Prints `result` as JSON with `--json`, and `text` otherwise.
     pub fn print(
         &self,
@@ -186,6 +177,11 @@ pub(super) fn print_json_error(message: &str, exit: Exit) {
     let error = json!({"error": message, "exit_code": exit as u8});
     // Fails if stdout is closed, which cannot be reported anywhere.
     let _ = writeln!(std::io::stdout(), "{error:#}");
+}
+
+/// Runs a future on a new [`runtime`].
+pub(super) fn block_on<T>(future: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+    runtime()?.block_on(future)
 }
 
 /// Starts an async runtime. Its threads inherit the namespaces of the calling thread, so enter the

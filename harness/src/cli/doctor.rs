@@ -4,6 +4,7 @@ use anyhow::Context as _;
 use clap::Args;
 use ordeal_control::{cluster, packages};
 
+use super::context::block_on;
 use super::{Context, Exit};
 use crate::doctor::{Finding, Grade, examine_hosts, examine_machine, fix_machine};
 use crate::stderr::note;
@@ -51,7 +52,7 @@ impl Doctor {
         let mut findings = examine_machine(for_lab);
         if let Some(cluster) = cluster {
             cluster.enter()?;
-            findings.extend(context.block_on(async { Ok(examine_hosts(&cluster).await?) })?);
+            findings.extend(block_on(async { Ok(examine_hosts(&cluster).await?) })?);
         }
         let worst = findings.iter().map(|finding| finding.grade).max();
         context.print(&findings, self.text(&findings))?;

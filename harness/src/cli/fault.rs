@@ -20,6 +20,7 @@ use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
+use super::context::block_on;
 use super::operate::{on_record, system_of, system_on};
 use super::{Context, Exit, UsageError, signals};
 use crate::stderr::note;
@@ -103,7 +104,7 @@ impl FaultVerb {
         }
         let folder = journal_folder(&context.store)?;
         let injecting = self.inject(&fault, &system, &cluster, &folder);
-        let result = context.block_on(on_record(&cluster, injecting))?;
+        let result = block_on(on_record(&cluster, injecting))?;
         // Not reached after an error: `ordeal heal` needs the journal then.
         std::fs::remove_dir_all(&folder).context("cannot remove the journal")?;
         if context.json {

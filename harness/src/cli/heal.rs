@@ -15,6 +15,7 @@ use ordeal_control::lock::{ClusterLock, LockError, Use};
 use ordeal_nemesis::{Aftermath, heal_outstanding, heal_tag};
 use serde::Serialize;
 
+use super::context::block_on;
 use super::fault::BY_HAND;
 use super::operate::{confirm, on_new_thread};
 use super::{Context, Exit, UsageError};
@@ -62,7 +63,7 @@ impl Heal {
         let all = self.run == "all";
         let mut healed = Vec::new();
         for path in self.journals(&context.store)? {
-            match heal_run(context, &path, self.trust) {
+            match heal_run(&path, self.trust) {
                 Ok(done) => healed.extend(done),
                 Err(error) if !all => return Err(error),
                 Err(error) if matches!(error.downcast_ref(), Some(JournalError::Busy(_))) => {
@@ -78,7 +79,7 @@ impl Heal {
         }
         if let (true, Some(selector)) = (all, context.named_selector()) {
             cluster::acquire_privileges(selector)?;
-            healed.push(on_new_thread(|| self.heal_cluster(context, selector))?);
+            healed.push(on_new_thread(|| self.heal_cluster(selector))?);
         }
         let clean = healed.iter().all(|one| one.errors.is_empty());
         context.print(&healed, text(&healed))?;
@@ -86,10 +87,10 @@ impl Heal {
     }
 
     /// Heals all faults on a cluster, whoever installed them.
-    fn heal_cluster(&self, context: &Context, selector: &str) -> anyhow::Result<Healed> {
+    fn heal_cluster(&self, selector: &str) -> anyhow::Result<Healed> {
         let cluster = cluster::open(selector).context("cannot open the cluster")?;
         cluster.enter()?;
-        context.block_on(async {
+        block_on(async {
             let (control, unreached) = Control::connect_reachable(&cluster).await?;
             let control = Arc::new(control);
             let _lock = self.lock(&cluster, &control).await?;
@@ -146,7 +147,7 @@ impl Heal {
 }
 
 /// Heals the run whose journal is at `path`. Returns `None` if there is nothing to report.
-fn heal_run(context: &Context, path: &Path, trust: bool) -> anyhow::Result<Option<Healed>> {
+fn heal_run(path: &Path, trust: bool) -> anyhow::Result<Option<Healed>> {
     let (journal, outstanding) = Journal::resume(path)?;
     if outstanding.faults.is_empty() && !was_killed(path) {
         return Ok(None);
@@ -166,12 +167,11 @@ fn heal_run(context: &Context, path: &Path, trust: bool) -> anyhow::Result<Optio
         );
     }
     cluster::acquire_privileges(&outstanding.cluster.selector)?;
-    let done = on_new_thread(|| heal_journal(context, path, journal, outstanding))?;
+    let done = on_new_thread(|| heal_journal(path, journal, outstanding))?;
     Ok(Some(done).filter(Healed::is_worth_reporting))
 }
 
 fn heal_journal(
-    context: &Context,
     path: &Path,
     mut journal: Journal,
     outstanding: Outstanding,
@@ -194,7 +194,7 @@ fn heal_journal(
     }
     let cluster = outstanding.cluster.clone();
     cluster.enter()?;
-    context.block_on(async {
+    block_on(async {
         let (control, mut unreached) = Control::connect_reachable(&cluster).await?;
         if outstanding.faults.is_empty() {
             unreached.clear();

@@ -8,6 +8,7 @@ use futures::future::join_all;
 use http::Method;
 use serde_json::{Value, json};
 
+use super::context::block_on;
 use super::kv_watch::Watched;
 use super::operate::{SystemOptions, Target, host};
 use super::{Context, Exit, Refused, Unfinished, UsageError};
@@ -119,12 +120,12 @@ impl Kv {
                 None => Watched::Prefix(prefix.as_deref().unwrap_or_default()),
             };
             let node = async || self.node(&target).await;
-            context.block_on(watched.watch(context, *every, node))?;
+            block_on(watched.watch(context, *every, node))?;
             return Ok(Exit::Valid);
         }
         let (method, path, body) = self.action.request()?;
         let target = self.system.open(context)?;
-        let (status, answer) = context.block_on(async {
+        let (status, answer) = block_on(async {
             let node = self.node(&target).await?;
             match node.send(method.clone(), &path, body.as_ref()).await {
                 Err(error) if method != Method::GET => {

@@ -7,6 +7,7 @@ use ordeal_control::Control;
 use ordeal_control::cluster::{self, lab};
 use ordeal_control::lock::{ClusterLock, LockError, Use};
 
+use super::context::block_on;
 use super::lab_bench::LabBench;
 use super::operate::{on_new_thread, remember_system};
 use super::table::table;
@@ -110,7 +111,7 @@ impl LabVerb {
                 let name = name.or_from(context.named_selector())?;
                 lab::acquire_privileges()?;
                 if !force {
-                    on_new_thread(|| refuse_if_in_use(context, &name))?;
+                    on_new_thread(|| refuse_if_in_use(&name))?;
                 }
                 let found = lab::down(&name)?;
                 remember_system(&format!("lab:{name}"), None)?;
@@ -147,7 +148,7 @@ impl LabVerb {
 }
 
 /// Fails if a run or an operator's command uses the lab.
-fn refuse_if_in_use(context: &Context, name: &str) -> anyhow::Result<()> {
+fn refuse_if_in_use(name: &str) -> anyhow::Result<()> {
     // A lab that is partly down, or whose nodes do not answer, can always be stopped.
     let Ok(cluster) = cluster::open(&format!("lab:{name}")) else {
         return Ok(());
@@ -155,7 +156,7 @@ fn refuse_if_in_use(context: &Context, name: &str) -> anyhow::Result<()> {
     if cluster.enter().is_err() {
         return Ok(());
     }
-    context.block_on(async {
+    block_on(async {
         let Ok((control, _)) = Control::connect_responsive(&cluster).await else {
             return Ok(());
         };

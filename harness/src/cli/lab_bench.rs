@@ -14,6 +14,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::Context;
+use super::context::block_on;
 use super::table::table;
 use crate::runner::Progress;
 
@@ -50,7 +51,7 @@ impl LabBench {
         let mut rounds = Vec::new();
         for number in 1..=self.rounds {
             progress.phase(&format!("round {number}/{}", self.rounds));
-            rounds.push(self.measure(context)?);
+            rounds.push(self.measure()?);
         }
         progress.finish();
         let steps = 0..rounds[0].len();
@@ -64,13 +65,13 @@ impl LabBench {
         context.print(&figures, table)
     }
 
-    fn measure(&self, context: &Context) -> anyhow::Result<Round> {
+    fn measure(&self) -> anyhow::Result<Round> {
         let start = Instant::now();
         lab::up(NAME, self.nodes, None)?;
         let mut round = vec![("start the lab", start.elapsed().as_secs_f64())];
         let cluster = lab::open(NAME)?;
         cluster.enter()?;
-        let measured = context.block_on(partition(&cluster, &mut round));
+        let measured = block_on(partition(&cluster, &mut round));
         let start = Instant::now();
         lab::down(NAME)?;
         round.push(("stop the lab", start.elapsed().as_secs_f64()));

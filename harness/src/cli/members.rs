@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, ensure};
 use clap::{Args, Subcommand};
 use indicatif::{ProgressBar, ProgressStyle};
-use ordeal_control::lock::{ClusterLock, Use};
+use ordeal_control::lock::Use;
 use ordeal_system::{Change, ChangeStep, Configuration, Join, Observation};
 use serde_json::{Value, json};
 
 use super::cluster_status::advice;
-use super::operate::{SystemOptions, Target, authorize, host, on_record};
+use super::operate::{SystemOptions, Target, authorize, host};
 use super::table::table;
 use super::{Context, Exit, Refused, Unfinished, UsageError, signals};
 use crate::operator::{Operator, daemons};
@@ -124,40 +124,25 @@ impl Members {
             let why = "--retire cannot be used with --group: it deletes the data of all groups";
             return Err(UsageError(why.into()).into());
         }
-        let target = self.system.open(context)?;
-        context.block_on(async {
-            let work = Box::pin(self.act(context, &target));
-            if self.is_read_only() {
-                work.await
-            } else {
-                on_record(&target.cluster, work).await
-            }
+        let mut target = self.system.open(context)?;
+        if let Some(group) = self.group {
+            target.system = target.with("group", group.into())?;
+        }
+        let is_read_only = self.dry_run || matches!(self.action, Action::List);
+        target.operate((!is_read_only).then_some(Use::Operate), async |operator| {
+            let command = Command {
+                options: &self,
+                context,
+                operator,
+            };
+            Box::pin(self.execute(&command, &target)).await
         })?;
         Ok(Exit::Valid)
     }
 
-    fn is_read_only(&self) -> bool {
-        self.dry_run || matches!(self.action, Action::List)
-    }
-
-    async fn act(&self, context: &Context, target: &Target) -> anyhow::Result<()> {
-        let system = match self.group {
-            Some(group) => target.with("group", group.into())?,
-            None => Arc::clone(&target.system),
-        };
-        let operator = &Operator::connect(&target.cluster, system).await?;
-        let _lock = if self.is_read_only() {
-            None
-        } else {
-            Some(ClusterLock::acquire(&operator.control, Use::Operate).await?)
-        };
-        let command = Command {
-            options: self,
-            context,
-            operator,
-        };
+    async fn execute(&self, command: &Command<'_>, target: &Target) -> anyhow::Result<()> {
         let change = |change, node| command.change(change, node, None, Join::SyncFirst);
-        let definition = operator.system.definition.members.as_ref();
+        let definition = command.operator.system.definition.members.as_ref();
         let usual_join = match definition {
             Some(members) => members.usual_join(),
             None => Join::SyncFirst,

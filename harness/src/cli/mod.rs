@@ -2,7 +2,7 @@
 //!
 //! A subcommand is a struct of arguments with `run(self, &Context) -> anyhow::Result<Exit>`. It
 //! runs on the main thread without an async runtime. It first enters its cluster and then calls
-//! [`Context::block_on`]. Results go to stdout and logs to stderr. Errors are printed in [`main`].
+//! [`context::block_on`]. Results go to stdout and logs to stderr. Errors are printed in [`main`].
 
 mod bench;
 mod bisect;

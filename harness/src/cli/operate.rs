@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::future::Future;
 use std::io::{BufRead, IsTerminal, Write};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -12,12 +11,14 @@ use anyhow::Context as _;
 use clap::Args;
 use ordeal_control::cluster::{self, Cluster, Host};
 use ordeal_control::digest::sha256;
+use ordeal_control::lock::{ClusterLock, Use};
 use ordeal_control::operator_log::{OperatorAction, Outcome};
 use ordeal_control::user_state;
 use ordeal_control::yaml::source::Source;
 use ordeal_system::{Node, System, check_parameters};
 use serde_json::Value;
 
+use super::context::block_on;
 use super::{Context, Refused, UsageError};
 use crate::operator::Operator;
 
@@ -83,6 +84,24 @@ impl SystemOptions {
 }
 
 impl Target {
+    /// Connects to the cluster and executes a command. One that changes the cluster names a
+    /// `lock`, and is recorded in the run that is in progress.
+    pub(super) fn operate<T>(
+        &self,
+        lock: Option<Use>,
+        command: impl AsyncFnOnce(&Operator) -> anyhow::Result<T>,
+    ) -> anyhow::Result<T> {
+        let connect = Operator::connect(&self.cluster, Arc::clone(&self.system));
+        match lock {
+            None => block_on(async { command(&connect.await?).await }),
+            Some(lock) => block_on(on_record(&self.cluster, async {
+                let operator = connect.await?;
+                let _lock = ClusterLock::acquire(&operator.control, lock).await?;
+                command(&operator).await
+            })),
+        }
+    }
+
     /// The system with one more parameter.
     pub(super) fn with(&self, parameter: &str, value: Value) -> anyhow::Result<Arc<System>> {
         let mut parameters = self.parameters.clone();

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+use super::context::block_on;
 use super::{Context, Exit};
 use crate::site;
 use crate::stderr::note;
@@ -34,7 +35,7 @@ impl Serve {
             return Ok(Exit::Valid);
         }
         let ready = |address| note(format_args!("http://{address}/  (press Ctrl-C to stop)"));
-        context.block_on(site::serve(context.store.clone(), self.listen, ready))?;
+        block_on(site::serve(context.store.clone(), self.listen, ready))?;
         Ok(Exit::Valid)
     }
 }

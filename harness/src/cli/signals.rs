@@ -32,6 +32,16 @@ pub(super) async fn interrupted() -> &'static str {
     }
 }
 
+/// Runs endless work, for which a signal is the normal end.
+pub(super) async fn until_interrupted<E>(
+    work: impl Future<Output = Result<(), E>>,
+) -> Result<(), E> {
+    tokio::select! {
+        ended = work => ended,
+        _ = interrupted() => Ok(()),
+    }
+}
+
 /// True if this process was started with the signal ignored, as by `nohup`.
 fn is_ignored(kind: SignalKind) -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
