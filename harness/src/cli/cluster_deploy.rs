@@ -14,7 +14,8 @@ use super::cluster_backup::{Backup, steps_to_rejoin};
 use super::cluster_nodes::names;
 use super::operate::{Command, authorize, hosts, node, remember_system};
 use super::{Refused, UsageError};
-use crate::operator::{Operator, daemons};
+use crate::operator::Operator;
+use crate::operator::daemons::DaemonState;
 
 /// How long a node that joins may take to respond.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
@@ -40,7 +41,7 @@ impl<'a> Command<'a> {
         for (host, state) in hosts.iter().zip(states) {
             // A working cluster does not need the data of a former member.
             let is_obsolete = join && now.has_quorum() && !now.contains(&host.name);
-            if daemons::is_up(&state?) {
+            if state?.is_up() {
                 running.push(*host);
             } else if !is_obsolete && operator.has_data(host).await? {
                 with_data.push(*host);
@@ -130,14 +131,14 @@ impl<'a> Command<'a> {
         let mut with_data = Vec::new();
         let states = join_all(all.iter().map(|host| operator.state(host))).await;
         for (other, state) in all.into_iter().zip(states) {
-            let is_up = state.as_ref().is_ok_and(|state| daemons::is_up(state));
+            let is_up = state.as_ref().is_ok_and(|state| state.is_up());
             if is_up || responding.contains(&other.name) {
                 running.push(other);
             } else if state.is_err() {
                 unknown.push(other);
             }
             let is_named = named.iter().any(|named| named.id == other.id);
-            let was_started = state.is_ok_and(|state| state != "none");
+            let was_started = state.is_ok_and(|state| state != DaemonState::NeverStarted);
             if other.id != host.id && (was_started || (is_named && !nodes.is_empty())) {
                 joining.push(other);
             }

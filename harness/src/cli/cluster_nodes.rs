@@ -58,7 +58,7 @@ impl<'a> Command<'a> {
             self.report(host, daemon).await
         };
         let mut done = Vec::new();
-        if verb.rolls() {
+        if verb == Verb::Restart {
             for daemon in &daemons {
                 done.push(act(daemon).await?);
             }
@@ -72,7 +72,7 @@ impl<'a> Command<'a> {
 
     /// Prints the state of a daemon, and returns it as JSON.
     async fn report(&self, host: &Host, daemon: &Daemon) -> anyhow::Result<Value> {
-        let state = self.operator.state(host).await?;
+        let state = self.operator.state(host).await?.to_string();
         if !self.context.json {
             let text = format!("{}: {} {state}", host.name, daemon.name);
             self.context.print_text(text)?;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use anyhow::anyhow;
 use futures::future::join_all;
 use ordeal_system::{Configuration, Observation};
 use serde_json::{Value, json};
@@ -20,15 +21,10 @@ pub(super) async fn status(operator: &Operator<'_>) -> (Value, String) {
         let node = operator.probes.gauges(operator.node(host));
         let daemon = async {
             let session = operator.control.get(&host.name)?;
-            let (state, gauges, clock) = tokio::join!(
-                daemons::state_on(session, &system.name),
+            Some(tokio::join!(
+                operator.state(host),
                 daemons::gauges(session, &system.name, &system.data),
                 daemons::clock_offset_ms(session)
-            );
-            Some((
-                state.unwrap_or_else(|error| error.to_string()),
-                gauges,
-                clock,
             ))
         };
         tokio::join!(node, daemon)
@@ -49,11 +45,13 @@ pub(super) async fn status(operator: &Operator<'_>) -> (Value, String) {
     let (mut rows, mut notes) = (Vec::new(), Vec::new());
     for (host, (gauges, daemon)) in operator.cluster.hosts.iter().zip(hosts) {
         let name = &host.name;
-        let (daemon, (disk, uptime), clock) =
-            daemon.unwrap_or_else(|| ("no SSH".into(), (None, None), None));
-        let role = role(name, &seen, daemons::is_up(&daemon));
+        let (state, (disk, uptime), clock) =
+            daemon.unwrap_or_else(|| (Err(anyhow!("no SSH")), (None, None), None));
+        let is_up = state.as_ref().is_ok_and(|state| state.is_up());
+        let daemon = state.map_or_else(|error| error.to_string(), |state| state.to_string());
+        let role = role(name, &seen, is_up);
         let gauges = gauges.unwrap_or_else(|why| {
-            if now.contains(name) || daemons::is_up(&daemon) {
+            if now.contains(name) || is_up {
                 notes.push(format!("{name}: {why}"));
             }
             BTreeMap::new()
@@ -137,7 +135,7 @@ pub(super) fn advice(now: &Configuration) -> Vec<String> {
 /// Prints the health of the cluster, for scripts. The exit code follows the convention of Nagios.
 pub(super) async fn health(context: &Context, operator: &Operator<'_>) -> anyhow::Result<Exit> {
     let seen = operator.examine().await;
-    let (state, exit, problems) = if operator.members().is_ok() {
+    let ((state, exit), problems) = if operator.members().is_ok() {
         assess(&seen, operator.system.definition.leader.is_some())
     } else {
         assess_readiness(operator).await?
@@ -156,11 +154,14 @@ pub(super) async fn health(context: &Context, operator: &Operator<'_>) -> anyhow
     Ok(exit)
 }
 
-/// The state of a cluster, its exit code, and the problems.
-type Health = (&'static str, Exit, Vec<String>);
+/// The state of a cluster, and its exit code.
+type Health = (&'static str, Exit);
+const HEALTHY: Health = ("healthy", Exit::Valid);
+const DEGRADED: Health = ("degraded", Exit::Invalid);
+const CRITICAL: Health = ("critical", Exit::Unknown);
 
 /// The health of a system that does not describe its members.
-async fn assess_readiness(operator: &Operator<'_>) -> anyhow::Result<Health> {
+async fn assess_readiness(operator: &Operator<'_>) -> anyhow::Result<(Health, Vec<String>)> {
     let hosts = operator.started_hosts().await?;
     let names = hosts.iter().map(|host| host.name.clone()).collect();
     let unready = operator.unready(&names).await;
@@ -169,16 +170,16 @@ async fn assess_readiness(operator: &Operator<'_>) -> anyhow::Result<Health> {
         .map(|node| format!("{node} is not ready"))
         .collect();
     Ok(match unready.len() {
-        0 => ("healthy", Exit::Valid, problems),
-        count if count < hosts.len() => ("degraded", Exit::Invalid, problems),
-        _ => ("critical", Exit::Unknown, problems),
+        0 => (HEALTHY, problems),
+        count if count < hosts.len() => (DEGRADED, problems),
+        _ => (CRITICAL, problems),
     })
 }
 
-fn assess(seen: &Observation, needs_leader: bool) -> Health {
+fn assess(seen: &Observation, needs_leader: bool) -> (Health, Vec<String>) {
     let Some(now) = &seen.configuration else {
         let why = "no node reports its members; run `ordeal cluster status`";
-        return ("critical", Exit::Unknown, vec![why.into()]);
+        return (CRITICAL, vec![why.into()]);
     };
     let has_leader = seen
         .leader
@@ -192,16 +193,16 @@ fn assess(seen: &Observation, needs_leader: bool) -> Health {
     problems.extend(advice(now));
     if !now.has_quorum() {
         problems.insert(0, format!("no quorum: {}", now.votes()));
-        ("critical", Exit::Unknown, problems)
+        (CRITICAL, problems)
     } else if needs_leader && !has_leader {
         problems.insert(0, "there is no leader".into());
-        ("critical", Exit::Unknown, problems)
+        (CRITICAL, problems)
     } else if !now.foreign_nodes.is_empty() {
-        ("critical", Exit::Unknown, problems)
+        (CRITICAL, problems)
     } else if problems.is_empty() {
-        ("healthy", Exit::Valid, problems)
+        (HEALTHY, problems)
     } else {
-        ("degraded", Exit::Invalid, problems)
+        (DEGRADED, problems)
     }
 }
 
@@ -225,11 +226,11 @@ mod tests {
             };
             assess(&seen, true).0
         };
-        assert_eq!(state("n1 n2 n3", "", Some("n1")), "healthy");
-        assert_eq!(state("n1 n2", "", Some("n1")), "degraded");
-        assert_eq!(state("n1 n2 n3", "n3", Some("n1")), "degraded");
-        assert_eq!(state("n1 n2", "n2", Some("n1")), "critical");
-        assert_eq!(state("n1 n2 n3", "", None), "critical");
-        assert_eq!(assess(&Observation::default(), true).0, "critical");
+        assert_eq!(state("n1 n2 n3", "", Some("n1")), HEALTHY);
+        assert_eq!(state("n1 n2", "", Some("n1")), DEGRADED);
+        assert_eq!(state("n1 n2 n3", "n3", Some("n1")), DEGRADED);
+        assert_eq!(state("n1 n2", "n2", Some("n1")), CRITICAL);
+        assert_eq!(state("n1 n2 n3", "", None), CRITICAL);
+        assert_eq!(assess(&Observation::default(), true).0, CRITICAL);
     }
 }

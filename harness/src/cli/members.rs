@@ -15,7 +15,7 @@ use super::cluster_status::advice;
 use super::operate::{SystemOptions, Target, authorize, host};
 use super::table::table;
 use super::{Context, Exit, Refused, Unfinished, UsageError, signals};
-use crate::operator::{Operator, daemons};
+use crate::operator::Operator;
 
 /// Show and change the members of a cluster
 #[derive(Debug, Args)]
@@ -278,13 +278,11 @@ impl Command<'_> {
                 "{target} does not respond; start it with `ordeal cluster deploy --join {target}`"
             ));
         }
-        if added && self.operator.system.starts_when_added() {
-            let state = self.operator.state(new).await?;
-            if daemons::is_up(&state) {
-                objections.push(format!(
-                    "the data of the running daemon on {target} would be deleted"
-                ));
-            }
+        let is_reinstalled = added && self.operator.system.starts_when_added();
+        if is_reinstalled && self.operator.state(new).await?.is_up() {
+            objections.push(format!(
+                "the data of the running daemon on {target} would be deleted"
+            ));
         }
         let mut result = json!({"before": self.json(&before), "after": self.json(&after),
                                 "steps": steps.iter().map(ToString::to_string).collect::<Vec<_>>(),
@@ -397,7 +395,7 @@ impl Command<'_> {
             return Ok(());
         }
         if !retire {
-            if daemons::is_up(&self.operator.state(host).await.unwrap_or_default()) {
+            if matches!(self.operator.state(host).await, Ok(state) if state.is_up()) {
                 let hint = "is still running; to stop it and delete its data, run";
                 self.say(
                     "note",

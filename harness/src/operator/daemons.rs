@@ -1,7 +1,9 @@
 //! Controls the daemons of a cluster over SSH.
 
-use ordeal_control::daemon::{Daemon, State};
-use ordeal_control::{Call, ControlError, Session, wall_clock};
+use std::fmt;
+
+use ordeal_control::daemon::Daemon;
+use ordeal_control::{Call, Session, wall_clock};
 
 /// An action on a node's daemon.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -10,7 +12,7 @@ pub enum Verb {
     Start,
     /// SIGTERM.
     Stop,
-    /// SIGTERM, then start.
+    /// SIGTERM, then start. Nodes restart one at a time, each ready before the next.
     Restart,
     /// SIGKILL.
     Kill,
@@ -20,34 +22,30 @@ pub enum Verb {
     Resume,
 }
 
-impl Verb {
-    /// True if the node is down afterwards or for a moment.
-    pub fn takes_down(self) -> bool {
-        !matches!(self, Self::Start | Self::Resume)
-    }
+/// The state of a system's daemon on a host, with its process ID if it has one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DaemonState {
+    Running(u32),
+    Paused(u32),
+    Stopped,
+    NeverStarted,
+}
 
-    /// True if nodes are treated one at a time, each ready before the next.
-    pub fn rolls(self) -> bool {
-        self == Self::Restart
+impl DaemonState {
+    pub fn is_up(self) -> bool {
+        matches!(self, Self::Running(_) | Self::Paused(_))
     }
 }
 
-/// The state of a system's daemon: `running PID`, `paused PID`, `stopped`, or `none` if it was never
-/// started.
-pub async fn state_on(session: &Session, system: &str) -> Result<String, ControlError> {
-    let daemon = Daemon::named(system);
-    let (state, started) = tokio::join!(daemon.status(session), Daemon::recall(session, system));
-    Ok(match state? {
-        State::Running(pid) => format!("running {pid}"),
-        State::Paused(pid) => format!("paused {pid}"),
-        _ if started?.is_some() => "stopped".into(),
-        State::Stopped | State::Ended => "none".into(),
-    })
-}
-
-/// True for the states in which a daemon exists.
-pub fn is_up(state: &str) -> bool {
-    state.starts_with("running") || state.starts_with("paused")
+impl fmt::Display for DaemonState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Running(pid) => write!(f, "running {pid}"),
+            Self::Paused(pid) => write!(f, "paused {pid}"),
+            Self::Stopped => f.write_str("stopped"),
+            Self::NeverStarted => f.write_str("none"),
+        }
+    }
 }
 
 /// How far the host's clock is ahead of ours, in milliseconds. The error is at most half of the time

@@ -17,7 +17,7 @@ use ordeal_control::daemon::{Daemon, State};
 use ordeal_control::{Call, Control, ControlError, Session};
 use ordeal_system::{Configuration, Deployment, Members, Node, Observation, Probes, System};
 
-use daemons::Verb;
+use daemons::{DaemonState, Verb};
 
 /// How long a daemon may take to stop: it may transfer leadership first.
 const STOP_GRACE: Duration = Duration::from_secs(10);
@@ -99,10 +99,17 @@ impl<'a> Operator<'a> {
         }
     }
 
-    /// The state of the system's daemon on a host, such as `running 38`.
-    pub async fn state(&self, host: &Host) -> anyhow::Result<String> {
-        let system = &self.system.definition.name;
-        Ok(daemons::state_on(self.session(host)?, system).await?)
+    /// The state of the system's daemon on a host.
+    pub async fn state(&self, host: &Host) -> anyhow::Result<DaemonState> {
+        let (session, name) = (self.session(host)?, &self.system.definition.name);
+        let daemon = Daemon::named(name);
+        let (state, started) = tokio::join!(daemon.status(session), Daemon::recall(session, name));
+        Ok(match state? {
+            State::Running(pid) => DaemonState::Running(pid),
+            State::Paused(pid) => DaemonState::Paused(pid),
+            _ if started?.is_some() => DaemonState::Stopped,
+            State::Stopped | State::Ended => DaemonState::NeverStarted,
+        })
     }
 
     /// Performs an action on a host's daemon. After a restart, the node is ready for clients.
@@ -204,9 +211,8 @@ impl<'a> Operator<'a> {
     pub async fn started_hosts(&self) -> anyhow::Result<Vec<&'a Host>> {
         let states = join_all(self.cluster.hosts.iter().map(|host| self.state(host))).await;
         let hosts = self.cluster.hosts.iter().zip(states);
-        let started = hosts.filter(|(_, state)| !matches!(state, Ok(state) if state == "none"));
-        let started = started.map(|(host, _)| host);
-        let started: Vec<&Host> = started.collect();
+        let started = hosts.filter(|(_, state)| !matches!(state, Ok(DaemonState::NeverStarted)));
+        let started: Vec<&Host> = started.map(|(host, _)| host).collect();
         if started.is_empty() {
             let system = &self.system.definition.name;
             bail!("{system} was never started on this cluster; run `ordeal cluster deploy`");
@@ -286,12 +292,12 @@ impl<'a> Operator<'a> {
 
     /// Why an action on some hosts would lose the quorum, counting the nodes that are down already.
     pub async fn objection(&self, verb: Verb, hosts: &[&Host]) -> Option<String> {
-        if !verb.takes_down() {
+        if matches!(verb, Verb::Start | Verb::Resume) {
             return None;
         }
         let now = self.examine().await.configuration?;
         let names = hosts.iter().map(|host| host.name.as_str());
-        let left = if verb.rolls() {
+        let left = if verb == Verb::Restart {
             // One node at a time.
             let mut each = names.map(|name| now.without([name]));
             each.find(|left| !left.has_quorum())?
