@@ -14,7 +14,6 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, bail, ensure};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD as BASE64;
-use futures::future::join_all;
 use indicatif::ProgressBar;
 use ordeal_control::cluster::{Host, Kind};
 use ordeal_control::daemon::{Daemon, State};
@@ -29,7 +28,7 @@ use super::operate::{Command, authorize, host};
 use super::{Context, Refused, UsageError};
 use crate::operator::Operator;
 use crate::operator::daemons::Verb;
-use crate::operator::raft_node::{Group, RaftNode, Status};
+use crate::operator::raft_node::{RaftNode, Status, statuses};
 
 /// Timeout for packing, transferring and unpacking.
 const TIMEOUT: Duration = Duration::from_secs(1800);
@@ -202,34 +201,15 @@ impl Command<'_> {
 
 /// A warning if another survivor has more log entries than this one.
 async fn longer_log(operator: &Operator<'_>, host: &Host) -> Option<String> {
-    let statuses = statuses(operator).await;
-    let entries = |status: &Status| {
-        status
-            .groups
-            .iter()
-            .map(|group| group.last_index)
-            .sum::<u64>()
-    };
+    let statuses = statuses(&operator.system, &operator.cluster.hosts).await;
+    let entries = |status: &Status| status.groups.iter().map(|it| it.last_index).sum::<u64>();
     let (_, own) = statuses.iter().find(|(other, _)| other.id == host.id)?;
-    let own = entries(own);
-    let longest = statuses.iter().max_by_key(|(_, status)| entries(status));
-    let (other, longest) = longest.map(|(other, status)| (&other.name, entries(status)))?;
-    (longest > own).then(|| {
-        let missing = longest - own;
-        format!(
-            "{other} has {missing} more log entries than {}: recover {other} instead",
-            host.name
-        )
+    let (other, longest) = statuses.iter().max_by_key(|(_, status)| entries(status))?;
+    let (name, other) = (&host.name, &other.name);
+    let missing = entries(longest) - entries(own);
+    (missing > 0).then(|| {
+        format!("{other} has {missing} more log entries than {name}: recover {other} instead")
     })
-}
-
-/// The status of every node that responds.
-async fn statuses<'a>(operator: &Operator<'a>) -> Vec<(&'a Host, Status)> {
-    let asked = operator.cluster.hosts.iter().map(|host| async move {
-        let node = RaftNode::new(&operator.system, host).ok()?;
-        Some((host, node.status().await.ok()?))
-    });
-    join_all(asked).await.into_iter().flatten().collect()
 }
 
 /// The member with the most log entries. The leader only if no other member responds.
@@ -251,21 +231,17 @@ async fn committed(operator: &Operator<'_>) -> anyhow::Result<Vec<(u64, u64)>> {
     // Nodes that are down are covered by the check for leaders. Those that were removed may still
     // believe that they lead.
     let now = operator.configuration().await.unwrap_or_default();
-    let statuses = statuses(operator).await.into_iter();
-    let members = statuses.filter(|(host, _)| now.contains(&host.name));
-    let statuses: Vec<Status> = members.map(|(_, status)| status).collect();
-    let groups = |status: &Status| status.groups.len() as u64;
-    let groups = statuses.iter().map(groups).max().unwrap_or(0);
-    let led = |status: &Status, group: u64| -> Option<Group> {
-        let mut groups = status.groups.iter();
-        let found = groups.find(|it| it.group == group && it.leader == Some(status.id));
-        found.cloned()
-    };
-    let committed = (0..groups).map(|group| {
+    let mut members = statuses(&operator.system, &operator.cluster.hosts).await;
+    members.retain(|(host, _)| now.contains(&host.name));
+    let groups = members.iter().map(|(_, status)| status.groups.len() as u64);
+    let committed = (0..groups.max().unwrap_or(0)).map(|group| {
+        let leaders = members.iter().filter_map(|(_, status)| {
+            status
+                .group(group)
+                .filter(|it| it.leader == Some(status.id))
+        });
         // A former leader that does not know of its successor has committed less.
-        let leaders = statuses.iter().filter_map(|status| led(status, group));
-        let commit = leaders.map(|leader| leader.commit).max();
-        Some((group, commit?))
+        Some((group, leaders.map(|leader| leader.commit).max()?))
     });
     let committed: Option<Vec<_>> = committed.collect();
     let committed = committed.filter(|committed| !committed.is_empty());
@@ -282,8 +258,7 @@ async fn wait_applied(
     loop {
         if let Ok(status) = node.status().await {
             let applied = |(group, commit): &(u64, u64)| {
-                let mut groups = status.groups.iter();
-                groups.any(|it| it.group == *group && it.applied >= *commit)
+                status.group(*group).is_some_and(|it| it.applied >= *commit)
             };
             if committed.iter().all(applied) {
                 return Ok(status.version);
@@ -398,7 +373,7 @@ pub(super) fn steps_to_rejoin(others: &[&Host]) -> String {
 
 /// Checks a backup: its digest, and that a node could start from it.
 pub(super) fn verify(context: &Context, file: &Path) -> anyhow::Result<()> {
-    let backup = Backup::read(file)?;
+    let manifest = Backup::read(file)?.manifest;
     let folder = tempfile::tempdir().context("cannot create a temporary folder")?;
     let unpacked = process::Command::new("tar")
         .arg("-xzf")
@@ -419,20 +394,15 @@ pub(super) fn verify(context: &Context, file: &Path) -> anyhow::Result<()> {
         .output();
     let inspected = inspected.context("cannot run ordeal-node")?;
     ensure!(inspected.status.success(), failed(&inspected.stdout));
-    let entries: u64 = backup
-        .manifest
-        .committed
-        .iter()
-        .map(|(_, index)| index)
-        .sum();
+    let entries: u64 = manifest.committed.iter().map(|(_, index)| index).sum();
     let text = format!(
         "{} is complete: node {} of {} with {entries} committed entries, taken {}",
         file.display(),
-        backup.manifest.node,
-        backup.manifest.cluster,
-        backup.manifest.taken
+        manifest.node,
+        manifest.cluster,
+        manifest.taken
     );
-    context.print(&backup.manifest, text)
+    context.print(&manifest, text)
 }
 
 /// Makes a stopped node the only voter of its groups; returns the program's output.
@@ -458,12 +428,8 @@ mod tests {
     fn a_damaged_backup_is_refused() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("b.tgz");
-        assert!(
-            Backup::read(&file)
-                .unwrap_err()
-                .to_string()
-                .contains("cannot read")
-        );
+        let error = || Backup::read(&file).unwrap_err().to_string();
+        assert!(error().contains("cannot read"));
         let manifest = Manifest {
             cluster: "c".into(),
             node: 1,
@@ -477,11 +443,6 @@ mod tests {
         fs::write(&file, b"abc").unwrap();
         assert_eq!(Backup::read(&file).unwrap().manifest.node, 1);
         fs::write(&file, b"abd").unwrap();
-        assert!(
-            Backup::read(&file)
-                .unwrap_err()
-                .to_string()
-                .contains("damaged")
-        );
+        assert!(error().contains("damaged"));
     }
 }

@@ -110,27 +110,21 @@ impl<'a> Command<'a> {
     pub(super) async fn restore(&self, file: &Path, nodes: &[String]) -> anyhow::Result<()> {
         let backup = Backup::read(file)?;
         let (cluster, operator) = (&self.target.cluster, self.operator);
-        let all: Vec<&Host> = cluster.hosts.iter().collect();
-        let named = self.hosts_or_all(nodes)?;
-        let host = named
-            .iter()
-            .find(|host| host.id == backup.manifest.node)
-            .copied();
-        let host = host.ok_or_else(|| {
-            UsageError(format!(
-                "the backup is of node {0} and can only be restored to a host with this number; \
-                 name it among the nodes",
-                backup.manifest.node
-            ))
-        })?;
+        let (named, id) = (self.hosts_or_all(nodes)?, backup.manifest.node);
+        let Some(&host) = named.iter().find(|host| host.id == id) else {
+            bail!(UsageError(format!(
+                "the backup is of node {id} and can only be restored to a host with this number; \
+                 name it among the nodes"
+            )));
+        };
 
         // A node that still runs may lead the cluster that the backup is from. The restored node would
         // share its terms and indexes, and both would acknowledge writes.
         let responding = operator.observe().await.responding;
         let (mut running, mut unknown, mut joining) = (Vec::new(), Vec::new(), Vec::new());
         let mut with_data = Vec::new();
-        let states = join_all(all.iter().map(|host| operator.state(host))).await;
-        for (other, state) in all.into_iter().zip(states) {
+        let states = join_all(cluster.hosts.iter().map(|host| operator.state(host))).await;
+        for (other, state) in cluster.hosts.iter().zip(states) {
             let is_up = state.as_ref().is_ok_and(|state| state.is_up());
             if is_up || responding.contains(&other.name) {
                 running.push(other);

@@ -15,9 +15,12 @@ use super::operate::{Command, authorize, hosts};
 use crate::operator::Operator;
 use crate::operator::daemons::Verb;
 
+type Daemons<'a> = Vec<(&'a Host, Daemon)>;
+
 impl<'a> Command<'a> {
-    /// The named hosts, or else the members, with the leader last.
-    async fn daemons(&self, nodes: &[String]) -> anyhow::Result<Vec<(&'a Host, Daemon)>> {
+    /// The daemons of the named hosts, or else of the members, with the leader last. Refuses an
+    /// action on them that would lose the quorum.
+    async fn select(&self, verb: Verb, nodes: &[String]) -> anyhow::Result<Daemons<'a>> {
         let mut hosts = if nodes.is_empty() {
             self.operator.default_hosts().await?
         } else {
@@ -26,33 +29,28 @@ impl<'a> Command<'a> {
         // Restarting the leader last moves leadership only once.
         let leader = self.operator.observe().await.leader;
         hosts.sort_by_key(|host| leader.as_ref() == Some(&host.name));
-        self.daemons_on(hosts).await
+        let daemons = self.daemons_on(&hosts).await?;
+        self.check_quorum(verb, &hosts).await?;
+        Ok(daemons)
     }
 
     /// The daemons of some hosts. Fails if one of them has none or cannot be reached, before anything
     /// happens to the others.
-    async fn daemons_on(&self, hosts: Vec<&'a Host>) -> anyhow::Result<Vec<(&'a Host, Daemon)>> {
-        let daemons = hosts.iter().map(|host| self.operator.daemon(host));
-        let daemons = try_join_all(daemons).await;
+    async fn daemons_on(&self, hosts: &[&'a Host]) -> anyhow::Result<Daemons<'a>> {
+        let daemons = try_join_all(hosts.iter().map(|host| self.operator.daemon(host))).await;
         let daemons = daemons.context("nothing was done; to leave a node out, name the others")?;
-        Ok(hosts.into_iter().zip(daemons).collect())
+        Ok(hosts.iter().copied().zip(daemons).collect())
     }
 
     /// Refuses an action that would lose the quorum, unless it is forced.
     pub(super) async fn check_quorum(&self, verb: Verb, hosts: &[&Host]) -> anyhow::Result<()> {
-        let objection = self.operator.objection(verb, hosts).await;
-        authorize(
-            self.operator.cluster,
-            &Vec::from_iter(objection),
-            self.force,
-        )
+        let risks = Vec::from_iter(self.operator.objection(verb, hosts).await);
+        authorize(self.operator.cluster, &risks, self.force)
     }
 
     /// Performs an action on the daemons of some nodes.
     pub(super) async fn control(&self, verb: Verb, nodes: &[String]) -> anyhow::Result<()> {
-        let daemons = self.daemons(nodes).await?;
-        let hosts: Vec<&Host> = daemons.iter().map(|(host, _)| *host).collect();
-        self.check_quorum(verb, &hosts).await?;
+        let daemons = self.select(verb, nodes).await?;
         let act = async |(host, daemon): &(&Host, Daemon)| {
             self.operator.act(verb, host, daemon).await?;
             self.report(host, daemon).await
@@ -94,9 +92,8 @@ impl<'a> Command<'a> {
             program.is_file(),
             UsageError(format!("{} does not exist", program.display()))
         );
-        let daemons = self.daemons(nodes).await?;
+        let daemons = self.select(Verb::Restart, nodes).await?;
         let hosts: Vec<&Host> = daemons.iter().map(|(host, _)| *host).collect();
-        self.check_quorum(Verb::Restart, &hosts).await?;
         let mut done = Vec::new();
         for (host, daemon) in &daemons {
             if let Err(why) = replace_program(self.operator, host, daemon, program).await {
@@ -118,15 +115,14 @@ impl<'a> Command<'a> {
         } else {
             hosts(self.operator.cluster, nodes)?
         };
-        let daemons = self.daemons_on(hosts).await?;
+        let daemons = self.daemons_on(&hosts).await?;
         let seen = self.operator.observe().await;
         // The configuration is that of the first group. A node may be a member of others.
         let now = seen
             .configuration
             .filter(|now| now.has_quorum() && seen.groups <= 1);
-        let needed = |host: &Host| now.as_ref().is_none_or(|now| now.contains(&host.name));
-        let needed = daemons.iter().filter(|(host, _)| needed(host));
-        let needed: Vec<&Host> = needed.map(|(host, _)| *host).collect();
+        let mut needed = hosts;
+        needed.retain(|host| now.as_ref().is_none_or(|now| now.contains(&host.name)));
         let mut risks = Vec::new();
         if !needed.is_empty() {
             risks.push(format!("all data on {} will be deleted", names(&needed)));
@@ -151,10 +147,8 @@ impl<'a> Command<'a> {
         };
         let mut logs = BTreeMap::new();
         let mut problem = None;
-        for (host, log) in chosen
-            .iter()
-            .zip(join_all(chosen.iter().map(|host| log(host))).await)
-        {
+        let fetched = join_all(chosen.iter().map(|host| log(host))).await;
+        for (host, log) in chosen.iter().zip(fetched) {
             match log {
                 Ok(log) => drop(logs.insert(host.name.clone(), log)),
                 Err(error) if nodes.is_empty() => problem = Some(error),

@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
 use clap::{Args, Subcommand, ValueEnum};
-use futures::future::join_all;
 use http::Method;
 use serde_json::{Value, json};
 
 use super::context::block_on;
 use super::kv_watch::Watched;
 use super::operate::{SystemOptions, Target, host};
+use super::signals::until_interrupted;
 use super::{Context, Exit, Refused, Unfinished, UsageError};
-use crate::operator::raft_node::{RaftNode, encode};
+use crate::operator::raft_node::{RaftNode, encode, range_path, statuses};
 
 /// Read and write keys (raft-node only)
 #[derive(Debug, Args)]
@@ -113,61 +113,76 @@ enum Read {
 
 impl Kv {
     pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
-        if let Action::Watch { key, prefix, every } = &self.action {
-            let target = self.system.open(context)?;
-            let watched = match key {
-                Some(key) => Watched::Key(key),
-                None => Watched::Prefix(prefix.as_deref().unwrap_or_default()),
-            };
-            let node = async || self.node(&target).await;
-            block_on(watched.watch(context, *every, node))?;
-            return Ok(Exit::Valid);
-        }
-        let (method, path, body) = self.action.request()?;
         let target = self.system.open(context)?;
-        let (status, answer) = block_on(async {
-            let node = self.node(&target).await?;
-            match node.send(method.clone(), &path, body.as_ref()).await {
-                Err(error) if method != Method::GET => {
-                    let text = format!("the write may have happened: {error:#}");
-                    Err(anyhow::Error::from(Unfinished(text)))
-                }
-                response => response,
-            }
-        })?;
-        if !(200..300).contains(&status) {
-            return Err(failure(&method, status, &answer));
-        }
-        context.print(&answer, self.action.text(&answer))?;
+        block_on(self.execute(context, &target))?;
         Ok(Exit::Valid)
+    }
+
+    async fn execute(&self, context: &Context, target: &Target) -> anyhow::Result<()> {
+        let path_of = |key: &str| format!("/kv/{}", encode(key));
+        let (method, path, body) = match &self.action {
+            Action::Get { key, read } => {
+                let read = read.to_possible_value().expect("no mode is hidden");
+                let path = format!("{}?read={}", path_of(key), read.get_name());
+                (Method::GET, path, None)
+            }
+            Action::Put { key, value } => (Method::PUT, path_of(key), Some(json_or_string(value))),
+            Action::Cas { key, expect, value } => {
+                let body =
+                    json!({"expect": json_or_string(expect), "value": json_or_string(value)});
+                (Method::POST, path_of(key) + "/cas", Some(body))
+            }
+            Action::Del { key } => (Method::DELETE, path_of(key), None),
+            Action::Range {
+                prefix,
+                after,
+                limit,
+            } => (Method::GET, range_path(prefix, after, *limit), None),
+            Action::Txn { operations } => {
+                let ops: Value = serde_json::from_str(operations).map_err(|error| {
+                    UsageError(format!("the operations are not a JSON list: {error}"))
+                })?;
+                (Method::POST, "/txn".into(), Some(json!({"ops": ops})))
+            }
+            Action::Watch { key, prefix, every } => {
+                let watched = match key {
+                    Some(key) => Watched::Key(key),
+                    None => Watched::Prefix(prefix.as_deref().unwrap_or_default()),
+                };
+                let node = async || self.node(target).await;
+                return until_interrupted(watched.watch(context, *every, node)).await;
+            }
+        };
+        let node = self.node(target).await?;
+        match node.send(method.clone(), &path, body.as_ref()).await {
+            Ok((200..300, answer)) => context.print(&answer, self.action.text(&answer)),
+            Ok((status, answer)) => Err(failure(&method, status, &answer)),
+            Err(error) if method == Method::GET => Err(error),
+            Err(error) => Err(Unfinished(format!("the write may have happened: {error:#}")).into()),
+        }
     }
 
     /// The node that was named, or else the leader, or any other node that responds. Nodes that know
     /// no leader come last: they may have been removed from the cluster.
     async fn node(&self, target: &Target) -> anyhow::Result<RaftNode> {
+        let (system, cluster) = (&target.system, &target.cluster);
+        let node_on = |host| RaftNode::new(system, host).map_err(UsageError::wrap);
         if let Some(node) = &self.node {
-            let host = host(&target.cluster, node)?;
-            return RaftNode::new(&target.system, host).map_err(UsageError::wrap);
+            return node_on(host(cluster, node)?);
         }
-        let hosts = target.cluster.hosts.iter();
-        let nodes: Result<Vec<RaftNode>, _> = hosts
-            .map(|host| RaftNode::new(&target.system, host))
-            .collect();
-        let asked = nodes
-            .map_err(UsageError::wrap)?
-            .into_iter()
-            .map(|node| async {
-                let status = node.status().await.ok()?;
-                let first = status.groups.first()?;
-                let leads = first.leader == Some(status.id);
-                Some(((leads, first.leader.is_some(), first.term), node))
-            });
-        let responding = join_all(asked).await.into_iter().flatten();
-        let best = responding.max_by_key(|(rank, _)| *rank);
-        best.map(|(_, node)| node).with_context(|| {
-            let cluster = &target.cluster.name;
+        // Another system is a usage error, not a cluster that does not respond.
+        cluster.hosts.first().map(node_on).transpose()?;
+        let statuses = statuses(system, &cluster.hosts).await;
+        let ranked = statuses.iter().filter_map(|(host, status)| {
+            let first = status.groups.first()?;
+            let leads = first.leader == Some(status.id);
+            Some(((leads, first.leader.is_some(), first.term), *host))
+        });
+        let (_, best) = ranked.max_by_key(|(rank, _)| *rank).with_context(|| {
+            let cluster = &cluster.name;
             format!("no node of {cluster} responds; run `ordeal cluster status`")
-        })
+        })?;
+        node_on(best)
     }
 }
 
@@ -195,70 +210,15 @@ fn failure(method: &Method, status: u16, answer: &Value) -> anyhow::Error {
 }
 
 impl Action {
-    fn request(&self) -> anyhow::Result<(Method, String, Option<Value>)> {
-        Ok(match self {
-            Self::Get { key, read } => {
-                let read = read.to_possible_value().expect("no mode is hidden");
-                (
-                    Method::GET,
-                    format!("/kv/{}?read={}", encode(key), read.get_name()),
-                    None,
-                )
-            }
-            Self::Put { key, value } => (
-                Method::PUT,
-                format!("/kv/{}", encode(key)),
-                Some(json_or_string(value)),
-            ),
-            Self::Cas { key, expect, value } => {
-                let body =
-                    json!({"expect": json_or_string(expect), "value": json_or_string(value)});
-                (Method::POST, format!("/kv/{}/cas", encode(key)), Some(body))
-            }
-            Self::Del { key } => (Method::DELETE, format!("/kv/{}", encode(key)), None),
-            Self::Range {
-                prefix,
-                after,
-                limit,
-            } => {
-                let (prefix, after) = (encode(prefix), encode(after));
-                let mut path = format!("/kv?prefix={prefix}&limit={limit}");
-                if !after.is_empty() {
-                    path.push_str("&after=");
-                    path.push_str(&after);
-                }
-                (Method::GET, path, None)
-            }
-            Self::Watch { .. } => unreachable!("`watch` sends its own requests"),
-            Self::Txn { operations } => {
-                let operations: Value = serde_json::from_str(operations).map_err(|error| {
-                    UsageError(format!("the operations are not a JSON list: {error}"))
-                })?;
-                (
-                    Method::POST,
-                    "/txn".into(),
-                    Some(json!({"ops": operations})),
-                )
-            }
-        })
-    }
-
     fn text(&self, answer: &Value) -> String {
         match self {
             Self::Get { .. } => answer["value"].to_string(),
             Self::Range { .. } => {
-                let items = answer["items"]
-                    .as_array()
-                    .map(Vec::as_slice)
-                    .unwrap_or_default();
-                let line = |item: &Value| {
-                    format!(
-                        "{}\t{}",
-                        item["key"].as_str().unwrap_or_default(),
-                        item["value"]
-                    )
-                };
-                let mut lines: Vec<String> = items.iter().map(line).collect();
+                let mut lines = Vec::new();
+                for item in answer["items"].as_array().into_iter().flatten() {
+                    let key = item["key"].as_str().unwrap_or_default();
+                    lines.push(format!("{key}\t{}", item["value"]));
+                }
                 if answer["more"] == true {
                     lines.push("… more keys exist; continue with --after KEY".into());
                 }

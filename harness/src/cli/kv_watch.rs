@@ -7,8 +7,8 @@ use anyhow::bail;
 use http::Method;
 use serde_json::{Value, json};
 
-use super::{Context, signals};
-use crate::operator::raft_node::{RaftNode, encode};
+use super::Context;
+use crate::operator::raft_node::{RaftNode, encode, range_path};
 use crate::stderr::note;
 
 /// The size of a page of keys.
@@ -25,38 +25,31 @@ pub(super) enum Watched<'a> {
 type Items = BTreeMap<String, (u64, Value)>;
 
 impl Watched<'_> {
-    /// Prints the current items and then every change, until it is interrupted. If a node fails, asks
-    /// for another one.
+    /// Prints the current items and then every change. If a node fails, chooses another one.
     pub(super) async fn watch(
         self,
         context: &Context,
         every: Duration,
         choose: impl AsyncFn() -> anyhow::Result<RaftNode>,
     ) -> anyhow::Result<()> {
-        let watching = async {
-            let mut node = choose().await?;
-            let (mut known, mut failing) = (Items::new(), false);
-            loop {
-                match self.read(&node).await {
-                    Ok(items) => {
-                        for line in changes(&known, &items, context.json) {
-                            context.print_text(line)?;
-                        }
-                        (known, failing) = (items, false);
+        let mut node = choose().await?;
+        let (mut known, mut failing) = (Items::new(), false);
+        loop {
+            match self.read(&node).await {
+                Ok(items) => {
+                    for line in changes(&known, &items, context.json) {
+                        context.print_text(line)?;
                     }
-                    Err(error) => {
-                        if !std::mem::replace(&mut failing, true) {
-                            note(format_args!("{error:#}; trying again"));
-                        }
-                        node = choose().await.unwrap_or(node);
-                    }
+                    (known, failing) = (items, false);
                 }
-                tokio::time::sleep(every).await;
+                Err(error) => {
+                    if !std::mem::replace(&mut failing, true) {
+                        note(format_args!("{error:#}; trying again"));
+                    }
+                    node = choose().await.unwrap_or(node);
+                }
             }
-        };
-        tokio::select! {
-            ended = watching => ended,
-            _ = signals::interrupted() => Ok(()),
+            tokio::time::sleep(every).await;
         }
     }
 
@@ -75,19 +68,16 @@ impl Watched<'_> {
         match self {
             Self::Key(key) => add(&get(&format!("/kv/{}", encode(key))).await?),
             Self::Prefix(prefix) => {
-                let (prefix, mut after) = (encode(prefix), String::new());
+                let mut after = String::new();
                 loop {
-                    let path = format!("/kv?prefix={prefix}&limit={PAGE}{after}");
-                    let page = get(&path).await?;
+                    let page = get(&range_path(prefix, &after, PAGE)).await?;
                     let found = page["items"]
                         .as_array()
                         .map(Vec::as_slice)
                         .unwrap_or_default();
                     found.iter().for_each(&mut add);
                     match found.last().and_then(|last| last["key"].as_str()) {
-                        Some(last) if page["more"] == true => {
-                            after = format!("&after={}", encode(last));
-                        }
+                        Some(last) if page["more"] == true => last.clone_into(&mut after),
                         _ => break,
                     }
                 }

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail};
+use futures::future::join_all;
 use http::Method;
 use http::header::{CONTENT_TYPE, HeaderValue};
 use ordeal_control::cluster::Host;
@@ -46,6 +47,21 @@ pub struct Group {
     pub applied: u64,
     /// Index of the last entry in the log.
     pub last_index: u64,
+}
+
+impl Status {
+    pub fn group(&self, number: u64) -> Option<&Group> {
+        self.groups.iter().find(|it| it.group == number)
+    }
+}
+
+/// The status of every node that responds.
+pub async fn statuses<'a>(system: &System, hosts: &'a [Host]) -> Vec<(&'a Host, Status)> {
+    let asked = hosts.iter().map(|host| async move {
+        let node = RaftNode::new(system, host).ok()?;
+        Some((host, node.status().await.ok()?))
+    });
+    join_all(asked).await.into_iter().flatten().collect()
 }
 
 impl RaftNode {
@@ -118,18 +134,20 @@ impl RaftNode {
     }
 }
 
-/// Percent-encodes a key, everything but unreserved characters.
+/// The path that lists the keys with a prefix. With an empty `after`, the list starts at the first.
+pub fn range_path(prefix: &str, after: &str, limit: usize) -> String {
+    let path = format!("/kv?prefix={}&limit={limit}", encode(prefix));
+    match after {
+        "" => path,
+        _ => format!("{path}&after={}", encode(after)),
+    }
+}
+
+/// Percent-encodes a key for a path or a query.
 pub fn encode(text: &str) -> String {
-    let plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"-._~".contains(byte);
-    text.bytes()
-        .map(|byte| {
-            if plain(&byte) {
-                char::from(byte).to_string()
-            } else {
-                format!("%{byte:02X}")
-            }
-        })
-        .collect()
+    let encoded: String = form_urlencoded::byte_serialize(text.as_bytes()).collect();
+    // Only in a query does `+` stand for a space.
+    encoded.replace('+', "%20")
 }
 
 #[cfg(test)]
@@ -138,7 +156,7 @@ mod tests {
 
     #[test]
     fn keys_are_percent_encoded() {
-        assert_eq!(encode("a/b c?"), "a%2Fb%20c%3F");
+        assert_eq!(encode("a/b c+?"), "a%2Fb%20c%2B%3F");
         assert_eq!(encode("größe"), "gr%C3%B6%C3%9Fe");
     }
 }
