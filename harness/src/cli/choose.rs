@@ -1,13 +1,11 @@
 //! `ordeal use`: selects the default cluster for operator commands.
 
-use std::path::Path;
-
 use anyhow::Context as _;
 use clap::Args;
 use ordeal_control::{cluster, user_state};
 use serde_json::json;
 
-use super::operate::remember_system;
+use super::operate::{absolute, remember_system};
 use super::{Context, Exit, UsageError};
 
 /// Select the default cluster for operator commands
@@ -43,11 +41,7 @@ impl Use {
             if let Some(system) = &self.system {
                 remember_system(&opened.selector, Some(system))?;
             }
-            // Stored as an absolute path, so that it works from any folder.
-            let path = Path::new(selector);
-            let absolute = path.canonicalize().ok().filter(|path| path.is_file());
-            let selector =
-                absolute.map_or_else(|| selector.clone(), |path| path.display().to_string());
+            let selector = absolute(selector).display().to_string();
             user_state::select_cluster(Some(&selector))
                 .context("cannot save the selected cluster")?;
             let hosts: Vec<&str> = opened.hosts.iter().map(|host| host.name.as_str()).collect();
@@ -57,13 +51,9 @@ impl Use {
                 .map(|()| Exit::Valid);
         }
         let chosen = user_state::selected_cluster();
-        let text = match &chosen {
-            Some(selector) => selector.clone(),
-            None => {
-                "no cluster selected, using the local lab; run `ordeal use CLUSTER` to select one"
-                    .into()
-            }
-        };
+        let none =
+            "no cluster selected, using the local lab; run `ordeal use CLUSTER` to select one";
+        let text = chosen.as_deref().unwrap_or(none);
         context.print(&json!({"cluster": chosen}), text)?;
         Ok(Exit::Valid)
     }

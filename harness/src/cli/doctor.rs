@@ -65,29 +65,18 @@ impl Doctor {
 
     fn text(&self, findings: &[Finding]) -> String {
         let mut lines = Vec::new();
-        for Finding {
-            place,
-            subject,
-            grade,
-            found,
-            fix,
-        } in findings
-        {
-            let mark = match grade {
+        for finding in findings {
+            let (place, subject, found) = (&finding.place, &finding.subject, &finding.found);
+            let mark = match finding.grade {
                 Grade::Good if !self.all => continue,
                 Grade::Good => "ok     ",
                 Grade::Limited => "limited",
                 Grade::Bad => "BAD    ",
             };
             lines.push(format!("{mark} {place}: {subject}: {found}"));
-            lines.extend(fix.as_ref().map(|fix| format!("          -> {fix}")));
+            lines.extend(finding.fix.iter().map(|fix| format!("          -> {fix}")));
         }
-        let count = |grade| {
-            findings
-                .iter()
-                .filter(|finding| finding.grade == grade)
-                .count()
-        };
+        let count = |grade| findings.iter().filter(|it| it.grade == grade).count();
         lines.push(format!(
             "{} checks passed, {} limited, {} failed",
             count(Grade::Good),

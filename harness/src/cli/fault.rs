@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use clap::Args;
@@ -14,7 +13,7 @@ use ordeal_control::cluster::{self, Cluster};
 use ordeal_control::daemon::Daemon;
 use ordeal_control::journal::Journal;
 use ordeal_control::lock::{ClusterLock, Use};
-use ordeal_nemesis::{Fault, Installed, Leaders, Nemesis};
+use ordeal_nemesis::{Fault, Leaders, Nemesis};
 use ordeal_system::{Members, Probes, System};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
@@ -158,27 +157,22 @@ impl FaultVerb {
         let nemesis = Self::nemesis(system, control, journal, daemons)?;
         let seed = self.seed.unwrap_or_else(rand::random);
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
-        let lasts = Duration::from(self.lasts);
-        let Installed {
-            id,
-            kind,
-            description,
-            targets,
-            ..
-        } = nemesis.install(fault, &mut rng).await?;
+        let installed = nemesis.install(fault, &mut rng).await?;
+        let (kind, description) = (installed.kind, installed.description);
         note(format_args!(
             "{kind}: {description}, for {} (Ctrl-C to heal now)",
             self.lasts
         ));
         tokio::select! {
-            () = tokio::time::sleep(lasts) => {}
+            () = tokio::time::sleep(*self.lasts) => {}
             Some(_) = signals.recv() => {}
         }
-        let healed = nemesis.heal(id).await;
+        let healed = nemesis.heal(installed.id).await;
         nemesis.close().await;
         healed?;
         note(format_args!("{kind}: healed"));
-        Ok(json!({"kind": kind, "nodes": targets, "description": description, "seed": seed}))
+        let nodes = installed.targets;
+        Ok(json!({"kind": kind, "nodes": nodes, "description": description, "seed": seed}))
     }
 
     /// Creates a nemesis for the cluster's system.
@@ -225,11 +219,9 @@ impl FaultVerb {
                     session.name()
                 );
             }
-            daemons.extend(
-                known
-                    .pop()
-                    .map(|daemon| (session.name().to_owned(), daemon)),
-            );
+            if let Some(daemon) = known.pop() {
+                daemons.insert(session.name().to_owned(), daemon);
+            }
         }
         Ok(daemons)
     }

@@ -4,9 +4,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 use clap::builder::PossibleValuesParser;
-use ordeal_checker::history::History;
 use ordeal_checker::history::generate::Isolation::StrictSerializable;
-use ordeal_checker::history::generate::{Anomaly, Object, Recipe, generate_parts, plants};
+use ordeal_checker::history::generate::{Anomaly, Object, Recipe, plants};
 
 use super::UsageError;
 
@@ -76,14 +75,9 @@ fn anomalies() -> Vec<&'static str> {
 }
 
 impl Generate {
-    /// The history, one part after another.
-    pub(super) fn parts(&self) -> Result<Box<dyn Iterator<Item = History>>, UsageError> {
+    pub(super) fn recipe(&self) -> Result<Recipe, UsageError> {
         let model = MODELS.into_iter().find(|(name, _)| *name == self.model);
         let (_, object) = model.expect("clap accepts only these names");
-        Ok(Box::new(generate_parts(&self.recipe(object)?)))
-    }
-
-    fn recipe(&self, object: Object) -> Result<Recipe, UsageError> {
         let is_database = matches!(object, Object::ListAppend(_) | Object::RwRegister(_));
         for (option, is_given) in [
             ("--cas", self.cas.is_some()),

@@ -7,11 +7,11 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
 use clap::Args;
-use ordeal_control::Control;
 use ordeal_control::cluster::{self, Cluster, Kind};
 use ordeal_control::daemon::{Daemon, State};
 use ordeal_control::journal::{self, Journal, JournalError, Outstanding};
 use ordeal_control::lock::{ClusterLock, LockError, Use};
+use ordeal_control::{Control, ControlError};
 use ordeal_nemesis::{Aftermath, heal_outstanding, heal_tag};
 use serde::Serialize;
 
@@ -71,9 +71,8 @@ impl Heal {
                 }
                 // The faults of the other runs must still be healed.
                 Err(error) => healed.push(Healed {
-                    what: path.display().to_string(),
                     errors: vec![format!("{error:#}")],
-                    ..Healed::default()
+                    ..Healed::new(path.display())
                 }),
             }
         }
@@ -95,11 +94,7 @@ impl Heal {
             let control = Arc::new(control);
             let _lock = self.lock(&cluster, &control).await?;
             let aftermath = heal_tag(&control, "all").await;
-            Ok(Healed::new(
-                format!("cluster {selector}"),
-                aftermath,
-                &unreached,
-            ))
+            Ok(Healed::new(format!("cluster {selector}")).with(aftermath, &unreached))
         })
     }
 
@@ -176,21 +171,13 @@ fn heal_journal(
     mut journal: Journal,
     outstanding: Outstanding,
 ) -> anyhow::Result<Healed> {
-    let what = path.parent().unwrap_or(path).display().to_string();
+    let mut healed = Healed::new(path.parent().unwrap_or(path).display());
     if is_gone(&outstanding.cluster)? {
-        let faults = outstanding
-            .faults
-            .iter()
-            .map(|fault| fault.description.clone())
-            .collect();
-        for fault in &outstanding.faults {
+        for fault in outstanding.faults {
             journal.healed(fault.id)?;
+            healed.faults.push(fault.description);
         }
-        return Ok(Healed {
-            what,
-            faults,
-            ..Healed::default()
-        });
+        return Ok(healed);
     }
     let cluster = outstanding.cluster.clone();
     cluster.enter()?;
@@ -200,13 +187,10 @@ fn heal_journal(
             unreached.clear();
         }
         let aftermath = heal_outstanding(&control, &mut journal, outstanding).await?;
-        let lab = (cluster.kind == Kind::Lab).then(|| cluster.name.clone());
-        Ok(Healed {
-            lab,
-            daemons: running_daemons(&control).await,
-            cluster: cluster.selector.clone(),
-            ..Healed::new(what, aftermath, &unreached)
-        })
+        healed.lab = (cluster.kind == Kind::Lab).then(|| cluster.name.clone());
+        healed.daemons = running_daemons(&control).await;
+        healed.cluster.clone_from(&cluster.selector);
+        Ok(healed.with(aftermath, &unreached))
     })
 }
 
@@ -237,19 +221,20 @@ fn is_gone(cluster: &Cluster) -> anyhow::Result<bool> {
 }
 
 impl Healed {
-    fn new(what: String, aftermath: Aftermath, unreached: &[ordeal_control::ControlError]) -> Self {
-        let errors = aftermath.errors.iter().chain(unreached);
+    fn new(what: impl std::fmt::Display) -> Self {
         Self {
-            what,
-            faults: aftermath
-                .healed
-                .into_iter()
-                .map(|fault| fault.description)
-                .collect(),
-            undone: aftermath.undone,
-            errors: errors.map(ToString::to_string).collect(),
+            what: what.to_string(),
             ..Self::default()
         }
+    }
+
+    fn with(mut self, aftermath: Aftermath, unreached: &[ControlError]) -> Self {
+        let errors = aftermath.errors.iter().chain(unreached);
+        self.errors = errors.map(ToString::to_string).collect();
+        let faults = aftermath.healed.into_iter();
+        self.faults = faults.map(|fault| fault.description).collect();
+        self.undone = aftermath.undone;
+        self
     }
 
     fn is_worth_reporting(&self) -> bool {

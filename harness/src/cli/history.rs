@@ -6,6 +6,7 @@ use std::{fs, io};
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
+use ordeal_checker::history::generate::generate_parts;
 use ordeal_checker::history::{self, Format, History, Process, Type, Writer};
 use serde::Serialize;
 
@@ -82,7 +83,7 @@ struct Filter {
 }
 
 /// A summary of a history.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 struct Stats {
     ops: usize,
     nemesis_ops: usize,
@@ -98,7 +99,7 @@ impl HistoryVerb {
     pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
         match self.action {
             Action::Generate(how) => {
-                let mut parts = how.parts()?;
+                let mut parts = generate_parts(&how.recipe()?);
                 let mut writer = create(&how.output)?;
                 written(parts.try_for_each(|part| writer.append(&part)), &how.output)?;
             }
@@ -215,12 +216,8 @@ fn written(result: io::Result<()>, path: &Path) -> anyhow::Result<()> {
 fn stats(history: &History) -> Stats {
     let mut stats = Stats {
         ops: history.len(),
-        nemesis_ops: 0,
-        processes: 0,
-        keys: 0,
-        seconds: 0.0,
-        functions: BTreeMap::new(),
         notes: history.notes().to_vec(),
+        ..Stats::default()
     };
     let mut processes = std::collections::HashSet::new();
     let mut keys = std::collections::HashSet::new();

@@ -9,6 +9,7 @@ use ordeal_control::lock::{ClusterLock, LockError, Use};
 
 use super::context::block_on;
 use super::lab_bench::LabBench;
+use super::launch::lab_name;
 use super::operate::{on_new_thread, remember_system};
 use super::table::table;
 use super::{Context, Exit, Refused, UsageError};
@@ -79,16 +80,9 @@ struct Name {
 impl Name {
     /// The name that was given, or that a selector such as `lab:mine` contains.
     fn or_from(self, selector: Option<&str>) -> anyhow::Result<String> {
-        if let Some(name) = self.name {
-            return Ok(name);
-        }
-        match selector {
-            None | Some("lab") => Ok(lab::DEFAULT_NAME.into()),
-            Some(selector) => match selector.strip_prefix("lab:") {
-                Some(name) => Ok(name.to_owned()),
-                None => Err(UsageError(format!("{selector} is not a lab; use --name")).into()),
-            },
-        }
+        let selector = selector.unwrap_or("lab");
+        let name = self.name.or(lab_name(selector).map(str::to_owned));
+        name.ok_or_else(|| UsageError(format!("{selector} is not a lab; use --name")).into())
     }
 }
 
@@ -190,21 +184,5 @@ fn status(context: &Context, name: Option<String>) -> anyhow::Result<()> {
         context.print(&labs, "no lab is running; run `ordeal lab up` to start one")
     } else {
         context.print(&labs, table)
-    }
-}
-
-/// Run one step of starting a lab
-#[derive(Debug, Args)]
-#[command(hide = true)]
-pub(super) struct LabInit {
-    step: String,
-    name: String,
-    argument: String,
-}
-
-impl LabInit {
-    pub(super) fn run(&self) -> anyhow::Result<Exit> {
-        lab::init(&self.step, &self.name, &self.argument)?;
-        Ok(Exit::Valid)
     }
 }

@@ -223,7 +223,8 @@ pub(super) fn kind(selector: &str) -> Kind {
     }
 }
 
-fn lab_name(selector: &str) -> Option<&str> {
+/// The name in a selector such as `lab:mine`. None for other kinds of clusters.
+pub(super) fn lab_name(selector: &str) -> Option<&str> {
     match selector.split_once(':') {
         None if selector == "lab" => Some(lab::DEFAULT_NAME),
         Some(("lab", name)) => Some(name),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use indicatif::{ProgressBar, ProgressStyle};
 use ordeal_control::lock::Use;
@@ -210,13 +210,9 @@ impl Command<'_> {
     }
 
     async fn list(&self) -> anyhow::Result<()> {
-        let Observation {
-            leader,
-            lags,
-            configuration,
-            ..
-        } = self.operator.examine().await;
-        let now = self.known(configuration)?;
+        let seen = self.operator.examine().await;
+        let (leader, lags) = (seen.leader, seen.lags);
+        let now = self.known(seen.configuration)?;
         let mut table = table(["node", "id", "kind", "leads", "lag", "responds", "votes"]);
         let mut rows = Vec::new();
         for (kind, nodes) in [("voter", &now.voters), ("learner", &now.learners)] {
@@ -345,15 +341,12 @@ impl Command<'_> {
             steps.extend(other.map(|other| ChangeStep::request(Change::Remove, other)));
         }
         for step in &steps {
-            if let ChangeStep::Request { change, .. } = step {
-                let (system, change) = (&self.operator.system.definition.name, *change);
-                let change_name = change.name();
-                ensure!(
-                    can(change),
-                    UsageError(format!(
-                        "the system `{system}` does not support `{change_name}`"
-                    ))
-                );
+            if let ChangeStep::Request { change, .. } = step
+                && !can(*change)
+            {
+                let (system, change) = (&self.operator.system.definition.name, change.name());
+                let why = format!("the system `{system}` does not support `{change}`");
+                return Err(UsageError(why).into());
             }
         }
         let leaves = match change {
@@ -361,17 +354,15 @@ impl Command<'_> {
             _ => other,
         };
         if leaves.is_some() && seen.leader.as_deref() == leaves && can(Change::Transfer) {
-            let successors = now.voters.intersection(&now.reachable);
-            let successors = successors.filter(|successor| {
-                Some(successor.as_str()) != leaves && !now.wiped.contains(*successor)
-            });
-            let successors = successors.filter(|successor| !now.unready.contains(*successor));
-            let successor =
-                successors.min_by_key(|successor| seen.lags.get(*successor).copied().unwrap_or(0));
-            steps.splice(
-                0..0,
-                successor.map(|successor| ChangeStep::request(Change::Transfer, successor)),
-            );
+            let successor = now
+                .voters
+                .intersection(&now.reachable)
+                .filter(|node| Some(node.as_str()) != leaves)
+                .filter(|node| !now.wiped.contains(*node) && !now.unready.contains(*node))
+                .min_by_key(|node| seen.lags.get(*node).copied().unwrap_or(0));
+            if let Some(successor) = successor {
+                steps.insert(0, ChangeStep::request(Change::Transfer, successor));
+            }
         }
         Ok(steps)
     }

@@ -108,8 +108,13 @@ enum Command {
     Kv(kv::Kv),
     Completions(completions::Completions),
     Man(man::Man),
-    #[command(name = "lab-init")]
-    LabInit(lab::LabInit),
+    /// Run one step of starting a lab
+    #[command(hide = true)]
+    LabInit {
+        step: String,
+        name: String,
+        value: String,
+    },
     /// Run clients for a run on another machine
     #[command(hide = true)]
     Worker,
@@ -137,7 +142,10 @@ impl Command {
             Self::Completions(command) => command.run(context),
             Self::Man(command) => command.run(context),
             Self::Lab(command) => command.run(context),
-            Self::LabInit(command) => command.run(),
+            Self::LabInit { step, name, value } => {
+                ordeal_control::cluster::lab::init(&step, &name, &value)?;
+                Ok(Exit::Valid)
+            }
             Self::Worker => serve_as_worker(&context::runtime()?).map(|()| Exit::Valid),
             Self::Doctor(command) => command.run(context),
             Self::Use(command) => command.run(context),
@@ -238,27 +246,15 @@ mod tests {
 
     #[test]
     fn every_command_has_examples() {
-        fn without(command: &clap::Command, path: &str) -> Vec<String> {
-            let path = format!("{path} {}", command.get_name());
-            let help = command
-                .get_after_help()
-                .map(ToString::to_string)
-                .unwrap_or_default();
-            let lacks = (!help.contains("Examples:"))
-                .then(|| path.clone())
-                .into_iter();
-            let below = command
-                .get_subcommands()
-                .filter(|below| !below.is_hide_set());
-            lacks
-                .chain(below.flat_map(|below| without(below, &path)))
-                .collect()
+        fn check(parent: &clap::Command) {
+            for command in parent.get_subcommands().filter(|it| !it.is_hide_set()) {
+                let help = command.get_after_help().map(ToString::to_string);
+                let has_examples = help.is_some_and(|help| help.contains("Examples:"));
+                assert!(has_examples, "`{parent} {command}` has no examples");
+                check(command);
+            }
         }
-        let root = command();
-        let commands = root.get_subcommands();
-        let commands = commands.filter(|command| !command.is_hide_set());
-        let lacking: Vec<String> = commands.flat_map(|it| without(it, "ordeal")).collect();
-        assert!(lacking.is_empty(), "no examples: {lacking:?}");
+        check(&command());
     }
 
     #[test]

@@ -181,14 +181,17 @@ pub(super) fn remember_system(selector: &str, system: Option<&str>) -> anyhow::R
     }
 }
 
+/// A selector that means the same cluster in any folder: an inventory gets its absolute path.
+pub(super) fn absolute(selector: &str) -> PathBuf {
+    match fs::canonicalize(selector) {
+        Ok(file) if file.is_file() => file,
+        _ => selector.into(),
+    }
+}
+
 /// The file that names the system of a cluster.
 fn system_state_file(selector: &str) -> Option<PathBuf> {
-    // An inventory is the same one from any folder.
-    let file = fs::canonicalize(selector)
-        .ok()
-        .filter(|file| file.is_file());
-    let selector = file.unwrap_or_else(|| selector.into());
-    let name = &sha256(selector.as_os_str().as_encoded_bytes())[..16];
+    let name = &sha256(absolute(selector).as_os_str().as_encoded_bytes())[..16];
     Some(user_state::folder()?.join("systems").join(name))
 }
 
