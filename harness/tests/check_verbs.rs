@@ -2,14 +2,14 @@
 
 use std::io::Write;
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
 
 /// Runs the binary in a folder. Returns its exit code, stdout and stderr.
-fn ordeal(folder: &Path, arguments: &[&str], input: &[u8]) -> (i32, String, String) {
+fn ordeal(folder: &Path, line: &str, input: &[u8]) -> (i32, String, String) {
     let mut child = Command::new(env!("CARGO_BIN_EXE_ordeal"))
-        .args(arguments)
+        .args(line.split(' '))
         .current_dir(folder)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -20,13 +20,9 @@ fn ordeal(folder: &Path, arguments: &[&str], input: &[u8]) -> (i32, String, Stri
     // Fails if `ordeal` exits without reading stdin.
     let _ = stdin.write_all(input);
     drop(stdin);
-    let Output {
-        status,
-        stdout,
-        stderr,
-    } = child.wait_with_output().unwrap();
-    let text = |bytes| String::from_utf8(bytes).unwrap();
-    (status.code().unwrap(), text(stdout), text(stderr))
+    let output = child.wait_with_output().unwrap();
+    let [out, error] = [output.stdout, output.stderr].map(|it| String::from_utf8(it).unwrap());
+    (output.status.code().unwrap(), out, error)
 }
 
 fn folder_with(name: &str, content: &[u8]) -> TempDir {
@@ -38,12 +34,16 @@ fn folder_with(name: &str, content: &[u8]) -> TempDir {
 #[test]
 fn generated_histories_are_valid_in_every_format_and_compression() {
     let folder = TempDir::new().unwrap();
-    let run = |arguments: &[&str]| ordeal(folder.path(), arguments, b"");
-    let made = "history generate --ops 300 --keys 3 --cas 0.2 --unknown 0.05 -o a.jsonl";
-    assert_eq!(run(&made.split(' ').collect::<Vec<_>>()).0, 0);
+    let run = |line: &str| ordeal(folder.path(), line, b"");
+    let generate = "history generate --ops 300 --keys 3 --cas 0.2 --unknown 0.05 -o a.jsonl";
+    assert_eq!(run(generate).0, 0);
     for name in ["a.edn", "a.jsonl.gz", "a.jsonl.zst", "a.edn.gz"] {
-        assert_eq!(run(&["history", "convert", "a.jsonl", name]).0, 0, "{name}");
-        let (code, out, error) = run(&["check", name]);
+        assert_eq!(
+            run(&format!("history convert a.jsonl {name}")).0,
+            0,
+            "{name}"
+        );
+        let (code, out, error) = run(&format!("check {name}"));
         assert_eq!(code, 0, "{name}: {out}{error}");
         assert!(
             out.starts_with("valid: register, 300 operations, 3 keys"),
@@ -51,13 +51,13 @@ fn generated_histories_are_valid_in_every_format_and_compression() {
         );
     }
     let bytes = std::fs::read(folder.path().join("a.jsonl.gz")).unwrap();
-    assert_eq!(ordeal(folder.path(), &["check", "-"], &bytes).0, 0);
-    let (_, stats, _) = run(&["history", "stats", "a.edn", "--json"]);
+    assert_eq!(ordeal(folder.path(), "check -", &bytes).0, 0);
+    let (_, stats, _) = run("history stats a.edn --json");
     let stats: serde_json::Value = serde_json::from_str(&stats).unwrap();
     assert_eq!((&stats["ops"], &stats["keys"]), (&600.into(), &3.into()));
-    let (_, head, _) = run(&["history", "head", "a.jsonl", "-n", "2"]);
+    let (_, head, _) = run("history head a.jsonl -n 2");
     assert_eq!(head.lines().count(), 3, "{head}");
-    let (_, reads, _) = run(&["history", "filter", "a.jsonl", "--f", "read", "--key", "k1"]);
+    let (_, reads, _) = run("history filter a.jsonl --f read --key k1");
     let mut ops = reads.lines().skip(1);
     assert!(ops.all(|op| op.contains("\"read\"") && op.contains("\"k1\"")));
 }
@@ -65,7 +65,7 @@ fn generated_histories_are_valid_in_every_format_and_compression() {
 #[test]
 fn generated_anomalies_are_found_explained_and_certified() {
     let folder = TempDir::new().unwrap();
-    let run = |line: &str| ordeal(folder.path(), &line.split(' ').collect::<Vec<_>>(), b"");
+    let run = |line: &str| ordeal(folder.path(), line, b"");
     for (model, anomaly, ops) in [
         ("register", "stale-read", 400),
         ("register", "lost-write", 400),
@@ -73,8 +73,8 @@ fn generated_anomalies_are_found_explained_and_certified() {
         ("kv", "phantom", 60),
         ("queue", "phantom", 400),
     ] {
-        let made = format!("history generate --model {model} --anomaly {anomaly} --ops {ops}");
-        assert_eq!(run(&format!("{made} -o bad.jsonl")).0, 0);
+        let generate = format!("history generate --model {model} --anomaly {anomaly} --ops {ops}");
+        assert_eq!(run(&format!("{generate} -o bad.jsonl")).0, 0);
         let (code, out, _) = run(&format!("check bad.jsonl --model {model}"));
         assert_eq!(code, 1, "{model} {anomaly}: {out}");
         assert!(out.contains("whatever else happened"), "{out}");
@@ -92,7 +92,7 @@ fn generated_anomalies_are_found_explained_and_certified() {
 #[test]
 fn generated_transaction_anomalies_are_found_by_name() {
     let folder = TempDir::new().unwrap();
-    let run = |line: &str| ordeal(folder.path(), &line.split(' ').collect::<Vec<_>>(), b"");
+    let run = |line: &str| ordeal(folder.path(), line, b"");
     for (model, anomaly) in [
         ("list-append", "G0"),
         ("list-append", "G-single"),
@@ -100,11 +100,11 @@ fn generated_transaction_anomalies_are_found_by_name() {
         ("rw-register", "G1c"),
         ("rw-register", "G2-item"),
     ] {
-        let made = format!("history generate --model {model} --ops 300 -o t.jsonl");
-        assert_eq!(run(&made).0, 0);
+        let generate = format!("history generate --model {model} --ops 300 -o t.jsonl");
+        assert_eq!(run(&generate).0, 0);
         let (code, out, _) = run(&format!("check t.jsonl --model {model}"));
         assert_eq!(code, 0, "{model}: {out}");
-        assert_eq!(run(&format!("{made} --anomaly {anomaly}")).0, 0);
+        assert_eq!(run(&format!("{generate} --anomaly {anomaly}")).0, 0);
         let (code, out, _) = run(&format!("check t.jsonl --model {model}"));
         assert_eq!(code, 1, "{model} {anomaly}: {out}");
         assert!(out.contains(anomaly), "{out}");
@@ -137,12 +137,12 @@ fn errors_in_the_input_include_the_position() {
     ];
     for (content, code, words) in cases {
         let folder = folder_with("h", content.as_bytes());
-        let (found, out, error) = ordeal(folder.path(), &["check", "h"], b"");
+        let (found, out, error) = ordeal(folder.path(), "check h", b"");
         assert_eq!(found, code, "{content:?}: {out}{error}");
         assert!(format!("{out}{error}").contains(words), "{out}{error}");
     }
     let folder = folder_with("cut.gz", &[0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 3]);
-    let (code, _, error) = ordeal(folder.path(), &["check", "cut.gz"], b"");
+    let (code, _, error) = ordeal(folder.path(), "check cut.gz", b"");
     assert_eq!(code, 64, "{error}");
     assert!(error.contains("truncated or damaged"), "{error}");
 }
@@ -172,8 +172,7 @@ fn invalid_arguments_are_rejected() {
         ("history convert a.jsonl a.txt", ".jsonl or .edn"),
         ("history convert a.jsonl a.foo", ".jsonl or .edn"),
     ] {
-        let line: Vec<&str> = line.split(' ').collect();
-        let (code, out, error) = ordeal(folder.path(), &line, b"");
+        let (code, out, error) = ordeal(folder.path(), line, b"");
         assert_eq!(code, 64, "{line:?}: {out}{error}");
         assert!(error.contains(words), "{line:?}: {error}");
     }
@@ -183,8 +182,8 @@ fn invalid_arguments_are_rejected() {
 fn the_time_budget_includes_reading() {
     let op = r#"{"index":0,"time":0,"process":0,"type":"invoke","f":"read","value":null}"#;
     let folder = folder_with("a.jsonl", format!("{op}\n").as_bytes());
-    let line = ["check", "a.jsonl", "--budget", "0s"];
-    let (code, out, error) = ordeal(folder.path(), &line, b"");
+    let line = "check a.jsonl --budget 0s";
+    let (code, out, error) = ordeal(folder.path(), line, b"");
     assert_eq!(code, 2, "{out}{error}");
     assert!(out.contains("while the history was read"), "{out}{error}");
 }

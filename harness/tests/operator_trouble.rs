@@ -221,9 +221,9 @@ fn a_program_that_does_not_work_is_rolled_back() {
     std::fs::write(&program, "#!/bin/sh\necho no such flag; exit 3\n").expect("written");
     std::fs::set_permissions(&program, PermissionsExt::from_mode(0o755)).expect("executable");
     let program = program.to_str().expect("text");
-    let said = exits(&lab, &["cluster", "upgrade", "--binary", program], 3);
+    let message = exits(&lab, &["cluster", "upgrade", "--binary", program], 3);
     let expected = ["no such flag", "runs the old program again", "not upgraded"];
-    assert_contains(&said, &expected);
+    assert_contains(&message, &expected);
     exits(&lab, &["cluster", "health"], 0);
 }
 
@@ -270,9 +270,9 @@ fn an_interrupted_addition_says_how_to_continue() {
     lab::signal(&adding, nix::sys::signal::Signal::SIGINT);
     lines.for_each(drop);
     let output = adding.wait_with_output().expect("it ends");
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(2), "{said}");
-    assert_contains(&said, &["ordeal members promote n4", "remove n4"]);
+    let message = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(2), "{message}");
+    assert_contains(&message, &["ordeal members promote n4", "remove n4"]);
 }
 
 #[test]

@@ -8,6 +8,11 @@ use std::process::Stdio;
 
 use lab::verbs::{done, exits, forced, json, refused, three, typed};
 use lab::{Lab, assert_contains};
+use serde_json::{Value, json};
+
+fn value_on(lab: &Lab, node: &str, key: &str) -> Value {
+    json(lab, &["kv", "get", key, "--node", node])["value"].take()
+}
 
 #[test]
 fn data_survives_membership_changes() {
@@ -51,16 +56,10 @@ fn data_survives_membership_changes() {
     done(&lab, &["members", "demote", "n2"]);
     done(&lab, &["members", "promote", "n2"]);
     let members = json(&lab, &["members", "list"]);
-    assert_eq!(
-        members["configuration"]["voters"],
-        serde_json::json!([2, 3, 4])
-    );
+    assert_eq!(members["configuration"]["voters"], json!([2, 3, 4]));
     assert_eq!(members["failures_survived"], 1);
     assert_eq!(members["quorum_reachable"], true);
-    assert_eq!(
-        json(&lab, &["kv", "get", "greeting", "--node", "n4"])["value"],
-        "hello"
-    );
+    assert_eq!(value_on(&lab, "n4", "greeting"), "hello");
 }
 
 #[test]
@@ -139,9 +138,9 @@ fn a_running_cluster_is_upgraded_and_manual_faults_find_its_leader() {
     let fault = [
         "fault", "kill", "leader", "--for", "500ms", "--store", store,
     ];
-    let said = typed(&lab, &fault, "");
-    let said = String::from_utf8_lossy(&said.stderr).into_owned();
-    assert!(said.contains(&format!("n{leader} killed")), "{said}");
+    let output = typed(&lab, &fault, "");
+    let output = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert!(output.contains(&format!("n{leader} killed")), "{output}");
 }
 
 #[test]
@@ -218,10 +217,7 @@ fn a_lost_majority_is_recovered_from_one_survivor() {
     let members = json(&lab, &["members", "list"]);
     assert_eq!(members["failures_survived"], 1, "{members}");
     done(&lab, &["cluster", "stop", "n1"]);
-    assert_eq!(
-        json(&lab, &["kv", "get", "kept", "--node", "n3"])["value"],
-        "yes"
-    );
+    assert_eq!(value_on(&lab, "n3", "kept"), "yes");
 }
 
 #[test]
@@ -250,10 +246,7 @@ fn a_backup_has_all_committed_data_and_founds_a_new_cluster() {
     assert_contains(&absent, &["not_found"]);
     done(&lab, &["cluster", "deploy", "--join", "n3"]);
     done(&lab, &["members", "add", "n3"]);
-    assert_eq!(
-        json(&lab, &["kv", "get", "before", "--node", "n3"])["value"],
-        1
-    );
+    assert_eq!(value_on(&lab, "n3", "before"), 1);
 }
 
 #[test]
@@ -320,10 +313,7 @@ fn status_and_members_work_on_etcd() {
 
     done(&lab, &["members", "add", "n4"]);
     let members = json(&lab, &["members", "list"]);
-    assert_eq!(
-        members["configuration"]["voters"],
-        serde_json::json!([1, 2, 3, 4])
-    );
+    assert_eq!(members["configuration"]["voters"], json!([1, 2, 3, 4]));
     assert_eq!(members["failures_survived"], 1);
 
     done(&lab, &["cluster", "kill", "n1"]);
@@ -331,10 +321,7 @@ fn status_and_members_work_on_etcd() {
     assert_contains(&second, &["2 of 4 voters reachable, 3 required"]);
     done(&lab, &["members", "remove", "n1"]);
     let members = json(&lab, &["members", "list"]);
-    assert_eq!(
-        members["configuration"]["voters"],
-        serde_json::json!([2, 3, 4])
-    );
+    assert_eq!(members["configuration"]["voters"], json!([2, 3, 4]));
 
     let demote = exits(&lab, &["members", "demote", "n2"], 64);
     assert_contains(&demote, &["`etcd` does not support `demote`"]);
