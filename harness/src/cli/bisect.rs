@@ -9,8 +9,8 @@ use clap::Args;
 use ordeal_checker::Verdict;
 use serde::Serialize;
 
+use super::arguments::Set;
 use super::launch::Launcher;
-use super::run::Set;
 use super::{Context, Exit, UsageError};
 use crate::report::many;
 use crate::runner::{Plan, Progress};

@@ -10,9 +10,9 @@ use ordeal_checker::history::generate::generate_parts;
 use ordeal_checker::history::{self, Format, History, Process, Type, Writer};
 use serde::Serialize;
 
-use super::check::{Reading, find, read};
+use super::arguments::json_or_string;
 use super::generate::Generate;
-use super::kv::json_or_string;
+use super::history_input::{Reading, find, read};
 use super::{Context, Exit, UsageError};
 use crate::stderr::note;
 

@@ -15,8 +15,8 @@ use ordeal_system::generator;
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
 
+use super::arguments::{Set, Shard};
 use super::launch::{self, Launcher, changed};
-use super::run::{Set, Shard};
 use super::shrink::{Effort, Shrunk, shrink};
 use super::{Context, Exit, UsageError};
 use crate::hunt::{Attempt, Corpus, Mutator, Schedule, behaviours};

@@ -7,6 +7,7 @@ use clap::{Args, Subcommand, ValueEnum};
 use http::Method;
 use serde_json::{Value, json};
 
+use super::arguments::json_or_string;
 use super::context::block_on;
 use super::kv_watch::Watched;
 use super::operate::{SystemOptions, Target, host};
@@ -226,22 +227,5 @@ impl Action {
             }
             _ => answer.to_string(),
         }
-    }
-}
-
-/// A value as JSON, or else as a string.
-pub(super) fn json_or_string(text: &str) -> Value {
-    serde_json::from_str(text).unwrap_or_else(|_| Value::String(text.to_owned()))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn values_that_are_not_json_are_strings() {
-        assert_eq!(json_or_string("5"), json!(5));
-        assert_eq!(json_or_string("hello"), json!("hello"));
-        assert_eq!(json_or_string("null"), Value::Null);
     }
 }

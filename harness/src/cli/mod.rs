@@ -4,6 +4,7 @@
 //! runs on the main thread without an async runtime. It first enters its cluster and then calls
 //! [`context::block_on`]. Results go to stdout and logs to stderr. Errors are printed in [`main`].
 
+mod arguments;
 mod bench;
 mod bisect;
 mod campaign;
@@ -26,6 +27,7 @@ mod gallery;
 mod generate;
 mod heal;
 mod history;
+mod history_input;
 mod hunt;
 mod kv;
 mod kv_watch;

@@ -8,8 +8,8 @@ use clap::{Args, Subcommand};
 use ordeal_control::cluster::Kind;
 use ordeal_control::yaml::source::{Document, Source};
 
+use super::arguments::Set;
 use super::campaign::distinct_plans;
-use super::run::Set;
 use super::table::table;
 use super::{Context, Exit, UsageError, launch, shipped};
 use crate::playbook::{matrix, named, operations, schema};

@@ -1,13 +1,12 @@
 //! `ordeal run`: runs playbooks and campaigns.
 
-use std::collections::BTreeMap;
 use std::io::IsTerminal;
 use std::path::PathBuf;
-use std::str::FromStr;
 
 use anyhow::ensure;
 use clap::Args;
 
+use super::arguments::{Set, Shard, parameter};
 use super::campaign::{self, Campaign};
 use super::launch::{self, Launcher};
 use super::{Context, Exit, UsageError};
@@ -74,54 +73,6 @@ pub(super) struct Run {
     /// Keep the lab running if it was started for this run
     #[arg(long)]
     keep: bool,
-}
-
-#[derive(Debug, Args)]
-pub(super) struct Set {
-    /// Set a parameter of the playbook, or, as system.NAME, one of its system
-    #[arg(long = "set", value_name = "NAME=VALUE", value_parser = parameter)]
-    values: Vec<(String, String)>,
-}
-
-impl Set {
-    /// If a name is repeated, the last value counts.
-    pub(super) fn values(&self) -> BTreeMap<String, String> {
-        self.values.iter().cloned().collect()
-    }
-}
-
-fn parameter(text: &str) -> Result<(String, String), String> {
-    let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
-    Ok((name.to_owned(), value.to_owned()))
-}
-
-/// Part `number` of `of`, counted from 1.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Shard {
-    pub(super) number: usize,
-    of: usize,
-}
-
-impl FromStr for Shard {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Shard, String> {
-        let parts = text.split_once('/');
-        let parts = parts.and_then(|(number, of)| Some((number.parse().ok()?, of.parse().ok()?)));
-        match parts {
-            Some((number, of)) if (1..=of).contains(&number) => Ok(Shard { number, of }),
-            _ => Err("expected I/N with 1 <= I <= N, such as 2/4".into()),
-        }
-    }
-}
-
-impl Shard {
-    fn select<T>(self, all: Vec<T>) -> Vec<T> {
-        all.into_iter()
-            .skip(self.number - 1)
-            .step_by(self.of)
-            .collect()
-    }
 }
 
 impl Run {
@@ -218,29 +169,5 @@ impl Run {
         }
         // Short enough to read, and incrementing it cannot overflow.
         Ok(seed.unwrap_or_else(|| rand::random::<u64>() >> 32))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn shards_are_numbered_from_one() {
-        assert_eq!("2/4".parse(), Ok(Shard { number: 2, of: 4 }));
-        for wrong in ["0/4", "5/4", "1/0", "2", "a/b", "-1/2"] {
-            assert!(wrong.parse::<Shard>().is_err(), "{wrong}");
-        }
-    }
-
-    #[test]
-    fn shards_partition_the_plan() {
-        let runs: Vec<u32> = (0..10).collect();
-        for of in 1..=12 {
-            let shards = (1..=of).map(|number| Shard { number, of }.select(runs.clone()));
-            let mut together: Vec<u32> = shards.flatten().collect();
-            together.sort_unstable();
-            assert_eq!(together, runs, "{of} shards");
-        }
     }
 }

@@ -9,8 +9,8 @@ use ordeal_system::workload::{Kind, Load};
 use ordeal_system::{Node, compile, find};
 use serde_json::json;
 
+use super::arguments::Set;
 use super::launch::{self, Launcher};
-use super::run::Set;
 use super::table::table;
 use super::{Context, Exit, UsageError};
 use crate::playbook;

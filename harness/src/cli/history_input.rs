@@ -1,0 +1,143 @@
+//! Finds and reads the history that a command line names.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::{Args, ValueEnum};
+use indicatif::{ProgressBar, ProgressStyle};
+use ordeal_checker::Source;
+use ordeal_checker::history::{self, Format, ReadError, ReadOptions};
+
+use super::{Context, UsageError};
+
+/// How to read a history.
+#[derive(Clone, Debug, Args)]
+pub(super) struct Reading {
+    /// Format of the file [default: detected]
+    #[arg(long, value_enum)]
+    format: Option<InputFormat>,
+
+    /// Whether values are Jepsen's independent tuples [key value] [default: detected]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true",
+          require_equals = true)]
+    independent: Option<bool>,
+
+    /// Rename functions, such as write-set=add,read-set-all=read
+    #[arg(long, value_name = "OLD=NEW", value_delimiter = ',', value_parser = renaming)]
+    map: Vec<(String, String)>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum InputFormat {
+    /// One JSON object per line, as `ordeal run` writes it
+    Jsonl,
+    /// Jepsen's op maps, one after another or in a vector
+    Edn,
+    /// Lines of Jepsen's log or history.txt
+    Text,
+    /// JSON objects in an array or on many lines; also of etcd's robustness tests and of dbcop
+    Json,
+    /// Text of `PolySI` and `IsoVista`
+    PolySi,
+}
+
+/// Opens a file or the history of a run, shows the progress while it is consumed, and explains errors.
+pub(super) fn read<T>(
+    path: &Path,
+    how: &Reading,
+    context: &Context,
+    consume: impl FnOnce(Source) -> Result<T, ReadError>,
+) -> anyhow::Result<T> {
+    let path = find(path, context);
+    let format = how.format.map(|format| match format {
+        InputFormat::Jsonl => Format::Jsonl,
+        InputFormat::Edn => Format::Edn,
+        InputFormat::Text => Format::Text,
+        InputFormat::Json => Format::Json,
+        InputFormat::PolySi => Format::PolySi,
+    });
+    let options = ReadOptions {
+        format,
+        independent: how.independent,
+        ..ReadOptions::default()
+    };
+    let progress = progress(path.display().to_string());
+    let result = open(&path, &progress).and_then(|input| {
+        consume(Source {
+            input: &mut progress.wrap_read(input),
+            options,
+            renames: &how.map,
+            folder: folder(&path),
+        })
+    });
+    progress.finish_and_clear();
+    result.map_err(|error| match error {
+        limit @ (ReadError::OutOfTime | ReadError::OutOfMemory) => limit.into(),
+        ReadError::Syntax { .. } | ReadError::Binary(_) => {
+            UsageError(format!("{}: {error}", path.display())).into()
+        }
+        ReadError::Io(error) if error.kind() == io::ErrorKind::NotFound => {
+            let expected = "expected a history, a run's folder, or the name of a run in the store";
+            UsageError(format!("{} does not exist: {expected}", path.display())).into()
+        }
+        ReadError::Io(error)
+            if matches!(
+                error.kind(),
+                io::ErrorKind::UnexpectedEof | io::ErrorKind::InvalidData
+            ) || error.to_string().contains("incomplete") =>
+        {
+            let expected = "the compressed file is truncated or damaged";
+            UsageError(format!("{}: {expected} ({error})", path.display())).into()
+        }
+        ReadError::Io(error) => {
+            anyhow::Error::from(error).context(format!("cannot read {}", path.display()))
+        }
+    })
+}
+
+fn open(path: &Path, progress: &ProgressBar) -> Result<Box<dyn io::Read>, ReadError> {
+    if path == Path::new("-") {
+        return Ok(Box::new(io::stdin().lock()));
+    }
+    let (input, length) = history::open(path)?;
+    progress.set_length(length);
+    if let Ok(style) = ProgressStyle::with_template("{spinner} {msg}: {percent}% read, {elapsed}") {
+        progress.set_style(style);
+    }
+    Ok(input)
+}
+
+/// The path itself, or the run of this name in the store.
+pub(super) fn find(path: &Path, context: &Context) -> PathBuf {
+    let stored = context.store.join(path);
+    if !path.exists() && stored.is_dir() {
+        stored
+    } else {
+        path.to_owned()
+    }
+}
+
+/// The path itself if it is a folder, or the folder that contains it.
+pub(super) fn folder(path: &Path) -> &Path {
+    path.ancestors()
+        .find(|it| it.is_dir())
+        .unwrap_or(Path::new("."))
+}
+
+/// A spinner on stderr once it takes over two seconds; hidden if stderr is not a terminal.
+fn progress(what: String) -> ProgressBar {
+    let bar = ProgressBar::new_spinner().with_message(what);
+    if let Ok(style) = ProgressStyle::with_template("{spinner} {msg}, {elapsed}") {
+        bar.set_style(style);
+    }
+    bar.enable_steady_tick(Duration::from_secs(2));
+    bar
+}
+
+fn renaming(text: &str) -> Result<(String, String), String> {
+    let names = text.split_once('=');
+    let names = names.filter(|(old, new)| !old.is_empty() && !new.is_empty());
+    let (old, new) = names.ok_or("expected OLD=NEW")?;
+    Ok((old.to_owned(), new.to_owned()))
+}
