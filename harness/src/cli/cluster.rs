@@ -30,7 +30,7 @@ use crate::operator::daemons::Verb;
     ordeal cluster restore friday.tgz n2   to the host with the same number; then others join\n  \
     ordeal cluster recover n2 --force      continue with one survivor after losing a majority\n\n\
     Commands that would lose the quorum are refused; use --force to override.")]
-pub(super) struct ClusterVerb {
+pub(super) struct ClusterCommand {
     #[command(subcommand)]
     action: Action,
     #[command(flatten)]
@@ -146,7 +146,7 @@ impl Action {
     }
 }
 
-impl ClusterVerb {
+impl ClusterCommand {
     pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
         if let Action::Backup {
             file, verify: true, ..

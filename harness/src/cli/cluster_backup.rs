@@ -114,10 +114,10 @@ impl Command<'_> {
             State::Running(pid) => pid.to_string(),
             other => bail!("the daemon on {} is not running ({other:?})", host.name),
         };
-        let begin = Instant::now();
+        let start = Instant::now();
         let pack = Call::script(PACK, [pid.as_str(), data]).limit(TIMEOUT);
         let packed = session.run_with(pack).await?;
-        let paused_s = begin.elapsed().as_secs_f64();
+        let paused_s = start.elapsed().as_secs_f64();
         let remote = format!("{data}.backup.tgz");
         let fetched = fetch(session, &remote, packed.stdout.trim().parse()?).await;
         session.run(["rm", "-f", "--", &remote]).await?;

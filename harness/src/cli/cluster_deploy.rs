@@ -18,7 +18,7 @@ use crate::operator::Operator;
 use crate::operator::daemons::DaemonState;
 
 /// How long a node that joins may take to respond.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl<'a> Command<'a> {
     pub(super) fn hosts_or_all(&self, nodes: &[String]) -> anyhow::Result<Vec<&'a Host>> {
@@ -90,7 +90,7 @@ impl<'a> Command<'a> {
             let joining = system.nodes.iter().filter(|node| node.joins);
             deployment.launch(&joining.collect::<Vec<_>>()).await?;
             if !system.starts_when_added() {
-                responding(operator, &hosts).await?;
+                wait_responding(operator, &hosts).await?;
             }
             let add = |host: &&Host| format!("\n  ordeal members add {}", host.name);
             next = format!("; now run:{}", hosts.iter().map(add).collect::<String>());
@@ -188,7 +188,7 @@ impl<'a> Command<'a> {
 }
 
 /// Waits until nodes that join respond. They are only ready once they are members.
-async fn responding(operator: &Operator<'_>, hosts: &[&Host]) -> anyhow::Result<()> {
+async fn wait_responding(operator: &Operator<'_>, hosts: &[&Host]) -> anyhow::Result<()> {
     let wait = async {
         loop {
             let responding = operator.observe().await.responding;
@@ -198,9 +198,9 @@ async fn responding(operator: &Operator<'_>, hosts: &[&Host]) -> anyhow::Result<
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    if tokio::time::timeout(ANSWER_TIMEOUT, wait).await.is_err() {
+    if tokio::time::timeout(RESPONSE_TIMEOUT, wait).await.is_err() {
         bail!(
-            "{} timed out after {ANSWER_TIMEOUT:?} without responding; run `ordeal cluster logs`",
+            "{} timed out after {RESPONSE_TIMEOUT:?} without responding; run `ordeal cluster logs`",
             names(hosts)
         );
     }

@@ -20,12 +20,12 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
 use super::context::block_on;
-use super::operate::{on_record, system_of, system_on};
+use super::operate::{system_of, system_on, with_record};
 use super::{Context, Exit, UsageError, signals};
 use crate::stderr::note;
 
 /// The folder in the store for the journals of `ordeal fault`.
-pub(super) const BY_HAND: &str = "by-hand";
+pub(super) const MANUAL_JOURNALS: &str = "by-hand";
 
 /// Inject a fault for a limited time
 #[derive(Debug, Args)]
@@ -39,7 +39,7 @@ pub(super) const BY_HAND: &str = "by-hand";
     ordeal fault pause '[n1, n2]' --on inventory.yaml\n\n\
     Ctrl-C heals the fault immediately. If ordeal is killed, watchdogs on the nodes heal it after\n\
     a while; `ordeal heal` does so at once.")]
-pub(super) struct FaultVerb {
+pub(super) struct FaultCommand {
     /// Kind of fault
     #[arg(value_parser = PossibleValuesParser::new(kinds()))]
     kind: String,
@@ -74,7 +74,7 @@ fn kinds() -> impl Iterator<Item = &'static str> {
         .filter(|kind| !Fault::needs_run(kind))
 }
 
-impl FaultVerb {
+impl FaultCommand {
     pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
         let cluster = cluster::open(&context.selector())?;
         let nodes: Vec<&str> = cluster
@@ -103,7 +103,7 @@ impl FaultVerb {
         }
         let folder = journal_folder(&context.store)?;
         let injecting = self.inject(&fault, &system, &cluster, &folder);
-        let result = block_on(on_record(&cluster, injecting))?;
+        let result = block_on(with_record(&cluster, injecting))?;
         // Not reached after an error: `ordeal heal` needs the journal then.
         std::fs::remove_dir_all(&folder).context("cannot remove the journal")?;
         if context.json {
@@ -228,13 +228,13 @@ impl FaultVerb {
 }
 
 fn journal_folder(store: &Path) -> anyhow::Result<PathBuf> {
-    let folder = store.join(BY_HAND);
+    let folder = store.join(MANUAL_JOURNALS);
     std::fs::create_dir_all(&folder)
         .with_context(|| format!("cannot create {}", folder.display()))?;
-    let made = tempfile::Builder::new()
+    let created = tempfile::Builder::new()
         .prefix("fault-")
         .tempdir_in(&folder);
-    Ok(made
+    Ok(created
         .context("cannot create a folder for the journal")?
         .keep())
 }

@@ -16,7 +16,7 @@ use ordeal_nemesis::{Aftermath, heal_outstanding, heal_tag};
 use serde::Serialize;
 
 use super::context::block_on;
-use super::fault::BY_HAND;
+use super::fault::MANUAL_JOURNALS;
 use super::operate::{confirm, on_new_thread};
 use super::{Context, Exit, UsageError};
 use crate::stderr::note;
@@ -90,11 +90,11 @@ impl Heal {
         let cluster = cluster::open(selector).context("cannot open the cluster")?;
         cluster.enter()?;
         block_on(async {
-            let (control, unreached) = Control::connect_reachable(&cluster).await?;
+            let (control, unreachable) = Control::connect_reachable(&cluster).await?;
             let control = Arc::new(control);
             let _lock = self.lock(&cluster, &control).await?;
             let aftermath = heal_tag(&control, "all").await;
-            Ok(Healed::new(format!("cluster {selector}")).with(aftermath, &unreached))
+            Ok(Healed::new(format!("cluster {selector}")).with(aftermath, &unreachable))
         })
     }
 
@@ -126,7 +126,7 @@ impl Heal {
                 UsageError(format!("run {:?} has no journal in {store}", self.run)).into()
             });
         }
-        let mut journals: Vec<PathBuf> = [store.to_owned(), store.join(BY_HAND)]
+        let mut journals: Vec<PathBuf> = [store.to_owned(), store.join(MANUAL_JOURNALS)]
             .iter()
             .filter_map(|folder| folder.read_dir().ok())
             .flatten()
@@ -182,15 +182,15 @@ fn heal_journal(
     let cluster = outstanding.cluster.clone();
     cluster.enter()?;
     block_on(async {
-        let (control, mut unreached) = Control::connect_reachable(&cluster).await?;
+        let (control, mut unreachable) = Control::connect_reachable(&cluster).await?;
         if outstanding.faults.is_empty() {
-            unreached.clear();
+            unreachable.clear();
         }
         let aftermath = heal_outstanding(&control, &mut journal, outstanding).await?;
         healed.lab = (cluster.kind == Kind::Lab).then(|| cluster.name.clone());
         healed.daemons = running_daemons(&control).await;
         healed.cluster.clone_from(&cluster.selector);
-        Ok(healed.with(aftermath, &unreached))
+        Ok(healed.with(aftermath, &unreachable))
     })
 }
 
@@ -228,8 +228,8 @@ impl Healed {
         }
     }
 
-    fn with(mut self, aftermath: Aftermath, unreached: &[ControlError]) -> Self {
-        let errors = aftermath.errors.iter().chain(unreached);
+    fn with(mut self, aftermath: Aftermath, unreachable: &[ControlError]) -> Self {
+        let errors = aftermath.errors.iter().chain(unreachable);
         self.errors = errors.map(ToString::to_string).collect();
         let faults = aftermath.healed.into_iter();
         self.faults = faults.map(|fault| fault.description).collect();

@@ -25,7 +25,7 @@ use crate::stderr::note;
     ordeal history convert history.edn history.jsonl\n  \
     ordeal history generate --ops 5000 --cas 0.2 --seed 7\n  \
     ordeal history generate --model list-append --anomaly G-single -o bad.jsonl")]
-pub(super) struct HistoryVerb {
+pub(super) struct HistoryCommand {
     #[command(subcommand)]
     action: Action,
 }
@@ -95,13 +95,16 @@ struct Stats {
     notes: Vec<String>,
 }
 
-impl HistoryVerb {
+impl HistoryCommand {
     pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
         match self.action {
-            Action::Generate(how) => {
-                let mut parts = generate_parts(&how.recipe()?);
-                let mut writer = create(&how.output)?;
-                written(parts.try_for_each(|part| writer.append(&part)), &how.output)?;
+            Action::Generate(options) => {
+                let mut parts = generate_parts(&options.recipe()?);
+                let mut writer = create(&options.output)?;
+                written(
+                    parts.try_for_each(|part| writer.append(&part)),
+                    &options.output,
+                )?;
             }
             Action::Stats(input) => {
                 let stats = stats(&input.read(context)?);

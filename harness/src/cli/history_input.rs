@@ -45,12 +45,12 @@ enum InputFormat {
 /// Opens a file or the history of a run, shows the progress while it is consumed, and explains errors.
 pub(super) fn read<T>(
     path: &Path,
-    how: &Reading,
+    reading: &Reading,
     context: &Context,
     consume: impl FnOnce(Source) -> Result<T, ReadError>,
 ) -> anyhow::Result<T> {
     let path = find(path, context);
-    let format = how.format.map(|format| match format {
+    let format = reading.format.map(|format| match format {
         InputFormat::Jsonl => Format::Jsonl,
         InputFormat::Edn => Format::Edn,
         InputFormat::Text => Format::Text,
@@ -59,7 +59,7 @@ pub(super) fn read<T>(
     });
     let options = ReadOptions {
         format,
-        independent: how.independent,
+        independent: reading.independent,
         ..ReadOptions::default()
     };
     let progress = progress(path.display().to_string());
@@ -67,7 +67,7 @@ pub(super) fn read<T>(
         consume(Source {
             input: &mut progress.wrap_read(input),
             options,
-            renames: &how.map,
+            renames: &reading.map,
             folder: folder(&path),
         })
     });

@@ -21,7 +21,7 @@ use super::{Context, Exit, Refused, UsageError};
     ordeal lab exec n1 -- ip address\n  \
     ordeal lab exec control -- curl http://10.77.0.1:8080/status\n  \
     ordeal lab down")]
-pub(super) struct LabVerb {
+pub(super) struct LabCommand {
     #[command(subcommand)]
     action: Action,
 }
@@ -86,7 +86,7 @@ impl Name {
     }
 }
 
-impl LabVerb {
+impl LabCommand {
     pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
         match self.action {
             Action::Up { nodes, disk, name } => {

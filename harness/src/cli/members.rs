@@ -262,8 +262,8 @@ impl Command<'_> {
         let steps = self.steps(&seen, &before, change, target, other, join)?;
         let (after, objection) = before.after(&steps).map_err(Refused)?;
         if after.to_string() != before.to_string() {
-            self.say("before", &before.summary());
-            self.say("after", &after.summary());
+            self.log("before", &before.summary());
+            self.log("after", &after.summary());
         }
         let added = matches!(change, Change::Add | Change::AddLearner | Change::Replace);
         let mut objections = Vec::from_iter(objection);
@@ -285,7 +285,7 @@ impl Command<'_> {
                                 "objections": objections});
         if self.options.dry_run {
             for objection in &objections {
-                self.say("refused", objection);
+                self.log("refused", objection);
             }
             return self.context.print(&result, "dry run: nothing was changed");
         }
@@ -293,7 +293,7 @@ impl Command<'_> {
         if added {
             self.operator.install(new).await?;
         }
-        let begin = Instant::now();
+        let start = Instant::now();
         let work = async {
             for step in &steps {
                 self.take(step).await?;
@@ -314,7 +314,7 @@ impl Command<'_> {
                 _ => error,
             });
         }
-        let elapsed_s = begin.elapsed().as_secs_f64();
+        let elapsed_s = start.elapsed().as_secs_f64();
         result["elapsed_s"] = elapsed_s.into();
         self.context
             .print(&result, format!("done in {elapsed_s:.1} s"))
@@ -388,7 +388,7 @@ impl Command<'_> {
         if !retire {
             if matches!(self.operator.state(host).await, Ok(state) if state.is_up()) {
                 let hint = "is still running; to stop it and delete its data, run";
-                self.say(
+                self.log(
                     "note",
                     &format!("{name} {hint} `ordeal cluster wipe {name}`"),
                 );
@@ -400,7 +400,7 @@ impl Command<'_> {
         retired
             .await
             .with_context(|| format!("{name} was removed, but is not wiped"))?;
-        self.say(
+        self.log(
             "retired",
             &format!("{name} was stopped and its data deleted"),
         );
@@ -418,14 +418,14 @@ impl Command<'_> {
             bar.set_length(most);
             bar.set_position(most - lag);
         };
-        let begin = Instant::now();
+        let start = Instant::now();
         let members = self.operator.members()?;
         let taken = members.take(step, Some(self.options.within), progress);
         let taken = taken.await;
         bar.finish_and_clear();
         taken.map_err(anyhow::Error::msg)?;
-        let seconds = begin.elapsed().as_secs_f64();
-        self.say("step", &format!("{step} ({seconds:.1} s)"));
+        let seconds = start.elapsed().as_secs_f64();
+        self.log("step", &format!("{step} ({seconds:.1} s)"));
         Ok(())
     }
 
@@ -460,7 +460,7 @@ impl Command<'_> {
             {
                 continue;
             }
-            self.say(
+            self.log(
                 "leader",
                 &format!("{leader} → {successor} in group {number}"),
             );
@@ -488,10 +488,10 @@ impl Command<'_> {
     }
 
     /// Prints a line of progress, unless the output is JSON.
-    fn say(&self, what: &str, words: &str) {
+    fn log(&self, label: &str, text: &str) {
         if !self.context.json {
             // A closed terminal must not interrupt the change.
-            let _ = self.context.print_text(format!("{what:<7} {words}"));
+            let _ = self.context.print_text(format!("{label:<7} {text}"));
         }
     }
 }

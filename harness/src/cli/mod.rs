@@ -86,9 +86,9 @@ enum Command {
     Gallery(gallery::Gallery),
     New(new::New),
     Try(trial::Try),
-    Report(report::ReportVerb),
+    Report(report::ReportCommand),
     Check(check::Check),
-    History(history::HistoryVerb),
+    History(history::HistoryCommand),
     Playbook(playbook::Playbook),
     Runs(runs::Runs),
     Serve(serve::Serve),
@@ -100,12 +100,12 @@ enum Command {
     Explain(explain::Explain),
     Bisect(bisect::Bisect),
     Bench(bench::Bench),
-    Lab(lab::LabVerb),
+    Lab(lab::LabCommand),
     Doctor(doctor::Doctor),
     Use(choose::Use),
-    Fault(fault::FaultVerb),
+    Fault(fault::FaultCommand),
     Heal(heal::Heal),
-    Cluster(cluster::ClusterVerb),
+    Cluster(cluster::ClusterCommand),
     Members(members::Members),
     Kv(kv::Kv),
     Completions(completions::Completions),
@@ -175,21 +175,21 @@ fn with_examples(parent: clap::Command) -> clap::Command {
         .map(ToString::to_string)
         .unwrap_or_default();
     let name = parent.get_name().to_owned();
-    parent.mut_subcommands(|below| {
-        if below.get_after_help().is_some() {
-            return below;
+    parent.mut_subcommands(|child| {
+        if child.get_after_help().is_some() {
+            return child;
         }
-        let typed = format!("ordeal {name} {}", below.get_name());
-        let about = |line: &&str| {
-            let rest = line.trim_start().strip_prefix(&typed);
+        let prefix = format!("ordeal {name} {}", child.get_name());
+        let is_of_child = |line: &&str| {
+            let rest = line.trim_start().strip_prefix(&prefix);
             rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(' '))
         };
-        let lines: Vec<&str> = examples.lines().filter(about).collect();
+        let lines: Vec<&str> = examples.lines().filter(is_of_child).collect();
         let text = format!("Examples:\n{}", lines.join("\n"));
         if lines.is_empty() {
-            below
+            child
         } else {
-            below.after_help(text)
+            child.after_help(text)
         }
     })
 }

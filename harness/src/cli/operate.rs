@@ -94,7 +94,7 @@ impl Target {
         let connect = Operator::connect(&self.cluster, Arc::clone(&self.system));
         match lock {
             None => block_on(async { command(&connect.await?).await }),
-            Some(lock) => block_on(on_record(&self.cluster, async {
+            Some(lock) => block_on(with_record(&self.cluster, async {
                 let operator = connect.await?;
                 let _lock = ClusterLock::acquire(&operator.control, lock).await?;
                 command(&operator).await
@@ -196,7 +196,7 @@ fn system_state_file(selector: &str) -> Option<PathBuf> {
 }
 
 /// Executes a command and records it in the run that is in progress, if there is one.
-pub(super) async fn on_record<T>(
+pub(super) async fn with_record<T>(
     cluster: &Cluster,
     work: impl Future<Output = anyhow::Result<T>>,
 ) -> anyhow::Result<T> {

@@ -17,7 +17,7 @@ use crate::report::{self, NotARun, Report};
     ordeal report --format svg --output chart.svg\n  \
     ordeal report RUN --format junit --output junit.xml\n  \
     ordeal report --format markdown >> \"$GITHUB_STEP_SUMMARY\"")]
-pub(super) struct ReportVerb {
+pub(super) struct ReportCommand {
     /// Name or folder of the run
     #[arg(default_value = "latest")]
     run: PathBuf,
@@ -55,7 +55,7 @@ enum Format {
     Svg,
 }
 
-impl ReportVerb {
+impl ReportCommand {
     pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
         if self.schema {
             let schema = schemars::schema_for!(report::JsonReport);

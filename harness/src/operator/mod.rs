@@ -34,7 +34,7 @@ pub struct Operator<'a> {
     pub cluster: &'a Cluster,
     pub system: Arc<System>,
     pub control: Arc<Control>,
-    /// Why some hosts have no SSH connection.
+    /// The errors of the hosts without an SSH connection.
     pub unreachable: Vec<ControlError>,
     pub probes: Arc<Probes>,
     /// None if the system file does not describe the members.
@@ -290,7 +290,7 @@ impl<'a> Operator<'a> {
         join_all(checks).await.into_iter().flatten().collect()
     }
 
-    /// Why an action on some hosts would lose the quorum, counting the nodes that are down already.
+    /// A warning if an action on some hosts would lose the quorum, given the nodes that are down.
     pub async fn objection(&self, verb: Verb, hosts: &[&Host]) -> Option<String> {
         if matches!(verb, Verb::Start | Verb::Resume) {
             return None;
