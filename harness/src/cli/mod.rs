@@ -1,167 +1,26 @@
-//! The command line, with one file per subcommand.
+//! The command line. [`commands`] has one module per subcommand; the other modules are shared.
 //!
-//! A subcommand is a struct of arguments with `run(self, &Context) -> anyhow::Result<Exit>`. It
-//! runs on the main thread without an async runtime. It first enters its cluster and then calls
-//! [`context::block_on`]. Results go to stdout and logs to stderr. Errors are printed in [`main`].
+//! Results go to stdout and logs to stderr. Errors are printed in [`main`].
 
 mod arguments;
-mod bench;
-mod bisect;
 mod campaign;
-mod check;
-mod choose;
-mod cluster;
-mod cluster_backup;
-mod cluster_deploy;
-mod cluster_nodes;
-mod cluster_status;
-mod completions;
+mod commands;
 mod context;
-mod demo;
-mod diff;
-mod doctor;
 mod exit;
-mod explain;
-mod fault;
-mod gallery;
-mod generate;
-mod heal;
-mod history;
 mod history_input;
-mod hunt;
-mod kv;
-mod kv_watch;
-mod lab;
-mod lab_bench;
 mod launch;
-mod man;
-mod members;
-mod new;
 mod operate;
-mod playbook;
-mod recheck;
-mod reference;
-mod replay;
-mod report;
-mod run;
-mod runs;
-mod serve;
-mod shipped;
-mod shrink;
 mod signals;
 mod table;
-mod trial;
 
 use std::process::ExitCode;
 
-use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches};
 use rustix::process::{Resource, getrlimit, setrlimit};
 
-use crate::runner::serve_as_worker;
-
+use commands::Cli;
 pub use context::{Context, Global};
 pub use exit::{Exit, Refused, Unfinished, UsageError};
-
-/// Test replicated systems for consistency under faults
-#[derive(Debug, Parser)]
-#[command(
-    name = "ordeal",
-    version,
-    propagate_version = true,
-    arg_required_else_help = true,
-    after_help = "Exit codes: 0 success or valid, 1 invalid, 2 unknown or too little coverage, \
-                  3 harness failure, 64 usage error."
-)]
-pub struct Cli {
-    #[command(flatten)]
-    global: Global,
-    #[command(subcommand)]
-    command: Command,
-}
-
-#[derive(Debug, Subcommand)]
-enum Command {
-    Run(run::Run),
-    Demo(demo::Demo),
-    Gallery(gallery::Gallery),
-    New(new::New),
-    Try(trial::Try),
-    Report(report::ReportCommand),
-    Check(check::Check),
-    History(history::HistoryCommand),
-    Playbook(playbook::Playbook),
-    Runs(runs::Runs),
-    Serve(serve::Serve),
-    Diff(diff::Diff),
-    Recheck(recheck::Recheck),
-    Replay(replay::Replay),
-    Hunt(hunt::Hunt),
-    Shrink(shrink::Shrink),
-    Explain(explain::Explain),
-    Bisect(bisect::Bisect),
-    Bench(bench::Bench),
-    Lab(lab::LabCommand),
-    Doctor(doctor::Doctor),
-    Use(choose::Use),
-    Fault(fault::FaultCommand),
-    Heal(heal::Heal),
-    Cluster(cluster::ClusterCommand),
-    Members(members::Members),
-    Kv(kv::Kv),
-    Completions(completions::Completions),
-    Man(man::Man),
-    /// Run one step of starting a lab
-    #[command(hide = true)]
-    LabInit {
-        step: String,
-        name: String,
-        value: String,
-    },
-    /// Run clients for a run on another machine
-    #[command(hide = true)]
-    Worker,
-}
-
-impl Command {
-    fn run(self, context: &Context) -> anyhow::Result<Exit> {
-        match self {
-            Self::Run(command) => command.run(context),
-            Self::Demo(command) => command.run(context),
-            Self::Gallery(command) => command.run(context),
-            Self::New(command) => command.run(context),
-            Self::Try(command) => command.run(context),
-            Self::Playbook(command) => command.run(context),
-            Self::Runs(command) => command.run(context),
-            Self::Serve(command) => command.run(context),
-            Self::Diff(command) => command.run(context),
-            Self::Recheck(command) => command.run(context),
-            Self::Replay(command) => command.run(context),
-            Self::Hunt(command) => command.run(context),
-            Self::Shrink(command) => command.run(context),
-            Self::Explain(command) => command.run(context),
-            Self::Bisect(command) => command.run(context),
-            Self::Bench(command) => command.run(context),
-            Self::Completions(command) => command.run(context),
-            Self::Man(command) => command.run(context),
-            Self::Lab(command) => command.run(context),
-            Self::LabInit { step, name, value } => {
-                ordeal_control::cluster::lab::init(&step, &name, &value)?;
-                Ok(Exit::Valid)
-            }
-            Self::Worker => serve_as_worker(&context::runtime()?).map(|()| Exit::Valid),
-            Self::Doctor(command) => command.run(context),
-            Self::Use(command) => command.run(context),
-            Self::Fault(command) => command.run(context),
-            Self::Heal(command) => command.run(context),
-            Self::Report(command) => command.run(context),
-            Self::Cluster(command) => command.run(context),
-            Self::Members(command) => command.run(context),
-            Self::Kv(command) => command.run(context),
-            Self::Check(command) => command.run(context),
-            Self::History(command) => command.run(context),
-        }
-    }
-}
 
 /// The clap command, also used for completions and man pages.
 pub fn command() -> clap::Command {
@@ -216,8 +75,8 @@ pub fn main() -> ExitCode {
         }
     };
     raise_open_files_limit();
-    let context = Context::new(cli.global);
-    match cli.command.run(&context) {
+    let context = Context::new(cli.global.clone());
+    match cli.run(&context) {
         Ok(exit) => exit.into(),
         Err(error) => context.print_error(&error).into(),
     }

@@ -15,7 +15,7 @@ use ordeal_control::lock::{ClusterLock, Use};
 use ordeal_control::operator_log::{OperatorAction, Outcome};
 use ordeal_control::user_state;
 use ordeal_control::yaml::source::Source;
-use ordeal_system::{Node, System, check_parameters};
+use ordeal_system::{Configuration, Node, System, check_parameters};
 use serde_json::Value;
 
 use super::context::block_on;
@@ -45,15 +45,6 @@ pub(super) struct Target {
     pub(super) name: String,
     pub(super) system: Arc<System>,
     parameters: BTreeMap<String, Value>,
-}
-
-/// A command of `ordeal cluster`, with everything that it needs.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Command<'a> {
-    pub(super) context: &'a Context,
-    pub(super) target: &'a Target,
-    pub(super) operator: &'a Operator<'a>,
-    pub(super) force: bool,
 }
 
 impl SystemOptions {
@@ -238,6 +229,28 @@ pub(super) fn hosts<'a>(cluster: &'a Cluster, nodes: &[String]) -> anyhow::Resul
         }
     }
     Ok(hosts)
+}
+
+/// Advice for each unhealthy member.
+pub(super) fn advice(now: &Configuration) -> Vec<String> {
+    let wiped = now.wiped.iter().map(|node| {
+        format!(
+            "{node} lost its data and has no vote; if its old disk will not return, run `ordeal \
+             members readmit {node}`"
+        )
+    });
+    let foreign_nodes = now.foreign_nodes.iter().map(|node| {
+        format!(
+            "{node} has data of another cluster and may accept writes that the others never see; to \
+             replace its data, run `ordeal cluster deploy --join {node} --force`"
+        )
+    });
+    let unready = now.unready.iter().map(|node| {
+        format!(
+            "{node} responds but is not ready, and may be cut off; run `ordeal cluster logs {node}`"
+        )
+    });
+    wiped.chain(foreign_nodes).chain(unready).collect()
 }
 
 /// Refuses a command with risks, unless it is forced and the user confirms.

@@ -1,0 +1,332 @@
+//! `ordeal check`: decides whether a recorded history is consistent, whoever recorded it.
+
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+use anyhow::Context as _;
+use clap::{Args, ValueEnum};
+use ordeal_checker::history::ReadError;
+use ordeal_checker::transactions::Level;
+use ordeal_checker::{
+    Anomaly, Budget, Model, Options, Report, Task, Verdict, check_source, models,
+};
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::cli::history_input::{Reading, find, folder, read};
+use crate::cli::{Context, Exit, UsageError};
+use crate::runner::judge;
+use crate::store::record::{Part, RunRecord};
+
+/// Check a recorded history: JSON, Jepsen's EDN, logs and store folders, and others; gzip or zstd
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:\n  \
+    ordeal check latest\n  \
+    ordeal check history.edn --model register\n  \
+    zcat big.jsonl.gz | ordeal check - --model list-append --budget 5m,8GB\n  \
+    ordeal check history.jsonl --certify proof.json\n\n\
+    Exit codes: 0 valid, 1 invalid, 2 unknown, 3 the file could not be read, 64 bad input.")]
+pub(super) struct Check {
+    /// A history file, - for stdin, or a run: its name in the store or its folder
+    #[arg(value_name = "FILE|RUN")]
+    history: PathBuf,
+
+    /// Consistency model [default: that of the run's playbook, or register]
+    #[arg(long, long_help = models_help())]
+    model: Option<Model>,
+
+    /// Isolation level that transactions must satisfy [default: that of the run's playbook, or
+    /// strict-serializable]
+    #[arg(long)]
+    level: Option<Level>,
+
+    /// Whether each key is an object, or all keys together are one
+    #[arg(long, value_enum, default_value_t = By::Key)]
+    by: By,
+
+    /// Maximum time and memory; a history that needs more memory is checked key by key from disk
+    #[arg(long, default_value = "60s,2GB", value_parser = budget)]
+    budget: Budget,
+
+    /// Initial value of each object, as JSON; multi-register also takes one for each key: {"x": 0}
+    #[arg(long, value_name = "JSON", value_parser = json, default_value = "null",
+          allow_hyphen_values = true)]
+    initial: Value,
+
+    /// Every failed cas found another value, whatever its error
+    #[arg(long)]
+    failed_cas_differs: bool,
+
+    /// Expected total of all bank accounts [default: that of the first read]
+    #[arg(long, value_name = "N", allow_hyphen_values = true)]
+    total: Option<i64>,
+
+    /// Bank accounts that every read must have, such as alice,bob [default: any]
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    accounts: Option<Vec<String>>,
+
+    /// Bank accounts may be overdrawn
+    #[arg(long)]
+    negative_balances: bool,
+
+    /// Show the whole explanation
+    #[arg(long)]
+    explain: bool,
+
+    /// Write a proof of the verdict to a file
+    #[arg(long, value_name = "FILE")]
+    certify: Option<PathBuf>,
+
+    /// Number of threads [default: number of cores]
+    #[arg(long, value_name = "N")]
+    threads: Option<usize>,
+
+    #[command(flatten)]
+    reading: Reading,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum By {
+    /// Each key is an object of its own
+    Key,
+    /// All keys together are one object
+    Whole,
+}
+
+impl Check {
+    pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
+        let recorded = recorded_parts(&find(&self.history, context));
+        let tasks = self.tasks(&recorded).map_err(UsageError)?;
+        let checked = read(&self.history, &self.reading, context, |mut source| {
+            source.options.deadline = Instant::now().checked_add(self.budget.time);
+            source.options.memory_bytes = Some(self.budget.memory_bytes);
+            check_source(source, &tasks)
+        });
+        let mut reports = match checked {
+            Ok(reports) => reports,
+            Err(error)
+                if matches!(
+                    error.downcast_ref(),
+                    Some(ReadError::OutOfTime | ReadError::OutOfMemory)
+                ) =>
+            {
+                let reason = format!("{error}; raise it with --budget");
+                tasks
+                    .iter()
+                    .map(|task| Report::unknown(task.options.model.name, &reason))
+                    .collect()
+            }
+            Err(error) => return Err(error),
+        };
+        for report in &mut reports {
+            if report.verdict == Verdict::Valid && report.figures.ops == 0 {
+                report.verdict = Verdict::Unknown;
+                report.reason = Some("the history has no operations".into());
+            }
+        }
+        if let Some(path) = &self.certify {
+            write_certificates(&reports, path)?;
+        }
+        let texts: Vec<String> = reports.iter().map(|it| text(it, self.explain)).collect();
+        context.print(&one_or_list(&reports)?, texts.join("\n\n"))?;
+        let verdicts = reports.iter().map(|report| report.verdict);
+        Ok(match verdicts.fold(Verdict::Valid, Verdict::and) {
+            Verdict::Valid => Exit::Valid,
+            Verdict::Invalid => Exit::Invalid,
+            Verdict::Unknown => Exit::Unknown,
+        })
+    }
+
+    /// The checks of the run's workloads that have the given model, or else of the whole history.
+    fn tasks<'a>(&self, recorded: &'a [Part]) -> Result<Vec<Task<'a>>, String> {
+        let is_wanted = |part: &&Part| self.model.is_none_or(|it| it == part.model);
+        let tasks = recorded
+            .iter()
+            .filter(is_wanted)
+            .map(|part| judge::task(part, recorded));
+        let mut tasks = tasks.collect::<Result<Vec<_>, _>>()?;
+        if tasks.is_empty() {
+            let mut options = Options::new(self.model.unwrap_or(models::register::MODEL));
+            options.uncertainty = recorded.first().and_then(judge::uncertainty);
+            tasks.push(Task {
+                options,
+                processes: None,
+            });
+        }
+        for Task { options, .. } in &mut tasks {
+            options
+                .model
+                .accepts_initial(&self.initial)
+                .map_err(|why| format!("--initial: {why}"))?;
+            self.configure(options);
+        }
+        Ok(tasks)
+    }
+
+    fn configure(&self, options: &mut Options) {
+        options.by_key = self.by == By::Key;
+        options.budget = self.budget;
+
+        options.initial = self.initial.clone();
+        options.transactions.level = self.level.unwrap_or(options.transactions.level);
+        options.failed_cas_differs = self.failed_cas_differs;
+        options.bank.total = self.total.or(options.bank.total);
+        options.bank.accounts.clone_from(&self.accounts);
+        options.bank.negative_balances |= self.negative_balances;
+        options.certify = self.certify.is_some();
+        options.threads = self.threads;
+    }
+}
+
+fn models_help() -> String {
+    let mut lines =
+        vec!["Consistency model [default: that of the run's playbook, or register]\n".to_owned()];
+    for model in models::ALL {
+        lines.push(format!("{model}: {}", model.summary));
+        for it in model.operations {
+            lines.push(format!(
+                "    {} {} → {}",
+                it.names.join("|"),
+                it.argument.example,
+                it.answer.example
+            ));
+        }
+    }
+    lines.join("\n")
+}
+
+/// The workloads of the run that a history belongs to. Empty if it is not part of a run.
+fn recorded_parts(history: &Path) -> Vec<Part> {
+    let record = std::fs::read(folder(history).join("run.json")).ok();
+    let record = record.and_then(|bytes| serde_json::from_slice::<RunRecord>(&bytes).ok());
+    record.map_or_else(Vec::new, |record| record.parts)
+}
+
+/// The JSON of a single item, or of a list if a run has several workloads.
+fn one_or_list(items: &[impl Serialize]) -> serde_json::Result<Value> {
+    match items {
+        [one] => serde_json::to_value(one),
+        several => serde_json::to_value(several),
+    }
+}
+
+fn write_certificates(reports: &[Report], path: &Path) -> anyhow::Result<()> {
+    let proof = |report: &Report| {
+        serde_json::json!({
+            "verdict": report.verdict,
+            "model": report.model,
+            "proof": report.details,
+            "counterexample": report.counterexample,
+        })
+    };
+    let proofs: Vec<Value> = reports.iter().map(proof).collect();
+    std::fs::write(path, serde_json::to_vec_pretty(&one_or_list(&proofs)?)?)
+        .with_context(|| format!("cannot write the proof to {}", path.display()))
+}
+
+/// The number of lines of an explanation that are shown without `--explain`.
+const SHORT: usize = 12;
+
+fn text(report: &Report, explain: bool) -> String {
+    let figures = &report.figures;
+    let level = report.details["expected"].as_str();
+    let mut lines = vec![format!(
+        "{}: {}{}, {}, {}, {:.1} ms",
+        report.verdict.name(),
+        report.model,
+        level.map_or_else(String::new, |level| format!(" ({level})")),
+        count(figures.ops, "operation"),
+        count(figures.keys, "key"),
+        figures.elapsed_ms
+    )];
+    lines.extend(report.reason.iter().cloned());
+    lines.extend(report.notes.iter().map(|note| format!("note: {note}")));
+    if !report.not_understood.is_empty() {
+        lines.push(
+            "hint: `ordeal check --help` lists the operations of each model; --map renames yours"
+                .into(),
+        );
+    }
+    // The report's explanation may repeat that of its worst anomaly.
+    let repeats = |anomaly: &Anomaly| anomaly.explanation == report.explanation;
+    if !report.anomalies.iter().any(repeats) {
+        lines.extend(indented(report.explanation.clone(), explain));
+    }
+    for anomaly in &report.anomalies {
+        let at_least = if anomaly.is_minimum { "at least " } else { "" };
+        let times = count(anomaly.count, "time");
+        lines.push(format!("{}: {at_least}{times}", anomaly.name));
+        let is_new = |line: &&String| {
+            let reason = report.reason.as_deref();
+            reason.is_none_or(|reason| !reason.contains(line.as_str()))
+        };
+        let new = anomaly.explanation.iter().filter(is_new).cloned().collect();
+        lines.extend(indented(new, explain));
+    }
+    lines.join("\n")
+}
+
+/// Indents an explanation. Shortens it unless `explain` is true.
+fn indented(mut lines: Vec<String>, explain: bool) -> Vec<String> {
+    if !explain && lines.len() > SHORT {
+        lines.truncate(SHORT);
+        lines.push("… more with --explain".into());
+    }
+    lines.iter().map(|line| format!("  {line}")).collect()
+}
+
+fn count(number: u64, what: &str) -> String {
+    format!("{number} {what}{}", if number == 1 { "" } else { "s" })
+}
+
+fn json(text: &str) -> Result<Value, String> {
+    serde_json::from_str(text).map_err(|error| format!("expected JSON: {error}"))
+}
+
+fn budget(text: &str) -> Result<Budget, String> {
+    let mut budget = Budget::default();
+    for part in text.split(',').map(str::trim) {
+        if let Some(bytes) = bytes(part) {
+            budget.memory_bytes = bytes;
+        } else {
+            budget.time = humantime::parse_duration(part).map_err(|_| {
+                format!("expected a duration like 60s or a size like 2GB, found {part:?}")
+            })?;
+        }
+    }
+    Ok(budget)
+}
+
+fn bytes(text: &str) -> Option<u64> {
+    let units = [
+        ("GB", 1_000_000_000),
+        ("GiB", 1 << 30),
+        ("MB", 1_000_000),
+        ("MiB", 1 << 20),
+    ];
+    let (number, unit) = units
+        .iter()
+        .find_map(|(name, unit)| Some((text.strip_suffix(name)?.trim(), *unit)))?;
+    number.parse::<u64>().ok()?.checked_mul(unit)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn a_budget_is_a_time_a_size_or_both() {
+        let both = budget("5m,8GB").unwrap();
+        assert_eq!(
+            (both.time, both.memory_bytes),
+            (Duration::from_secs(300), 8_000_000_000)
+        );
+        assert_eq!(
+            budget("100ms").unwrap().memory_bytes,
+            Budget::default().memory_bytes
+        );
+        assert!(budget("soon").unwrap_err().contains("60s"));
+    }
+}

@@ -1,0 +1,449 @@
+//! `ordeal cluster backup`, `restore` and `recover`, which only `raft-node` supports.
+//!
+//! A backup is a copy of one node's data folder, taken while its daemon is paused: the state that a
+//! crash at that moment would leave behind. The node has applied everything that was committed when
+//! the backup began. Restoring works like recovering from a lost majority: the node becomes the only
+//! voter, and new members join it.
+
+use std::fs;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::process;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, bail, ensure};
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD as BASE64;
+use indicatif::ProgressBar;
+use ordeal_control::cluster::{Host, Kind};
+use ordeal_control::daemon::{Daemon, State};
+use ordeal_control::digest::sha256;
+use ordeal_control::{Call, Session};
+use ordeal_system::find_program;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::Command;
+use super::nodes::names;
+use crate::cli::operate::{authorize, host};
+use crate::cli::{Context, Refused, UsageError};
+use crate::operator::Operator;
+use crate::operator::daemons::Verb;
+use crate::operator::raft_node::{RaftNode, Status, statuses};
+
+/// Timeout for packing, transferring and unpacking.
+const TIMEOUT: Duration = Duration::from_secs(1800);
+/// How long a node may take to apply all committed entries.
+const APPLY_TIMEOUT: Duration = Duration::from_secs(30);
+/// The size of one transfer.
+const CHUNK_BYTES: u64 = 6 << 20;
+
+/// Packs the folder `$2` into `$2.backup.tgz` while the process `$1` is paused, and prints the size.
+/// The process is resumed however the script ends.
+const PACK: &str = "\
+set -e
+umask 077
+trap 'kill -CONT \"$1\"' EXIT
+trap 'exit 1' HUP INT TERM
+kill -STOP \"$1\"
+tar -C \"$2\" -czf \"$2.backup.tgz\" .
+kill -CONT \"$1\"
+stat -c %s \"$2.backup.tgz\"";
+
+/// Prints chunk number `$2` of the file `$1` in base64. A chunk has `$3` bytes.
+const CHUNK: &str = "dd if=\"$1\" bs=\"$3\" skip=\"$2\" count=1 2>/dev/null | base64 -w 0";
+
+/// The description of a backup, in a file next to it.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Manifest {
+    pub(super) cluster: String,
+    /// The node that was copied. The backup can only be restored to a host with this number.
+    pub(super) node: u64,
+    /// Each group's commit index when the backup began.
+    committed: Vec<(u64, u64)>,
+    /// The node's version.
+    version: String,
+    taken: String,
+    bytes: u64,
+    sha256: String,
+}
+
+fn manifest_of(file: &Path) -> PathBuf {
+    let mut name = file.as_os_str().to_owned();
+    name.push(".json");
+    name.into()
+}
+
+/// Replaces a file atomically and durably. Only its owner can read it.
+fn write_private(file: &Path, content: &[u8]) -> std::io::Result<()> {
+    let mut draft = tempfile::NamedTempFile::new_in(file.parent().unwrap_or(Path::new(".")))?;
+    draft.write_all(content)?;
+    draft.as_file().sync_all()?;
+    draft.persist(file)?;
+    Ok(())
+}
+
+/// The data folder of a node.
+fn data_of<'a>(operator: &'a Operator<'_>) -> anyhow::Result<&'a str> {
+    let data = operator.system.definition.data.first();
+    let data = data.context("the system file names no data folder")?;
+    Ok(data)
+}
+
+impl Command<'_> {
+    /// Copies a node's data into a file.
+    pub(super) async fn backup(&self, file: &Path, node: Option<&str>) -> anyhow::Result<()> {
+        ensure!(
+            self.force || !file.exists(),
+            UsageError(format!(
+                "{} already exists; use --force to overwrite it",
+                file.display()
+            ))
+        );
+        let operator = self.operator;
+        let host = match node {
+            Some(node) => host(operator.cluster, node)?,
+            None => latest_follower(operator).await?,
+        };
+        self.check_quorum(Verb::Pause, &[host]).await?;
+        let (session, daemon) = (operator.session(host)?, operator.daemon(host).await?);
+        let committed = committed(operator).await?;
+        let node = RaftNode::new(&operator.system, host)?;
+        let version = wait_applied(&node, host, &committed).await?;
+        let data = data_of(operator)?;
+        let pid = match daemon.status(session).await? {
+            State::Running(pid) => pid.to_string(),
+            other => bail!("the daemon on {} is not running ({other:?})", host.name),
+        };
+        let start = Instant::now();
+        let pack = Call::script(PACK, [pid.as_str(), data]).limit(TIMEOUT);
+        let packed = session.run_with(pack).await?;
+        let paused_s = start.elapsed().as_secs_f64();
+        let remote = format!("{data}.backup.tgz");
+        let fetched = fetch(session, &remote, packed.stdout.trim().parse()?).await;
+        session.run(["rm", "-f", "--", &remote]).await?;
+        let packed = fetched?;
+
+        write_private(file, &packed).with_context(|| format!("cannot write {}", file.display()))?;
+        let manifest = Manifest {
+            cluster: operator.cluster.name.clone(),
+            node: host.id,
+            committed,
+            version,
+            taken: humantime::format_rfc3339_micros(std::time::SystemTime::now()).to_string(),
+            bytes: packed.len() as u64,
+            sha256: sha256(&packed),
+        };
+        let manifest_file = manifest_of(file);
+        fs::write(&manifest_file, serde_json::to_vec_pretty(&manifest)?)
+            .with_context(|| format!("cannot write {}", manifest_file.display()))?;
+        let (name, file) = (&host.name, file.display());
+        let text = format!(
+            "{file}: {:.1} MB from {name}, which was paused for {paused_s:.1} s; restore it with \
+             `ordeal cluster restore {file}`",
+            packed.len() as f64 / 1e6
+        );
+        self.context.print(&manifest, text)
+    }
+
+    /// Makes the survivor of a lost majority the only voter.
+    pub(super) async fn recover(&self, node: &str) -> anyhow::Result<()> {
+        let operator = self.operator;
+        let host = host(operator.cluster, node)?;
+        let daemon = operator.daemon(host).await?;
+        let now = operator.configuration().await;
+        if let Some(now) = now.as_ref().filter(|now| now.has_quorum()) {
+            return Err(Refused(format!(
+                "refused: the cluster has a quorum ({}); use `ordeal members remove` to remove the \
+                 nodes that are gone",
+                now.votes()
+            ))
+            .into());
+        }
+        let name = &host.name;
+        let has_lost_data = now.as_ref().is_some_and(|now| now.wiped.contains(name));
+        let was_removed = now.as_ref().is_some_and(|now| !now.contains(name));
+        ensure!(
+            operator.has_data(host).await?,
+            Refused(format!("refused: {name} has no data; recover another node"))
+        );
+        let member = |other: &&Host| now.as_ref().is_none_or(|now| now.contains(&other.name));
+        let others = operator.cluster.hosts.iter().filter(member);
+        let others: Vec<&Host> = others.filter(|other| other.id != host.id).collect();
+        let mut risks = vec![
+            format!(
+                "acknowledged writes that {name} has not received will be lost (`ordeal cluster \
+                 start` may bring back a majority without losses)"
+            ),
+            format!(
+                "{} will be stopped, and must not start again with their old data: they could elect \
+                 another leader",
+                names(&others)
+            ),
+        ];
+        if has_lost_data || was_removed {
+            risks.push(format!(
+                "{name} was removed or has lost its data before: recover a voter instead"
+            ));
+        }
+        risks.extend(longer_log(operator, host).await);
+        authorize(operator.cluster, &risks, self.force)?;
+        daemon.kill(operator.session(host)?).await?;
+        let output = make_only_voter(operator, host, &daemon).await?;
+        // Only now: if the survivor's data is unusable, the others are still needed.
+        operator.set_aside(&others).await?;
+        writeln!(std::io::stderr(), "{}", output.trim())?;
+        operator.start(host, &daemon, true).await?;
+        let text = format!("{name} is the only voter{}", steps_to_rejoin(&others));
+        let result = json!({"recovered": name, "said": output});
+        self.context.print(&result, text)
+    }
+}
+
+/// A warning if another survivor has more log entries than this one.
+async fn longer_log(operator: &Operator<'_>, host: &Host) -> Option<String> {
+    let statuses = statuses(&operator.system, &operator.cluster.hosts).await;
+    let entries = |status: &Status| status.groups.iter().map(|it| it.last_index).sum::<u64>();
+    let (_, own) = statuses.iter().find(|(other, _)| other.id == host.id)?;
+    let (other, longest) = statuses.iter().max_by_key(|(_, status)| entries(status))?;
+    let (name, other) = (&host.name, &other.name);
+    let missing = entries(longest) - entries(own);
+    (missing > 0).then(|| {
+        format!("{other} has {missing} more log entries than {name}: recover {other} instead")
+    })
+}
+
+/// The member with the most log entries. The leader only if no other member responds.
+async fn latest_follower<'a>(operator: &Operator<'a>) -> anyhow::Result<&'a Host> {
+    operator.members()?;
+    let seen = operator.observe().await;
+    let now = seen.configuration.unwrap_or_default();
+    let hosts = operator.cluster.hosts.iter();
+    let hosts = hosts.filter(|host| now.contains(&host.name) && now.reachable.contains(&host.name));
+    let latest = hosts.min_by_key(|host| {
+        let lag = seen.lags.get(&host.name).copied();
+        (seen.leader.as_ref() == Some(&host.name), lag)
+    });
+    latest.context("no member responds; run `ordeal cluster status`")
+}
+
+/// Each group's commit index, according to its leader.
+async fn committed(operator: &Operator<'_>) -> anyhow::Result<Vec<(u64, u64)>> {
+    // Nodes that are down are covered by the check for leaders. Those that were removed may still
+    // believe that they lead.
+    let now = operator.configuration().await.unwrap_or_default();
+    let mut members = statuses(&operator.system, &operator.cluster.hosts).await;
+    members.retain(|(host, _)| now.contains(&host.name));
+    let groups = members.iter().map(|(_, status)| status.groups.len() as u64);
+    let committed = (0..groups.max().unwrap_or(0)).map(|group| {
+        let leaders = members.iter().filter_map(|(_, status)| {
+            status
+                .group(group)
+                .filter(|it| it.leader == Some(status.id))
+        });
+        // A former leader that does not know of its successor has committed less.
+        Some((group, leaders.map(|leader| leader.commit).max()?))
+    });
+    let committed: Option<Vec<_>> = committed.collect();
+    let committed = committed.filter(|committed| !committed.is_empty());
+    committed.context("some groups have no leader; run `ordeal cluster status`")
+}
+
+/// Waits until a node has applied these entries; returns its version.
+async fn wait_applied(
+    node: &RaftNode,
+    host: &Host,
+    committed: &[(u64, u64)],
+) -> anyhow::Result<String> {
+    let deadline = Instant::now() + APPLY_TIMEOUT;
+    loop {
+        if let Ok(status) = node.status().await {
+            let applied = |(group, commit): &(u64, u64)| {
+                status.group(*group).is_some_and(|it| it.applied >= *commit)
+            };
+            if committed.iter().all(applied) {
+                return Ok(status.version);
+            }
+        }
+        ensure!(
+            Instant::now() < deadline,
+            "{} timed out after {APPLY_TIMEOUT:?} applying committed entries; choose another node \
+             with --node",
+            host.name
+        );
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
+async fn fetch(session: &Session, remote: &str, bytes: u64) -> anyhow::Result<Vec<u8>> {
+    let bar = ProgressBar::new(bytes).with_message("fetched");
+    let mut content = Vec::with_capacity(bytes as usize);
+    let chunk_bytes = CHUNK_BYTES.to_string();
+    for chunk in 0..bytes.div_ceil(CHUNK_BYTES) {
+        let chunk = chunk.to_string();
+        let call = Call::script(CHUNK, [remote, &chunk, &chunk_bytes]).limit(TIMEOUT);
+        let sent = session.run_with(call).await?;
+        content.extend(
+            BASE64
+                .decode(sent.stdout.trim())
+                .context("the host sent invalid base64")?,
+        );
+        bar.set_position(content.len() as u64);
+    }
+    bar.finish_and_clear();
+    ensure!(
+        content.len() as u64 == bytes,
+        "received {} of {bytes} bytes from {}",
+        content.len(),
+        session.name()
+    );
+    Ok(content)
+}
+
+/// A backup whose digest is correct.
+#[derive(Debug)]
+pub(super) struct Backup {
+    content: Vec<u8>,
+    pub(super) manifest: Manifest,
+}
+
+impl Backup {
+    /// Reads a backup and its manifest.
+    pub(super) fn read(file: &Path) -> anyhow::Result<Self> {
+        let manifest_file = manifest_of(file);
+        let read = |file: &Path| {
+            fs::read(file)
+                .map_err(|error| UsageError(format!("cannot read {}: {error}", file.display())))
+        };
+        let manifest: Manifest =
+            serde_json::from_slice(&read(&manifest_file)?).map_err(|error| {
+                UsageError(format!(
+                    "{} does not describe a backup: {error}",
+                    manifest_file.display()
+                ))
+            })?;
+        let content = read(file)?;
+        if sha256(&content) != manifest.sha256 {
+            let file = file.display();
+            return Err(Refused(format!(
+                "{file} is damaged: its digest differs from the one in {}",
+                manifest_file.display()
+            ))
+            .into());
+        }
+        Ok(Self { content, manifest })
+    }
+
+    /// Replaces a stopped node's data with the backup and makes the node the only voter.
+    pub(super) async fn put(
+        &self,
+        operator: &Operator<'_>,
+        host: &Host,
+        daemon: &Daemon,
+    ) -> anyhow::Result<()> {
+        let (session, data) = (operator.session(host)?, data_of(operator)?);
+        let packed = format!("{data}.backup.tgz");
+        session
+            .write_file(&packed, self.content.clone(), 0o600)
+            .await?;
+        let unpack = "set -e; mkdir -p -- \"$2\"; tar -C \"$2\" -xzf \"$1\"; rm -f -- \"$1\"";
+        session
+            .run_with(Call::script(unpack, [packed.as_str(), data]).limit(TIMEOUT))
+            .await?;
+        make_only_voter(operator, host, daemon).await.map(drop)
+    }
+}
+
+/// The commands that bring other hosts into a cluster with a single node. Their old data is deleted.
+pub(super) fn steps_to_rejoin(others: &[&Host]) -> String {
+    if others.is_empty() {
+        return String::new();
+    }
+    let names: Vec<&str> = others.iter().map(|host| host.name.as_str()).collect();
+    let mut steps = format!(
+        "; to add the others without their old data, run:\n  ordeal cluster deploy --join {}",
+        names.join(" ")
+    );
+    steps.extend(
+        names
+            .iter()
+            .map(|node| format!("\n  ordeal members add {node}")),
+    );
+    steps
+}
+
+/// Checks a backup: its digest, and that a node could start from it.
+pub(super) fn verify(context: &Context, file: &Path) -> anyhow::Result<()> {
+    let manifest = Backup::read(file)?.manifest;
+    let folder = tempfile::tempdir().context("cannot create a temporary folder")?;
+    let unpacked = process::Command::new("tar")
+        .arg("-xzf")
+        .arg(file)
+        .arg("-C")
+        .arg(folder.path())
+        .output()
+        .context("cannot run tar")?;
+    let failed = |why: &[u8]| {
+        let why = String::from_utf8_lossy(why);
+        Refused(format!("{} is damaged: {}", file.display(), why.trim()))
+    };
+    ensure!(unpacked.status.success(), failed(&unpacked.stderr));
+    let node = find_program("ordeal-node", Path::new("."), Kind::Lab)?;
+    let inspected = process::Command::new(node)
+        .arg("inspect")
+        .arg(folder.path())
+        .output();
+    let inspected = inspected.context("cannot run ordeal-node")?;
+    ensure!(inspected.status.success(), failed(&inspected.stdout));
+    let entries: u64 = manifest.committed.iter().map(|(_, index)| index).sum();
+    let text = format!(
+        "{} is complete: node {} of {} with {entries} committed entries, taken {}",
+        file.display(),
+        manifest.node,
+        manifest.cluster,
+        manifest.taken
+    );
+    context.print(&manifest, text)
+}
+
+/// Makes a stopped node the only voter of its groups; returns the program's output.
+async fn make_only_voter(
+    operator: &Operator<'_>,
+    host: &Host,
+    daemon: &Daemon,
+) -> anyhow::Result<String> {
+    let program = daemon.argv.iter().find(|word| word.starts_with('/'));
+    let program = program.with_context(|| format!("the program on {} is unknown", host.name))?;
+    let member = RaftNode::new(&operator.system, host)?.member();
+    let data = data_of(operator)?;
+    let argv = [program, "recover", data, "--member", &member, "--yes"];
+    let call = Call::new(argv).limit(Duration::from_secs(300));
+    Ok(operator.session(host)?.run_with(call).await?.stdout)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_damaged_backup_is_refused() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("b.tgz");
+        let error = || Backup::read(&file).unwrap_err().to_string();
+        assert!(error().contains("cannot read"));
+        let manifest = Manifest {
+            cluster: "c".into(),
+            node: 1,
+            committed: vec![(0, 5)],
+            version: String::new(),
+            taken: String::new(),
+            bytes: 3,
+            sha256: sha256(b"abc"),
+        };
+        fs::write(manifest_of(&file), serde_json::to_vec(&manifest).unwrap()).unwrap();
+        fs::write(&file, b"abc").unwrap();
+        assert_eq!(Backup::read(&file).unwrap().manifest.node, 1);
+        fs::write(&file, b"abd").unwrap();
+        assert!(error().contains("damaged"));
+    }
+}

@@ -1,0 +1,206 @@
+//! `ordeal cluster start`, `stop`, `restart`, `kill`, `pause`, `resume`, `upgrade`, `wipe` and `logs`.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use anyhow::{Context as _, bail, ensure};
+use futures::future::{join_all, try_join_all};
+use ordeal_control::Call;
+use ordeal_control::cluster::Host;
+use ordeal_control::daemon::Daemon;
+use serde_json::{Value, json};
+
+use super::Command;
+use crate::cli::UsageError;
+use crate::cli::operate::{authorize, hosts};
+use crate::operator::Operator;
+use crate::operator::daemons::Verb;
+
+type Daemons<'a> = Vec<(&'a Host, Daemon)>;
+
+impl<'a> Command<'a> {
+    /// The daemons of the named hosts, or else of the members, with the leader last. Refuses an
+    /// action on them that would lose the quorum.
+    async fn select(&self, verb: Verb, nodes: &[String]) -> anyhow::Result<Daemons<'a>> {
+        let mut hosts = if nodes.is_empty() {
+            self.operator.default_hosts().await?
+        } else {
+            hosts(self.operator.cluster, nodes)?
+        };
+        // Restarting the leader last moves leadership only once.
+        let leader = self.operator.observe().await.leader;
+        hosts.sort_by_key(|host| leader.as_ref() == Some(&host.name));
+        let daemons = self.daemons_on(&hosts).await?;
+        self.check_quorum(verb, &hosts).await?;
+        Ok(daemons)
+    }
+
+    /// The daemons of some hosts. Fails if one of them has none or cannot be reached, before anything
+    /// happens to the others.
+    async fn daemons_on(&self, hosts: &[&'a Host]) -> anyhow::Result<Daemons<'a>> {
+        let daemons = try_join_all(hosts.iter().map(|host| self.operator.daemon(host))).await;
+        let daemons = daemons.context("nothing was done; to leave a node out, name the others")?;
+        Ok(hosts.iter().copied().zip(daemons).collect())
+    }
+
+    /// Refuses an action that would lose the quorum, unless it is forced.
+    pub(super) async fn check_quorum(&self, verb: Verb, hosts: &[&Host]) -> anyhow::Result<()> {
+        let risks = Vec::from_iter(self.operator.objection(verb, hosts).await);
+        authorize(self.operator.cluster, &risks, self.force)
+    }
+
+    /// Performs an action on the daemons of some nodes.
+    pub(super) async fn control(&self, verb: Verb, nodes: &[String]) -> anyhow::Result<()> {
+        let daemons = self.select(verb, nodes).await?;
+        let act = async |(host, daemon): &(&Host, Daemon)| {
+            self.operator.act(verb, host, daemon).await?;
+            self.report(host, daemon).await
+        };
+        let mut done = Vec::new();
+        if verb == Verb::Restart {
+            for daemon in &daemons {
+                done.push(act(daemon).await?);
+            }
+        } else {
+            for result in join_all(daemons.iter().map(act)).await {
+                done.push(result?);
+            }
+        }
+        self.finish(&done)
+    }
+
+    /// Prints the state of a daemon, and returns it as JSON.
+    async fn report(&self, host: &Host, daemon: &Daemon) -> anyhow::Result<Value> {
+        let state = self.operator.state(host).await?.to_string();
+        if !self.context.json {
+            let text = format!("{}: {} {state}", host.name, daemon.name);
+            self.context.print_text(text)?;
+        }
+        Ok(json!({"node": host.name, "daemon": daemon.name, "state": state}))
+    }
+
+    fn finish(&self, done: &[Value]) -> anyhow::Result<()> {
+        if self.context.json {
+            self.context.print(&done, "")?;
+        }
+        Ok(())
+    }
+
+    /// Replaces the program of some nodes, one node at a time. A node that does not work with the new
+    /// program gets the old one back.
+    pub(super) async fn upgrade(&self, nodes: &[String], program: &Path) -> anyhow::Result<()> {
+        ensure!(
+            program.is_file(),
+            UsageError(format!("{} does not exist", program.display()))
+        );
+        let daemons = self.select(Verb::Restart, nodes).await?;
+        let hosts: Vec<&Host> = daemons.iter().map(|(host, _)| *host).collect();
+        let mut done = Vec::new();
+        for (host, daemon) in &daemons {
+            if let Err(why) = replace_program(self.operator, host, daemon, program).await {
+                let left = match &hosts[done.len() + 1..] {
+                    [] => String::new(),
+                    left => format!("; not upgraded: {}", names(left)),
+                };
+                bail!("{why:#}{left}");
+            }
+            done.push(self.report(host, daemon).await?);
+        }
+        self.finish(&done)
+    }
+
+    /// Kills nodes and deletes their data. Nodes that are not members have nothing to lose.
+    pub(super) async fn wipe(&self, nodes: &[String]) -> anyhow::Result<()> {
+        let hosts = if nodes.is_empty() {
+            self.operator.started_hosts().await?
+        } else {
+            hosts(self.operator.cluster, nodes)?
+        };
+        let daemons = self.daemons_on(&hosts).await?;
+        let seen = self.operator.observe().await;
+        // The configuration is that of the first group. A node may be a member of others.
+        let now = seen
+            .configuration
+            .filter(|now| now.has_quorum() && seen.groups <= 1);
+        let mut needed = hosts;
+        needed.retain(|host| now.as_ref().is_none_or(|now| now.contains(&host.name)));
+        let mut risks = Vec::new();
+        if !needed.is_empty() {
+            risks.push(format!("all data on {} will be deleted", names(&needed)));
+            risks.extend(self.operator.objection(Verb::Kill, &needed).await);
+        }
+        authorize(self.operator.cluster, &risks, self.force)?;
+        for (host, daemon) in &daemons {
+            self.operator.wipe(host, daemon).await?;
+        }
+        let wiped: Vec<&str> = daemons.iter().map(|(host, _)| host.name.as_str()).collect();
+        let text = format!("wiped {}", wiped.join(", "));
+        self.context.print(&json!({"wiped": wiped}), text)
+    }
+
+    /// Prints the last lines of the nodes' logs. Without names, hosts without a log are left out.
+    pub(super) async fn logs(&self, nodes: &[String], lines: u32) -> anyhow::Result<()> {
+        let chosen = self.hosts_or_all(nodes)?;
+        let log = async |host: &Host| -> anyhow::Result<String> {
+            let log = self.operator.daemon(host).await?.log;
+            let call = Call::new(["tail", "-n", &lines.to_string(), "--", &log]);
+            Ok(self.operator.session(host)?.run_with(call).await?.stdout)
+        };
+        let mut logs = BTreeMap::new();
+        let mut problem = None;
+        let fetched = join_all(chosen.iter().map(|host| log(host))).await;
+        for (host, log) in chosen.iter().zip(fetched) {
+            match log {
+                Ok(log) => drop(logs.insert(host.name.clone(), log)),
+                Err(error) if nodes.is_empty() => problem = Some(error),
+                Err(error) => return Err(error),
+            }
+        }
+        if let (true, Some(problem)) = (logs.is_empty(), problem) {
+            return Err(problem);
+        }
+        let text = logs.iter().map(|(node, log)| format!("==> {node}\n{log}"));
+        self.context
+            .print(&logs, text.collect::<Vec<_>>().join("\n"))
+    }
+}
+
+/// The names of hosts, for messages.
+pub(super) fn names(hosts: &[&Host]) -> String {
+    let names: Vec<&str> = hosts.iter().map(|host| host.name.as_str()).collect();
+    names.join(", ")
+}
+
+/// Installs a new program and restarts the node. If it does not become ready, restores the old one.
+async fn replace_program(
+    operator: &Operator<'_>,
+    host: &Host,
+    daemon: &Daemon,
+    program: &Path,
+) -> anyhow::Result<()> {
+    let (session, name) = (operator.session(host)?, &host.name);
+    // Any other path in the command belongs to a package, or is not a program at all.
+    let uploads = operator.system.uploads(operator.node(host))?;
+    let is_uploaded = |path: &&String| uploads.iter().any(|upload| upload.to == **path);
+    let path = daemon.argv.iter().find(is_uploaded);
+    let path = path.with_context(|| {
+        let daemon = &daemon.name;
+        format!("{daemon} was not uploaded by ordeal; upgrade its package instead")
+    })?;
+    let old = &format!("{path}.old");
+    session.run(["cp", "-p", "--", path, old]).await?;
+    session.upload(program, path, 0o755).await?;
+    let Err(why) = operator.act(Verb::Restart, host, daemon).await else {
+        session.run(["rm", "-f", "--", old]).await?;
+        return Ok(());
+    };
+    let why = format!("the new program does not work on {name}: {why:#}");
+    let restored = async {
+        session.run(["mv", "-f", "--", old, path]).await?;
+        operator.act(Verb::Restart, host, daemon).await
+    };
+    match restored.await {
+        Ok(()) => bail!("{why}\n{name} runs the old program again"),
+        Err(error) => bail!("{why}\n{name} is down, and the old program fails, too: {error:#}"),
+    }
+}

@@ -1,0 +1,233 @@
+//! `ordeal kv`: reads and writes keys of `raft-node`, the only system that it supports.
+
+mod watch;
+
+use std::time::Duration;
+
+use anyhow::{Context as _, anyhow};
+use clap::{Args, Subcommand, ValueEnum};
+use http::Method;
+use serde_json::{Value, json};
+
+use crate::cli::arguments::json_or_string;
+use crate::cli::context::block_on;
+use crate::cli::operate::{SystemOptions, Target, host};
+use crate::cli::signals::until_interrupted;
+use crate::cli::{Context, Exit, Refused, Unfinished, UsageError};
+use crate::operator::raft_node::{RaftNode, encode, range_path, statuses};
+use watch::Watched;
+
+/// Read and write keys (raft-node only)
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:\n  \
+    ordeal kv put greeting '\"hello\"'\n  \
+    ordeal kv get greeting --read stale --node n3\n  \
+    ordeal kv cas counter 1 2\n  \
+    ordeal kv range --prefix user/\n  \
+    ordeal kv watch --prefix user/         print changes until Ctrl-C\n  \
+    ordeal kv txn '[{\"f\":\"r\",\"key\":\"a\"},{\"f\":\"w\",\"key\":\"b\",\"value\":1}]'\n\n\
+    Values are JSON. Anything else is a string.\n\n\
+    Exit codes: 1 if the key does not exist or has another value, 2 if a write may have happened.")]
+pub(super) struct Kv {
+    #[command(subcommand)]
+    action: Action,
+    #[command(flatten)]
+    system: SystemOptions,
+    /// The node to ask [default: the leader]
+    #[arg(long, global = true)]
+    node: Option<String>,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Read a key
+    Get {
+        /// The key
+        key: String,
+        /// The consistency of the read
+        #[arg(long, value_enum, default_value_t = Read::Index)]
+        read: Read,
+    },
+    /// Write a key
+    Put {
+        /// The key
+        key: String,
+        /// Its value
+        value: String,
+    },
+    /// Write a key if it has the expected value. `null` means that the key does not exist
+    Cas {
+        /// The key
+        key: String,
+        /// The expected value
+        expect: String,
+        /// The new value
+        value: String,
+    },
+    /// Delete a key
+    #[command(after_help = "Examples:\n  ordeal kv del greeting")]
+    Del {
+        /// The key
+        key: String,
+    },
+    /// List keys
+    Range {
+        /// Only keys with this prefix
+        #[arg(long, default_value = "")]
+        prefix: String,
+        /// Only keys after this one
+        #[arg(long, default_value = "")]
+        after: String,
+        /// Maximum number of keys
+        #[arg(long, default_value_t = 100)]
+        limit: usize,
+    },
+    /// Print the value of a key, or of all keys with a prefix, and every change. Changes that follow
+    /// each other quickly may be combined
+    Watch {
+        /// The key
+        #[arg(required_unless_present = "prefix", conflicts_with = "prefix")]
+        key: Option<String>,
+        /// All keys with this prefix
+        #[arg(long)]
+        prefix: Option<String>,
+        /// Time between two reads
+        #[arg(long, default_value = "200ms", value_parser = humantime::parse_duration)]
+        every: Duration,
+    },
+    /// Execute several operations atomically
+    Txn {
+        /// A list of operations: f (r, w, append, add, compare), key, value
+        operations: String,
+    },
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Read {
+    /// Linearizable, confirmed by a quorum
+    Index,
+    /// Linearizable while clock drift stays within the configured limit
+    Lease,
+    /// Linearizable, served by the node that receives the request
+    Follower,
+    /// The node's own data, which may be old
+    Stale,
+}
+
+impl Kv {
+    pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
+        let target = self.system.open(context)?;
+        block_on(self.execute(context, &target))?;
+        Ok(Exit::Valid)
+    }
+
+    async fn execute(&self, context: &Context, target: &Target) -> anyhow::Result<()> {
+        let path_of = |key: &str| format!("/kv/{}", encode(key));
+        let (method, path, body) = match &self.action {
+            Action::Get { key, read } => {
+                let read = read.to_possible_value().expect("no mode is hidden");
+                let path = format!("{}?read={}", path_of(key), read.get_name());
+                (Method::GET, path, None)
+            }
+            Action::Put { key, value } => (Method::PUT, path_of(key), Some(json_or_string(value))),
+            Action::Cas { key, expect, value } => {
+                let body =
+                    json!({"expect": json_or_string(expect), "value": json_or_string(value)});
+                (Method::POST, path_of(key) + "/cas", Some(body))
+            }
+            Action::Del { key } => (Method::DELETE, path_of(key), None),
+            Action::Range {
+                prefix,
+                after,
+                limit,
+            } => (Method::GET, range_path(prefix, after, *limit), None),
+            Action::Txn { operations } => {
+                let ops: Value = serde_json::from_str(operations).map_err(|error| {
+                    UsageError(format!("the operations are not a JSON list: {error}"))
+                })?;
+                (Method::POST, "/txn".into(), Some(json!({"ops": ops})))
+            }
+            Action::Watch { key, prefix, every } => {
+                let watched = match key {
+                    Some(key) => Watched::Key(key),
+                    None => Watched::Prefix(prefix.as_deref().unwrap_or_default()),
+                };
+                let node = async || self.node(target).await;
+                return until_interrupted(watched.watch(context, *every, node)).await;
+            }
+        };
+        let node = self.node(target).await?;
+        match node.send(method.clone(), &path, body.as_ref()).await {
+            Ok((200..300, answer)) => context.print(&answer, self.action.text(&answer)),
+            Ok((status, answer)) => Err(failure(&method, status, &answer)),
+            Err(error) if method == Method::GET => Err(error),
+            Err(error) => Err(Unfinished(format!("the write may have happened: {error:#}")).into()),
+        }
+    }
+
+    /// The node that was named, or else the leader, or any other node that responds. Nodes that know
+    /// no leader come last: they may have been removed from the cluster.
+    async fn node(&self, target: &Target) -> anyhow::Result<RaftNode> {
+        let (system, cluster) = (&target.system, &target.cluster);
+        let node_on = |host| RaftNode::new(system, host).map_err(UsageError::wrap);
+        if let Some(node) = &self.node {
+            return node_on(host(cluster, node)?);
+        }
+        // Another system is a usage error, not a cluster that does not respond.
+        cluster.hosts.first().map(node_on).transpose()?;
+        let statuses = statuses(system, &cluster.hosts).await;
+        let ranked = statuses.iter().filter_map(|(host, status)| {
+            let first = status.groups.first()?;
+            let leads = first.leader == Some(status.id);
+            Some(((leads, first.leader.is_some(), first.term), *host))
+        });
+        let (_, best) = ranked.max_by_key(|(rank, _)| *rank).with_context(|| {
+            let cluster = &cluster.name;
+            format!("no node of {cluster} responds; run `ordeal cluster status`")
+        })?;
+        node_on(best)
+    }
+}
+
+/// The error for a response that is not a success.
+fn failure(method: &Method, status: u16, answer: &Value) -> anyhow::Error {
+    let error = &answer["error"];
+    let message = error["message"]
+        .as_str()
+        .map_or_else(|| answer.to_string(), str::to_owned);
+    let code = error["code"].as_str().unwrap_or("no code");
+    let is_read = *method == Method::GET;
+    let is_definite = error["definite"] == true;
+    let text = match (is_read, is_definite) {
+        (true, _) => format!("{message} ({code})"),
+        (false, true) => format!("{message} ({code}; it did not happen)"),
+        (false, false) => format!("{message} ({code}; it may have happened)"),
+    };
+    match status {
+        400 => UsageError(text).into(),
+        // The key does not exist, or does not have the expected value.
+        404 | 409 | 412 => Refused(text).into(),
+        _ if !is_read && !is_definite => Unfinished(text).into(),
+        _ => anyhow!(text),
+    }
+}
+
+impl Action {
+    fn text(&self, answer: &Value) -> String {
+        match self {
+            Self::Get { .. } => answer["value"].to_string(),
+            Self::Range { .. } => {
+                let mut lines = Vec::new();
+                for item in answer["items"].as_array().into_iter().flatten() {
+                    let key = item["key"].as_str().unwrap_or_default();
+                    lines.push(format!("{key}\t{}", item["value"]));
+                }
+                if answer["more"] == true {
+                    lines.push("… more keys exist; continue with --after KEY".into());
+                }
+                lines.join("\n")
+            }
+            _ => answer.to_string(),
+        }
+    }
+}

@@ -1,0 +1,210 @@
+//! `ordeal playbook`: lists, copies, checks and explains playbooks without running them.
+
+mod shipped;
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+
+use clap::{Args, Subcommand};
+use ordeal_control::cluster::Kind;
+use ordeal_control::yaml::source::{Document, Source};
+
+use crate::cli::arguments::Set;
+use crate::cli::campaign::distinct_plans;
+use crate::cli::table::table;
+use crate::cli::{Context, Exit, UsageError, launch};
+use crate::playbook::{matrix, named, operations, schema};
+use crate::runner::Plan;
+
+/// List, copy, check and explain playbooks, and print their JSON schemas
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:\n  \
+    ordeal playbook list\n  \
+    ordeal playbook copy quickstart\n  \
+    ordeal playbook lint my-test.yaml\n  \
+    ordeal playbook explain quickstart --seed 7\n  \
+    ordeal playbook operations\n  \
+    ordeal playbook schema > playbook.schema.json")]
+pub(super) struct Playbook {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// List the playbooks that come with ordeal
+    List,
+    /// Copy a playbook that comes with ordeal, and its system file, to edit them
+    Copy {
+        /// Name of the playbook
+        name: String,
+        /// Folder for the files
+        #[arg(default_value = ".")]
+        folder: PathBuf,
+    },
+    /// Check playbooks and the systems they use, without accessing any host
+    Lint {
+        /// Playbooks to check: files or names
+        #[arg(required = true)]
+        playbooks: Vec<PathBuf>,
+        #[command(flatten)]
+        set: Set,
+    },
+    /// Show the plan for a playbook and a seed, without running it
+    Explain {
+        /// Playbook to explain: a file or a name
+        playbook: PathBuf,
+        /// Seed of the plan
+        #[arg(long, default_value_t = 1)]
+        seed: u64,
+        #[command(flatten)]
+        set: Set,
+    },
+    /// Show the operations of all workloads, and what a client must answer
+    Operations,
+    /// Print the JSON schema of playbooks, system files or matrix files
+    Schema {
+        /// Print the schema of system files
+        #[arg(long)]
+        system: bool,
+        /// Print the schema of matrix files
+        #[arg(long, conflicts_with = "system")]
+        matrix: bool,
+    },
+}
+
+impl Playbook {
+    pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
+        match self.action {
+            Action::List => {
+                let listed = shipped::list();
+                context.print(&listed, shipped::table(&listed))?;
+            }
+            Action::Copy { name, folder } => {
+                let files = shipped::copy(&name, &folder)?;
+                let written: Vec<String> =
+                    files.iter().map(|it| it.display().to_string()).collect();
+                let text = format!("{}\nrun it: ordeal run {}", written.join("\n"), written[0]);
+                context.print(&files, text)?;
+            }
+            Action::Lint { playbooks, set } => {
+                let mut errors = Vec::new();
+                for file in &playbooks {
+                    match lint(context, file, &set.values()) {
+                        Ok(note) => context.print_text(format!("{}: ok{note}", file.display()))?,
+                        Err(error) => errors.push(format!("{error:#}")),
+                    }
+                }
+                if !errors.is_empty() {
+                    return Err(UsageError(errors.join("\n\n")).into());
+                }
+            }
+            Action::Explain {
+                playbook,
+                seed,
+                set,
+            } => {
+                let plan =
+                    Plan::read(&playbook, &set.values(), Some(seed)).map_err(UsageError::wrap)?;
+                context.print_text(explain(&plan))?;
+            }
+            Action::Operations => {
+                let rows = operations::rows();
+                let mut table = table(["workload", "operation", "value", "answer"]);
+                for row in &rows {
+                    table.add_row([row.workload, row.operation, &row.value, &row.answer]);
+                }
+                context.print(&rows, table)?;
+            }
+            Action::Schema { system, matrix } => {
+                let schema = match (system, matrix) {
+                    (true, _) => schema::system(),
+                    (_, true) => schema::matrix(),
+                    _ => schema::playbook(),
+                };
+                context.print_text(serde_json::to_string_pretty(&schema)?)?;
+            }
+        }
+        Ok(Exit::Valid)
+    }
+}
+
+/// Checks a playbook, a matrix with all its playbooks, or a system file. Returns a note on playbooks
+/// that need other hosts than those of a lab.
+fn lint(context: &Context, file: &Path, set: &BTreeMap<String, String>) -> anyhow::Result<String> {
+    let file = &named::find(file)?;
+    let plans = match Source::read(file)?.kind()? {
+        Document::Playbook => vec![Plan::read(file, set, Some(1))?],
+        Document::Matrix => {
+            let sheet = matrix::read(file)?;
+            distinct_plans(&sheet.cells(set, 1)?, &sheet.matrix.name, 1)?
+        }
+        Document::System => {
+            Plan::check_system(file)?;
+            Vec::new()
+        }
+    };
+    for plan in plans {
+        match launch::check(context, &plan) {
+            Err(error) if context.named_selector().is_some() => return Err(error),
+            Err(error) => {
+                plan.check_files(Kind::Lab)?;
+                return Ok(format!(", but not in a lab\n{error:#}"));
+            }
+            Ok(()) => {}
+        }
+    }
+    Ok(String::new())
+}
+
+/// Describes a plan in text and as a table.
+fn explain(plan: &Plan) -> String {
+    let playbook = &plan.loaded.playbook;
+    let time = &playbook.time;
+    let mut text = format!(
+        "{}: {}\n\nseed {} on {} nodes of {}: {} before the faults, {} with them, {} after.\n",
+        playbook.name,
+        playbook.about.trim(),
+        plan.seed,
+        playbook.nodes,
+        plan.system.definition.name,
+        time.before,
+        time.during,
+        time.after,
+    );
+    for load in &playbook.workloads {
+        let clients = load.clients.on(playbook.nodes);
+        let pace = load
+            .rate
+            .map_or("closed loop".into(), |rate| rate.to_string());
+        let model = load.model();
+        let name = load.kind.name();
+        let _ = writeln!(
+            text,
+            "  {name}: {clients} clients, {pace}, checked as {model}"
+        );
+    }
+    let _ = write!(text, "\n{}", timetable(plan));
+    text
+}
+
+/// A table of the faults of a plan, with start time and duration.
+pub(super) fn timetable(plan: &Plan) -> comfy_table::Table {
+    let playbook = &plan.loaded.playbook;
+    let mut table = table(["at", "for", "fault"]);
+    for due in &plan.faults {
+        let entry = &playbook.faults[due.entry];
+        let mut what = serde_json::to_string(&entry.fault).unwrap_or_default();
+        for (key, awaited) in entry.when.conditions() {
+            let _ = write!(what, " {key} {awaited}");
+        }
+        let seconds = |span: std::time::Duration| format!("{:.1}s", span.as_secs_f64());
+        table.add_row([
+            seconds(playbook.time.before.0 + due.at),
+            seconds(due.until.saturating_sub(due.at)),
+            what,
+        ]);
+    }
+    table
+}

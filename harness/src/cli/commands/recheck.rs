@@ -1,0 +1,66 @@
+//! `ordeal recheck`: checks a recorded history again.
+
+use anyhow::bail;
+use clap::Args;
+use ordeal_checker::Model;
+use ordeal_checker::transactions::Level;
+
+use crate::cli::{Context, Exit, launch};
+use crate::report::Report;
+use crate::runner::judge;
+use crate::stderr::note;
+use crate::store;
+use crate::store::record::RunRecord;
+use crate::verdict::Results;
+
+/// Check the history of a run again
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:\n  \
+    ordeal recheck latest\n  \
+    ordeal recheck 20261121T223233-append --level snapshot-isolation")]
+pub(super) struct Recheck {
+    /// Name of the run
+    #[arg(default_value = "latest")]
+    run: String,
+
+    /// Check against this model instead of the workload's own
+    #[arg(long)]
+    model: Option<Model>,
+
+    /// Check transactions against this isolation level instead of the playbook's
+    #[arg(long)]
+    level: Option<Level>,
+}
+
+impl Recheck {
+    pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
+        let folder = context.open_run(&self.run)?;
+        let record: RunRecord = folder.read_json("run.json")?;
+        let mut parts = record.parts.clone();
+        for part in &mut parts {
+            if let Some(model) = self.model {
+                part.model = model;
+            }
+            part.level = self.level.or(part.level);
+        }
+        if store::is_running(folder.path()) {
+            bail!("{} is still running; wait for it to finish", folder.name());
+        }
+        let results = if folder.file("results.json").is_file() {
+            folder.read_json("results.json")?
+        } else {
+            Results::unfinished(false)
+        };
+        let properties = judge::judge(folder.path(), &parts)?;
+        let results = results.with_properties(properties);
+        let report = Report::new(folder.path(), record, results)?;
+        // The stored verdict is always about what the playbook demands.
+        if self.model.is_none() && self.level.is_none() {
+            folder.write_json("results.json", report.results())?;
+            report.write()?;
+        } else {
+            note("the run's stored verdict and report are left unchanged");
+        }
+        launch::show(context, &report)
+    }
+}

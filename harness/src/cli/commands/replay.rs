@@ -1,0 +1,52 @@
+//! `ordeal replay`: repeats a recorded run.
+
+use clap::Args;
+
+use crate::cli::launch::{self, Launcher};
+use crate::cli::{Context, Exit};
+use crate::runner::{Plan, Progress};
+
+/// Repeat a run with the same operations and faults, on the current build of the system
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:\n  ordeal replay latest\n  ordeal replay latest --times 5")]
+pub(super) struct Replay {
+    /// Name of the run
+    #[arg(default_value = "latest")]
+    run: String,
+
+    /// Number of repetitions
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
+    times: u32,
+}
+
+impl Replay {
+    pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
+        let recorded = context.open_run(&self.run)?;
+        let progress = Progress::new(context.json);
+        let plan = Plan::replay(&recorded)?;
+        let launcher = Launcher::prepare(context, [&plan], false, progress)?;
+        let replayed = self.replay(context, &plan, &launcher);
+        let released = launcher.release();
+        context.conclude(replayed?, released)
+    }
+
+    fn replay(&self, context: &Context, plan: &Plan, launcher: &Launcher) -> anyhow::Result<Exit> {
+        let mut exits = Vec::new();
+        for _ in 0..self.times {
+            exits.push(launch::show(context, &launcher.run(plan.clone())?.report)?);
+            if launcher.is_interrupted() {
+                break;
+            }
+        }
+        if self.times > 1 {
+            let invalid = exits.iter().filter(|exit| **exit == Exit::Invalid).count();
+            context.print_text(format!("{invalid} of {} replays were invalid", exits.len()))?;
+        }
+        if exits.len() < self.times as usize {
+            exits.push(Exit::Unknown);
+        }
+        let worst_first = [Exit::Invalid, Exit::Harness, Exit::Unknown];
+        let worst = worst_first.into_iter().find(|exit| exits.contains(exit));
+        Ok(worst.unwrap_or(Exit::Valid))
+    }
+}

@@ -1,0 +1,135 @@
+//! `ordeal runs`: manages the runs in the store.
+
+use std::fmt::Write as _;
+
+use clap::{Args, Subcommand};
+use serde::Serialize;
+
+use crate::cli::campaign::{self, Summary};
+use crate::cli::table::table;
+use crate::cli::{Context, Exit, UsageError};
+use crate::store::record::RunRecord;
+use crate::store::{self, RunFolder};
+use crate::verdict::Results;
+
+/// List, delete and merge recorded runs
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:\n  \
+    ordeal runs\n  \
+    ordeal runs --verdict invalid --name canary\n  \
+    ordeal runs --campaign bugs\n  \
+    ordeal runs delete 20261121T223233-quickstart\n  \
+    ordeal runs merge /mnt/shard-*/store")]
+pub(super) struct Runs {
+    #[command(subcommand)]
+    action: Option<Action>,
+
+    /// Show only runs with this verdict: valid, invalid or unknown
+    #[arg(long)]
+    verdict: Option<String>,
+
+    /// Show only runs whose name contains this text
+    #[arg(long)]
+    name: Option<String>,
+
+    /// Summarize a campaign, including merged shards
+    #[arg(long, conflicts_with_all = ["verdict", "name"])]
+    campaign: Option<String>,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Delete runs
+    Delete {
+        /// Full names of the runs, or latest
+        #[arg(required = true)]
+        runs: Vec<String>,
+    },
+    /// Copy runs from other stores into this one
+    Merge {
+        /// Stores to copy from
+        #[arg(required = true)]
+        stores: Vec<std::path::PathBuf>,
+    },
+}
+
+#[derive(Debug, Serialize)]
+struct Row {
+    run: String,
+    verdict: String,
+    seed: u64,
+    ops: u64,
+    faults: usize,
+}
+
+impl Runs {
+    pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
+        match &self.action {
+            None => match &self.campaign {
+                Some(name) => campaign(context, name)?,
+                None => self.list(context)?,
+            },
+            Some(Action::Delete { runs }) => {
+                for name in runs {
+                    let deleted =
+                        RunFolder::delete(&context.store, name).map_err(UsageError::wrap)?;
+                    context.print_text(format!("deleted {deleted}"))?;
+                }
+            }
+            Some(Action::Merge { stores }) => {
+                let mut merged = 0;
+                for other in stores {
+                    merged += store::merge(&context.store, other)?;
+                }
+                context.print(&merged, format!("merged {merged} runs"))?;
+            }
+        }
+        Ok(Exit::Valid)
+    }
+
+    fn list(&self, context: &Context) -> anyhow::Result<()> {
+        let mut rows: Vec<Row> = store::list(&context.store)?.iter().map(row).collect();
+        if let Some(verdict) = &self.verdict {
+            rows.retain(|row| row.verdict == *verdict);
+        }
+        if let Some(name) = &self.name {
+            rows.retain(|row| row.run.contains(name.as_str()));
+        }
+        let mut table = table(["run", "verdict", "operations", "faults", "seed"]);
+        for row in &rows {
+            let (ops, faults) = (row.ops.to_string(), row.faults.to_string());
+            table.add_row([&row.run, &row.verdict, &ops, &faults, &row.seed.to_string()]);
+        }
+        context.print(&rows, table)
+    }
+}
+
+/// Summarizes the runs of a campaign, and reports how many are missing.
+fn campaign(context: &Context, name: &str) -> anyhow::Result<()> {
+    let stored = campaign::recorded(&context.store, name)?;
+    let (missing, of) = (stored.missing(), stored.of);
+    let mut text = campaign::table(&stored.runs).to_string();
+    if missing > 0 {
+        let _ = write!(
+            text,
+            "\n{missing} of {of} planned runs are missing from this store"
+        );
+    }
+    context.print(&Summary::of(&stored.runs), text)
+}
+
+/// Runs that did not finish are listed as `unfinished`.
+fn row(folder: &RunFolder) -> Row {
+    let record: Option<RunRecord> = folder.read_json("run.json").ok();
+    let results: Option<Results> = folder.read_json("results.json").ok();
+    Row {
+        run: folder.name(),
+        verdict: results
+            .as_ref()
+            .map_or("unfinished", |it| it.verdict.name())
+            .into(),
+        seed: record.map_or(0, |record| record.seed),
+        ops: results.as_ref().map_or(0, |it| it.figures.ops),
+        faults: results.map_or(0, |it| it.faults.len()),
+    }
+}

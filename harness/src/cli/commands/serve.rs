@@ -1,0 +1,41 @@
+//! `ordeal serve`: the store in the browser.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use clap::Args;
+
+use crate::cli::context::block_on;
+use crate::cli::{Context, Exit};
+use crate::site;
+use crate::stderr::note;
+
+/// Show the runs of the store in a browser: reports, live runs, comparisons and trends
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:\n  \
+    ordeal serve\n  \
+    ordeal serve --store /mnt/nightly --listen 127.0.0.1:9000\n  \
+    ordeal serve --export public")]
+pub(super) struct Serve {
+    /// Address to listen on. Everyone who reaches it can read the store
+    #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:8077")]
+    listen: SocketAddr,
+
+    /// Write the pages to a folder instead, for a CI artefact or a public site
+    #[arg(long, value_name = "DIR", conflicts_with = "listen")]
+    export: Option<PathBuf>,
+}
+
+impl Serve {
+    pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
+        if let Some(folder) = &self.export {
+            let runs = site::export(&context.store, folder)?;
+            let index = folder.join("index.html");
+            context.print(&index, format!("{}: {runs} runs", index.display()))?;
+            return Ok(Exit::Valid);
+        }
+        let ready = |address| note(format_args!("http://{address}/  (press Ctrl-C to stop)"));
+        block_on(site::serve(context.store.clone(), self.listen, ready))?;
+        Ok(Exit::Valid)
+    }
+}

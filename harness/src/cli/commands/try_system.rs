@@ -1,0 +1,134 @@
+//! `ordeal try`: tries every operation of a system, before a run.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use clap::Args;
+use ordeal_control::yaml::source::{Document, Source, shortened};
+use ordeal_system::workload::{Kind, Load};
+use ordeal_system::{Node, compile, find};
+use serde_json::json;
+
+use crate::cli::arguments::Set;
+use crate::cli::launch::{self, Launcher};
+use crate::cli::table::table;
+use crate::cli::{Context, Exit, UsageError};
+use crate::playbook;
+use crate::runner::{Plan, Progress, TriedOperation, try_operations};
+
+/// How much of a request or response to show, in characters.
+const SHOWN_MAX: usize = 400;
+
+/// Start one node of a system, and show the request and the answer of each operation
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:\n  \
+    ordeal try my-system.yaml\n  \
+    ordeal try etcd --set serializable=true\n  \
+    ordeal try my-system.yaml --json\n\n\
+    Exit codes: 0 every operation succeeded, 2 some did not, 3 a client or an answer is wrong.")]
+pub(super) struct Try {
+    /// The system: a file, or the name of one that comes with ordeal
+    system: String,
+
+    #[command(flatten)]
+    set: Set,
+}
+
+impl Try {
+    pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
+        let plan = self.plan()?;
+        launch::check(context, &plan)?;
+        let progress = Progress::new(context.json);
+        let launcher = Launcher::prepare(context, [&plan], false, progress)?;
+        let plan = plan.on(&launcher.cluster).map_err(UsageError::wrap);
+        launcher.progress.phase("try");
+        let tried = plan.and_then(|plan| {
+            let logs = tempfile::tempdir()?;
+            launcher.block_on(try_operations(&plan, &launcher.cluster, logs.path()))
+        });
+        launcher.release()?;
+        let tried = tried?;
+        context.print(&tried, text(&tried))?;
+        Ok(if tried.iter().any(|one| one.problem.is_some()) {
+            Exit::Harness
+        } else if tried.iter().any(|one| !one.is_ok) {
+            Exit::Unknown
+        } else {
+            Exit::Valid
+        })
+    }
+
+    /// A playbook with every workload whose operations the system has.
+    fn plan(&self) -> anyhow::Result<Plan> {
+        let file = Path::new(&self.system);
+        let name = if file.is_file() {
+            std::path::absolute(file)?.display().to_string()
+        } else {
+            self.system.clone()
+        };
+        let source = find(&name, Path::new(".")).map_err(UsageError)?;
+        if let Ok(Document::Playbook) = source.kind() {
+            let message =
+                format!("{name} is a playbook, not a system; run it with `ordeal run {name}`");
+            return Err(UsageError(message).into());
+        }
+        if file.is_file() {
+            Plan::check_system(file).map_err(UsageError::wrap)?;
+        }
+        let node = Node {
+            name: "n1".into(),
+            id: 1,
+            address: "192.0.2.1".into(),
+            joins: false,
+        };
+        let system = compile(&source, &BTreeMap::new(), vec![node]).map_err(UsageError::wrap)?;
+        let mut loads = Vec::new();
+        for kind in Kind::ALL {
+            let load = json!({"kind": kind, "clients": 1, "keys": 2});
+            let load: Load = serde_json::from_value(load)?;
+            let needed = kind.needs(&load);
+            if system.check_operations(kind.name(), needed).is_ok() {
+                loads.push(load);
+            }
+        }
+        if loads.is_empty() {
+            let message = format!(
+                "{}: no workload can use these operations; see `ordeal playbook operations`",
+                source.file.display()
+            );
+            return Err(UsageError(message).into());
+        }
+        let playbook = json!({
+            "name": "try",
+            "system": {"use": name, "with": self.set.values()},
+            "nodes": 1,
+            "workloads": loads,
+        });
+        let source = Source {
+            file: "(try)".into(),
+            text: playbook.to_string(),
+        };
+        let loaded = playbook::parse(source).map_err(UsageError::wrap)?;
+        Plan::of(loaded, 1).map_err(UsageError::wrap)
+    }
+}
+
+fn text(tried: &[TriedOperation]) -> comfy_table::Table {
+    let mut table = table(["", "operation", "sent", "received", "outcome"]);
+    for one in tried {
+        let mark = if one.is_ok { "✓" } else { "✗" };
+        let outcome = match &one.problem {
+            Some(problem) => format!("{}: {problem}", one.outcome),
+            None => one.outcome.clone(),
+        };
+        let short = |text: &str| shortened(text.to_owned(), SHOWN_MAX);
+        table.add_row([
+            mark,
+            &format!("{}: {}", one.workload, one.operation),
+            &short(&one.exchange.sent),
+            &short(&one.exchange.received),
+            &short(&outcome),
+        ]);
+    }
+    table
+}
