@@ -24,7 +24,7 @@ pub(super) struct Runs {
     #[command(subcommand)]
     action: Option<Action>,
 
-    /// Show only runs with this verdict: valid, invalid or unknown
+    /// Show only runs with this verdict: valid, invalid, unknown, running or unfinished
     #[arg(long)]
     verdict: Option<String>,
 
@@ -56,7 +56,7 @@ enum Action {
 #[derive(Debug, Serialize)]
 struct Row {
     run: String,
-    verdict: String,
+    verdict: &'static str,
     seed: u64,
     ops: u64,
     faults: usize,
@@ -98,7 +98,7 @@ impl Runs {
         let mut table = table(["run", "verdict", "operations", "faults", "seed"]);
         for row in &rows {
             let (ops, faults) = (row.ops.to_string(), row.faults.to_string());
-            table.add_row([&row.run, &row.verdict, &ops, &faults, &row.seed.to_string()]);
+            table.add_row([&row.run, row.verdict, &ops, &faults, &row.seed.to_string()]);
         }
         context.print(&rows, table)
     }
@@ -118,18 +118,35 @@ fn campaign(context: &Context, name: &str) -> anyhow::Result<()> {
     context.print(&Summary::of(&stored.runs), text)
 }
 
-/// Runs that did not finish are listed as `unfinished`.
 fn row(folder: &RunFolder) -> Row {
     let record: Option<RunRecord> = folder.read_json("run.json").ok();
     let results: Option<Results> = folder.read_json("results.json").ok();
+    let verdict = match &results {
+        Some(results) => results.verdict.name(),
+        None if store::is_running(folder.path()) => "running",
+        None => "unfinished",
+    };
     Row {
         run: folder.name(),
-        verdict: results
-            .as_ref()
-            .map_or("unfinished", |it| it.verdict.name())
-            .into(),
+        verdict,
         seed: record.map_or(0, |record| record.seed),
         ops: results.as_ref().map_or(0, |it| it.figures.ops),
         faults: results.map_or(0, |it| it.faults.len()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_run_without_results_is_running_while_its_folder_is_locked() {
+        let store = tempfile::tempdir().unwrap();
+        std::fs::write(store.path().join("run.json"), "").unwrap();
+        let folder = RunFolder::open(store.path(), ".").unwrap();
+        assert_eq!(row(&folder).verdict, "unfinished");
+        let lock = std::fs::File::open(folder.path()).unwrap();
+        lock.lock().unwrap();
+        assert_eq!(row(&folder).verdict, "running");
     }
 }
