@@ -44,6 +44,7 @@ fn a_user_with_subordinate_ids_runs_faults_and_leaves_nothing_behind() {
         return;
     }
     lab::install("uidmap", "newuidmap");
+    lab::install("git", "git");
     let script = r#"
         cat >test.yaml <<END
 name: rootless
@@ -59,6 +60,10 @@ END
         # On a terminal, where the progress bar has a thread.
         script --quiet --return --command 'ordeal run test.yaml' /dev/null
         test -O store/latest/report.html
+        # A bisection gets as far as its first build, which also has a thread.
+        git init -q
+        for it in good bad; do git -c user.name=t -c user.email=t commit --allow-empty -m $it; done
+        ordeal bisect test.yaml --good HEAD~ -- false 2>&1 | grep '`false` failed for'
         ordeal lab exec --name other n1 -- install -d -o nobody -m 700 /var/lib/private/data
         ordeal heal --on lab:other
         ordeal lab down --name other

@@ -7,6 +7,7 @@ use std::sync::mpsc;
 use anyhow::{Context as _, bail};
 use clap::Args;
 use ordeal_checker::Verdict;
+use ordeal_control::cluster;
 use serde::Serialize;
 
 use crate::cli::arguments::Set;
@@ -126,6 +127,8 @@ impl Bisect {
             Plan::read(&self.playbook, &self.set.values(), None).map_err(UsageError::wrap)?;
         let here = git(&["symbolic-ref", "--short", "-q", "HEAD"]);
         let here = here.or_else(|_| git(&["rev-parse", "HEAD"]))?;
+        // Without root, this is only possible before the builder starts a second thread.
+        cluster::acquire_privileges(context.run_selector())?;
         let builder = Builder::start(self.build);
         let progress = Progress::brief(context.json);
         let launcher = Launcher::prepare(context, [&plan], false, progress)?;
