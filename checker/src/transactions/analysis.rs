@@ -4,7 +4,6 @@ use super::anomaly::Findings;
 use super::evaluate::{Evaluator, Goal};
 use super::graph::components::{COMPONENT_BYTES, Components};
 use super::graph::{EdgeKinds, Graph};
-use super::level::Level;
 use super::level_status::{Analysis, Facts};
 use super::list_append;
 use super::order_search::{SearchResult, search};
@@ -14,6 +13,7 @@ use super::table::{Data, Table};
 use super::version_order::{ListOrder, VersionOrder, VersionedHistory};
 use super::writers::Writers;
 use crate::budget::{BudgetTracker, Exhausted};
+use crate::options::Level;
 
 pub(crate) fn analyze(table: &Table, goal: &Goal, budget: &BudgetTracker) -> Analysis {
     let mut analysis = Analysis::default();

@@ -7,6 +7,13 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use super::table::Data;
+use crate::options::Level::{
+    self, Causal, ConsistentView, CursorStability, MonotonicAtomicView, ReadAtomic, ReadCommitted,
+    ReadUncommitted, RepeatableRead, SnapshotIsolation, StrictSerializable,
+    StrongSessionSerializable, StrongSessionSnapshotIsolation, StrongSnapshotIsolation,
+};
+
 /// The shape of a cycle of dependencies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Shape {
@@ -64,6 +71,38 @@ pub(crate) enum AnomalyKind {
 }
 
 impl AnomalyKind {
+    /// The weakest levels that forbid this anomaly.
+    pub(crate) fn weakest_violated(self, data: Data) -> &'static [Level] {
+        use AnomalyKind::Cycle;
+        use ExtraOrder::{None, Process, Realtime};
+        match self {
+            // The version order of registers is inferred from committed reads.
+            Cycle(Shape::G0, None) if data == Data::Registers => &[ReadCommitted],
+            Self::Garbage
+            | Self::Duplicates
+            | Self::IncompatibleOrder
+            | Self::DirtyUpdate
+            | Self::FutureRead
+            | Cycle(Shape::G0, None) => &[ReadUncommitted],
+            Self::G1a | Self::G1b | Self::CyclicVersions | Cycle(Shape::G1c, None) => {
+                &[ReadCommitted]
+            }
+            Self::NonMonotonicView => &[MonotonicAtomicView],
+            Self::Internal | Self::FracturedRead => &[ReadAtomic, RepeatableRead],
+            Self::CausalityViolation | Cycle(Shape::G0 | Shape::G1c, Process) => &[Causal],
+            Self::LostUpdate => &[CursorStability],
+            Cycle(Shape::GSingle, None) => &[ConsistentView, RepeatableRead],
+            Cycle(Shape::GNonadjacent, None) => &[SnapshotIsolation, RepeatableRead],
+            Cycle(Shape::G2Item, None) => &[RepeatableRead],
+            Cycle(Shape::GSingle | Shape::GNonadjacent, Process) => {
+                &[StrongSessionSnapshotIsolation]
+            }
+            Cycle(Shape::G2Item, Process) => &[StrongSessionSerializable],
+            Cycle(Shape::G2Item, Realtime) => &[StrictSerializable],
+            Cycle(_, Realtime) => &[StrongSnapshotIsolation],
+        }
+    }
+
     /// The name without the suffix for the extra order.
     fn base_name(self) -> &'static str {
         match self {
@@ -133,6 +172,15 @@ impl Step {
             dependency,
         }
     }
+
+    /// The transactions involved, without `to`.
+    fn transactions(&self) -> impl Iterator<Item = u32> + use<> {
+        let reader = match self.dependency {
+            Dependency::Visible { reader, .. } => Some(reader),
+            _ => None,
+        };
+        std::iter::once(self.from).chain(reader)
+    }
 }
 
 /// The evidence for an anomaly. Transactions and versions are numbers of the table; `op` is the
@@ -194,6 +242,30 @@ pub(crate) enum Evidence {
         /// How the reader depends on the writer of `newer`.
         path: Vec<Step>,
     },
+}
+
+impl Evidence {
+    /// The transactions involved, each once.
+    pub(crate) fn transactions(&self) -> Vec<u32> {
+        let mut txns = match self {
+            Self::Cycle(steps) => steps.iter().flat_map(Step::transactions).collect(),
+            Self::Read { reader, writer, .. } => std::iter::once(*reader).chain(*writer).collect(),
+            Self::Duplicate { txn, .. } | Self::Internal { txn, .. } => vec![*txn],
+            Self::IncompatibleReads { txn, other, .. } => vec![*txn, *other],
+            Self::DirtyUpdate { writers, .. } => writers.to_vec(),
+            Self::ConcurrentUpdates { first, second, .. } => vec![*first, *second],
+            Self::InterveningWrite { txn, by, .. } => vec![*txn, *by],
+            Self::VersionCycle(_) => Vec::new(),
+            Self::MissedWrite { reader, path, .. } => {
+                let mut txns: Vec<u32> = path.iter().flat_map(Step::transactions).collect();
+                txns.push(*reader);
+                txns
+            }
+        };
+        let mut seen = hashbrown::HashSet::new();
+        txns.retain(|txn| seen.insert(*txn));
+        txns
+    }
 }
 
 /// An anomaly and one demonstration of it.

@@ -8,14 +8,13 @@ use super::certificate::{Event, replays, serial};
 use super::graph::components::Components;
 use super::graph::cycle_search::{CycleSearch, Pattern};
 use super::graph::{EdgeKinds, Graph};
-use super::level::Level;
 use super::level_status::{Analysis, Facts, LevelStatus, violated_by_cycles};
 use super::order_search::{ListGraph, REPLAY_FAILED, SEARCHABLE, SearchResult, search};
 use super::table::Data;
 use super::version_order::VersionedHistory;
 use super::visibility::Visibility;
 use crate::budget::{BudgetTracker, Exhausted, Meter};
-use crate::options::Assume;
+use crate::options::{Assume, Level};
 
 /// How many cycles of each kind to search for, each in a component of its own.
 const CYCLES_MAX: usize = 8;

@@ -6,7 +6,6 @@
 use std::time::Duration;
 
 use super::anomaly::{Anomaly, AnomalyKind, Dependency, Evidence, ExtraOrder, Shape, Step};
-use super::level_status::weakest_violated_in;
 use super::lost_writes::LostWrites;
 use super::minimize::{Core, CoreTxn};
 use super::table::{Data, MicroOp, NEVER, Status, Table};
@@ -19,7 +18,7 @@ pub(crate) fn explain(history: &History, table: &Table, anomaly: &Anomaly) -> Ve
         table,
         txns: anomaly.evidence.transactions(),
     };
-    let violated = weakest_violated_in(anomaly.kind, table.data());
+    let violated = anomaly.kind.weakest_violated(table.data());
     let violated: Vec<&str> = violated.iter().map(|level| level.name()).collect();
     let mut lines = vec![
         format!("{}: {}.", anomaly.kind, meaning(anomaly.kind)),
@@ -133,41 +132,6 @@ fn meaning(kind: AnomalyKind) -> &'static str {
         }
         AnomalyKind::FracturedRead => "a transaction observed only a part of another one",
         AnomalyKind::CausalityViolation => "a transaction missed a write that it depends on",
-    }
-}
-
-impl Evidence {
-    /// The transactions involved, each once.
-    pub(crate) fn transactions(&self) -> Vec<u32> {
-        let mut txns = match self {
-            Self::Cycle(steps) => steps.iter().flat_map(Step::transactions).collect(),
-            Self::Read { reader, writer, .. } => std::iter::once(*reader).chain(*writer).collect(),
-            Self::Duplicate { txn, .. } | Self::Internal { txn, .. } => vec![*txn],
-            Self::IncompatibleReads { txn, other, .. } => vec![*txn, *other],
-            Self::DirtyUpdate { writers, .. } => writers.to_vec(),
-            Self::ConcurrentUpdates { first, second, .. } => vec![*first, *second],
-            Self::InterveningWrite { txn, by, .. } => vec![*txn, *by],
-            Self::VersionCycle(_) => Vec::new(),
-            Self::MissedWrite { reader, path, .. } => {
-                let mut txns: Vec<u32> = path.iter().flat_map(Step::transactions).collect();
-                txns.push(*reader);
-                txns
-            }
-        };
-        let mut seen = hashbrown::HashSet::new();
-        txns.retain(|txn| seen.insert(*txn));
-        txns
-    }
-}
-
-impl Step {
-    /// The transactions involved, without `to`.
-    fn transactions(&self) -> impl Iterator<Item = u32> + use<> {
-        let reader = match self.dependency {
-            Dependency::Visible { reader, .. } => Some(reader),
-            _ => None,
-        };
-        std::iter::once(self.from).chain(reader)
     }
 }
 

@@ -4,9 +4,9 @@ use super::anomaly::{AnomalyKind, ExtraOrder, Findings, Shape};
 use super::certificate::Event;
 use super::graph::components::{Components, has_cycle_without_adjacent_rw};
 use super::graph::{EdgeKinds, Graph};
-use super::level::{Level, weakest_violated};
 use super::table::Data;
 use crate::budget::{BudgetTracker, Exhausted};
+use crate::options::Level;
 
 /// The verdict on one isolation level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -111,7 +111,7 @@ impl Facts {
             let is_violated = |(other, status): &(Level, LevelStatus)| {
                 *status == LevelStatus::Violated && level.implies(*other)
             };
-            let forbids = |kind| weakest_violated_in(kind, data).contains(&level);
+            let forbids = |kind: AnomalyKind| kind.weakest_violated(data).contains(&level);
             let violated = self.violated.contains(&level)
                 || statuses.iter().any(is_violated)
                 || counts.keys().any(|kind| forbids(*kind));
@@ -151,17 +151,6 @@ impl Facts {
             | Level::StrongSessionSerializable
             | Level::StrictSerializable => self.total_order,
         }
-    }
-}
-
-/// Like [`weakest_violated`]. But the version order of registers is inferred from committed reads,
-/// so a cycle of their writes violates only read committed.
-pub(super) fn weakest_violated_in(kind: AnomalyKind, data: Data) -> &'static [Level] {
-    match (kind, data) {
-        (AnomalyKind::Cycle(Shape::G0, ExtraOrder::None), Data::Registers) => {
-            &[Level::ReadCommitted]
-        }
-        _ => weakest_violated(kind),
     }
 }
 

@@ -13,13 +13,13 @@ use super::analysis::analyze;
 use super::anomaly::{Dependency, Step};
 use super::certificate::any_order_replays;
 use super::evaluate::Goal;
-use super::level::Level;
 use super::level_status::LevelStatus;
 use super::order_search::{SEARCHABLE, SearchResult, search};
 use super::table::{Data, Header, NEVER, Status, Table};
 use super::writers::Writers;
 use crate::budget::{BudgetTracker, Exhausted};
 use crate::history::History;
+use crate::options::Level;
 
 const TIME_MAX: Duration = Duration::from_secs(1);
 

@@ -11,7 +11,7 @@
 //!    *rw* (anti-dependency), the order within each process, and real time.
 //! 4. It finds the cycles ([`graph::components`], [`graph::cycle_search`]). A history is
 //!    serializable if and only if some version order leaves no cycle; the shape of a cycle shows
-//!    which weaker levels it violates ([`anomaly`], [`level`]).
+//!    which weaker levels it violates ([`anomaly`]).
 //! 5. It checks levels weaker than snapshot isolation ([`visibility`], [`lost_update`]), and
 //!    searches for a version order where it is unknown ([`order_search`]).
 //!
@@ -30,7 +30,6 @@ mod certificate;
 mod evaluate;
 mod explain;
 mod graph;
-mod level;
 mod level_status;
 mod list_append;
 mod lost_update;

@@ -19,14 +19,13 @@ use super::certificate::{Event, replays};
 use super::graph::components::Components;
 use super::graph::polygraph::{Choices, Edge, solve};
 use super::graph::{EdgeKind, EdgeKinds, Graph};
-use super::level::Level;
 use super::rows::{Pairs, Rows};
 use super::rw_register;
 use super::table::{Data, Table};
 use super::version_order::{VersionOrder, VersionedHistory};
 use super::writers::Writers;
 use crate::budget::{BudgetTracker, Exhausted, Meter};
-use crate::options::Assume;
+use crate::options::{Assume, Level};
 
 /// The levels that a search can decide, stronger ones first.
 pub(crate) const SEARCHABLE: [Level; 6] = [

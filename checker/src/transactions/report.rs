@@ -4,19 +4,18 @@ use hashbrown::HashMap;
 use serde_json::{Value, json};
 
 use super::analysis::analyze;
-use super::anomaly::{Anomaly, AnomalyKind, Dependency, Evidence, ExtraOrder, Step};
+use super::anomaly::{Anomaly, AnomalyKind, Dependency, Evidence, ExtraOrder, Findings, Step};
 use super::certificate::Event;
 use super::evaluate::Goal;
 use super::explain::{explain, explain_core, explain_lost};
-use super::level::{Level, weakest_violated};
-use super::level_status::{Analysis, LevelStatus, weakest_violated_in};
+use super::level_status::{Analysis, LevelStatus};
 use super::lost_writes;
 use super::minimize::{Core, minimize};
 use super::table::load::load;
 use super::table::{Data, NEVER, Table};
 use crate::budget::BudgetTracker;
 use crate::history::{Call, History, Op};
-use crate::options::{Expect, Options};
+use crate::options::{Expect, Level, Options};
 use crate::report::{self, Report, Verdict};
 use crate::sort::Sort;
 
@@ -48,11 +47,16 @@ fn check_in_pool(history: &History, options: &Options, data: Data) -> Report {
     report.figures.ops = table.len() as u64;
     report.figures.keys = table.key_count() as u64;
     report.figures.memory_bytes = budget.peak_bytes() as u64;
-    report.anomalies = reporter.anomalies(&analysis, options.explain);
-    report.anomalies.order_by(|it| !violates(it, level));
+    let examples = smallest_examples(&analysis.findings, data, level);
+    for example in &examples {
+        let count = analysis.findings.counts[&example.kind];
+        report
+            .anomalies
+            .push(reporter.anomaly(example, count, options.explain));
+    }
     if let Some(worst) = report.anomalies.first() {
-        report.counterexample = worst.ops.clone();
-        report.explanation = worst.explanation.clone();
+        report.counterexample.clone_from(&worst.ops);
+        report.explanation.clone_from(&worst.explanation);
     }
     report.details = details(&analysis, level);
     if report.verdict == Verdict::Valid && !report.anomalies.is_empty() {
@@ -87,6 +91,26 @@ pub(crate) fn violates(anomaly: &report::Anomaly, level: Level) -> bool {
     weakest
         .filter_map(|name| name.as_str()?.parse::<Level>().ok())
         .any(|other| level.implies(other))
+}
+
+/// The smallest example of each kind of anomaly. Those that the expected level forbids come first,
+/// and among them those that violate the weakest levels.
+fn smallest_examples(findings: &Findings, data: Data, expected: Level) -> Vec<&Anomaly> {
+    let mut examples: Vec<&Anomaly> = findings.examples.iter().collect();
+    examples.order_by(|it| {
+        let mut violated = it.kind.weakest_violated(data).iter();
+        let is_allowed = !violated.any(|&level| expected.implies(level));
+        // The ranking is the same for lists and registers.
+        let weakest = it.kind.weakest_violated(Data::Lists)[0];
+        (
+            is_allowed,
+            weakest,
+            it.kind,
+            it.evidence.transactions().len(),
+        )
+    });
+    examples.dedup_by_key(|it| it.kind);
+    examples
 }
 
 fn verdict(name: &str, analysis: &Analysis, level: Level) -> Report {
@@ -141,38 +165,6 @@ struct Reporter<'a> {
 }
 
 impl Reporter<'_> {
-    /// One anomaly of each kind. Those that violate the weakest levels come first.
-    fn anomalies(&self, analysis: &Analysis, with_explanation: bool) -> Vec<report::Anomaly> {
-        let counts = &analysis.findings.counts;
-        let by_level = Level::ALL.into_iter().flat_map(|level| {
-            let is_of_level = move |kind| weakest_violated(kind).first() == Some(&level);
-            counts.iter().filter(move |(kind, _)| is_of_level(**kind))
-        });
-        let mut anomalies = Vec::new();
-        for (&kind, &count) in by_level {
-            let examples = analysis.findings.examples.iter();
-            let examples = examples.filter(|anomaly| anomaly.kind == kind);
-            let size = |anomaly: &&Anomaly| anomaly.evidence.transactions().len();
-            let Some(smallest) = examples.min_by_key(size) else {
-                continue;
-            };
-            let mut explanation = Vec::new();
-            if with_explanation {
-                explanation = explain(self.history, self.table, smallest);
-            }
-            anomalies.push(report::Anomaly {
-                name: kind.to_string(),
-                count: count as u64,
-                // The search finds only one cycle in each strongly connected component.
-                is_minimum: matches!(kind, AnomalyKind::Cycle(..)),
-                explanation,
-                ops: self.ops(&self.with_witnesses(&smallest.evidence)),
-                details: self.anomaly(smallest),
-            });
-        }
-        anomalies
-    }
-
     /// The transactions of an anomaly, and readers that show the order of appends it relies on.
     fn with_witnesses(&self, evidence: &Evidence) -> Vec<u32> {
         let (table, mut txns) = (self.table, evidence.transactions());
@@ -320,19 +312,29 @@ impl Reporter<'_> {
         })
     }
 
-    fn anomaly(&self, anomaly: &Anomaly) -> Value {
+    fn anomaly(&self, anomaly: &Anomaly, count: usize, with_explanation: bool) -> report::Anomaly {
         let txns = anomaly.evidence.transactions();
         let transactions = txns.iter().map(|&txn| self.transaction(&txns, txn));
         let steps = match &anomaly.evidence {
             Evidence::Cycle(steps) | Evidence::MissedWrite { path: steps, .. } => steps.as_slice(),
             _ => &[],
         };
-        json!({
+        let details = json!({
             "transactions": transactions.collect::<Vec<_>>(),
             "steps": self.steps(&txns, steps),
             "smallest": anomaly.smallest,
-            "violates": names(weakest_violated_in(anomaly.kind, self.table.data())),
-        })
+            "violates": names(anomaly.kind.weakest_violated(self.table.data())),
+        });
+        let explanation = with_explanation.then(|| explain(self.history, self.table, anomaly));
+        report::Anomaly {
+            name: anomaly.kind.to_string(),
+            count: count as u64,
+            // The search finds only one cycle in each strongly connected component.
+            is_minimum: matches!(anomaly.kind, AnomalyKind::Cycle(..)),
+            explanation: explanation.unwrap_or_default(),
+            ops: self.ops(&self.with_witnesses(&anomaly.evidence)),
+            details,
+        }
     }
 
     /// One of `txns`, with the indexes of its operations.

@@ -19,12 +19,12 @@ use hashbrown::HashMap;
 
 use super::certificate::{Event, Replay, serial};
 use super::graph::components::{Components, DepthFirstSearch, Edges};
-use super::level::Level;
 use super::rows::{Pairs, Rows};
 use super::table::{NEVER, Table};
 use super::version_order::ListOrder;
 use super::writers::Writers;
 use crate::budget::{BudgetTracker, Exhausted};
+use crate::options::Level;
 use crate::parallel::in_parallel;
 
 /// The result of sorting the transactions.

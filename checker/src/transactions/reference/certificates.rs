@@ -6,7 +6,6 @@ use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 
 use super::super::certificate::{Event, replays};
-use super::super::level::Level;
 use super::super::level_status::{Analysis, LevelStatus};
 use super::super::serial_order::{self, Sorted};
 use super::super::table::{Data, Table};
@@ -15,6 +14,7 @@ use super::super::writers::Writers;
 use super::levels::{Constraints, NONE, REAL_TIME, Reference, SESSIONS};
 use super::random::{KEYS, Txn, history, show, table};
 use crate::budget::BudgetTracker;
+use crate::options::Level;
 use crate::random::{rounds, seed};
 
 /// A level that an order proves, what the order must respect, and whether transactions may not

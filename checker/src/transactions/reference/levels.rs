@@ -1,8 +1,8 @@
 //! Each level by its definition: tries all orders, and all interleavings of starts and commits.
 
-use super::super::level::Level;
 use super::super::table::{Data, Status};
 use super::random::{KEYS, Op, Txn};
+use crate::options::Level;
 
 /// What the order of transactions must respect besides data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
