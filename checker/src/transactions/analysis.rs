@@ -16,10 +16,10 @@ use crate::budget::{BudgetTracker, Exhausted};
 use crate::options::Level;
 
 pub(crate) fn analyze(table: &Table, goal: &Goal, budget: &BudgetTracker) -> Analysis {
-    let mut analysis = Analysis::default();
+    let mut analysis = Analysis::new(table.data());
     if let Err(reason) = run(table, goal, budget, &mut analysis) {
         analysis.interrupted = Some(reason);
-        analysis.statuses = Facts::default().statuses(&analysis, table.data());
+        analysis.facts = Facts::default();
     }
     analysis
 }

@@ -60,7 +60,7 @@ impl Evaluator<'_> {
         if !self.components.is_empty() {
             self.find_cycles()?;
         }
-        let mut facts = Facts {
+        self.analysis.facts = Facts {
             complete: true,
             total_order: self.total_order,
             acyclic: self.components.is_empty(),
@@ -68,23 +68,18 @@ impl Evaluator<'_> {
             violated: violated_by_cycles(self.graph, self.components, data, self.budget)?,
             ..Facts::default()
         };
-        self.update(&facts);
         // For lists a search is cheap, and what it proves needs no check. For registers it is the
         // other way round.
         if data == Data::Lists {
-            self.prove(&mut facts)?;
+            self.prove()?;
         }
         if self.analysis.status(Level::Causal) != LevelStatus::Holds {
-            self.check_weak_levels(&mut facts)?;
+            self.check_weak_levels()?;
         }
         if data == Data::Registers {
-            self.prove(&mut facts)?;
+            self.prove()?;
         }
         Ok(())
-    }
-
-    fn update(&mut self, facts: &Facts) {
-        self.analysis.statuses = facts.statuses(self.analysis, self.history.table.data());
     }
 
     fn goal_holds(&self) -> bool {
@@ -156,14 +151,18 @@ impl Evaluator<'_> {
 
     /// Checks the levels that need no search. Causal consistency is checked only if no weaker level
     /// was asked for, as its clocks take as long as everything else.
-    fn check_weak_levels(&mut self, facts: &mut Facts) -> Result<(), Exhausted> {
+    fn check_weak_levels(&mut self) -> Result<(), Exhausted> {
         let (history, budget) = (self.history, self.budget);
         if history.must_lose_update(self.graph, budget)? {
-            facts.violated.push(Level::CursorStability);
+            self.analysis.facts.violated.push(Level::CursorStability);
         }
+        let is_partial = !self.total_order;
         for (level, is_undecided) in [
-            (Level::CursorStability, !facts.total_order),
-            (Level::ConsistentView, !facts.total_order || facts.branches),
+            (Level::CursorStability, is_partial),
+            (
+                Level::ConsistentView,
+                is_partial || self.analysis.facts.branches,
+            ),
         ] {
             if is_undecided {
                 let reason = "the order of some writes is unknown";
@@ -186,22 +185,21 @@ impl Evaluator<'_> {
             budget,
         };
         visibility.check_atomic(&mut self.analysis.findings)?;
-        facts.weak_levels_checked = true;
-        self.update(facts);
+        self.analysis.facts.weak_levels_checked = true;
         if self.goal_holds() {
             return Ok(());
         }
-        facts.causal_checked = visibility.check_causal(&mut self.analysis.findings)?;
-        if !facts.causal_checked {
+        self.analysis.facts.causal_checked =
+            visibility.check_causal(&mut self.analysis.findings)?;
+        if !self.analysis.facts.causal_checked {
             let reason = "the vector clocks do not fit the memory budget";
             self.analysis.undecided.push((Level::Causal, reason.into()));
         }
-        self.update(facts);
         Ok(())
     }
 
     /// Proves levels that hold, and searches for an order where a level is undecided.
-    fn prove(&mut self, facts: &mut Facts) -> Result<(), String> {
+    fn prove(&mut self) -> Result<(), String> {
         if self.analysis.status(Level::StrictSerializable) == LevelStatus::Holds {
             return self.prove_strict();
         }
@@ -216,19 +214,18 @@ impl Evaluator<'_> {
             let known = self.strict.take().filter(|_| is_strict);
             match known.unwrap_or_else(|| self.search(level)) {
                 SearchResult::Proven(events) => {
-                    facts.proven.push(level);
+                    self.analysis.facts.proven.push(level);
                     self.analysis.certificate.get_or_insert((level, events));
                 }
                 SearchResult::Refuted => {
-                    facts.violated.push(level);
+                    self.analysis.facts.violated.push(level);
                     if level == Level::Serializable {
-                        facts.violated.push(Level::RepeatableRead);
+                        self.analysis.facts.violated.push(Level::RepeatableRead);
                     }
                     self.analysis.refuted.push(level);
                 }
                 SearchResult::Undecided(reason) => self.analysis.undecided.push((level, reason)),
             }
-            self.update(facts);
         }
         Ok(())
     }

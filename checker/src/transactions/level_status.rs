@@ -28,10 +28,11 @@ impl LevelStatus {
     }
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Analysis {
+    data: Data,
     pub(crate) findings: Findings,
-    pub(crate) statuses: Vec<(Level, LevelStatus)>,
+    pub(super) facts: Facts,
     /// The strongest level that was proven by an order, and the order.
     pub(crate) certificate: Option<(Level, Vec<Event>)>,
     /// Levels that no order satisfies, as a search showed. There may be no anomaly for them.
@@ -40,19 +41,41 @@ pub(crate) struct Analysis {
     pub(crate) undecided: Vec<(Level, String)>,
     /// Kinds of cycles whose search ran out of steps. There may be some.
     pub(crate) unfinished_searches: Vec<AnomalyKind>,
-    /// The reason if the analysis ended early. The findings are valid, but no level is said to
-    /// hold.
+    /// The reason if the analysis ended early. The findings are valid, but no level is proven.
     pub(crate) interrupted: Option<String>,
 }
 
 impl Analysis {
+    pub(super) fn new(data: Data) -> Self {
+        Self {
+            data,
+            findings: Findings::default(),
+            facts: Facts::default(),
+            certificate: None,
+            refuted: Vec::new(),
+            undecided: Vec::new(),
+            unfinished_searches: Vec::new(),
+            interrupted: None,
+        }
+    }
+
     pub(crate) fn status(&self, level: Level) -> LevelStatus {
-        let found = self.statuses.iter().find(|(other, _)| *other == level);
-        found.map_or(LevelStatus::Undecided, |(_, status)| *status)
+        let kinds = self.findings.counts.keys();
+        let mut violated = kinds
+            .flat_map(|kind| kind.weakest_violated(self.data))
+            .chain(&self.facts.violated);
+        if violated.any(|&weaker| level.implies(weaker)) {
+            LevelStatus::Violated
+        } else if self.facts.complete && self.facts.holds(level, &self.unfinished_searches) {
+            LevelStatus::Holds
+        } else {
+            LevelStatus::Undecided
+        }
     }
 
     pub(super) fn set_strict_serializable(&mut self, proof: Vec<Event>) {
-        self.statuses = Level::ALL.map(|level| (level, LevelStatus::Holds)).to_vec();
+        self.facts.complete = true;
+        self.facts.proven.push(Level::StrictSerializable);
         self.certificate = Some((Level::StrictSerializable, proof));
     }
 
@@ -103,32 +126,8 @@ pub(crate) struct Facts {
 }
 
 impl Facts {
-    /// The status of each level, weaker levels first.
-    pub(crate) fn statuses(&self, analysis: &Analysis, data: Data) -> Vec<(Level, LevelStatus)> {
-        let counts = &analysis.findings.counts;
-        let mut statuses: Vec<(Level, LevelStatus)> = Vec::new();
-        for level in Level::ALL {
-            let is_violated = |(other, status): &(Level, LevelStatus)| {
-                *status == LevelStatus::Violated && level.implies(*other)
-            };
-            let forbids = |kind: AnomalyKind| kind.weakest_violated(data).contains(&level);
-            let violated = self.violated.contains(&level)
-                || statuses.iter().any(is_violated)
-                || counts.keys().any(|kind| forbids(*kind));
-            let status = if violated {
-                LevelStatus::Violated
-            } else if self.complete && self.holds(level, analysis) {
-                LevelStatus::Holds
-            } else {
-                LevelStatus::Undecided
-            };
-            statuses.push((level, status));
-        }
-        statuses
-    }
-
     /// True if a level holds, given that no violation was found.
-    fn holds(&self, level: Level, analysis: &Analysis) -> bool {
+    fn holds(&self, level: Level, unfinished_searches: &[AnomalyKind]) -> bool {
         if (self.total_order && self.acyclic) || self.proven.iter().any(|it| it.implies(level)) {
             return true;
         }
@@ -139,8 +138,7 @@ impl Facts {
             Level::Causal => self.causal_checked,
             Level::ConsistentView => {
                 let g_single = AnomalyKind::Cycle(Shape::GSingle, ExtraOrder::None);
-                let exhausted = analysis.unfinished_searches.contains(&g_single);
-                self.total_order && !self.branches && !exhausted
+                self.total_order && !self.branches && !unfinished_searches.contains(&g_single)
             }
             Level::SnapshotIsolation
             | Level::StrongSessionSnapshotIsolation

@@ -147,13 +147,10 @@ fn names(levels: &[Level]) -> Vec<&'static str> {
 }
 
 fn details(analysis: &Analysis, level: Level) -> Value {
-    let levels = analysis
-        .statuses
-        .iter()
-        .map(|(level, status)| (level.name().to_owned(), Value::from(status.name())));
+    let levels = Level::ALL.map(|level| (level.name(), analysis.status(level).name()));
     json!({
         "expected": level.name(),
-        "levels": levels.collect::<serde_json::Map<_, _>>(),
+        "levels": Value::from_iter(levels),
         "weakest_violated": names(&analysis.weakest_violated()),
         "strongest_possible": names(&analysis.strongest_possible()),
     })
