@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use super::anomaly::{Anomaly, AnomalyKind, Dependency, Evidence, ExtraOrder, Shape, Step};
-use super::lost_writes::LostWrites;
+use super::lost_writes::LostWrite;
 use super::minimize::{Core, CoreTxn};
 use super::table::{Data, MicroOp, NEVER, Status, Table};
 use crate::history::History;
@@ -43,14 +43,19 @@ pub(crate) fn explain(history: &History, table: &Table, anomaly: &Anomaly) -> Ve
     lines
 }
 
-/// Says how many acknowledged appends are missing, and shows the first one.
-pub(crate) fn explain_lost(history: &History, table: &Table, lost: &LostWrites) -> String {
+/// Describes one of `count` lost appends.
+pub(crate) fn explain_lost(
+    history: &History,
+    table: &Table,
+    lost: LostWrite,
+    count: usize,
+) -> String {
     let explainer = Explainer {
         history,
         table,
         txns: vec![lost.txn],
     };
-    let others = match lost.count - 1 {
+    let others = match count - 1 {
         0 => String::new(),
         1 => "; so is 1 more acknowledged append".to_owned(),
         more => format!("; so are {more} more acknowledged appends"),

@@ -4,19 +4,20 @@
 
 use std::time::Duration;
 
+use hashbrown::HashSet;
+
+use super::anomaly::{Dependency, Evidence, Step};
 use super::table::lists::NO_POSITION;
 use super::table::{Data, NEVER, Status, Table};
 use crate::budget::{BudgetTracker, Exhausted};
 use crate::history::History;
+use crate::sort::Sort;
 
 /// A write that is missing for a shorter time may just not have reached a replica yet.
 pub(crate) const LAG_MAX: Duration = Duration::from_secs(2);
 
-/// The lost writes of a history.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct LostWrites {
-    pub(crate) count: usize,
-    /// The one that was acknowledged first.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LostWrite {
     pub(crate) version: u32,
     pub(crate) txn: u32,
 }
@@ -66,7 +67,7 @@ impl<'a> Reads<'a> {
 pub(crate) fn find_appends(
     table: &Table,
     budget: &BudgetTracker,
-) -> Result<Option<LostWrites>, Exhausted> {
+) -> Result<Vec<LostWrite>, Exhausted> {
     find_in_lists(table, budget, &|completed, _| Some(completed))
 }
 
@@ -75,7 +76,7 @@ pub(crate) fn find_at_end(
     history: &History,
     table: &Table,
     budget: &BudgetTracker,
-) -> Result<Option<LostWrites>, Exhausted> {
+) -> Result<Vec<LostWrite>, Exhausted> {
     let time = |row: u32| history.row(row as usize).time;
     let is_old = |completed: u32, last_read: u32| {
         Duration::from_nanos(time(last_read).saturating_sub(time(completed))) > LAG_MAX
@@ -94,7 +95,7 @@ fn find_in_registers(
     table: &Table,
     budget: &BudgetTracker,
     is_old: &dyn Fn(u32, u32) -> bool,
-) -> Result<Option<LostWrites>, Exhausted> {
+) -> Result<Vec<LostWrite>, Exhausted> {
     let _rows = budget.hold((table.version_count() + 3 * table.key_count()) * size_of::<u32>())?;
     // By version, the row of the first commit that wrote or read it.
     let mut first_seen = vec![NEVER; table.version_count()];
@@ -110,7 +111,7 @@ fn find_in_registers(
             }
         }
     }
-    count_lost(table, budget, &|txn, version| {
+    collect_lost(table, budget, &|txn, version| {
         let Some((began, last)) = last_reads[table.key_of(version) as usize] else {
             return false;
         };
@@ -129,7 +130,7 @@ fn find_in_lists(
     table: &Table,
     budget: &BudgetTracker,
     first_row: &dyn Fn(u32, u32) -> Option<u32>,
-) -> Result<Option<LostWrites>, Exhausted> {
+) -> Result<Vec<LostWrite>, Exhausted> {
     const READ_BYTES: usize = size_of::<(u32, &[u32])>() + size_of::<usize>();
     let _reads = budget.hold(2 * table.op_count() * READ_BYTES)?;
     let mut reads = vec![Reads::default(); table.key_count()];
@@ -141,7 +142,7 @@ fn find_in_lists(
         }
     }
     reads.iter_mut().for_each(Reads::finish);
-    count_lost(table, budget, &|txn, version| {
+    collect_lost(table, budget, &|txn, version| {
         let reads = &reads[table.key_of(version) as usize];
         let last = reads.lists.last();
         let row = last.and_then(|last| first_row(table.completed(txn), last.0));
@@ -154,27 +155,49 @@ fn committed(table: &Table) -> impl Iterator<Item = u32> {
     txns.filter(move |&txn| table.status(txn) == Status::Committed)
 }
 
-/// `is_lost` takes a committed transaction and a version that it wrote.
-fn count_lost(
+/// `is_lost` takes a committed transaction and a version that it wrote. The result is in order of
+/// acknowledgement.
+fn collect_lost(
     table: &Table,
     budget: &BudgetTracker,
     is_lost: &dyn Fn(u32, u32) -> bool,
-) -> Result<Option<LostWrites>, Exhausted> {
-    let mut lost: Option<LostWrites> = None;
+) -> Result<Vec<LostWrite>, Exhausted> {
+    let mut lost = Vec::new();
     for txn in committed(table) {
         budget.check_round(txn)?;
-        let completed = table.completed(txn);
-        for version in table.written(txn).filter(|&it| is_lost(txn, it)) {
-            let lost = lost.get_or_insert(LostWrites {
-                count: 0,
-                version,
-                txn,
-            });
-            lost.count += 1;
-            if completed < table.completed(lost.txn) {
-                (lost.version, lost.txn) = (version, txn);
-            }
-        }
+        let versions = table.written(txn).filter(|&it| is_lost(txn, it));
+        lost.extend(versions.map(|version| LostWrite { version, txn }));
     }
+    lost.order_by_number(|it| table.completed(it.txn));
     Ok(lost)
+}
+
+/// The appends that one transaction of an anomaly made or read, and that another one misses.
+pub(crate) fn missed_appends(table: &Table, evidence: &Evidence) -> HashSet<u32> {
+    let missed = |step: &Step| match step.dependency {
+        Dependency::Rw { after, .. } => Some(after),
+        _ => None,
+    };
+    match *evidence {
+        Evidence::Cycle(ref steps) => steps.iter().filter_map(missed).collect(),
+        Evidence::MissedWrite { newer, .. } => [newer].into(),
+        Evidence::InterveningWrite { between, .. } => [between].into(),
+        Evidence::ConcurrentUpdates {
+            version,
+            first,
+            second,
+        } => {
+            let written = table.written(first).chain(table.written(second));
+            written
+                .filter(|&it| table.key_of(it) == table.key_of(version))
+                .collect()
+        }
+        Evidence::IncompatibleReads { txn, op, other, at } => {
+            let read = table.ops(txn)[op as usize];
+            let reads = table.reads(other).filter(|it| it.key == read.key);
+            let tail = |read| table.list(read).iter().skip(at as usize).copied();
+            reads.chain([read]).flat_map(tail).collect()
+        }
+        _ => HashSet::new(),
+    }
 }

@@ -9,7 +9,7 @@ use super::certificate::Event;
 use super::evaluate::Goal;
 use super::explain::{explain, explain_core, explain_lost};
 use super::level_status::{Analysis, LevelStatus};
-use super::lost_writes;
+use super::lost_writes::{self, LostWrite};
 use super::minimize::{Core, minimize};
 use super::table::load::load;
 use super::table::{Data, NEVER, Table};
@@ -71,8 +71,10 @@ fn check_in_pool(history: &History, options: &Options, data: Data) -> Report {
     }
     if report.verdict == Verdict::Invalid {
         if options.explain {
-            reporter.add_lost_appends(&analysis, &budget, &mut report);
-            reporter.add_core(&analysis, &goal, &budget, &mut report);
+            let lost = reporter.lost_appends(&analysis, &budget);
+            let has_core = reporter.add_core(&analysis, &goal, &budget, &mut report);
+            let proof = examples.first().copied().filter(|_| !has_core);
+            reporter.add_lost_appends(&lost, proof, &mut report);
         }
         if let Some(reason) = &analysis.interrupted {
             let note = format!("{reason}: there may be more anomalies");
@@ -200,8 +202,8 @@ impl Reporter<'_> {
         txns
     }
 
-    /// If acknowledged appends are missing, that explains the violation best.
-    fn add_lost_appends(&self, analysis: &Analysis, budget: &BudgetTracker, report: &mut Report) {
+    /// Searches for lost appends if an anomaly points to them.
+    fn lost_appends(&self, analysis: &Analysis, budget: &BudgetTracker) -> Vec<LostWrite> {
         let is_sign = |kind: AnomalyKind| {
             let is_late = matches!(kind, AnomalyKind::Cycle(_, ExtraOrder::Realtime));
             is_late || kind == AnomalyKind::IncompatibleOrder
@@ -209,47 +211,58 @@ impl Reporter<'_> {
         let mut kinds = analysis.findings.counts.keys().copied();
         let has_times = !self.history.is_without_real_time();
         if self.table.data() != Data::Lists || !has_times || !kinds.any(is_sign) {
-            return;
+            return Vec::new();
         }
-        if let Ok(Some(lost)) = lost_writes::find_appends(self.table, budget) {
-            let sentence = explain_lost(self.history, self.table, &lost);
-            let reason = report.reason.take().unwrap_or_default();
-            report.reason = Some(format!("{sentence}; {reason}"));
-            report.details["lost_appends"] = json!(lost.count);
-        }
+        lost_writes::find_appends(self.table, budget).unwrap_or_default()
+    }
+
+    /// A lost append explains a violation best, so it leads the reason if the proof shows it.
+    fn add_lost_appends(&self, lost: &[LostWrite], proof: Option<&Anomaly>, report: &mut Report) {
+        let Some(&first) = lost.first() else { return };
+        let shown = proof.and_then(|proof| {
+            let missed = lost_writes::missed_appends(self.table, &proof.evidence);
+            lost.iter().find(|it| missed.contains(&it.version))
+        });
+        let describe = |append| explain_lost(self.history, self.table, append, lost.len());
+        let reason = report.reason.take().unwrap_or_default();
+        report.reason = Some(match shown {
+            Some(&shown) => format!("{}; {reason}", describe(shown)),
+            None => format!("{reason}; in addition, {}", describe(first)),
+        });
+        report.details["lost_appends"] = json!(lost.len());
     }
 
     /// A level that ignores real time can order a lost transaction after all reads.
     fn note_possible_loss(&self, level: Level, budget: &BudgetTracker, report: &mut Report) {
         let note = match lost_writes::find_at_end(self.history, self.table, budget) {
-            Ok(None) => return,
-            Ok(Some(lost)) => format!(
+            Ok(lost) if lost.is_empty() => return,
+            Ok(lost) => format!(
                 "acknowledged writes may be lost, which {level} allows: the last reads miss {} of them \
                  after more than {:?}, such as that of op {} to key {}",
-                lost.count,
+                lost.len(),
                 lost_writes::LAG_MAX,
-                self.history.index(self.table.invoked(lost.txn) as usize),
-                self.table.key_text(self.table.key_of(lost.version)),
+                self.history.index(self.table.invoked(lost[0].txn) as usize),
+                self.table.key_text(self.table.key_of(lost[0].version)),
             ),
-            Err(exhausted) => format!("cannot look for lost writes: {}", String::from(exhausted)),
+            Err(exhausted) => format!("cannot look for lost writes: {exhausted}"),
         };
         report.details["possible_loss"] = json!(note);
         report.notes.push(note);
     }
 
     /// If no anomaly explains the violation, or only one with many transactions, adds a few
-    /// transactions that no order explains.
+    /// transactions that no order explains. Returns true if they replaced the proof.
     fn add_core(
         &self,
         analysis: &Analysis,
         goal: &Goal,
         budget: &BudgetTracker,
         report: &mut Report,
-    ) {
+    ) -> bool {
         const OPS_MAX: usize = 16;
         let mut anomalies = report.anomalies.iter();
         if anomalies.any(|it| violates(it, goal.level) && it.ops.len() <= OPS_MAX) {
-            return;
+            return false;
         }
         // The last level refuted by search is the weakest.
         let refuted = analysis.refuted.iter().rfind(|it| goal.level.implies(**it));
@@ -259,18 +272,19 @@ impl Reporter<'_> {
         };
         let core = budget.hold(self.table.memory()).map_err(String::from);
         let core = core.and_then(|_table| minimize(self.history, self.table, &goal, budget));
-        match core {
+        match &core {
             Ok(core) => {
                 let txns: Vec<u32> = core.txns.iter().map(|it| it.txn).collect();
                 report.counterexample = self.ops(&txns);
-                report.explanation = explain_core(self.history, self.table, &core);
-                report.details["refused"] = self.core(&core, &txns);
+                report.explanation = explain_core(self.history, self.table, core);
+                report.details["refused"] = self.core(core, &txns);
             }
             Err(reason) if report.anomalies.is_empty() => report.notes.push(format!(
                 "the violation could not be reduced to a few transactions: {reason}"
             )),
             Err(_) => {}
         }
+        core.is_ok()
     }
 
     /// The operations of transactions, in order of time.
