@@ -85,8 +85,11 @@ impl Segment {
     /// If reading or writing fails. The lines are kept then.
     pub fn compress(&self) -> io::Result<()> {
         let mut draft = tempfile::NamedTempFile::new_in(&self.folder)?;
+        let lines = File::open(self.path("jsonl"))?;
+        // A temporary file is readable only by its owner.
+        fs::set_permissions(draft.path(), lines.metadata()?.permissions())?;
         draft.write_all(blocks::MAGIC)?;
-        encode(File::open(self.path("jsonl"))?, &mut draft)?;
+        encode(lines, &mut draft)?;
         draft.write_all(END)?;
         draft.as_file().sync_all()?;
         draft.persist(self.path("blocks"))?;
@@ -206,5 +209,21 @@ impl Read for Stream {
             self.current =
                 opened.map_err(|error| io::Error::other(format!("segment {number}: {error}")))?;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn compression_keeps_the_permissions_of_a_segment() {
+        let folder = tempfile::tempdir().unwrap();
+        let segment = Segment::first(folder.path());
+        let permissions = |extension| segment.path(extension).metadata().unwrap().permissions();
+        fs::write(segment.path("jsonl"), END).unwrap();
+        let before = permissions("jsonl");
+        segment.compress().unwrap();
+        assert_eq!(permissions("blocks"), before);
     }
 }
