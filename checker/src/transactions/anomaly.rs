@@ -232,7 +232,7 @@ pub(crate) enum Evidence {
         between: u32,
         by: u32,
     },
-    /// Versions of a key, each before the next, and the last before the first.
+    /// Versions of a key, each before the next. The last is the first again.
     VersionCycle(Vec<u32>),
     /// `reader` read `version` although `newer`, of the same key, was visible to it.
     MissedWrite {

@@ -312,8 +312,7 @@ impl Explainer<'_> {
                 value(between),
             ),
             Evidence::VersionCycle(versions) => {
-                let mut cycle: Vec<&str> = versions.iter().map(value).collect();
-                cycle.extend(cycle.first().copied());
+                let cycle: Vec<&str> = versions.iter().map(value).collect();
                 let cycle = cycle.join(" precedes ");
                 format!("Versions of key {}: {cycle}.", key(&versions[0]))
             }

@@ -160,7 +160,7 @@ impl ListChecker<'_> {
             let position = |version| self.table.lists().position(version);
             if position(version) > position(next) {
                 findings.add(AnomalyKind::IncompatibleOrder, || {
-                    Evidence::VersionCycle(vec![version, next])
+                    Evidence::VersionCycle(vec![version, next, version])
                 });
             }
         }

@@ -238,28 +238,13 @@ fn drop_cycles(
     for members in &components.members {
         cyclic_keys.insert(table.key_of(members[0]));
         findings.add(AnomalyKind::CyclicVersions, || {
-            Evidence::VersionCycle(cycle(&rows, &components, members[0]))
+            Evidence::VersionCycle(components.shortest_cycle(&rows, members[0]))
         });
     }
     if !cyclic_keys.is_empty() {
         pairs.retain(|(before, _)| !cyclic_keys.contains(&table.key_of(*before)));
     }
     Ok(())
-}
-
-/// A cycle in the component of `start`.
-fn cycle(rows: &Rows, components: &Components, start: u32) -> Vec<u32> {
-    let mut path = vec![start];
-    loop {
-        let at = *path.last().expect("the path has a start");
-        let stays = |next: &&u32| components.same(at, **next);
-        let next = rows.row(at).iter().find(stays);
-        let next = *next.expect("every node of a component has a successor in it");
-        if let Some(start) = path.iter().position(|&version| version == next) {
-            return path.split_off(start);
-        }
-        path.push(next);
-    }
 }
 
 /// Finds the anomalies that single reads show.

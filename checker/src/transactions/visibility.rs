@@ -20,7 +20,7 @@ use smallvec::{SmallVec, smallvec};
 
 use super::anomaly::{AnomalyKind, Dependency, Evidence, Findings, Step};
 use super::graph::components::{COMPONENT_BYTES, Components};
-use super::graph::{EdgeKind, EdgeKinds, Graph};
+use super::graph::{EdgeKind, EdgeKinds, Graph, shortest_path};
 use super::rows::{Pairs, Rows};
 use super::table::{Data, Table};
 use super::vector_clock::{Clocks, Position};
@@ -213,11 +213,7 @@ impl Visibility<'_> {
         };
         let start = members.iter().copied().find(|&node| node < self.graph.txns);
         let start = start.expect("helper nodes alone form no cycle");
-        let cycle = shortest_path(start, start, &|node| {
-            let next = rows.row(node).iter().copied();
-            next.filter(|&to| components.same(start, to)).collect()
-        });
-        let cycle = cycle.expect("a component has a cycle");
+        let cycle = components.shortest_cycle(&rows, start);
         let constraints: HashMap<(u32, u32), Constraint> =
             constraints.iter().map(|it| (edge(it), *it)).collect();
         Ok(Some(self.steps(&cycle, kinds, &constraints)))
@@ -337,27 +333,4 @@ fn add_write(writes: &mut Vec<ChainWrites>, (chain, position): Position, version
         writes.push(ChainWrites { chain, versions });
         (writes.capacity() - capacity) * size_of::<ChainWrites>()
     }
-}
-
-/// A shortest path with at least one edge.
-fn shortest_path(from: u32, to: u32, next: &dyn Fn(u32) -> Vec<u32>) -> Option<Vec<u32>> {
-    let mut previous: HashMap<u32, u32> = HashMap::new();
-    let mut queue = std::collections::VecDeque::from([from]);
-    while let Some(node) = queue.pop_front() {
-        for next in next(node) {
-            if previous.contains_key(&next) {
-                continue;
-            }
-            previous.insert(next, node);
-            if next == to {
-                let back = |at: &u32| (*at != from).then(|| previous[at]);
-                let mut path = vec![to];
-                path.extend(std::iter::successors(Some(node), back));
-                path.reverse();
-                return Some(path);
-            }
-            queue.push_back(next);
-        }
-    }
-    None
 }

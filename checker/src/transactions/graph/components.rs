@@ -1,6 +1,6 @@
 //! Strongly connected components (Tarjan 1972), without recursion. Every cycle lies within one.
 
-use super::{EdgeKind, EdgeKinds, Graph};
+use super::{EdgeKind, EdgeKinds, Graph, shortest_path};
 use crate::budget::{BudgetTracker, Exhausted};
 use crate::transactions::rows::Rows;
 
@@ -134,6 +134,15 @@ impl Components {
     pub(crate) fn same(&self, one: u32, other: u32) -> bool {
         let component = self.component(one);
         component.is_some() && component == self.component(other)
+    }
+
+    /// A shortest path from a node of a component back to itself, with that node at both ends.
+    pub(crate) fn shortest_cycle(&self, rows: &Rows, start: u32) -> Vec<u32> {
+        let cycle = shortest_path(start, start, &|node| {
+            let next = rows.row(node).iter().copied();
+            next.filter(|&to| self.same(start, to)).collect()
+        });
+        cycle.expect("a component has a cycle")
     }
 
     /// True if there is no cycle.

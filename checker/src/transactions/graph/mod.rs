@@ -170,6 +170,33 @@ impl Graph {
     }
 }
 
+/// A shortest path with at least one edge.
+pub(crate) fn shortest_path(
+    from: u32,
+    to: u32,
+    next: &dyn Fn(u32) -> Vec<u32>,
+) -> Option<Vec<u32>> {
+    let mut previous: HashMap<u32, u32> = HashMap::new();
+    let mut queue = std::collections::VecDeque::from([from]);
+    while let Some(node) = queue.pop_front() {
+        for next in next(node) {
+            if previous.contains_key(&next) {
+                continue;
+            }
+            previous.insert(next, node);
+            if next == to {
+                let back = |at: &u32| (*at != from).then(|| previous[at]);
+                let mut path = vec![to];
+                path.extend(std::iter::successors(Some(node), back));
+                path.reverse();
+                return Some(path);
+            }
+            queue.push_back(next);
+        }
+    }
+    None
+}
+
 struct Builder<'a> {
     history: VersionedHistory<'a>,
     components: Option<&'a Components>,
