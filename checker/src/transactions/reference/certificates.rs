@@ -11,8 +11,8 @@ use super::super::serial_order::{self, Sorted};
 use super::super::table::{Data, Table};
 use super::super::version_order::ListOrder;
 use super::super::writers::Writers;
-use super::levels::{Constraints, NONE, REAL_TIME, Reference, SESSIONS};
-use super::random::{KEYS, Txn, history, show, table};
+use super::levels::{Constraints, NONE, REAL_TIME, Reference, Run, SESSIONS};
+use super::random::{Txn, history, show, table};
 use crate::budget::BudgetTracker;
 use crate::options::Level;
 use crate::random::{rounds, seed};
@@ -30,79 +30,27 @@ const PROVABLE: [Provable; 6] = [
     (Level::StrictSerializable, REAL_TIME, true),
 ];
 
-/// The state after some events.
-#[derive(Clone)]
-struct Run<'a> {
-    reference: &'a Reference<'a>,
-    constraints: Constraints,
-    serial: bool,
-    state: Vec<Vec<u64>>,
-    /// Each transaction with the number of commits before its start.
-    started: Vec<(usize, usize)>,
-    committed: Vec<usize>,
-}
-
-impl<'a> Run<'a> {
-    fn new(reference: &'a Reference<'a>, (_, constraints, serial): Provable) -> Self {
-        Run {
-            reference,
-            constraints,
-            serial,
-            state: vec![Vec::new(); KEYS],
-            started: Vec::new(),
-            committed: Vec::new(),
-        }
+/// A random order of all starts and commits. Most of them are allowed.
+fn random_events(mut run: Run, rng: &mut ChaCha8Rng, txns: &[u32]) -> Vec<Event> {
+    let both = |&txn: &u32| [Event::Start(txn), Event::Commit(txn)];
+    let mut left: Vec<Event> = txns.iter().flat_map(both).collect();
+    let mut events = Vec::new();
+    while !left.is_empty() {
+        let fits = |at: &usize| run.clone().step(left[*at]);
+        let fitting: Vec<usize> = (0..left.len()).filter(fits).collect();
+        let any = rng.random_range(0..left.len());
+        let at = *fitting.choose(rng).unwrap_or(&any);
+        let next = left.remove(if rng.random_bool(0.03) { any } else { at });
+        run.step(next);
+        events.push(next);
     }
-
-    /// Adds an event. Returns whether it is allowed.
-    fn step(&mut self, event: Event) -> bool {
-        let (Event::Start(txn) | Event::Commit(txn)) = event;
-        let txn = txn as usize;
-        let started = self.started.iter().find(|(it, _)| *it == txn).copied();
-        let too_late =
-            |&(other, _): &(usize, usize)| self.reference.before(txn, other, self.constraints);
-        let in_time = !self.started.iter().any(too_late);
-        if matches!(event, Event::Start(_)) {
-            let alone = !self.serial || self.started.len() == self.committed.len();
-            let explained = self.reference.execute(txn, &mut self.state.clone());
-            self.started.push((txn, self.committed.len()));
-            return started.is_none() && alone && in_time && explained;
-        }
-        let Some((_, since)) = started else {
-            return false;
-        };
-        let txns = self.reference.txns;
-        let clash = |&other: &usize| txns[txn].conflicts_with(&txns[other]);
-        let clashes = self.committed[since..].iter().any(clash);
-        let again = self.committed.contains(&txn);
-        for (key, list) in self.state.iter_mut().enumerate() {
-            list.extend(self.reference.txns[txn].writes(key));
-        }
-        self.committed.push(txn);
-        in_time && !clashes && !again
-    }
-
-    /// A random order of all starts and commits. Most of them are allowed.
-    fn random_events(mut self, rng: &mut ChaCha8Rng, txns: &[u32]) -> Vec<Event> {
-        let both = |&txn: &u32| [Event::Start(txn), Event::Commit(txn)];
-        let mut left: Vec<Event> = txns.iter().flat_map(both).collect();
-        let mut events = Vec::new();
-        while !left.is_empty() {
-            let fits = |at: &usize| self.clone().step(left[*at]);
-            let fitting: Vec<usize> = (0..left.len()).filter(fits).collect();
-            let any = rng.random_range(0..left.len());
-            let at = *fitting.choose(rng).unwrap_or(&any);
-            let next = left.remove(if rng.random_bool(0.03) { any } else { at });
-            self.step(next);
-            events.push(next);
-        }
-        events
-    }
+    events
 }
 
 /// True if the events are a legal order of these transactions by definition.
 fn is_legal(reference: &Reference<'_>, txns: &[u32], events: &[Event], level: Provable) -> bool {
-    let mut run = Run::new(reference, level);
+    let (_, constraints, serial) = level;
+    let mut run = Run::new(reference, constraints, serial);
     let known = |(Event::Start(txn) | Event::Commit(txn)): &Event| txns.contains(txn);
     events.iter().all(known)
         && events.iter().all(|&event| run.step(event))
@@ -168,7 +116,11 @@ fn an_order_replays_exactly_when_it_is_legal_by_definition() {
         let writers = writers(&table);
         let reference = Reference { txns: &txns, data };
         for level in PROVABLE {
-            let mut events = Run::new(&reference, level).random_events(&mut rng, &txns_in_effect);
+            let mut events = random_events(
+                Run::new(&reference, level.1, level.2),
+                &mut rng,
+                &txns_in_effect,
+            );
             for _ in 0..[0, 0, 1, 2][rng.random_range(0..4)] {
                 corrupt(&mut rng, &mut events, txns.len());
             }

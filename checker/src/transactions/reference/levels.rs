@@ -1,5 +1,6 @@
 //! Each level by its definition: tries all orders, and all interleavings of starts and commits.
 
+use super::super::certificate::Event;
 use super::super::table::{Data, Status};
 use super::random::{KEYS, Op, Txn};
 use crate::options::Level;
@@ -31,7 +32,7 @@ pub(super) struct Reference<'a> {
 }
 
 impl Reference<'_> {
-    pub(super) fn before(&self, a: usize, b: usize, constraints: Constraints) -> bool {
+    fn before(&self, a: usize, b: usize, constraints: Constraints) -> bool {
         let (a, b) = (&self.txns[a], &self.txns[b]);
         (constraints.sessions && a.process == b.process && a.invoked < b.invoked)
             || (constraints.real_time && a.ended() < b.invoked)
@@ -56,7 +57,7 @@ impl Reference<'_> {
     }
 
     /// Executes a transaction. Returns false if a read contradicts the state.
-    pub(super) fn execute(&self, txn: usize, state: &mut [Vec<u64>]) -> bool {
+    fn execute(&self, txn: usize, state: &mut [Vec<u64>]) -> bool {
         let known = self.txns[txn].status == Status::Committed;
         self.txns[txn].ops.iter().all(|op| match op {
             Op::Write(key, value) => {
@@ -104,60 +105,8 @@ impl Reference<'_> {
 
     /// Tries all interleavings of starts and commits under snapshot isolation.
     fn snapshots(&self, constraints: Constraints) -> bool {
-        self.choices().iter().any(|all| {
-            let mut run = Run::default();
-            self.snapshots_from(all, &mut run, &vec![Vec::new(); KEYS], constraints)
-        })
-    }
-
-    fn snapshots_from(
-        &self,
-        all: &[usize],
-        run: &mut Run,
-        state: &[Vec<u64>],
-        constraints: Constraints,
-    ) -> bool {
-        if run.committed.len() == all.len() {
-            return true;
-        }
-        for &txn in all {
-            let started = run.started.iter().position(|(other, ..)| *other == txn);
-            match started {
-                None => {
-                    let waits = |&other: &usize| {
-                        !run.committed.contains(&other) && self.before(other, txn, constraints)
-                    };
-                    if all.iter().any(waits) || !self.execute(txn, &mut state.to_vec()) {
-                        continue;
-                    }
-                    run.started.push((txn, run.committed.len()));
-                    let found = self.snapshots_from(all, run, state, constraints);
-                    run.started.pop();
-                    if found {
-                        return true;
-                    }
-                }
-                Some(_) if run.committed.contains(&txn) => {}
-                Some(at) => {
-                    let since = &run.committed[run.started[at].1..];
-                    let clash = |&other: &usize| self.txns[txn].conflicts_with(&self.txns[other]);
-                    if since.iter().any(clash) {
-                        continue;
-                    }
-                    let mut after = state.to_vec();
-                    for (key, list) in after.iter_mut().enumerate() {
-                        list.extend(self.txns[txn].writes(key));
-                    }
-                    run.committed.push(txn);
-                    let found = self.snapshots_from(all, run, &after, constraints);
-                    run.committed.pop();
-                    if found {
-                        return true;
-                    }
-                }
-            }
-        }
-        false
+        let run = Run::new(self, constraints, false);
+        self.choices().iter().any(|all| run.can_complete(all))
     }
 
     /// True if some total order of transactions satisfies the axiom of a weak level.
@@ -346,25 +295,91 @@ fn close(past: &mut [Vec<bool>]) {
     }
 }
 
-#[derive(Default)]
-struct Run {
+/// The state after some events.
+#[derive(Clone)]
+pub(super) struct Run<'a> {
+    reference: &'a Reference<'a>,
+    constraints: Constraints,
+    serial: bool,
+    state: Vec<Vec<u64>>,
     /// Each transaction with the number of commits before its start.
     started: Vec<(usize, usize)>,
-    committed: Vec<usize>,
+    pub(super) committed: Vec<usize>,
+}
+
+impl<'a> Run<'a> {
+    pub(super) fn new(
+        reference: &'a Reference<'a>,
+        constraints: Constraints,
+        serial: bool,
+    ) -> Self {
+        Run {
+            reference,
+            constraints,
+            serial,
+            state: vec![Vec::new(); KEYS],
+            started: Vec::new(),
+            committed: Vec::new(),
+        }
+    }
+
+    /// Adds an event. Returns whether it is allowed.
+    pub(super) fn step(&mut self, event: Event) -> bool {
+        let (Event::Start(txn) | Event::Commit(txn)) = event;
+        let txn = txn as usize;
+        let started = self.started.iter().find(|(it, _)| *it == txn).copied();
+        let too_late =
+            |&(other, _): &(usize, usize)| self.reference.before(txn, other, self.constraints);
+        let in_time = !self.started.iter().any(too_late);
+        if matches!(event, Event::Start(_)) {
+            let alone = !self.serial || self.started.len() == self.committed.len();
+            let explained = self.reference.execute(txn, &mut self.state.clone());
+            self.started.push((txn, self.committed.len()));
+            return started.is_none() && alone && in_time && explained;
+        }
+        let Some((_, since)) = started else {
+            return false;
+        };
+        let txns = self.reference.txns;
+        let clash = |&other: &usize| txns[txn].conflicts_with(&txns[other]);
+        let clashes = self.committed[since..].iter().any(clash);
+        let again = self.committed.contains(&txn);
+        for (key, list) in self.state.iter_mut().enumerate() {
+            list.extend(self.reference.txns[txn].writes(key));
+        }
+        self.committed.push(txn);
+        in_time && !clashes && !again
+    }
+
+    /// True if some order of the remaining events commits all of these transactions.
+    fn can_complete(&self, all: &[usize]) -> bool {
+        let open = || {
+            all.iter()
+                .copied()
+                .filter(|it| !self.committed.contains(it))
+        };
+        let is_ready =
+            |&txn: &usize| !open().any(|it| self.reference.before(it, txn, self.constraints));
+        let can_be_next = |txn: usize| {
+            let event = if self.started.iter().any(|(it, _)| *it == txn) {
+                Event::Commit(txn as u32)
+            } else {
+                Event::Start(txn as u32)
+            };
+            let mut next = self.clone();
+            next.step(event) && next.can_complete(all)
+        };
+        self.committed.len() == all.len() || open().filter(is_ready).any(can_be_next)
+    }
 }
 
 fn permutations(all: &[usize]) -> Vec<Vec<usize>> {
     let Some((&first, rest)) = all.split_first() else {
         return vec![Vec::new()];
     };
-    let shorter = permutations(rest);
-    let insert = |order: &Vec<usize>| {
-        let order = order.clone();
-        (0..=order.len()).map(move |at| {
-            let mut order = order.clone();
-            order.insert(at, first);
-            order
-        })
-    };
-    shorter.iter().flat_map(insert).collect()
+    let mut orders = Vec::new();
+    for shorter in permutations(rest) {
+        orders.extend((0..all.len()).map(|at| [&shorter[..at], &[first], &shorter[at..]].concat()));
+    }
+    orders
 }

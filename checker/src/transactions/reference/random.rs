@@ -25,11 +25,8 @@ pub(super) struct Txn {
 impl Txn {
     /// The row of its completion if it committed.
     pub(super) fn ended(&self) -> u32 {
-        if self.status == Status::Committed {
-            self.completed.unwrap_or(u32::MAX)
-        } else {
-            u32::MAX
-        }
+        let commit = self.completed.filter(|_| self.status == Status::Committed);
+        commit.unwrap_or(u32::MAX)
     }
 
     pub(super) fn writes(&self, key: usize) -> Vec<u64> {
