@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::columns::History;
 use super::error::Unexpected;
-use super::sessions::{self, Step, Transaction};
+use super::sessions::{self, Transaction};
 
 /// The sessions in the outermost value of a file. None if the file has another format.
 pub(super) fn find_sessions(file: &Value) -> Option<&[Value]> {
@@ -45,25 +45,16 @@ pub(super) fn history(sessions: &[Value]) -> Result<History, Unexpected> {
     Ok(sessions::history(transactions))
 }
 
-fn step(event: &Value) -> Option<Step> {
-    let (is_write, key, value) = if let Value::Array(parts) = event {
-        let [f, key, value] = parts.as_slice() else {
-            return None;
-        };
-        let is_write = f == "w";
-        (is_write || f == "r").then_some((is_write, key, value))?
-    } else {
-        let (is_write, fields) = match (event.get("Write"), event.get("Read")) {
-            (Some(fields), None) => (true, fields),
-            (None, Some(fields)) => (false, fields),
-            _ => (event["write"].as_bool()?, event),
-        };
-        let value = fields.get("version").or(fields.get("value"))?;
-        (is_write, fields.get("variable")?, value)
+fn step(event: &Value) -> Option<[Value; 3]> {
+    if let Value::Array(parts) = event {
+        let step: [Value; 3] = parts.clone().try_into().ok()?;
+        return (step[0] == "r" || step[0] == "w").then_some(step);
+    }
+    let (f, fields) = match (event.get("Write"), event.get("Read")) {
+        (Some(fields), None) => ("w", fields),
+        (None, Some(fields)) => ("r", fields),
+        _ => (if event["write"].as_bool()? { "w" } else { "r" }, event),
     };
-    Some(Step {
-        is_write,
-        key: key.clone(),
-        value: value.clone(),
-    })
+    let value = fields.get("version").or(fields.get("value"))?;
+    Some([f.into(), fields.get("variable")?.clone(), value.clone()])
 }

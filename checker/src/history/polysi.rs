@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::columns::History;
 use super::error::{Limits, ReadError, Unexpected};
 use super::op::Process;
-use super::sessions::{self, Step, Transaction};
+use super::sessions::{self, Transaction};
 
 /// True if a text that begins like this is in this format.
 pub(super) fn is_start(start: &[u8]) -> bool {
@@ -48,7 +48,7 @@ pub(super) fn read(text: &[u8], mut limits: Limits) -> Result<History, ReadError
 }
 
 /// A step, with the session and the number of its transaction.
-fn parse(line: &[u8]) -> Option<(Step, u32, i64)> {
+fn parse(line: &[u8]) -> Option<([Value; 3], u32, i64)> {
     let line = std::str::from_utf8(line).ok()?;
     let (f, fields) = line.strip_suffix(')')?.split_once('(')?;
     let fields: Vec<i64> = fields
@@ -61,12 +61,6 @@ fn parse(line: &[u8]) -> Option<(Step, u32, i64)> {
     let session = u32::try_from(session)
         .ok()
         .filter(|it| *it != Process::NEMESIS)?;
-    let step = Step {
-        is_write: f == "w",
-        key: Value::from(key),
-        value: Value::from(value),
-    };
-    ["r", "w"]
-        .contains(&f)
-        .then_some((step, session, transaction))
+    let step = [f.into(), key.into(), value.into()];
+    matches!(f, "r" | "w").then_some((step, session, transaction))
 }

@@ -5,7 +5,7 @@
 //! null, the initial value of the transaction models.
 
 use hashbrown::HashSet;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::columns::History;
 use super::fields;
@@ -14,35 +14,23 @@ use super::op::{Op, Type};
 pub(super) struct Transaction {
     pub(super) session: u32,
     pub(super) is_committed: bool,
-    pub(super) steps: Vec<Step>,
-}
-
-#[derive(Clone)]
-pub(super) struct Step {
-    pub(super) is_write: bool,
-    pub(super) key: Value,
-    pub(super) value: Value,
+    /// Each is `["r", key, value]` or `["w", key, value]`.
+    pub(super) steps: Vec<[Value; 3]>,
 }
 
 /// A history of transactions, each session in its order.
 pub(super) fn history(transactions: Vec<Transaction>) -> History {
-    let is_zero = |step: &&Step| step.value.as_i64() == Some(0);
     let steps = transactions.iter().flat_map(|it| &it.steps);
-    let writes_of_zero = steps.filter(|step| step.is_write).filter(is_zero);
-    let written: HashSet<String> = writes_of_zero.map(|step| step.key.to_string()).collect();
+    let writes_of_zero = steps.filter(|step| step[0] == "w" && step[2] == 0);
+    let written: HashSet<String> = writes_of_zero.map(|step| step[1].to_string()).collect();
     let mut history = History::new();
-    for transaction in transactions {
-        let steps = transaction.steps.iter().map(|step| {
-            let is_initial =
-                !step.is_write && is_zero(&step) && !written.contains(&step.key.to_string());
-            let value = if is_initial {
-                &Value::Null
-            } else {
-                &step.value
-            };
-            json!([if step.is_write { "w" } else { "r" }, step.key, value])
-        });
-        let steps = Value::Array(steps.collect());
+    for mut transaction in transactions {
+        for step in &mut transaction.steps {
+            if step[2] == 0 && !written.contains(&step[1].to_string()) {
+                step[2] = Value::Null;
+            }
+        }
+        let steps = Value::from(transaction.steps);
         let end = if transaction.is_committed {
             Type::Ok
         } else {

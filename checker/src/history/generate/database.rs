@@ -10,6 +10,7 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
 use super::{Anomaly, Isolation, Object, Recipe, Scheduler, Simulation, Turn};
+use crate::history::fields::as_invoked;
 use crate::history::{History, Op, Type};
 
 /// The number of writes to a key before it is replaced.
@@ -261,8 +262,8 @@ impl Database {
             match &head[..1] {
                 "b" => {
                     let process = process.parse::<u32>().expect("a process number");
-                    let (invoked, completed) = self.scripted(steps);
-                    self.emit(process, Type::Invoke, invoked);
+                    let completed: Value = steps.split(',').map(|it| self.scripted(it)).collect();
+                    self.emit(process, Type::Invoke, as_invoked(&completed));
                     begun.push((process, completed));
                 }
                 end => {
@@ -274,27 +275,15 @@ impl Database {
         }
     }
 
-    /// A scripted transaction as invoked and as completed.
-    fn scripted(&self, steps: &str) -> (Value, Value) {
-        let step = |step: &str, is_completed: bool| {
-            let key = format!("planted-{}", &step[1..2]);
-            let values: Vec<u64> = step[2..]
-                .split_whitespace()
-                .map(|v| v.parse().expect("a value"))
-                .collect();
-            match (&step[..1], self.recipe.object) {
-                ("a", _) => json!([self.write_name(), key, values[0]]),
-                _ if !is_completed => json!(["r", key, null]),
-                (_, Object::ListAppend(_)) => json!(["r", key, values]),
-                _ => json!(["r", key, values.last()]),
-            }
-        };
-        let txn = |is_completed| {
-            let steps = steps.split(',');
-            steps
-                .map(|text| step(text, is_completed))
-                .collect::<Value>()
-        };
-        (txn(false), txn(true))
+    /// A step of a script, as completed.
+    fn scripted(&self, step: &str) -> Value {
+        let key = format!("planted-{}", &step[1..2]);
+        let values = step[2..].split_whitespace();
+        let values: Vec<u64> = values.map(|it| it.parse().expect("a value")).collect();
+        match (&step[..1], self.recipe.object) {
+            ("a", _) => json!([self.write_name(), key, values[0]]),
+            (_, Object::ListAppend(_)) => json!(["r", key, values]),
+            _ => json!(["r", key, values.last()]),
+        }
     }
 }
