@@ -1,19 +1,23 @@
 //! Every format that histories are recorded in: a valid sample and an invalid one, and special
 //! cases.
 
-use ordeal_checker::history::{Format, History, ReadOptions, read, write};
+use ordeal_checker::history::{Format, History, ReadOptions, jsonl, read, write};
 use ordeal_checker::models::{register, rw_register};
 use ordeal_checker::transactions::Level;
 use ordeal_checker::{Options, Report, Verdict, check};
 use serde_json::{Value, json};
 
-use crate::{ops, read_text};
+use crate::{ops, read_as, read_text};
 
 const NULL: Value = Value::Null;
 
-fn error(text: &str) -> String {
-    let error = read(text.as_bytes(), ReadOptions::default()).expect_err(text);
-    error.to_string()
+/// Asserts that reading fails with an error that contains `expected`.
+#[track_caller]
+fn assert_refused(text: &str, expected: &str) {
+    match read(text.as_bytes(), ReadOptions::default()) {
+        Ok(history) => panic!("{text:.100} is read as {} ops", history.len()),
+        Err(error) => assert!(error.to_string().contains(expected), "{text:.100}: {error}"),
+    }
 }
 
 #[track_caller]
@@ -45,15 +49,11 @@ fn json_ops_may_be_in_an_array_or_span_lines() {
 
 #[test]
 fn errors_use_the_notation_of_the_format() {
-    let found = error("[{\"process\": -1, \"type\": \"invoke\", \"f\": \"read\"}]");
-    assert!(
-        found.contains(r#"expected "process" with a number"#),
-        "{found}"
-    );
-    let found = error("{:process -1 :type :invoke :f :read}");
-    assert!(found.contains("expected :process with a number"), "{found}");
-    let found = error("{:valid? true :anomaly-types []}");
-    assert!(found.contains("history.edn"), "{found}");
+    let json = r#"[{"process": -1, "type": "invoke", "f": "read"}]"#;
+    assert_refused(json, r#"expected "process" with a number"#);
+    let edn = "{:process -1 :type :invoke :f :read}";
+    assert_refused(edn, "expected :process with a number");
+    assert_refused("{:valid? true :anomaly-types []}", "history.edn");
 }
 
 #[test]
@@ -141,12 +141,12 @@ fn every_format_has_a_valid_sample_and_an_invalid_one() {
 
 #[test]
 fn files_that_cannot_be_read_are_named() {
-    assert!(error("JEPSEN\0\0\0\x01").contains("truncated"));
-    assert!(error("PK\x03\x04").contains("unpack it first"));
+    assert_refused("JEPSEN\0\0\0\x01", "truncated");
+    assert_refused("PK\x03\x04", "unpack it first");
     let big = "[{\"process\":0,\"type\":\"ok\",\"f\":\"read\",\"value\":12345678901234567890123}]";
-    assert!(error(big).contains("integers of at most 64 bits"));
+    assert_refused(big, "integers of at most 64 bits");
     let unreadable = "0 :ok :read [1 2\n";
-    assert!(error(unreadable).contains("a value in EDN"));
+    assert_refused(unreadable, "a value in EDN");
 }
 
 #[test]
@@ -169,7 +169,7 @@ fn the_steps_of_a_transaction_of_polysi_belong_together() {
             json!([["r", 1, 10]]),
         ]
     );
-    assert!(error("w(1,10,0,0)\nw(1,x,0,0)\n").contains("line 2"));
+    assert_refused("w(1,10,0,0)\nw(1,x,0,0)\n", "line 2");
 }
 
 #[test]
@@ -202,18 +202,15 @@ fn an_incomplete_last_line_is_skipped_with_a_note() {
 #[test]
 fn errors_give_the_line_the_column_and_what_was_expected() {
     let bad = "{\"process\":0,\"type\":\"invoke\",\"f\":\"read\"}\n{\"process\":0,\"type\":\"begin\",\"f\":\"read\"}\n";
-    let error = error(bad);
-    assert!(error.starts_with("line 2, column "), "{error}");
-    assert!(
-        error.contains("`invoke`") && error.contains("begin"),
-        "{error}"
-    );
+    for expected in ["line 2, column ", "`invoke`", "begin"] {
+        assert_refused(bad, expected);
+    }
 }
 
 #[test]
 fn an_unknown_version_is_refused() {
-    let error = error("{\"ordeal\":\"history\",\"version\":2}\n");
-    assert!(error.contains("expected a history of version 1"), "{error}");
+    let header = "{\"ordeal\":\"history\",\"version\":2}\n";
+    assert_refused(header, "expected a history of version 1");
 }
 
 #[test]
@@ -232,7 +229,7 @@ fn edn_may_be_a_vector_or_one_map_per_line() {
         #_ {:ignored true} {:process 0, :type :ok, :f :write, :value [3 5], :error [:odd nil]}";
     let vector = format!("[{lines}]");
     for text in [lines, &vector] {
-        let read = crate::read_as(Format::Edn, text.as_bytes(), true).unwrap();
+        let read = read_as(Format::Edn, text.as_bytes(), true).unwrap();
         let ops = ops(&read);
         assert_eq!(ops.len(), 3);
         assert_eq!((&ops[0].key, &ops[0].value), (&json!(3), &json!(5)));
@@ -240,7 +237,7 @@ fn edn_may_be_a_vector_or_one_map_per_line() {
         assert_eq!(ops[2].error.as_deref(), Some("[\"odd\",null]"));
         assert_eq!(read.calls().unwrap().len(), 1);
     }
-    let error = crate::read_as(Format::Edn, b"[{:process 0,\n :type :begin}]", false)
+    let error = read_as(Format::Edn, b"[{:process 0,\n :type :begin}]", false)
         .unwrap_err()
         .to_string();
     assert!(
@@ -251,20 +248,91 @@ fn edn_may_be_a_vector_or_one_map_per_line() {
 
 #[test]
 fn reads_show_whether_values_are_independent_tuples() {
-    let tuples = "{:process 0 :type :invoke :f :read :value [3 nil]}
+    let edn = "{:process 0 :type :invoke :f :read :value [3 nil]}
         {:process 0 :type :ok :f :read :value [3 5]}";
-    let history = read_text(tuples);
-    assert_eq!(ops(&history)[1].key, json!(3));
-    assert_noted(&history, "[key value]");
-    let as_they_are = ReadOptions {
-        independent: Some(false),
-        ..ReadOptions::default()
+    let jsonl = r#"{"process":0,"type":"invoke","f":"read","value":[3,null]}
+        {"process":0,"type":"ok","f":"read","value":[3,5]}"#;
+    let keys_and_values = |text: &str, independent| -> Value {
+        let options = ReadOptions {
+            independent,
+            ..ReadOptions::default()
+        };
+        let history = read(text.as_bytes(), options).expect(text);
+        history
+            .ops()
+            .take(2)
+            .map(|op| json!([op.key, op.value]))
+            .collect()
     };
-    let history = read(tuples.as_bytes(), as_they_are).unwrap();
-    assert_eq!(ops(&history)[1].value, json!([3, 5]));
+    // A nil answer does not prevent the detection.
+    let crashed = edn.to_owned() + &edn.replace(":ok", ":info").replace("[3 5]", "nil");
+    for text in [edn, jsonl, &crashed] {
+        let split = json!([[3, null], [3, 5]]);
+        assert_eq!(keys_and_values(text, None), split);
+        assert_eq!(keys_and_values(text, Some(true)), split);
+        assert_eq!(keys_and_values(text, Some(false))[1], json!([null, [3, 5]]));
+        assert_noted(&read_text(text), "[key value]");
+    }
     // A read of a register that contains pairs has no argument.
-    let history = read_text(&tuples.replace("[3 nil]", "nil"));
-    assert_eq!(ops(&history)[1].value, json!([3, 5]));
+    let history = read_text(&edn.replace("[3 nil]", "nil"));
+    assert_eq!(history.op(1).value, json!([3, 5]));
+}
+
+#[test]
+fn input_that_cannot_be_represented_is_refused() {
+    let line = |rest: &str| format!("{{\"process\":0,\"type\":\"ok\",\"f\":\"read\",{rest}}}\n");
+    let form = |rest: &str| format!("{{:process 0, :type :ok, :f :read, {rest}}}\n");
+    let many = |form: fn(u32) -> String| (0..2000).map(form).collect::<String>();
+    let nested = |open: &str, close: &str| open.repeat(127) + &close.repeat(127);
+    for value in ["18446744073709551616", "[1.5,-9223372036854775809]"] {
+        let text = line(&format!("\"value\":{value}"));
+        assert_refused(&text, "integers of at most 64 bits");
+    }
+    assert_refused(&line("\"value\":1,\"value\":2"), "duplicate field");
+    for text in [
+        many(|f| format!("{{\"process\":0,\"type\":\"ok\",\"f\":\"f{f}\"}}\n")),
+        many(|f| format!("{{:process 0 :type :ok :f :f{f}}}\n")),
+        many(|f| format!("0 :ok :f{f} 1\n")),
+    ] {
+        assert_refused(&text, "at most 1024 functions");
+    }
+    for (value, expected) in [
+        ("18446744073709551616", "an integer of 64 bits"),
+        ("-9223372036854775809N", "an integer of 64 bits"),
+        (r#""\q""#, "after a backslash"),
+        (r#""\ud83d!""#, "surrogate pair"),
+        (r#""\u+123""#, "four hexadecimal digits"),
+        (nested("[", "]").as_str(), "fewer nested forms"),
+        (nested("#a ", "1").as_str(), "fewer nested forms"),
+    ] {
+        assert_refused(&form(&format!(":value {value}")), expected);
+    }
+    assert_refused(&form(":type :fail"), "each key of this map once");
+    assert_refused(&"#_".repeat(1_000_000), "fewer nested forms");
+    assert_refused(&"#_[".repeat(1_000_000), "fewer nested forms");
+    let mut invalid = form(r#":value "é""#).into_bytes();
+    invalid.retain(|&byte| byte != 0xa9);
+    let error = read_as(Format::Edn, &invalid, false).expect_err("half of a letter");
+    assert!(error.to_string().contains("UTF-8"), "{error}");
+}
+
+#[test]
+fn a_line_without_end_is_refused_before_it_fills_the_memory() {
+    let endless = std::io::BufReader::with_capacity(1 << 18, std::io::repeat(b' '));
+    let error = jsonl::read(endless).expect_err("it never ends");
+    assert!(error.to_string().contains("256 MiB"), "{error}");
+}
+
+#[test]
+fn index_and_time_default_to_the_row() {
+    // Covers both the fast reader and the fallback.
+    for value in ["1", "1.5", r#"{"time":3,"index":7}"#] {
+        let line = format!(r#"{{"process":0,"type":"info","f":"x","value":{value}}}"#);
+        let all = format!("{line}\n{line}\n{line}\n");
+        let history = jsonl::read(all.as_bytes()).expect("it is a history");
+        let places: Vec<_> = history.ops().map(|op| (op.index, op.time)).collect();
+        assert_eq!(places, [(0, 0), (1, 1), (2, 2)], "{value}");
+    }
 }
 
 /// The history has no verdict, and the reason contains all of these words.
@@ -376,7 +444,7 @@ fn log_lines_may_have_any_prefix() {
 fn a_last_line_without_a_newline_counts_unless_it_may_be_cut() {
     let lines = "0 :invoke :write 12\n0 :ok :write 12\n1 :invoke :read nil\n1 :ok :read";
     assert_eq!(check_text(&format!("{lines} 3")).verdict, Verdict::Invalid);
-    assert!(error(&format!("{lines} 1")).contains("may be cut"));
+    assert_refused(&format!("{lines} 1"), "may be cut");
 }
 
 /// A write of 300 and a read, as a list of Jepsen's ops in Fressian.

@@ -123,14 +123,8 @@ fn recorded(rng: &mut StdRng) -> Vec<u8> {
         2 | 3 => write(&ops.into_iter().collect(), &mut bytes, Format::Edn).unwrap(),
         _ => {
             for op in ops {
-                let Op {
-                    process,
-                    type_,
-                    f,
-                    value,
-                    ..
-                } = op;
-                writeln!(bytes, "{process}\t:{}\t:{f}\t{value}", type_.name()).unwrap();
+                let type_ = op.type_.name();
+                writeln!(bytes, "{}\t:{type_}\t:{}\t{}", op.process, op.f, op.value).unwrap();
             }
         }
     }
@@ -348,67 +342,6 @@ fn damaged_recordings_are_read_exactly_or_refused() {
 }
 
 #[test]
-fn input_that_cannot_be_represented_is_refused() {
-    let line = |rest: &str| format!("{{\"process\":0,\"type\":\"ok\",\"f\":\"read\",{rest}}}\n");
-    let form = |rest: &str| format!("{{:process 0, :type :ok, :f :read, {rest}}}\n");
-    let many = |form: fn(u32) -> String| (0..2000).map(form).collect::<String>();
-    let nested = |open: &str, close: &str| open.repeat(127) + &close.repeat(127);
-    let cases = [
-        (
-            line("\"value\":18446744073709551616"),
-            "integers of at most 64 bits",
-        ),
-        (
-            line("\"value\":[1.5,-9223372036854775809]"),
-            "integers of at most 64 bits",
-        ),
-        (line("\"value\":1,\"value\":2"), "duplicate field"),
-        (
-            many(|f| format!("{{\"process\":0,\"type\":\"ok\",\"f\":\"f{f}\"}}\n")),
-            "at most 1024 functions",
-        ),
-        (
-            many(|f| format!("{{:process 0 :type :ok :f :f{f}}}\n")),
-            "at most 1024 functions",
-        ),
-        (
-            many(|f| format!("0 :ok :f{f} 1\n")),
-            "at most 1024 functions",
-        ),
-        (form(":value 18446744073709551616"), "an integer of 64 bits"),
-        (
-            form(":value -9223372036854775809N"),
-            "an integer of 64 bits",
-        ),
-        (form(":type :fail"), "each key of this map once"),
-        (form(r#":value "\q""#), "after a backslash"),
-        (form(r#":value "\ud83d!""#), "surrogate pair"),
-        (form(r#":value "\u+123""#), "four hexadecimal digits"),
-        (
-            form(&format!(":value {}", nested("[", "]"))),
-            "fewer nested forms",
-        ),
-        (
-            form(&format!(":value {}", nested("#a ", "1"))),
-            "fewer nested forms",
-        ),
-        ("#_".repeat(1_000_000), "fewer nested forms"),
-        ("#_[".repeat(1_000_000), "fewer nested forms"),
-    ];
-    for (text, expected) in cases {
-        let start = &text[..text.len().min(100)];
-        match read(text.as_bytes(), ReadOptions::default()) {
-            Ok(history) => panic!("{start:?}… is read as {} ops", history.len()),
-            Err(error) => assert!(error.to_string().contains(expected), "{start:?}…: {error}"),
-        }
-    }
-    let mut invalid = form(r#":value "é""#).into_bytes();
-    invalid.retain(|&byte| byte != 0xa9);
-    let error = read_as(Format::Edn, &invalid, false).expect_err("half of a letter");
-    assert!(error.to_string().contains("UTF-8"), "{error}");
-}
-
-#[test]
 fn unusual_values_are_preserved() {
     let deep = "[".repeat(126) + &"]".repeat(126);
     let values = [
@@ -430,49 +363,4 @@ fn unusual_values_are_preserved() {
     );
     assert_eq!(read[4], json!([null, true, -1.5e300, "a/b", [1], 3]));
     assert_round_trip(&history);
-}
-
-#[test]
-fn index_and_time_default_to_the_row() {
-    // Covers both the fast reader and the fallback.
-    for value in ["1", "1.5", r#"{"time":3,"index":7}"#] {
-        let line = format!(r#"{{"process":0,"type":"info","f":"x","value":{value}}}"#);
-        let all = format!("{line}\n{line}\n{line}\n");
-        let history = jsonl::read(all.as_bytes()).expect("it is a history");
-        let places: Vec<_> = history.ops().map(|op| (op.index, op.time)).collect();
-        assert_eq!(places, [(0, 0), (1, 1), (2, 2)], "{value}");
-    }
-}
-
-#[test]
-fn keys_in_tuples_are_extracted_in_every_format() {
-    let keys = |bytes: &str, independent| {
-        let options = ReadOptions {
-            independent,
-            ..ReadOptions::default()
-        };
-        let history = read(bytes.as_bytes(), options).expect("it is a history");
-        let op = |op: Op| (op.key, op.value);
-        history.ops().map(op).collect::<Vec<_>>()
-    };
-    let line = |type_, value| {
-        format!(r#"{{"process":0,"type":"{type_}","f":"read","value":{value}}}"#) + "\n"
-    };
-    let lines = line("invoke", "[3,null]") + &line("ok", "[3,4]");
-    let apart = [(json!(3), Value::Null), (json!(3), json!(4))];
-    assert_eq!(keys(&lines, Some(true)), apart);
-    assert_eq!(keys(&lines, None), apart);
-    // A nil answer does not prevent the detection.
-    let form = |type_, value| format!("{{:process 0 :type {type_} :f :read :value {value}}}\n");
-    let forms = form(":invoke", "[3 nil]") + &form(":ok", "[3 4]");
-    assert_eq!(keys(&forms, None), apart);
-    let crashed = forms.clone() + &form(":invoke", "[3 nil]") + &form(":info", "nil");
-    assert_eq!(keys(&crashed, None)[..2], apart);
-}
-
-#[test]
-fn a_line_without_end_is_refused_before_it_fills_the_memory() {
-    let endless = std::io::BufReader::with_capacity(1 << 18, std::io::repeat(b' '));
-    let error = jsonl::read(endless).expect_err("it never ends");
-    assert!(error.to_string().contains("256 MiB"), "{error}");
 }
