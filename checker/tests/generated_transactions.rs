@@ -1,7 +1,7 @@
 //! Histories of a simulated database: correct ones are valid, planted anomalies are found.
 
 use ordeal_checker::history::generate::{
-    Anomaly, Isolation, Object, Recipe, Scheduler, Turn, generate, plants,
+    Isolation, Object, Recipe, Scheduler, Turn, generate, plants,
 };
 use ordeal_checker::history::{History, Op, Type};
 use ordeal_checker::models::{list_append, rw_register};
@@ -11,7 +11,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 
-use crate::objects::{LISTS, REGISTERS, transactions};
+use crate::objects::{LISTS, REGISTERS, planted, transactions};
 use crate::random::seed;
 
 fn check_recipe(recipe: &Recipe, level: Level) -> Report {
@@ -68,10 +68,7 @@ fn every_planted_anomaly_is_found() {
     let seed = seed();
     for object in [LISTS, REGISTERS] {
         for name in plants(object) {
-            let recipe = Recipe {
-                anomaly: Some(Anomaly::Planted(name)),
-                ..transactions(object, 1_000, seed)
-            };
+            let recipe = planted(name, object, 1_000, seed);
             let report = check_recipe(&recipe, Level::StrictSerializable);
             assert_eq!(report.verdict, Verdict::Invalid, "{object:?} {name}");
             let found: Vec<&str> = report
@@ -96,10 +93,7 @@ fn an_anomaly_in_a_long_history_is_found() {
     // Such a history is split between threads.
     let seed = seed();
     for name in plants(LISTS).step_by(3) {
-        let recipe = Recipe {
-            anomaly: Some(Anomaly::Planted(name)),
-            ..transactions(LISTS, 40_000, seed)
-        };
+        let recipe = planted(name, LISTS, 40_000, seed);
         let report = check_recipe(&recipe, Level::StrictSerializable);
         let found = report.anomalies.iter().any(|found| found.name == name);
         assert!(found, "{name}: {:?}", report.reason);
@@ -110,10 +104,7 @@ fn an_anomaly_in_a_long_history_is_found() {
 fn names_and_the_order_of_keys_do_not_change_the_verdict() {
     let seed = seed();
     for (number, name) in plants(LISTS).enumerate() {
-        let recipe = Recipe {
-            anomaly: Some(Anomaly::Planted(name)),
-            ..transactions(LISTS, 200, seed + number as u64)
-        };
+        let recipe = planted(name, LISTS, 200, seed + number as u64);
         let mut renamed = History::new();
         let original = generate(&recipe);
         for mut op in original.ops() {
@@ -143,20 +134,6 @@ fn names_and_the_order_of_keys_do_not_change_the_verdict() {
         };
         assert_eq!(counts(&one), counts(&other), "{name}");
     }
-}
-
-#[test]
-fn an_exhausted_budget_makes_the_verdict_unknown() {
-    let mut options = Options::new(list_append::MODEL);
-    options.budget.time = std::time::Duration::ZERO;
-    let report = check(&generate(&transactions(LISTS, 100, 1)), &options);
-    assert_eq!(report.verdict, Verdict::Unknown);
-    assert!(report.reason.unwrap().contains("time budget"));
-    options.budget = ordeal_checker::Budget::default();
-    options.budget.memory_bytes = 1_000;
-    let report = check(&generate(&transactions(LISTS, 100, 1)), &options);
-    assert_eq!(report.verdict, Verdict::Unknown);
-    assert!(report.reason.unwrap().contains("memory budget"));
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use ordeal_checker::history::generate::{Anomaly, Recipe, generate, generate_parts};
 use ordeal_checker::history::{Format, History, Op, ReadOptions, Writer, open, read_file, write};
 use ordeal_checker::{Options, Report, Source, Task, Verdict, check, check_source};
+use serde_json::{Value, json};
 
 use crate::examples::{history, options};
 use crate::random::seed;
@@ -110,44 +111,31 @@ fn problems_across_buckets_are_detected() {
     assert_unknown("add [1 1]", |op| op.time = op.index % 100, "times");
 }
 
+/// Checks a write and a read of each of many keys. `fields` has the other fields of their four ops.
+fn write_and_read(fields: [&Value; 4]) -> Report {
+    let mut text = String::new();
+    for key in 0..200 {
+        for (at, mut op) in fields.into_iter().cloned().enumerate() {
+            op["process"] = json!(0);
+            op["key"] = json!(key);
+            op["type"] = ["invoke", "ok"][at % 2].into();
+            op["f"] = ["write", "read"][at / 2].into();
+            text += &(op.to_string() + "\n");
+        }
+    }
+    from_disk(&mut text.as_bytes(), Options::default(), 20_000)
+}
+
 #[test]
 fn an_answer_in_an_unknown_field_is_not_a_violation() {
-    let lines = (0..200).flat_map(|key| {
-        let ops = [
-            ("invoke", "write", "value"),
-            ("ok", "write", "value"),
-            ("invoke", "read", "result"),
-            ("ok", "read", "result"),
-        ];
-        ops.map(|(type_, f, field)| {
-            serde_json::json!({"process": 0, "type": type_, "f": f, "key": key, field: 1})
-                .to_string()
-                + "\n"
-        })
-    });
-    let text: String = lines.collect();
-    let report = from_disk(&mut text.as_bytes(), Options::default(), 20_000);
+    let (value, result) = (json!({"value": 1}), json!({"result": 1}));
+    let report = write_and_read([&value, &value, &result, &result]);
     assert_eq!(report.verdict, Verdict::Unknown);
     assert!(report.reason.unwrap().contains("`result`"));
 }
 
 #[test]
 fn a_stray_field_does_not_hide_a_violation() {
-    let lines = (0..200).flat_map(|key| {
-        let ops = [
-            ("invoke", "write", Some(1)),
-            ("ok", "write", Some(1)),
-            ("invoke", "read", None),
-            ("ok", "read", Some(2)),
-        ];
-        ops.map(|(type_, f, value)| {
-            let op = serde_json::json!({
-                "process": 0, "type": type_, "f": f, "key": key, "value": value, "rack": 1
-            });
-            op.to_string() + "\n"
-        })
-    });
-    let text: String = lines.collect();
-    let report = from_disk(&mut text.as_bytes(), Options::default(), 20_000);
-    assert_eq!(report.verdict, Verdict::Invalid);
+    let fields = [Some(1), Some(1), None, Some(2)].map(|value| json!({"value": value, "rack": 1}));
+    assert_eq!(write_and_read(fields.each_ref()).verdict, Verdict::Invalid);
 }

@@ -1,7 +1,7 @@
 //! The objects of generated histories, with their models.
 
 use ordeal_checker::Model;
-use ordeal_checker::history::generate::{Isolation, Object, Recipe};
+use ordeal_checker::history::generate::{Anomaly, Isolation, Object, Recipe};
 use ordeal_checker::models::{
     append_log, counter, kv, mutex, priority_queue, queue, register, set, stack,
 };
@@ -29,5 +29,13 @@ pub(crate) fn transactions(object: Object, operations: usize, seed: u64) -> Reci
         unknown: 0.01,
         seed,
         ..Recipe::default()
+    }
+}
+
+/// Transactions with one anomaly.
+pub(crate) fn planted(name: &'static str, object: Object, operations: usize, seed: u64) -> Recipe {
+    Recipe {
+        anomaly: Some(Anomaly::Planted(name)),
+        ..transactions(object, operations, seed)
     }
 }

@@ -1,7 +1,7 @@
 //! If the first part of a history is invalid, so is the whole. So a run can stop at the first
 //! violation.
 
-use ordeal_checker::history::generate::{Anomaly, Recipe, generate, plants};
+use ordeal_checker::history::generate::{Recipe, generate, plants};
 use ordeal_checker::history::{History, Op, Type};
 use ordeal_checker::models::{list_append, rw_register};
 use ordeal_checker::{Model, Options, Verdict, check};
@@ -9,7 +9,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde_json::json;
 
-use crate::objects::{LISTS, OBJECTS, REGISTERS, transactions};
+use crate::objects::{LISTS, OBJECTS, REGISTERS, planted};
 use crate::random::{rounds, seed};
 
 /// Checks the history up to each of these ops, and asserts that it stays invalid once it was.
@@ -81,8 +81,7 @@ fn an_invalid_prefix_of_transactions_stays_invalid() {
     let seed = seed();
     for (object, model) in [(LISTS, list_append::MODEL), (REGISTERS, rw_register::MODEL)] {
         for plant in plants(object) {
-            let mut recipe = transactions(object, 60, seed);
-            recipe.anomaly = Some(Anomaly::Planted(plant));
+            let recipe = planted(plant, object, 60, seed);
             let ops: Vec<Op> = generate(&recipe).ops().collect();
             let ends = (1..=ops.len()).step_by(7).chain([ops.len()]);
             assert!(stays_invalid(&ops, model, ends), "{model}: {plant}");
