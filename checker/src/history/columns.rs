@@ -48,7 +48,7 @@ pub struct History {
     functions: Vec<String>,
     values: Values,
     notes: Vec<String>,
-    /// Fields of clients' ops that no reader knows, with their short values.
+    /// Fields of clients' ops that are not recognized, with their short values.
     ignored_fields: Vec<(String, Sparse<ValueId>)>,
     is_without_real_time: bool,
     /// The row in the file at which another recording begins, and the index of that op.
@@ -418,7 +418,7 @@ impl History {
         self.notes.push(note);
     }
 
-    /// The names of fields of clients' ops that no reader knows.
+    /// The names of fields of clients' ops that are not recognized.
     pub fn ignored_fields(&self) -> impl Iterator<Item = &str> {
         self.ignored_fields.iter().map(|(name, _)| name.as_str())
     }
@@ -441,7 +441,7 @@ impl History {
         })
     }
 
-    /// Remembers a field of the next op that is not known.
+    /// Records an unrecognized field of the next op.
     pub(super) fn ignore_field(&mut self, name: &str, value: &Value) {
         const NAMES_MAX: usize = 16;
         const LENGTH_MAX: usize = 64;

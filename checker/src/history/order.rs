@@ -29,7 +29,7 @@ pub(super) fn in_order(mut history: History) -> History {
             [row - 1, row].map(|it| (history.index(it), history.time_column()[it]));
         after.0 == history.index(0) && after.0 < before.0 && after.1 < before.1
     });
-    if !is_appended(&history) {
+    if !is_concatenation(&history) {
         history.set_restart(restart);
         history.note_time_order();
         return history;
@@ -94,7 +94,7 @@ fn order_of_indexes(history: &History) -> Option<Vec<usize>> {
 }
 
 /// True if wherever time goes back, the processes before and after it have nothing in common.
-fn is_appended(history: &History) -> bool {
+fn is_concatenation(history: &History) -> bool {
     let times = history.time_column();
     let mut ended: HashSet<u32> = HashSet::new();
     let mut current: HashSet<u32> = HashSet::new();

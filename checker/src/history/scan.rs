@@ -91,8 +91,8 @@ impl<'a> Scanner<'a> {
         }
         let digits = self.at - from;
         let leading_zero = digits > 1 && self.text[from] == b'0';
-        let goes_on = matches!(self.text.get(self.at), Some(b'.' | b'e' | b'E'));
-        ((1..=19).contains(&digits) && !leading_zero && !goes_on).then_some(number)
+        let is_float = matches!(self.text.get(self.at), Some(b'.' | b'e' | b'E'));
+        ((1..=19).contains(&digits) && !leading_zero && !is_float).then_some(number)
     }
 
     fn integer(&mut self) -> Option<i64> {

@@ -1,4 +1,4 @@
-//! Recordings of which only the sessions are known: transactions in the order of their clients,
+//! Recordings that consist of sessions: transactions in the order of their clients,
 //! without times.
 //!
 //! These formats assume that every key holds 0 at first. A read of 0 that nobody wrote is read as

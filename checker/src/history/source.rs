@@ -1,4 +1,4 @@
-//! Reads files in all formats, compressed or not. The first bytes tell the format.
+//! Reads files in all formats, compressed or not. The first bytes identify the format.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};

@@ -8,7 +8,7 @@ use super::op::{Process, Type};
 /// Splits tuples into key and value. If it is not known yet whether values are tuples, decides
 /// that.
 pub(super) fn split(history: &mut History, independent: &mut Option<bool>) {
-    if independent.is_none() && *independent.insert(look_independent(history)) {
+    if independent.is_none() && *independent.insert(has_tuples(history)) {
         history.note(
             "values were read as [key value]; --independent=false reads them as they are".into(),
         );
@@ -30,14 +30,14 @@ pub(super) fn split(history: &mut History, independent: &mut Option<bool>) {
 
 /// True if all arguments are pairs or null, and one shows that they are tuples: `[key null]`,
 /// `[key [null null]]` for values with versions, or `[key [old new]]` of a `cas`.
-fn look_independent(history: &History) -> bool {
-    let (mut is_shown, mut is_likely, mut has_bare) = (false, false, false);
+fn has_tuples(history: &History) -> bool {
+    let (mut is_certain, mut is_likely, mut has_null) = (false, false, false);
     for row in history.rows() {
         if row.process == Process::Nemesis || row.type_ != Type::Invoke {
             continue;
         }
         if row.value.is_null() {
-            has_bare = true;
+            has_null = true;
             continue;
         }
         let Some([key, value]) = history.values().pair(row.value) else {
@@ -51,10 +51,10 @@ fn look_independent(history: &History) -> bool {
         }
         match row.f {
             // A cas from one pair to another is not a tuple.
-            "cas" => is_shown |= is_cas && !key.is_array(),
-            "read" => is_shown |= is_empty,
+            "cas" => is_certain |= is_cas && !key.is_array(),
+            "read" => is_certain |= is_empty,
             _ => is_likely |= is_empty,
         }
     }
-    is_shown || (is_likely && !has_bare)
+    is_certain || (is_likely && !has_null)
 }

@@ -10,7 +10,7 @@ use crate::history::{History, Process, Row, Type};
 /// A row and the hash of its key.
 pub(super) type Route = (usize, u64);
 
-/// Sends each completion after its invocation, and checks what no single bucket can show.
+/// Routes each completion to the bucket of its invocation, and detects problems across buckets.
 #[derive(Default)]
 pub(super) struct Router {
     /// For each open operation: the hash of its key, and the epoch of its invocation.

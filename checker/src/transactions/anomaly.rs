@@ -1,7 +1,7 @@
 //! The anomalies, as data: the kind, and the transactions that demonstrate it.
 //!
 //! Names follow Adya's *Weak Consistency* (1999) and Elle (Kingsbury and Alvaro, VLDB 2020). A
-//! suffix tells which other order the cycle relies on: `-process` the order of one client's
+//! suffix names the other order that the cycle relies on: `-process` the order of one client's
 //! transactions, `-realtime` that one transaction ended before another began.
 
 use std::collections::BTreeMap;

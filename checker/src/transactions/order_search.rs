@@ -49,7 +49,7 @@ pub(crate) enum SearchResult {
     Undecided(String),
 }
 
-/// What is known about lists before the search: the version order, and the graph of all
+/// The input of a search on lists: the version order, and the graph of all
 /// dependencies with its components.
 #[derive(Clone, Copy)]
 pub(crate) struct ListGraph<'a> {
@@ -59,7 +59,7 @@ pub(crate) struct ListGraph<'a> {
 }
 
 /// Searches for an order of the transactions that satisfies a level. For registers the level itself
-/// is assumed, as it tells more about the version order.
+/// is assumed, as it reveals more of the version order.
 pub(crate) fn search(
     table: &Table,
     writers: &Writers,

@@ -204,13 +204,13 @@ impl Reporter<'_> {
 
     /// Searches for lost appends if an anomaly points to them.
     fn lost_appends(&self, analysis: &Analysis, budget: &BudgetTracker) -> Vec<LostWrite> {
-        let is_sign = |kind: AnomalyKind| {
+        let is_symptom = |kind: AnomalyKind| {
             let is_late = matches!(kind, AnomalyKind::Cycle(_, ExtraOrder::Realtime));
             is_late || kind == AnomalyKind::IncompatibleOrder
         };
         let mut kinds = analysis.findings.counts.keys().copied();
         let has_times = !self.history.is_without_real_time();
-        if self.table.data() != Data::Lists || !has_times || !kinds.any(is_sign) {
+        if self.table.data() != Data::Lists || !has_times || !kinds.any(is_symptom) {
             return Vec::new();
         }
         lost_writes::find_appends(self.table, budget).unwrap_or_default()

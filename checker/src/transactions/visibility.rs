@@ -9,7 +9,7 @@
 //!   observed;
 //! - for read atomic: the transactions that any of its reads observed;
 //! - for causal consistency: all transactions that it depends on by any path of reads and of order
-//!   within processes, as [`Clocks`] tell. Of each chain only the last write of a key matters.
+//!   within processes, tracked by [`Clocks`]. Only a chain's last write of a key matters.
 //!
 //! If the version order is known (lists), a later version is an anomaly. If not (registers), "not
 //! later" becomes an edge: the writer of the visible version precedes the writer of the one that
@@ -96,7 +96,7 @@ impl Visibility<'_> {
         ops.find_map(|op| op.written().filter(|_| op.key == key))
     }
 
-    /// The constraints by transactions that the same transaction read from, with all its reads or
+    /// The constraints from transactions that the same transaction read from, with all its reads or
     /// only with earlier ones.
     fn constraints_of_reads(&self, only_earlier: bool) -> Result<Vec<Constraint>, Exhausted> {
         let mut constraints = Vec::new();
@@ -252,7 +252,7 @@ impl Visibility<'_> {
         txns.windows(2).map(step).collect()
     }
 
-    /// The constraints by all transactions that a reader depends on. For registers, transactions
+    /// The constraints from all transactions that a reader depends on. For registers, transactions
     /// that the writer of the version read depends on are left out, as they precede it anyway. None
     /// if the clocks need too much memory.
     fn causal_constraints(&self) -> Result<Option<Vec<Constraint>>, Exhausted> {

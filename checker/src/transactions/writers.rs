@@ -1,4 +1,4 @@
-//! Which transaction wrote each version, and which transactions took effect.
+//! The writer of each version, and the transactions that took effect.
 
 use super::table::{Data, Status, Table};
 use crate::budget::{BudgetTracker, Exhausted};

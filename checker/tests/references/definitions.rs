@@ -63,12 +63,12 @@ pub(crate) fn set(calls: &[Call]) -> Expected {
         let seen = ok(calls, "read").filter(saw);
         let known = acknowledged.chain(seen.clone()).map(Call::ended).min();
         let Some(known) = known else { continue };
-        let owed = || ok(calls, "read").filter(|read| read.invoked > known);
-        if owed().next().is_none() && seen.clone().next().is_none() {
+        let later_reads = || ok(calls, "read").filter(|read| read.invoked > known);
+        if later_reads().next().is_none() && seen.clone().next().is_none() {
             expected.undecided = true;
         }
         let last_seen = seen.map(|read| read.invoked).max();
-        let last_missed = owed()
+        let last_missed = later_reads()
             .filter(|read| !saw(read))
             .map(|read| read.invoked)
             .max();

@@ -97,7 +97,7 @@ impl Simulation for Objects {
         {
             self.time += self.rng.random_range(100..2000);
             match turn {
-                Turn::Invoke if self.begins() => self.invoke(),
+                Turn::Invoke if self.should_invoke() => self.invoke(),
                 Turn::Invoke | Turn::Wait => {}
                 Turn::TakeEffect(pending) if self.is_unknown() => {
                     // It may have happened before the answer was lost; an anomaly would not show.
@@ -139,9 +139,9 @@ impl Objects {
         }
     }
 
-    fn begins(&mut self) -> bool {
-        const LEAST: f64 = 1e-6;
-        let contention = self.recipe.contention.max(LEAST);
+    fn should_invoke(&mut self) -> bool {
+        const CONTENTION_MIN: f64 = 1e-6;
+        let contention = self.recipe.contention.max(CONTENTION_MIN);
         contention >= 1.0 || self.rng.random_bool(contention)
     }
 

@@ -259,7 +259,7 @@ impl Builder<'_> {
                 if writers.effective_writer(version) == Some(txn) {
                     continue; // implied by the edges of the write
                 }
-                if let Some(writer) = self.writer_near(version, txn) {
+                if let Some(writer) = self.writer_in_component(version, txn) {
                     self.add_edge(writer, txn, EdgeKind::Wr);
                 }
                 if table.is_compatible(*op) {
@@ -270,10 +270,10 @@ impl Builder<'_> {
     }
 
     /// The writer of a version, if it took effect and is in the same component as `txn`.
-    fn writer_near(&self, version: u32, txn: u32) -> Option<u32> {
+    fn writer_in_component(&self, version: u32, txn: u32) -> Option<u32> {
         let writer = self.history.writers.effective_writer(version)?;
-        let is_near = |components: &Components| components.same(writer, txn);
-        self.components.is_none_or(is_near).then_some(writer)
+        let is_inside = |components: &Components| components.same(writer, txn);
+        self.components.is_none_or(is_inside).then_some(writer)
     }
 
     /// Adds edges from a transaction to the writers of the versions that may follow `version`.
@@ -301,7 +301,7 @@ impl Builder<'_> {
             _ => next,
         };
         for next in direct {
-            if let Some(writer) = self.writer_near(*next, txn) {
+            if let Some(writer) = self.writer_in_component(*next, txn) {
                 self.add_edge(txn, writer, kind);
             }
         }
@@ -337,7 +337,7 @@ impl Builder<'_> {
         let to_later = to_earlier + len;
         self.chains.insert(version, to_earlier);
         for (at, next) in (0..).zip(next) {
-            if let Some(writer) = self.writer_near(*next, txn) {
+            if let Some(writer) = self.writer_in_component(*next, txn) {
                 self.add_edge(to_earlier + at, writer, EdgeKind::Relay);
                 self.add_edge(to_later + at, writer, EdgeKind::Relay);
             }
@@ -356,7 +356,7 @@ impl Builder<'_> {
         let hub = self.add_nodes(1);
         self.hubs.insert(version, hub);
         for next in next {
-            if let Some(writer) = self.writer_near(*next, txn) {
+            if let Some(writer) = self.writer_in_component(*next, txn) {
                 self.add_edge(hub, writer, EdgeKind::Relay);
             }
         }

@@ -102,7 +102,7 @@ struct Batch<'a> {
     txns: Vec<(Header, u32, usize)>,
     ops: Vec<ParsedOp<'a>>,
     /// The micro-operations of one invocation.
-    asked: Vec<ParsedOp<'a>>,
+    invocation: Vec<ParsedOp<'a>>,
 }
 
 impl<'a> Batch<'a> {
@@ -134,16 +134,16 @@ impl<'a> Batch<'a> {
             micro_op::parse(data, status, json, &mut self.ops)
                 .map_err(|error| malformed(history, row, &error))?;
             if status == Status::Committed {
-                let asked = history.value_column()[call.invoke as usize];
-                let asked = history.values().json_bytes(asked).unwrap_or_default();
-                self.asked.clear();
+                let invocation = history.value_column()[call.invoke as usize];
+                let invocation = history.values().json_bytes(invocation).unwrap_or_default();
+                self.invocation.clear();
                 // An invocation that is not a transaction is ignored.
-                if asked.starts_with(b"[")
-                    && !micro_op::is_blank_copy(data, asked, json, &self.ops[start..])
-                    && micro_op::parse(data, status, asked, &mut self.asked).is_ok()
-                    && !micro_op::answers(&self.asked, &self.ops[start..])
+                if invocation.starts_with(b"[")
+                    && !micro_op::is_blank_copy(data, invocation, json, &self.ops[start..])
+                    && micro_op::parse(data, status, invocation, &mut self.invocation).is_ok()
+                    && !micro_op::is_completion_of(&self.invocation, &self.ops[start..])
                 {
-                    return Err(changed(history, *call));
+                    return Err(mismatch(history, *call));
                 }
             }
             let header = Header {
@@ -159,7 +159,7 @@ impl<'a> Batch<'a> {
 }
 
 /// The error for a completion that does not match its invocation.
-fn changed(history: &History, call: Call) -> String {
+fn mismatch(history: &History, call: Call) -> String {
     let op = |row: u32| {
         let op = history.op(row as usize);
         format!("op {} {} {}", op.index, op.type_.name(), op.value)

@@ -41,21 +41,21 @@ pub(crate) fn parse<'a>(
 }
 
 /// True if a completion has the micro-operations of its invocation, with answers to its reads.
-pub(crate) fn answers(asked: &[ParsedOp], completed: &[ParsedOp]) -> bool {
-    asked.len() == completed.len()
-        && asked.iter().zip(completed).all(|(asked, completed)| {
-            asked.kind == completed.kind
-                && asked.key.text == completed.key.text
-                && (asked.kind == OpKind::Read
-                    || asked.value.map(|it| it.text) == completed.value.map(|it| it.text))
+pub(crate) fn is_completion_of(invoked: &[ParsedOp], completed: &[ParsedOp]) -> bool {
+    invoked.len() == completed.len()
+        && invoked.iter().zip(completed).all(|(invoked, completed)| {
+            invoked.kind == completed.kind
+                && invoked.key.text == completed.key.text
+                && (invoked.kind == OpKind::Read
+                    || invoked.value.map(|it| it.text) == completed.value.map(|it| it.text))
         })
 }
 
 /// True if an invocation is the text of its completion with null for each answer. This implies
-/// [`answers`], and saves parsing the invocation. `ops` must have been parsed from `completed`.
+/// [`is_completion_of`], and saves parsing the invocation. `ops` must be parsed from `completed`.
 pub(crate) fn is_blank_copy(
     data: Data,
-    mut asked: &[u8],
+    mut invoked: &[u8],
     completed: &[u8],
     ops: &[ParsedOp],
 ) -> bool {
@@ -64,13 +64,13 @@ pub(crate) fn is_blank_copy(
     let mut compared = 0;
     for answer in reads.filter_map(|op| op.value) {
         let start = answer.text.as_ptr().addr() - completed.as_ptr().addr();
-        let rest = asked.strip_prefix(&completed[compared..start - brackets]);
+        let rest = invoked.strip_prefix(&completed[compared..start - brackets]);
         let Some(rest) = rest.and_then(|rest| rest.strip_prefix(b"null")) else {
             return false;
         };
-        (asked, compared) = (rest, start + answer.text.len() + brackets);
+        (invoked, compared) = (rest, start + answer.text.len() + brackets);
     }
-    *asked == completed[compared..]
+    *invoked == completed[compared..]
 }
 
 fn parse_op<'a>(
