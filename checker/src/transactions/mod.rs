@@ -1,22 +1,23 @@
 //! Transactions: finds the isolation levels that a history satisfies, and the anomalies in it.
 //!
 //! A history contains the writes of each transaction and the results of its reads. Every value is
-//! written to a key only once, so a read identifies the write that it observed. An analysis takes
-//! these steps:
+//! written to a key only once, so a read identifies the write that it observed. An [`analysis`]
+//! takes these steps:
 //!
 //! 1. [`table::load`] parses the transactions.
 //! 2. It infers the order of each key's versions ([`version_order`]). Reads of lists show it; for
-//!    registers a part of it is known ([`rw_register`]).
+//!    registers a part of it is known ([`detectors::rw_register`]).
 //! 3. It builds the [`graph`] of dependencies: *ww* (write dependency), *wr* (read dependency),
 //!    *rw* (anti-dependency), the order within each process, and real time.
 //! 4. It finds the cycles ([`graph::components`], [`graph::cycle_search`]). A history is
 //!    serializable if and only if some version order leaves no cycle; the shape of a cycle shows
 //!    which weaker levels it violates ([`anomaly`]).
-//! 5. It checks levels weaker than snapshot isolation ([`visibility`], [`lost_update`]), and
-//!    searches for a version order where it is unknown ([`order_search`]).
+//! 5. It checks levels weaker than snapshot isolation ([`detectors`]), and
+//!    searches for a version order where it is unknown ([`proof::order_search`]).
+//! 6. [`report`] explains the result.
 //!
-//! Lists take a shortcut: [`serial_order`] sorts the transactions without a graph, which suffices
-//! if they are strictly serializable.
+//! Lists take a shortcut: [`proof::serial_order`] sorts the transactions without a graph, which
+//! suffices if they are strictly serializable.
 //!
 //! The method is that of Adya (*Weak Consistency*, 1999) and Elle (Kingsbury and Alvaro, VLDB
 //! 2020).
@@ -26,32 +27,19 @@
 
 mod analysis;
 mod anomaly;
-mod certificate;
-mod evaluate;
-mod explain;
+mod detectors;
 mod graph;
-mod level_status;
-mod list_append;
-mod lost_update;
-mod lost_writes;
-mod minimize;
-mod order_search;
-
+mod proof;
 #[cfg(test)]
 mod reference;
 mod report;
 mod rows;
-mod rw_register;
-mod serial_order;
 mod table;
-mod vector_clock;
 mod version_order;
-mod visibility;
-mod writers;
 
 pub use crate::options::{Assume, Expect, Level};
 pub(crate) use analysis::analyze;
-pub(crate) use evaluate::Goal;
-pub(crate) use level_status::LevelStatus;
+pub(crate) use analysis::evaluate::Goal;
+pub(crate) use analysis::level_status::LevelStatus;
 pub(crate) use report::{check, violates};
 pub(crate) use table::{Data, Header, OpKind, ParsedOp, Status, Table, Token};

@@ -4,7 +4,7 @@ use hashbrown::HashSet;
 
 use super::rows::Rows;
 use super::table::Table;
-use super::writers::Writers;
+use super::table::writers::Writers;
 use crate::budget::{BudgetTracker, Exhausted};
 
 /// A history in Adya's sense: transactions, and an order of the versions of each key.

@@ -16,10 +16,10 @@ pub(crate) mod polygraph;
 
 use hashbrown::HashMap;
 
+use super::rows::Rows;
+use super::table::NEVER;
+use super::version_order::VersionedHistory;
 use crate::budget::{BudgetTracker, Exhausted};
-use crate::transactions::rows::Rows;
-use crate::transactions::table::NEVER;
-use crate::transactions::version_order::VersionedHistory;
 use components::Components;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -5,17 +5,17 @@ use rand::SeedableRng;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 
-use super::super::certificate::{Event, replays};
-use super::super::level_status::{Analysis, LevelStatus};
-use super::super::serial_order::{self, Sorted};
-use super::super::table::{Data, Table};
-use super::super::version_order::ListOrder;
-use super::super::writers::Writers;
 use super::levels::{Constraints, NONE, REAL_TIME, Reference, Run, SESSIONS};
 use super::random::{Txn, history, show, table};
 use crate::budget::BudgetTracker;
 use crate::options::Level;
 use crate::random::{rounds, seed};
+use crate::transactions::analysis::level_status::{Analysis, LevelStatus};
+use crate::transactions::proof::certificate::{Event, replays};
+use crate::transactions::proof::serial_order::{self, Sorted};
+use crate::transactions::table::writers::Writers;
+use crate::transactions::table::{Data, Table};
+use crate::transactions::version_order::ListOrder;
 
 /// A level that an order proves, what the order must respect, and whether transactions may not
 /// overlap.

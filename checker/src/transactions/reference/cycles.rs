@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use super::super::anomaly::{AnomalyKind, Dependency, Evidence, ExtraOrder, Shape};
-use super::super::level_status::Analysis;
-use super::super::table::Status;
 use super::random::{KEYS, Op, Txn, show};
+use crate::transactions::analysis::level_status::Analysis;
+use crate::transactions::anomaly::{AnomalyKind, Dependency, Evidence, ExtraOrder, Shape};
+use crate::transactions::table::Status;
 
 /// All dependencies between transactions by definition: `w` for ww, `r` for wr, `a` for rw.
 fn dependencies(

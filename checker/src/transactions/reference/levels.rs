@@ -1,9 +1,9 @@
 //! Each level by its definition: tries all orders, and all interleavings of starts and commits.
 
-use super::super::certificate::Event;
-use super::super::table::{Data, Status};
 use super::random::{KEYS, Op, Txn};
 use crate::options::Level;
+use crate::transactions::proof::certificate::Event;
+use crate::transactions::table::{Data, Status};
 
 /// What the order of transactions must respect besides data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

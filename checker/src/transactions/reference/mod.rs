@@ -14,9 +14,9 @@ use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
 use super::analysis::analyze;
+use super::analysis::evaluate::Goal;
+use super::analysis::level_status::{Analysis, LevelStatus};
 use super::anomaly::{AnomalyKind, Evidence};
-use super::evaluate::Goal;
-use super::level_status::{Analysis, LevelStatus};
 use super::table::Data;
 use crate::budget::BudgetTracker;
 use crate::options::Level;

@@ -3,8 +3,8 @@
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
-use super::super::table::{Data, Header, Status, Table};
 use crate::history::generate::{Scheduler, Turn};
+use crate::transactions::table::{Data, Header, Status, Table};
 
 #[derive(Clone, Debug)]
 pub(super) enum Op {

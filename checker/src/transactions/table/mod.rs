@@ -9,6 +9,7 @@ mod json;
 pub(crate) mod lists;
 pub(crate) mod load;
 mod micro_op;
+pub(crate) mod writers;
 
 use std::ops::Range;
 

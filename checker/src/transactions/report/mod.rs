@@ -1,16 +1,17 @@
 //! From a history to a report.
 
+mod explain;
+mod minimize;
+
 use hashbrown::HashMap;
 use serde_json::{Value, json};
 
 use super::analysis::analyze;
+use super::analysis::evaluate::Goal;
+use super::analysis::level_status::{Analysis, LevelStatus};
 use super::anomaly::{Anomaly, AnomalyKind, Dependency, Evidence, ExtraOrder, Findings, Step};
-use super::certificate::Event;
-use super::evaluate::Goal;
-use super::explain::{explain, explain_core, explain_lost};
-use super::level_status::{Analysis, LevelStatus};
-use super::lost_writes::{self, LostWrite};
-use super::minimize::{Core, minimize};
+use super::detectors::lost_writes::{self, LostWrite};
+use super::proof::certificate::Event;
 use super::table::load::load;
 use super::table::{Data, NEVER, Table};
 use crate::budget::BudgetTracker;
@@ -18,6 +19,8 @@ use crate::history::{Call, History, Op};
 use crate::options::{Expect, Level, Options};
 use crate::report::{self, Report, Verdict};
 use crate::sort::Sort;
+use explain::{explain, explain_core, explain_lost};
+use minimize::{Core, minimize};
 
 /// Checks a history of transactions. Operations whose function is not `txn` are ignored.
 pub(crate) fn check(history: &History, options: &Options, data: Data) -> Report {

@@ -1,14 +1,14 @@
 //! Lost updates: a write between a transaction's read of a key and its own write of it.
 
-use super::anomaly::{AnomalyKind, Evidence, Findings};
-use super::graph::components::Components;
-use super::graph::{EdgeKinds, Graph};
-use super::rows::{Pairs, Rows};
-use super::table::{OpKind, Table};
-use super::version_order::VersionedHistory;
-use super::writers::NO_WRITER;
 use crate::budget::{BudgetTracker, Exhausted};
 use crate::parallel::in_parallel;
+use crate::transactions::anomaly::{AnomalyKind, Evidence, Findings};
+use crate::transactions::graph::components::Components;
+use crate::transactions::graph::{EdgeKinds, Graph};
+use crate::transactions::rows::{Pairs, Rows};
+use crate::transactions::table::writers::NO_WRITER;
+use crate::transactions::table::{OpKind, Table};
+use crate::transactions::version_order::VersionedHistory;
 
 /// The updates of a transaction: pairs of a version that it read and the version that it wrote
 /// next. Only reads before the first write of a key count, each version once.

@@ -5,7 +5,8 @@
 //! isolation it is two: its start, from which it reads, and its commit. Each edge of the dependency
 //! graph becomes an edge between points: for an anti-dependency the reader's start precedes the
 //! writer's commit, for all other edges the first commit precedes the second start. Two writes of a
-//! key whose order is unknown are a choice, see [`polygraph`](super::graph::polygraph).
+//! key whose order is unknown are a choice, see
+//! [`polygraph`](crate::transactions::graph::polygraph).
 //!
 //! If the order of two list appends is unknown, no read returned them, so the choice affects only
 //! the two transactions that made them. If these are in different components of the graph, the
@@ -14,18 +15,18 @@
 
 use hashbrown::HashSet;
 
-use super::anomaly::{AnomalyKind, Findings};
 use super::certificate::{Event, replays};
-use super::graph::components::Components;
-use super::graph::polygraph::{Choices, Edge, solve};
-use super::graph::{EdgeKind, EdgeKinds, Graph};
-use super::rows::{Pairs, Rows};
-use super::rw_register;
-use super::table::{Data, Table};
-use super::version_order::{VersionOrder, VersionedHistory};
-use super::writers::Writers;
 use crate::budget::{BudgetTracker, Exhausted, Meter};
 use crate::options::{Assume, Level};
+use crate::transactions::anomaly::{AnomalyKind, Findings};
+use crate::transactions::detectors::rw_register;
+use crate::transactions::graph::components::Components;
+use crate::transactions::graph::polygraph::{Choices, Edge, solve};
+use crate::transactions::graph::{EdgeKind, EdgeKinds, Graph};
+use crate::transactions::rows::{Pairs, Rows};
+use crate::transactions::table::writers::Writers;
+use crate::transactions::table::{Data, Table};
+use crate::transactions::version_order::{VersionOrder, VersionedHistory};
 
 /// The levels that a search can decide, stronger ones first.
 pub(crate) const SEARCHABLE: [Level; 6] = [

@@ -1,19 +1,21 @@
 //! From a table of transactions to anomalies and isolation levels.
 
+pub(super) mod evaluate;
+pub(super) mod level_status;
+
 use super::anomaly::Findings;
-use super::evaluate::{Evaluator, Goal};
+use super::detectors::{list_append, rw_register};
 use super::graph::components::{COMPONENT_BYTES, Components};
 use super::graph::{EdgeKinds, Graph};
-use super::level_status::{Analysis, Facts};
-use super::list_append;
-use super::order_search::{SearchResult, search};
-use super::rw_register;
-use super::serial_order::{self, Sorted};
+use super::proof::order_search::{SearchResult, search};
+use super::proof::serial_order::{self, Sorted};
+use super::table::writers::Writers;
 use super::table::{Data, Table};
 use super::version_order::{ListOrder, VersionOrder, VersionedHistory};
-use super::writers::Writers;
 use crate::budget::{BudgetTracker, Exhausted};
 use crate::options::Level;
+use evaluate::{Evaluator, Goal};
+use level_status::{Analysis, Facts};
 
 pub(crate) fn analyze(table: &Table, goal: &Goal, budget: &BudgetTracker) -> Analysis {
     let mut analysis = Analysis::new(table.data());

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use hashbrown::HashSet;
 
-use super::anomaly::{Dependency, Evidence, Step};
-use super::table::lists::NO_POSITION;
-use super::table::{Data, NEVER, Status, Table};
 use crate::budget::{BudgetTracker, Exhausted};
 use crate::history::History;
 use crate::sort::Sort;
+use crate::transactions::anomaly::{Dependency, Evidence, Step};
+use crate::transactions::table::lists::NO_POSITION;
+use crate::transactions::table::{Data, NEVER, Status, Table};
 
 /// A write that is missing for a shorter time may just not have reached a replica yet.
 pub(crate) const LAG_MAX: Duration = Duration::from_secs(2);

@@ -18,14 +18,14 @@
 use hashbrown::HashMap;
 use smallvec::{SmallVec, smallvec};
 
-use super::anomaly::{AnomalyKind, Dependency, Evidence, Findings, Step};
-use super::graph::components::{COMPONENT_BYTES, Components};
-use super::graph::{EdgeKind, EdgeKinds, Graph, shortest_path};
-use super::rows::{Pairs, Rows};
-use super::table::{Data, Table};
 use super::vector_clock::{Clocks, Position};
-use super::version_order::VersionedHistory;
 use crate::budget::{BudgetTracker, Exhausted, Meter};
+use crate::transactions::anomaly::{AnomalyKind, Dependency, Evidence, Findings, Step};
+use crate::transactions::graph::components::{COMPONENT_BYTES, Components};
+use crate::transactions::graph::{EdgeKind, EdgeKinds, Graph, shortest_path};
+use crate::transactions::rows::{Pairs, Rows};
+use crate::transactions::table::{Data, Table};
+use crate::transactions::version_order::VersionedHistory;
 
 /// Transactions between two updates of the memory held.
 const HOLD_EVERY: usize = 1 << 12;

@@ -1,12 +1,12 @@
 //! The status of each isolation level, derived from anomalies, cycles and proofs.
 
-use super::anomaly::{AnomalyKind, ExtraOrder, Findings, Shape};
-use super::certificate::Event;
-use super::graph::components::{Components, has_cycle_without_adjacent_rw};
-use super::graph::{EdgeKinds, Graph};
-use super::table::Data;
 use crate::budget::{BudgetTracker, Exhausted};
 use crate::options::Level;
+use crate::transactions::anomaly::{AnomalyKind, ExtraOrder, Findings, Shape};
+use crate::transactions::graph::components::{Components, has_cycle_without_adjacent_rw};
+use crate::transactions::graph::{EdgeKinds, Graph};
+use crate::transactions::proof::certificate::Event;
+use crate::transactions::table::Data;
 
 /// The verdict on one isolation level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,18 +3,20 @@
 
 use hashbrown::HashSet;
 
-use super::anomaly::{Anomaly, AnomalyKind, Evidence, ExtraOrder, Shape};
-use super::certificate::{Event, replays, serial};
-use super::graph::components::Components;
-use super::graph::cycle_search::{CycleSearch, Pattern};
-use super::graph::{EdgeKinds, Graph};
 use super::level_status::{Analysis, Facts, LevelStatus, violated_by_cycles};
-use super::order_search::{ListGraph, REPLAY_FAILED, SEARCHABLE, SearchResult, search};
-use super::table::Data;
-use super::version_order::VersionedHistory;
-use super::visibility::Visibility;
 use crate::budget::{BudgetTracker, Exhausted, Meter};
 use crate::options::{Assume, Level};
+use crate::transactions::anomaly::{Anomaly, AnomalyKind, Evidence, ExtraOrder, Shape};
+use crate::transactions::detectors::visibility::Visibility;
+use crate::transactions::graph::components::Components;
+use crate::transactions::graph::cycle_search::{CycleSearch, Pattern};
+use crate::transactions::graph::{EdgeKinds, Graph};
+use crate::transactions::proof::certificate::{Event, replays, serial};
+use crate::transactions::proof::order_search::{
+    ListGraph, REPLAY_FAILED, SEARCHABLE, SearchResult, search,
+};
+use crate::transactions::table::Data;
+use crate::transactions::version_order::VersionedHistory;
 
 /// How many cycles of each kind to search for, each in a component of its own.
 const CYCLES_MAX: usize = 8;

@@ -5,11 +5,13 @@
 
 use std::time::Duration;
 
-use super::anomaly::{Anomaly, AnomalyKind, Dependency, Evidence, ExtraOrder, Shape, Step};
-use super::lost_writes::LostWrite;
 use super::minimize::{Core, CoreTxn};
-use super::table::{Data, MicroOp, NEVER, Status, Table};
 use crate::history::History;
+use crate::transactions::anomaly::{
+    Anomaly, AnomalyKind, Dependency, Evidence, ExtraOrder, Shape, Step,
+};
+use crate::transactions::detectors::lost_writes::LostWrite;
+use crate::transactions::table::{Data, MicroOp, NEVER, Status, Table};
 
 /// Explains an anomaly, one sentence per line.
 pub(crate) fn explain(history: &History, table: &Table, anomaly: &Anomaly) -> Vec<String> {

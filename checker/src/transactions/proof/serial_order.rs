@@ -18,14 +18,14 @@ use std::ops::Range;
 use hashbrown::HashMap;
 
 use super::certificate::{Event, Replay, serial};
-use super::graph::components::{Components, DepthFirstSearch, Edges};
-use super::rows::{Pairs, Rows};
-use super::table::{NEVER, Table};
-use super::version_order::ListOrder;
-use super::writers::Writers;
 use crate::budget::{BudgetTracker, Exhausted};
 use crate::options::Level;
 use crate::parallel::in_parallel;
+use crate::transactions::graph::components::{Components, DepthFirstSearch, Edges};
+use crate::transactions::rows::{Pairs, Rows};
+use crate::transactions::table::writers::Writers;
+use crate::transactions::table::{NEVER, Table};
+use crate::transactions::version_order::ListOrder;
 
 /// The result of sorting the transactions.
 pub(crate) enum Sorted {

@@ -9,17 +9,17 @@ use std::time::Duration;
 
 use hashbrown::{HashMap, HashSet};
 
-use super::analysis::analyze;
-use super::anomaly::{Dependency, Step};
-use super::certificate::any_order_replays;
-use super::evaluate::Goal;
-use super::level_status::LevelStatus;
-use super::order_search::{SEARCHABLE, SearchResult, search};
-use super::table::{Data, Header, NEVER, Status, Table};
-use super::writers::Writers;
 use crate::budget::{BudgetTracker, Exhausted};
 use crate::history::History;
 use crate::options::Level;
+use crate::transactions::analysis::analyze;
+use crate::transactions::analysis::evaluate::Goal;
+use crate::transactions::analysis::level_status::LevelStatus;
+use crate::transactions::anomaly::{Dependency, Step};
+use crate::transactions::proof::certificate::any_order_replays;
+use crate::transactions::proof::order_search::{SEARCHABLE, SearchResult, search};
+use crate::transactions::table::writers::Writers;
+use crate::transactions::table::{Data, Header, NEVER, Status, Table};
 
 const TIME_MAX: Duration = Duration::from_secs(1);
 

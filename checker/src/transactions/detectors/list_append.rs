@@ -2,12 +2,12 @@
 
 use hashbrown::HashSet;
 
-use super::anomaly::{AnomalyKind, Evidence, Findings};
-use super::table::lists::NO_POSITION;
-use super::table::{OpKind, Table};
-use super::writers::Writers;
 use crate::budget::{BudgetTracker, Exhausted};
 use crate::parallel::in_parallel;
+use crate::transactions::anomaly::{AnomalyKind, Evidence, Findings};
+use crate::transactions::table::lists::NO_POSITION;
+use crate::transactions::table::writers::Writers;
+use crate::transactions::table::{OpKind, Table};
 
 /// Finds the anomalies within single reads and single transactions.
 pub(crate) fn find_local_anomalies(

@@ -5,11 +5,11 @@
 
 use hashbrown::HashMap;
 
-use super::table::lists::NO_POSITION;
-use super::table::{Data, MicroOp, NEVER, OpKind, Table};
-use super::writers::Writers;
 use crate::budget::{BudgetTracker, Exhausted};
 use crate::options::Level;
+use crate::transactions::table::lists::NO_POSITION;
+use crate::transactions::table::writers::Writers;
+use crate::transactions::table::{Data, MicroOp, NEVER, OpKind, Table};
 
 /// The start or the commit of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -10,14 +10,14 @@
 use hashbrown::{HashMap, HashSet};
 use rayon::slice::ParallelSliceMut;
 
-use super::anomaly::{AnomalyKind, Evidence, Findings};
-use super::graph::components::{COMPONENT_BYTES, Components};
-use super::rows::{Pairs, Rows};
-use super::table::{MicroOp, NEVER, OpKind, Table};
-use super::writers::Writers;
 use crate::budget::{BudgetTracker, Exhausted};
 use crate::options::Assume;
 use crate::parallel::in_parallel;
+use crate::transactions::anomaly::{AnomalyKind, Evidence, Findings};
+use crate::transactions::graph::components::{COMPONENT_BYTES, Components};
+use crate::transactions::rows::{Pairs, Rows};
+use crate::transactions::table::writers::Writers;
+use crate::transactions::table::{MicroOp, NEVER, OpKind, Table};
 
 /// Infers the order of versions. Returns for each version later ones, though not necessarily all.
 pub(crate) fn infer_order(

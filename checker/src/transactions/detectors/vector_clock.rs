@@ -10,10 +10,10 @@
 
 use hashbrown::HashMap;
 
-use super::graph::components::Components;
-use super::graph::{EdgeKinds, Graph};
-use super::version_order::VersionedHistory;
 use crate::budget::{BudgetTracker, Exhausted};
+use crate::transactions::graph::components::Components;
+use crate::transactions::graph::{EdgeKinds, Graph};
+use crate::transactions::version_order::VersionedHistory;
 
 /// No transaction, chain or slot.
 const NONE: u32 = u32::MAX;

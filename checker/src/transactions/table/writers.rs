@@ -1,6 +1,6 @@
 //! The writer of each version, and the transactions that took effect.
 
-use super::table::{Data, Status, Table};
+use super::{Data, Status, Table};
 use crate::budget::{BudgetTracker, Exhausted};
 
 /// Marks a version that was never written.

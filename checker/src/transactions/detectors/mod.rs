@@ -1,0 +1,8 @@
+//! Finds the anomalies that are not cycles in the graph of dependencies.
+
+pub(super) mod list_append;
+pub(super) mod lost_update;
+pub(super) mod lost_writes;
+pub(super) mod rw_register;
+mod vector_clock;
+pub(super) mod visibility;
