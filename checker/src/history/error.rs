@@ -84,7 +84,7 @@ impl Unexpected {
 
 /// Stops reading when time or memory runs out.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Limits {
+pub(crate) struct Limits {
     deadline: Option<Instant>,
     memory: Option<GrowthLimit>,
     ticks: u32,

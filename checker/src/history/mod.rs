@@ -4,37 +4,26 @@
 //! [`read_file`] and [`Writer`] handle files. [`History::calls`] pairs invocations with
 //! completions.
 
-pub(crate) mod blocks;
 mod calls;
 mod columns;
-mod dbcop;
-mod edn;
 mod error;
-mod etcd;
-pub(crate) mod fields;
-mod fressian;
+mod files;
+mod formats;
 pub mod generate;
-mod jepsen;
-mod json;
-pub mod jsonl;
 mod op;
 mod order;
-mod polysi;
-mod scan;
-pub mod segments;
-mod sessions;
-mod source;
-mod text;
-mod tuples;
 mod values;
-mod writer;
 
 pub use calls::{Call, Calls, Outcome};
 pub(crate) use columns::Extent;
 pub use columns::{History, Row};
 pub use error::{HistoryError, ReadError};
+use error::{Limits, Unexpected};
+pub use files::reader::{Format, ReadOptions, open, read, read_file, read_parts};
+pub use files::segments;
+pub use files::writer::{Writer, write};
+pub use formats::jsonl;
+pub(crate) use formats::{blocks, fields};
 pub use op::{Op, Process, Type};
-pub use source::{Format, ReadOptions, open, read, read_file, read_parts};
 pub(crate) use values::name;
 pub use values::{ValueId, Values};
-pub use writer::{Writer, write};

@@ -5,13 +5,12 @@
 
 use serde_json::{Deserializer, Value};
 
-use super::columns::History;
-use super::error::{Limits, ReadError, Unexpected};
 use super::fields::{self, Names};
 use super::jsonl::long_integer;
 use super::{dbcop, etcd};
+use crate::history::{History, Limits, ReadError, Unexpected};
 
-pub(super) fn read(text: &[u8], mut limits: Limits) -> Result<History, ReadError> {
+pub(crate) fn read(text: &[u8], mut limits: Limits) -> Result<History, ReadError> {
     if let Some(at) = long_integer(text) {
         let (expected, found) = ("integers of at most 64 bits", "a longer one");
         return Err(ReadError::at(text, at, expected, found));

@@ -7,12 +7,10 @@ use std::time::Instant;
 
 use serde_json::Value;
 
-use super::columns::History;
-use super::error::{Limits, ReadError};
-use super::op::{Op, Process, Type};
-use super::order::in_order;
 use super::segments::{self, Segment};
-use super::{blocks, edn, fields, jepsen, json, jsonl, polysi, text, tuples};
+use crate::history::formats::{blocks, edn, fields, jepsen, json, jsonl, polysi, text, tuples};
+use crate::history::order::in_order;
+use crate::history::{History, Limits, Op, Process, ReadError, Type};
 
 /// The format of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,12 +2,11 @@
 
 use serde_json::Value;
 
-use super::columns::History;
-use super::op::{Process, Type};
+use crate::history::{History, Process, Type};
 
 /// Splits tuples into key and value. If it is not known yet whether values are tuples, decides
 /// that.
-pub(super) fn split(history: &mut History, independent: &mut Option<bool>) {
+pub(crate) fn split(history: &mut History, independent: &mut Option<bool>) {
     if independent.is_none() && *independent.insert(has_tuples(history)) {
         history.note(
             "values were read as [key value]; --independent=false reads them as they are".into(),

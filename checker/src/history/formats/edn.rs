@@ -4,17 +4,14 @@ use std::io::Write;
 
 use serde_json::{Map, Value};
 
-use super::columns::History;
-use super::error::{Limits, ReadError};
 use super::fields::{self, Names};
-use super::op::{Process, Type};
-use super::values::name;
+use crate::history::{History, Limits, Process, ReadError, Type, name};
 use crate::sort::Sort;
 
 /// The maximum depth of a form, so that it can be written as JSONL and read again.
 pub(super) const DEPTH_MAX: u32 = 126;
 
-pub(super) fn read(text: &[u8], limits: Limits) -> Result<History, ReadError> {
+pub(crate) fn read(text: &[u8], limits: Limits) -> Result<History, ReadError> {
     let mut parser = Parser {
         text,
         at: 0,
@@ -336,7 +333,7 @@ impl<'a> Parser<'a> {
 /// Writes one op map per line. A key and its value become an independent tuple.
 ///
 /// If the history has no real time, only completions are written, without times.
-pub(super) fn write(history: &History, mut output: impl Write) -> std::io::Result<()> {
+pub(crate) fn write(history: &History, mut output: impl Write) -> std::io::Result<()> {
     let has_times = !history.is_without_real_time();
     let ops = history.ops();
     for op in ops.filter(|op| has_times || op.type_ != Type::Invoke) {

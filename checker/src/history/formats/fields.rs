@@ -2,9 +2,7 @@
 
 use serde_json::{Map, Value};
 
-use super::columns::History;
-use super::error::Unexpected;
-use super::op::{Op, Process, Type};
+use crate::history::{History, Op, Process, Type, Unexpected};
 
 /// How a format writes the names of fields. Errors use the file's notation.
 #[derive(Clone, Copy)]
@@ -87,7 +85,7 @@ fn op(map: &mut Map<String, Value>, history: &History, names: Names) -> Result<O
     };
     let error = match take("error") {
         Value::Null => None,
-        error => Some(super::values::name(error)),
+        error => Some(crate::history::name(error)),
     };
     Ok(Op {
         index: take("index").as_u64().unwrap_or(row),
@@ -114,7 +112,7 @@ pub(crate) fn is_transaction(value: &Value) -> bool {
 }
 
 /// The steps of a transaction as invoked: without the answers of its reads.
-pub(super) fn as_invoked(steps: &Value) -> Value {
+pub(crate) fn as_invoked(steps: &Value) -> Value {
     let mut steps = steps.clone();
     for step in steps.as_array_mut().into_iter().flatten() {
         if step[0] == "r"

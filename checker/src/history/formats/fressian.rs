@@ -4,8 +4,7 @@
 use serde_json::{Map, Value, json};
 
 use super::edn::{self, DEPTH_MAX};
-use super::error::{Limits, ReadError};
-use super::values::name;
+use crate::history::{Limits, ReadError, name};
 
 /// Reads one value after another.
 pub(super) struct Parser<'a> {

@@ -21,8 +21,8 @@ use std::io::{self, BufReader, Cursor, Read, Seek, SeekFrom, Write};
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
-use super::columns::History;
-use super::{blocks, jsonl};
+use crate::history::History;
+use crate::history::formats::{blocks, jsonl};
 
 /// The name of a history that has a single file.
 pub const FILE: &str = "history.jsonl";

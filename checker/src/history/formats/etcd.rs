@@ -5,9 +5,7 @@
 
 use serde_json::Value;
 
-use super::columns::History;
-use super::error::Unexpected;
-use super::op::{Op, Process, Type};
+use crate::history::{History, Op, Process, Type, Unexpected};
 use crate::sort::Sort;
 
 pub(super) fn is_operation(object: &Value) -> bool {

@@ -4,9 +4,9 @@ use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
-use super::columns::History;
-use super::source::Format;
-use super::{blocks, edn, jsonl};
+use super::reader::Format;
+use crate::history::History;
+use crate::history::formats::{blocks, edn, jsonl};
 
 /// Writes a history to a file, one part after another.
 pub struct Writer {

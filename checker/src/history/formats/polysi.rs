@@ -6,17 +6,15 @@
 use hashbrown::HashMap;
 use serde_json::Value;
 
-use super::columns::History;
-use super::error::{Limits, ReadError, Unexpected};
-use super::op::Process;
 use super::sessions::{self, Transaction};
+use crate::history::{History, Limits, Process, ReadError, Unexpected};
 
 /// True if a text that begins like this is in this format.
-pub(super) fn is_start(start: &[u8]) -> bool {
+pub(crate) fn is_start(start: &[u8]) -> bool {
     matches!(start, [b'r' | b'w', b'(', b'0'..=b'9', ..])
 }
 
-pub(super) fn read(text: &[u8], mut limits: Limits) -> Result<History, ReadError> {
+pub(crate) fn read(text: &[u8], mut limits: Limits) -> Result<History, ReadError> {
     const ABORTED: i64 = -1;
     let mut transactions: Vec<Transaction> = Vec::new();
     let mut places: HashMap<(u32, i64), usize> = HashMap::new();

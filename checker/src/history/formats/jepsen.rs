@@ -7,10 +7,9 @@
 use hashbrown::HashMap;
 use serde_json::Value;
 
-use super::columns::History;
-use super::error::{Limits, ReadError, Unexpected};
 use super::fields::{self, Names};
 use super::fressian::Parser;
+use crate::history::{History, Limits, ReadError, Unexpected};
 
 const MAGIC: &[u8] = b"JEPSEN";
 
@@ -21,11 +20,11 @@ const STREAM: usize = 4;
 const BIG_VECTOR: usize = 5;
 
 /// True if a file that begins like this is in one of these formats.
-pub(super) fn is_start(start: &[u8]) -> bool {
+pub(crate) fn is_start(start: &[u8]) -> bool {
     start.starts_with(b"JEPSEN\0") || start.starts_with(b"\xc0")
 }
 
-pub(super) fn read(bytes: &[u8], limits: Limits) -> Result<History, ReadError> {
+pub(crate) fn read(bytes: &[u8], limits: Limits) -> Result<History, ReadError> {
     let mut file = File {
         bytes,
         offsets: HashMap::new(),

@@ -14,11 +14,9 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
-use super::columns::History;
-use super::error::{ReadError, Unexpected};
-use super::op::{Op, Process, Type};
-use super::order::in_order;
 use super::scan::Scanner;
+use crate::history::order::in_order;
+use crate::history::{History, Op, Process, ReadError, Type, Unexpected};
 
 /// The first line of a recording.
 const HEADER: &str = r#"{"ordeal":"history","version":1}"#;
@@ -41,7 +39,7 @@ pub fn read(mut input: impl BufRead) -> Result<History, ReadError> {
 
 /// Reads a recording buffer by buffer.
 #[derive(Default)]
-pub(super) struct Reader {
+pub(crate) struct Reader {
     line: u64,
     /// The number of ops so far: the index and the time of an op that has none.
     ops: u64,
@@ -52,7 +50,7 @@ pub(super) struct Reader {
 
 impl Reader {
     /// Appends the lines of one buffer to a history. Returns false at the end of the input.
-    pub(super) fn advance(
+    pub(crate) fn advance(
         &mut self,
         input: &mut dyn BufRead,
         history: &mut History,
@@ -305,7 +303,7 @@ fn scan_prefix(scan: &mut Scanner<'_>) -> Option<Prefix> {
     })
 }
 
-pub(super) fn write(
+pub(crate) fn write(
     history: &History,
     mut output: impl Write,
     with_header: bool,

@@ -8,9 +8,8 @@
 
 use serde_json::Value;
 
-use super::columns::History;
-use super::error::Unexpected;
 use super::sessions::{self, Transaction};
+use crate::history::{History, Unexpected};
 
 /// The sessions in the outermost value of a file. None if the file has another format.
 pub(super) fn find_sessions(file: &Value) -> Option<&[Value]> {

@@ -17,13 +17,10 @@
 
 use std::io::{self, Read};
 
-use super::columns::History;
-use super::error::ReadError;
-use super::op::Type;
 use super::scan::Scanner;
-use super::values::{ValueId, Values};
+use crate::history::{History, ReadError, Type, ValueId, Values};
 
-pub(super) const MAGIC: &[u8] = b"ordeal blocks 1\n";
+pub(crate) const MAGIC: &[u8] = b"ordeal blocks 1\n";
 
 /// The maximum size of a block, compressed or not.
 const BYTES_MAX: usize = 1 << 29;
@@ -105,7 +102,7 @@ impl Block {
 }
 
 /// Writes all ops of a history as blocks.
-pub(super) fn write(history: &History, output: &mut dyn io::Write) -> io::Result<()> {
+pub(crate) fn write(history: &History, output: &mut dyn io::Write) -> io::Result<()> {
     const BLOCK_BYTES: usize = 1 << 20;
     let mut block = Block::default();
     for row in 0..history.len() {

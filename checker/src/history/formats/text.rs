@@ -9,12 +9,10 @@
 
 use serde_json::Value;
 
-use super::columns::History;
 use super::edn;
-use super::error::{Limits, ReadError, Unexpected};
-use super::op::{Op, Process, Type};
+use crate::history::{History, Limits, Op, Process, ReadError, Type, Unexpected};
 
-pub(super) fn read(text: &[u8], mut limits: Limits) -> Result<History, ReadError> {
+pub(crate) fn read(text: &[u8], mut limits: Limits) -> Result<History, ReadError> {
     let text = String::from_utf8_lossy(text);
     let mut history = History::new();
     let mut skipped = 0_u64;

@@ -7,9 +7,8 @@
 use hashbrown::HashSet;
 use serde_json::Value;
 
-use super::columns::History;
 use super::fields;
-use super::op::{Op, Type};
+use crate::history::{History, Op, Type};
 
 pub(super) struct Transaction {
     pub(super) session: u32,

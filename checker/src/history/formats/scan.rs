@@ -1,7 +1,7 @@
 //! A fast scanner for simple JSON: no escapes, no floats, no objects. It returns None for anything
 //! else, and the caller uses `serde_json`.
 
-use super::values::{ValueId, Values};
+use crate::history::{ValueId, Values};
 
 /// Deeper lists are left to `serde_json`.
 const DEPTH_MAX: u32 = 32;

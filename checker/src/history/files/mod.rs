@@ -1,0 +1,5 @@
+//! Finds, reads and writes the files of a history, whatever their format and compression.
+
+pub(super) mod reader;
+pub mod segments;
+pub(super) mod writer;
