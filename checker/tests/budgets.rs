@@ -9,7 +9,7 @@ use ordeal_checker::{Budget, Model, Options, Report, Verdict, check};
 use serde_json::{Value, json};
 
 use crate::examples::history;
-use crate::objects::{LISTS, transactions};
+use crate::generated::{LISTS, transactions};
 
 /// Asserts that the verdict is unknown without time, and also with this little memory. `during`
 /// is the end of the reason.

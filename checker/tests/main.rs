@@ -2,20 +2,14 @@
 
 mod budgets;
 mod documentation;
-mod etcd;
 mod examples;
 mod foreign_operations;
 mod formats;
-mod generated_transactions;
+mod generated;
 mod large;
-mod narrowing;
-mod objects;
-mod prefixes;
 mod random;
-mod readers;
 mod recorded;
 mod references;
-mod verdicts;
 
 use ordeal_checker::history::{Format, History, Op, ReadError, ReadOptions, read};
 

@@ -1,9 +1,11 @@
-//! Compares the one-pass checks with brute-force implementations of their definitions, on small
+//! Compares the checks with brute-force implementations of their definitions, on small
 //! random histories, correct and corrupted. `ORDEAL_SEED` repeats a run, `ORDEAL_ROUNDS` sets the
 //! number of histories.
 
 mod definitions;
+mod etcd;
 mod fallback_consistency;
+mod narrowing;
 mod prefixes;
 mod simulation;
 

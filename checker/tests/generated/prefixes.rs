@@ -9,7 +9,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde_json::json;
 
-use crate::objects::{LISTS, OBJECTS, REGISTERS, planted};
+use super::{LISTS, OBJECTS, REGISTERS, planted};
 use crate::random::{rounds, seed};
 
 /// Checks the history up to each of these ops, and asserts that it stays invalid once it was.

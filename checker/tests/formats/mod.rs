@@ -1,6 +1,8 @@
 //! Every format that histories are recorded in: a valid sample and an invalid one, and special
 //! cases.
 
+mod fuzz;
+
 use ordeal_checker::history::{Format, History, ReadOptions, jsonl, read, write};
 use ordeal_checker::models::{register, rw_register};
 use ordeal_checker::transactions::Level;

@@ -1,4 +1,8 @@
-//! The objects of generated histories, with their models.
+//! Tests on generated histories, and the recipes that they share.
+
+mod prefixes;
+mod transactions;
+mod verdicts;
 
 use ordeal_checker::Model;
 use ordeal_checker::history::generate::{Anomaly, Isolation, Object, Recipe};

@@ -11,7 +11,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 
-use crate::objects::{LISTS, REGISTERS, planted, transactions};
+use super::{LISTS, REGISTERS, planted, transactions};
 use crate::random::seed;
 
 fn check_recipe(recipe: &Recipe, level: Level) -> Report {

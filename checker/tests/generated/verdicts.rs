@@ -9,7 +9,7 @@ use ordeal_checker::models::counter;
 use ordeal_checker::{Model, Options, Report, Verdict, check};
 use serde_json::{Value, json};
 
-use crate::objects::OBJECTS;
+use super::OBJECTS;
 use crate::random::seed;
 
 /// One key or three, with and without unknown outcomes.
