@@ -42,6 +42,7 @@ pub(crate) fn run(name: &'static str, command: &mut Command) -> Outcome {
 /// Runs a command in the repository's top folder and expects the given exit code.
 pub(crate) fn run_to(name: &'static str, command: &mut Command, code: i32) -> Outcome {
     println!("\n==> {name}");
+    remove_package_variables(command);
     let start = Instant::now();
     let mut lines = Vec::new();
     let status = command
@@ -76,5 +77,30 @@ pub(crate) fn run_to(name: &'static str, command: &mut Command, code: i32) -> Ou
         ok,
         elapsed,
         lines,
+    }
+}
+
+/// Removes the variables with which `cargo run` describes this package. The build script of ring
+/// watches them, so a cargo that inherits them rebuilds ring and everything that depends on it.
+fn remove_package_variables(command: &mut Command) {
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+            command.env_remove(&name);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `cargo test` sets the same variables as `cargo run`.
+    #[test]
+    fn steps_do_not_inherit_the_variables_of_this_package() {
+        let mut command = Command::new("printenv");
+        command.args(["CARGO_MANIFEST_DIR", "CARGO_PKG_NAME", "CARGO_TARGET_DIR"]);
+        command.env("CARGO_TARGET_DIR", "kept");
+        assert_eq!(run("printenv", &mut command).lines, ["kept"]);
     }
 }
