@@ -25,7 +25,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// True if the effective user is root. Read from `/proc`, to need no library.
+/// True if the effective user is root. Reads `/proc` to avoid a dependency.
 fn is_root() -> bool {
     std::fs::read_to_string("/proc/self/status").is_ok_and(|status| {
         let line = status.lines().find_map(|line| line.strip_prefix("Uid:"));

@@ -14,6 +14,12 @@ pub(crate) struct Outcome {
     pub(crate) lines: Vec<String>,
 }
 
+impl Outcome {
+    pub(crate) fn result(&self) -> &'static str {
+        if self.ok { "ok" } else { "FAILED" }
+    }
+}
+
 /// The repository's top folder.
 pub(crate) fn root() -> PathBuf {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -36,11 +42,11 @@ pub(crate) fn cargo(arguments: &str) -> Command {
 
 /// Runs a command in the repository's top folder and expects exit code 0.
 pub(crate) fn run(name: &'static str, command: &mut Command) -> Outcome {
-    run_to(name, command, 0)
+    run_expecting(name, command, 0)
 }
 
 /// Runs a command in the repository's top folder and expects the given exit code.
-pub(crate) fn run_to(name: &'static str, command: &mut Command, code: i32) -> Outcome {
+pub(crate) fn run_expecting(name: &'static str, command: &mut Command, code: i32) -> Outcome {
     println!("\n==> {name}");
     remove_package_variables(command);
     let start = Instant::now();
@@ -66,18 +72,15 @@ pub(crate) fn run_to(name: &'static str, command: &mut Command, code: i32) -> Ou
             false
         }
     };
-    let elapsed = start.elapsed();
-    println!(
-        "<== {name}: {} in {:.1} s",
-        if ok { "ok" } else { "FAILED" },
-        elapsed.as_secs_f64()
-    );
-    Outcome {
+    let outcome = Outcome {
         name,
         ok,
-        elapsed,
+        elapsed: start.elapsed(),
         lines,
-    }
+    };
+    let seconds = outcome.elapsed.as_secs_f64();
+    println!("<== {name}: {} in {seconds:.1} s", outcome.result());
+    outcome
 }
 
 /// Removes the variables with which `cargo run` describes this package. The build script of ring

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::process::Command;
 
-use crate::step::{Outcome, binaries, cargo, root, run, run_to};
+use crate::step::{binaries, cargo, root, run, run_expecting};
 
 /// Everything is built once, in the `dev` profile (which optimises the protocol and the checker),
 /// with the historic bugs that the canaries need.
@@ -36,7 +36,7 @@ pub(crate) fn verify(is_root: bool) -> bool {
         "tests",
         &mut cargo(&format!("test --no-fail-fast {FEATURES}")),
     );
-    let (tests_passed, tests_failed) = count(&tests);
+    let [tests_passed, tests_failed] = ["passed", "failed"].map(|it| count(&tests.lines, it));
     outcomes.push(tests);
     let mut skipped: BTreeSet<String> = outcomes
         .iter()
@@ -47,25 +47,19 @@ pub(crate) fn verify(is_root: bool) -> bool {
         ("a sound cluster passes", "quickstart.yaml", 0),
         ("a broken cluster is caught", "canary/stale-reads.yaml", 1),
     ];
-    let obstacle = if is_root { None } else { obstacle_to_labs() };
+    let no_labs = if is_root { None } else { lab_error() };
     for (name, file, exit_code) in playbooks {
-        if let Some(why) = &obstacle {
+        if let Some(why) = &no_labs {
             skipped.insert(format!("{name}: {why}"));
         } else {
-            outcomes.push(run_to(name, &mut playbook(file), exit_code));
+            outcomes.push(run_expecting(name, &mut playbook(file), exit_code));
         }
     }
 
     println!("\n==> summary");
-    for Outcome {
-        name, ok, elapsed, ..
-    } in &outcomes
-    {
-        println!(
-            "{} {:>7.1} s  {name}",
-            if *ok { "ok    " } else { "FAILED" },
-            elapsed.as_secs_f64()
-        );
+    for step in &outcomes {
+        let (result, seconds) = (step.result(), step.elapsed.as_secs_f64());
+        println!("{result:<6} {seconds:>7.1} s  {}", step.name);
     }
     for what in &skipped {
         println!("skipped            {what}");
@@ -105,16 +99,16 @@ fn ordeal(arguments: &str) -> Command {
 }
 
 /// The reason why this user cannot start a lab or partition it, if there is one.
-fn obstacle_to_labs() -> Option<String> {
+fn lab_error() -> Option<String> {
     let error_of = |arguments: &str| {
         let output = ordeal(arguments).output().ok()?;
         let error = String::from_utf8_lossy(&output.stderr).trim().to_owned();
         (!output.status.success()).then_some(error)
     };
-    let obstacle = error_of("lab up --name verify --nodes 1")
+    let error = error_of("lab up --name verify --nodes 1")
         .or_else(|| error_of("lab exec --name verify n1 -- /usr/sbin/iptables -S"));
     let _ = ordeal("lab down --name verify").output();
-    obstacle
+    error
 }
 
 /// A run of a playbook on a lab of its own.
@@ -124,27 +118,13 @@ fn playbook(file: &str) -> Command {
     command
 }
 
-/// Numbers of tests passed and failed, from the closing lines of each test binary.
-fn count(tests: &Outcome) -> (usize, usize) {
-    let results = tests
-        .lines
-        .iter()
-        .filter_map(|line| line.strip_prefix("test result: "));
-    results.fold((0, 0), |(passed, failed), line| {
-        (
-            passed + before(line, " passed"),
-            failed + before(line, " failed"),
-        )
-    })
-}
-
-/// The number before a word.
-fn before(line: &str, word: &str) -> usize {
-    let head = line.split(word).next().unwrap_or_default();
-    head.rsplit(' ')
-        .next()
-        .and_then(|number| number.parse().ok())
-        .unwrap_or(0)
+/// The number of tests with a result such as `passed`, from the closing line of each test binary.
+fn count(lines: &[String], result: &str) -> usize {
+    let number = |line: &String| {
+        let (before, _) = line.strip_prefix("test result: ")?.split_once(result)?;
+        before.split_whitespace().next_back()?.parse::<usize>().ok()
+    };
+    lines.iter().filter_map(number).sum()
 }
 
 #[cfg(test)]
@@ -153,17 +133,12 @@ mod tests {
 
     #[test]
     fn results_of_all_test_binaries_are_added_up() {
-        let line = |text: &str| text.to_owned();
-        let outcome = Outcome {
-            name: "tests",
-            ok: false,
-            elapsed: std::time::Duration::ZERO,
-            lines: vec![
-                line("test result: ok. 12 passed; 0 failed; 1 ignored; 0 measured"),
-                line("test some::name ... ok"),
-                line("test result: FAILED. 3 passed; 2 failed; 0 ignored; 0 measured"),
-            ],
-        };
-        assert_eq!(count(&outcome), (15, 2));
+        let lines = [
+            "test result: ok. 12 passed; 0 failed; 1 ignored; 0 measured",
+            "test some::name ... ok",
+            "test result: FAILED. 3 passed; 2 failed; 0 ignored; 0 measured",
+        ]
+        .map(str::to_owned);
+        assert_eq!((count(&lines, "passed"), count(&lines, "failed")), (15, 2));
     }
 }
