@@ -173,32 +173,22 @@
 
 #![warn(missing_docs, clippy::missing_errors_doc)]
 
-mod applying;
 mod bugs;
-mod candidate;
 mod config;
 mod core;
 mod entry;
 mod error;
-mod follower;
-mod leader;
-mod log;
 mod membership;
 mod message;
-mod progress;
 mod quorum;
 mod raft;
 mod read;
 mod ready;
 mod recovery;
 mod role;
-mod sleep;
 mod snapshot;
-mod status;
-mod transitions;
 mod validation;
-mod voter;
-mod writes;
+mod window;
 
 #[cfg(feature = "bugs")]
 pub use bugs::{Bug, Bugs};
@@ -207,10 +197,10 @@ pub use entry::{Configuration, Entry, HardState, Index, NodeId, Payload, Positio
 pub use error::{InvalidMessage, Refused};
 pub use membership::{Change, MembershipChange, Transition};
 pub use message::{Body, ElectionStage, Envelope, Message};
-pub use progress::ReplicationState;
 pub use raft::Raft;
+pub use raft::status::{PeerStatus, Status};
 pub use read::{ReadId, ReadMode, ReadReady};
 pub use ready::{Ready, RoleChange, RoleName, Write, WriteTag};
 pub use recovery::{Restored, sole_voter};
+pub use role::progress::ReplicationState;
 pub use snapshot::{SnapshotMeta, SnapshotRequest};
-pub use status::{PeerStatus, Status};

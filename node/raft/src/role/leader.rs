@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 
 use smallvec::SmallVec;
 
+use super::Next;
+use super::progress::{CatchUp, Progress, ReplicationState};
 use crate::bugs::Bug;
 use crate::core::Core;
 use crate::entry::{Configuration, Index, NodeId, Payload};
 use crate::error::Refused;
 use crate::membership::{Change, Transition};
 use crate::message::Body;
-use crate::progress::{CatchUp, Progress, ReplicationState};
 use crate::quorum::VoteResult;
 use crate::read::{LeaderReads, PendingRead, ReadId, ReadMode};
-use crate::role::Next;
 use crate::snapshot::SnapshotRequest;
 
 /// A leadership transfer in progress.

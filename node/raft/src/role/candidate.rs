@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use super::{Campaign, Next};
 use crate::bugs::Bug;
 use crate::core::Core;
 use crate::entry::NodeId;
 use crate::message::{Body, ElectionStage};
 use crate::quorum::VoteResult;
-use crate::role::{Campaign, Next};
 
 #[derive(Debug)]
 pub(crate) struct Candidate {

@@ -9,10 +9,10 @@
 //!
 //! Leases end when the group goes to sleep.
 
+use super::{Raft, Role};
 use crate::core::Core;
 use crate::entry::Index;
-use crate::leader::Leader;
-use crate::raft::{Raft, Role};
+use crate::role::leader::Leader;
 
 impl Raft {
     /// Ends the group's sleep, or keeps it from falling asleep.

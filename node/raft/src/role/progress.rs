@@ -9,9 +9,8 @@
 //!
 //! `matched < next` always holds. In `Replicate`, `next` runs ahead of the acknowledged entries.
 
-use std::collections::VecDeque;
-
 use crate::entry::{Index, Position};
+use crate::window::Window;
 
 /// How a leader replicates to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,42 +21,6 @@ pub enum ReplicationState {
     Replicate,
     /// The peer needs a snapshot; no entries are sent until it arrives.
     Snapshot,
-}
-
-/// Batches of entries in flight: the last index and the size of each.
-#[derive(Debug, Default)]
-pub(crate) struct Window {
-    batches: VecDeque<(Index, usize)>,
-    bytes: usize,
-}
-
-impl Window {
-    pub(crate) fn add(&mut self, last: Index, bytes: usize) {
-        self.batches.push_back((last, bytes));
-        self.bytes += bytes;
-    }
-
-    /// Removes the batches that end at or before `index`.
-    pub(crate) fn free_to(&mut self, index: Index) {
-        while self.batches.front().is_some_and(|(last, _)| *last <= index) {
-            self.free_first();
-        }
-    }
-
-    fn free_first(&mut self) {
-        if let Some((_, bytes)) = self.batches.pop_front() {
-            self.bytes -= bytes;
-        }
-    }
-
-    pub(crate) fn clear(&mut self) {
-        self.batches.clear();
-        self.bytes = 0;
-    }
-
-    pub(crate) fn is_full(&self, max: usize, max_bytes: usize) -> bool {
-        self.batches.len() >= max || self.bytes >= max_bytes
-    }
 }
 
 /// A round in which a joining learner catches up (section 4.2.1 of the thesis).

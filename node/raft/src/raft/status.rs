@@ -1,11 +1,11 @@
 //! Introspection.
 
-use crate::candidate::Candidate;
+use super::{Raft, Role};
 use crate::entry::{Configuration, HardState, Index, NodeId, Position, Term};
 use crate::message::ElectionStage;
-use crate::progress::{Progress, ReplicationState};
-use crate::raft::{Raft, Role};
 use crate::ready::RoleName;
+use crate::role::candidate::Candidate;
+use crate::role::progress::{Progress, ReplicationState};
 
 /// A snapshot of a node's state, for operators and tests.
 #[derive(Clone, Debug)]
@@ -106,7 +106,7 @@ impl Raft {
         leader.progress.iter().map(status).collect()
     }
 
-    pub(crate) fn role_name(&self) -> RoleName {
+    pub(super) fn role_name(&self) -> RoleName {
         match &self.role {
             Role::Follower(_) if self.core.configuration().is_voter(self.core.id()) => {
                 RoleName::Follower

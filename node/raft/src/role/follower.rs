@@ -1,13 +1,13 @@
 //! A follower replicates the leader's log, and campaigns if it hears from no leader. A learner is a
 //! follower that does not campaign.
 
+use super::{Campaign, Next};
 use crate::bugs::Bug;
 use crate::config::Priority;
 use crate::core::Core;
 use crate::entry::{Index, NodeId};
 use crate::message::Body;
 use crate::read::ReadId;
-use crate::role::{Campaign, Next};
 
 #[derive(Debug)]
 pub(crate) struct Follower {

@@ -1,17 +1,19 @@
 //! The state that a node has in every role: term and vote, log, membership, commit index, and the
 //! work collected for the next [`Ready`].
 
+mod applying;
+mod log;
+mod writes;
+
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use crate::applying::Applying;
 use crate::bugs::Bug;
 use crate::config::{Config, ConfigError, Priority};
 use crate::entry::{
     Configuration, Entry, HardState, Index, NUMBER_MAX, NodeId, Payload, Position, Term,
 };
 use crate::error::Refused;
-use crate::log::Log;
 use crate::membership::Membership;
 use crate::message::{Body, Envelope, Message};
 use crate::quorum::VoteResult;
@@ -19,7 +21,9 @@ use crate::read::{ReadId, ReadReady};
 use crate::ready::{Ready, Write, WriteTag};
 use crate::recovery::Restored;
 use crate::snapshot::SnapshotMeta;
-use crate::writes::Writes;
+use applying::Applying;
+use log::Log;
+use writes::Writes;
 
 /// The part of a node that does not depend on its role.
 #[derive(Debug)]

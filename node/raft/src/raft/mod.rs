@@ -1,26 +1,31 @@
-//! The public interface of a node.
+//! The public interface of a node, and the rules that apply in every role.
+
+mod sleep;
+pub(crate) mod status;
+mod transitions;
+mod voting;
 
 use bytes::Bytes;
 
 use crate::bugs::Bug;
-use crate::candidate::Candidate;
 use crate::config::{self, Config, ConfigError};
 use crate::core::Core;
 use crate::entry::{Configuration, Index, NodeId, Payload, Term};
 use crate::error::{InvalidMessage, Refused};
-use crate::follower::Follower;
-use crate::leader::Leader;
 use crate::membership::{Change, MembershipChange};
 use crate::message::{Body, ElectionStage, Message};
 use crate::read::{ReadId, ReadMode};
 use crate::ready::{Ready, RoleChange, RoleName, WriteTag};
 use crate::recovery::Restored;
+use crate::role::candidate::Candidate;
+use crate::role::follower::Follower;
+use crate::role::leader::Leader;
 use crate::role::{Campaign, Next};
 use crate::snapshot::SnapshotMeta;
 
 /// The current role and its state.
 #[derive(Debug)]
-pub(crate) enum Role {
+enum Role {
     Follower(Follower),
     Candidate(Candidate),
     Leader(Box<Leader>),
@@ -31,8 +36,8 @@ pub(crate) enum Role {
 /// See the [crate documentation](crate) for how to drive it.
 #[derive(Debug)]
 pub struct Raft {
-    pub(crate) core: Core,
-    pub(crate) role: Role,
+    core: Core,
+    role: Role,
     /// The role as last reported by [`Ready::role_change`].
     reported_role: RoleChange,
 }

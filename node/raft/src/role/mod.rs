@@ -1,4 +1,9 @@
-//! Role transitions, as returned by the event handlers of each role.
+//! The three roles, and the transitions that their event handlers return.
+
+pub(crate) mod candidate;
+pub(crate) mod follower;
+pub(crate) mod leader;
+pub(crate) mod progress;
 
 /// The role transition that follows an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,15 +3,15 @@
 
 use std::cmp::Ordering;
 
+use super::{Raft, Role};
 use crate::bugs::Bug;
 use crate::core::Core;
 use crate::entry::{NodeId, Position, Term};
 use crate::message::{Body, ElectionStage};
-use crate::raft::{Raft, Role};
 
 impl Raft {
     /// Answers a request for a vote or a pre-vote.
-    pub(crate) fn vote_requested(
+    pub(super) fn vote_requested(
         &mut self,
         from: NodeId,
         term: Term,

@@ -1,15 +1,15 @@
 //! The transitions between the roles of a node.
 //!
-//! Each event is passed to the current role ([`crate::follower`], [`crate::candidate`] or
-//! [`crate::leader`]), which returns a transition ([`Next`]).
+//! Each event is passed to the current role ([`Follower`], [`Candidate`] or [`Leader`]),
+//! which returns a transition ([`Next`]).
 
+use super::{Raft, Role};
 use crate::bugs::Bug;
-use crate::candidate::Candidate;
 use crate::entry::{NodeId, Term};
-use crate::follower::Follower;
-use crate::leader::Leader;
 use crate::message::ElectionStage;
-use crate::raft::{Raft, Role};
+use crate::role::candidate::Candidate;
+use crate::role::follower::Follower;
+use crate::role::leader::Leader;
 use crate::role::{Campaign, Next};
 
 /// Maximum increase of the term per message, so that one bad message cannot exhaust the terms and
@@ -18,7 +18,7 @@ const TERM_STEP_MAX: Term = 1 << 20;
 
 impl Raft {
     /// Performs a role transition.
-    pub(crate) fn change_role(&mut self, next: Next) {
+    pub(super) fn change_role(&mut self, next: Next) {
         match next {
             Next::Stay => {}
             Next::Follow => self.follow(self.core.term(), None),
@@ -37,14 +37,14 @@ impl Raft {
 
     /// Becomes a follower in the higher term of a message. Returns false if that term is too far
     /// away to be reached with one message.
-    pub(crate) fn follow_to(&mut self, term: Term) -> bool {
+    pub(super) fn follow_to(&mut self, term: Term) -> bool {
         let nearest = term.min(self.core.term() + TERM_STEP_MAX);
         self.follow(nearest, None);
         nearest == term
     }
 
     /// Becomes a follower in the given term.
-    pub(crate) fn follow(&mut self, term: Term, leader: Option<NodeId>) {
+    pub(super) fn follow(&mut self, term: Term, leader: Option<NodeId>) {
         if term > self.core.term() {
             self.core.start_term(term);
         } else if self.core.bug(Bug::VoteErased) {

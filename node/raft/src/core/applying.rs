@@ -2,11 +2,11 @@
 
 use std::collections::VecDeque;
 
+use super::log::Log;
 use crate::config::Config;
 use crate::entry::{Entry, Index};
-use crate::log::Log;
-use crate::progress::Window;
 use crate::read::ReadReady;
+use crate::window::Window;
 
 /// The progress of the state machine.
 #[derive(Debug)]
