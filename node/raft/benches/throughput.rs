@@ -1,7 +1,7 @@
 //! Measures the processor time per log entry in a cluster of three nodes, without disks, network or
 //! encoding.
 //!
-//! Run with `cargo run --release -p ordeal-raft --example throughput`.
+//! Run with `cargo bench -p ordeal-raft --bench throughput`.
 
 use std::time::Instant;
 
