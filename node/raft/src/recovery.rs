@@ -86,35 +86,38 @@ mod tests {
     use super::*;
     use crate::{Config, ConfigError, Raft};
 
+    /// A disk with the voters 1 to 3, and a command of term 4.
+    fn disk(term: Term, vote: Option<NodeId>) -> Restored {
+        let entry = |index, term, payload| Entry {
+            index,
+            term,
+            payload,
+        };
+        let voters = Box::new(Configuration::of_voters([1, 2, 3]));
+        Restored {
+            hard_state: HardState { term, vote },
+            entries: vec![
+                entry(1, 1, Payload::Configuration(voters)),
+                entry(2, 4, Payload::Command("command".into())),
+            ],
+            ..Restored::default()
+        }
+    }
+
+    fn recover(mut disk: Restored) -> Restored {
+        let (hard_state, entry) = sole_voter(1, &disk);
+        disk.hard_state = hard_state;
+        disk.entries.push(entry);
+        disk
+    }
+
+    fn start(disk: Restored) -> Result<Raft, ConfigError> {
+        Raft::new(Config::new(1, Configuration::default()), disk)
+    }
+
     #[test]
     fn a_sole_voter_elects_itself_and_commits_its_whole_log() {
-        let configuration = Configuration::of_voters([1, 2, 3]);
-        let entries = vec![
-            Entry {
-                index: 1,
-                term: 1,
-                payload: Payload::Configuration(Box::new(configuration)),
-            },
-            Entry {
-                index: 2,
-                term: 4,
-                payload: Payload::Command("command".into()),
-            },
-        ];
-        let hard_state = HardState {
-            term: 5,
-            vote: Some(2),
-        };
-        let mut restored = Restored {
-            hard_state,
-            entries,
-            ..Restored::default()
-        };
-        let (hard_state, entry) = sole_voter(1, &restored);
-        restored.hard_state = hard_state;
-        restored.entries.push(entry);
-
-        let mut raft = Raft::new(Config::new(1, Configuration::default()), restored).unwrap();
+        let mut raft = start(recover(disk(5, Some(2)))).unwrap();
         raft.campaign();
         for _ in 0..4 {
             if let Some(write) = raft.ready().write {
@@ -131,25 +134,11 @@ mod tests {
 
     #[test]
     fn a_node_with_an_impossible_term_does_not_start_but_can_be_recovered() {
-        let mut restored = Restored {
-            hard_state: HardState {
-                term: u64::MAX,
-                vote: None,
-            },
-            entries: vec![Entry {
-                index: 1,
-                term: 2,
-                payload: Payload::Empty,
-            }],
-            ..Restored::default()
-        };
-        let config = || Config::new(1, Configuration::default());
-        let error = Raft::new(config(), restored.clone()).unwrap_err();
+        let error = start(disk(u64::MAX, None)).unwrap_err();
         assert_eq!(error, ConfigError::ImpossibleTerm { term: u64::MAX });
-        let (hard_state, entry) = sole_voter(1, &restored);
-        assert_eq!((hard_state.term, entry.term), (3, 3));
-        restored.hard_state = hard_state;
-        restored.entries.push(entry);
-        Raft::new(config(), restored).unwrap();
+        let recovered = recover(disk(u64::MAX, None));
+        assert_eq!(recovered.hard_state.term, 5);
+        assert_eq!(recovered.entries[2].term, 5);
+        start(recovered).unwrap();
     }
 }

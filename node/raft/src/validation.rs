@@ -99,27 +99,25 @@ mod tests {
     use super::*;
     use crate::{Config, Raft, Restored, SnapshotMeta};
 
-    fn entry(index: u64, term: u64, payload: Payload) -> Entry {
-        Entry {
+    /// A message of term 2 with an entry for each index and term.
+    fn append(positions: &[(u64, u64)], payload: &Payload) -> Message {
+        let entry = |&(index, term): &(u64, u64)| Entry {
             index,
             term,
-            payload,
-        }
-    }
-
-    fn append(term: u64, entries: Vec<Entry>) -> Message {
+            payload: payload.clone(),
+        };
         let body = Body::Append {
             previous: Position::default(),
-            entries,
+            entries: positions.iter().map(entry).collect(),
             commit: 0,
         };
-        Message { term, body }
+        Message { term: 2, body }
     }
 
-    fn configuration(change: impl FnOnce(&mut Configuration)) -> Payload {
+    fn append_configuration(change: impl FnOnce(&mut Configuration)) -> Message {
         let mut configuration = Configuration::of_voters([1, 2, 3]);
         change(&mut configuration);
-        Payload::Configuration(Box::new(configuration))
+        append(&[(1, 2)], &Payload::Configuration(Box::new(configuration)))
     }
 
     #[test]
@@ -129,45 +127,23 @@ mod tests {
             round: 1,
             sleep: false,
         };
-        let nobody = SnapshotMeta {
+        let nobody = Box::new(SnapshotMeta {
             index: 5,
             term: 1,
             configuration: Configuration::default(),
-        };
+        });
+        let in_term = |term, body| Message { term, body };
         let messages = [
-            Message {
-                term: u64::MAX,
-                body: heartbeat(0),
-            },
-            Message {
-                term: 1,
-                body: heartbeat(u64::MAX),
-            },
-            Message {
-                term: 1,
-                body: Body::Snapshot {
-                    meta: Box::new(nobody),
-                },
-            },
-            append(2, vec![entry(2, 2, Payload::Empty)]),
-            append(2, vec![entry(1, 3, Payload::Empty)]),
-            append(
-                2,
-                vec![entry(1, 2, Payload::Empty), entry(2, 1, Payload::Empty)],
-            ),
-            append(2, vec![entry(1, 2, configuration(|it| it.voters.clear()))]),
-            append(
-                2,
-                vec![entry(1, 2, configuration(|it| it.learners = [3].into()))],
-            ),
-            append(
-                2,
-                vec![entry(1, 2, configuration(|it| it.joining = [9].into()))],
-            ),
-            append(
-                2,
-                vec![entry(1, 2, configuration(|it| it.voters = [0, 1].into()))],
-            ),
+            in_term(u64::MAX, heartbeat(0)),
+            in_term(1, heartbeat(u64::MAX)),
+            in_term(1, Body::Snapshot { meta: nobody }),
+            append(&[(2, 2)], &Payload::Empty),
+            append(&[(1, 3)], &Payload::Empty),
+            append(&[(1, 2), (2, 1)], &Payload::Empty),
+            append_configuration(|it| it.voters.clear()),
+            append_configuration(|it| it.learners = [3].into()),
+            append_configuration(|it| it.joining = [9].into()),
+            append_configuration(|it| it.voters = [0, 1].into()),
         ];
         let config = Config::new(1, Configuration::default());
         let mut raft = Raft::new(config, Restored::default()).unwrap();
@@ -176,8 +152,7 @@ mod tests {
             assert!(raft.step(2, message).is_err(), "{text}");
             assert_eq!((raft.term(), raft.status().last), (0, 0), "{text}");
         }
-        let valid = append(2, vec![entry(1, 2, configuration(|_| {}))]);
-        assert_eq!(raft.step(2, valid), Ok(()));
+        assert_eq!(raft.step(2, append_configuration(|_| {})), Ok(()));
         assert_eq!(raft.status().last, 1);
     }
 

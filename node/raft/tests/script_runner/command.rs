@@ -270,10 +270,10 @@ impl Script {
         let mut initial = Configuration::of_voters(1..=nodes);
         initial.learners = (nodes + 1..=members).collect();
         for id in 1..=members {
-            self.add_node(id, initial.clone());
+            self.start(id, initial.clone());
         }
         for id in members + 1..=members + spare {
-            self.add_node(id, Configuration::default());
+            self.start(id, Configuration::default());
         }
         Ok(())
     }
@@ -328,15 +328,10 @@ impl Script {
         Ok(taken)
     }
 
-    fn drop_message(&mut self, message: &InFlight) {
-        let InFlight { from, to, message } = message;
-        output!(
-            self,
-            "dropped: n{from} → n{to} {}",
-            format::message(message)
-        );
-        if matches!(message.body, Body::Snapshot { .. }) {
-            self.snapshot_sent(*from, *to, None);
+    fn drop_message(&mut self, dropped: &InFlight) {
+        output!(self, "dropped: {}", format::in_flight(dropped));
+        if matches!(dropped.message.body, Body::Snapshot { .. }) {
+            self.snapshot_sent(dropped.from, dropped.to, None);
         }
     }
 
@@ -393,16 +388,15 @@ impl Script {
     }
 
     fn show_network(&mut self) {
-        for InFlight { from, to, message } in &self.network {
-            output!(self, "n{from} → n{to} {}", format::message(message));
+        for message in &self.network {
+            output!(self, "{}", format::in_flight(message));
         }
     }
 
     fn show_logs(&mut self, nodes: &[NodeId]) {
         for &id in nodes {
-            let entries = self.nodes[&id].disk.entries.iter();
-            let entries: Vec<String> = entries.map(format::entry).collect();
-            output!(self, "n{id}: {}", entries.join(", "));
+            let entries = format::entries(&self.nodes[&id].disk.entries);
+            output!(self, "n{id}: {entries}");
         }
     }
 }

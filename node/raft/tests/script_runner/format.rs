@@ -1,14 +1,15 @@
-//! How the output of a script shows entries, messages and nodes.
+//! Formats entries, messages and nodes for the output of a script.
 
 use std::collections::BTreeSet;
 
 use raft::{
-    Body, Configuration, ElectionStage, Entry, Message, NodeId, Payload, Position,
-    ReplicationState, Status,
+    Body, Configuration, ElectionStage, Entry, NodeId, Payload, Position, ReplicationState, Status,
 };
 
+use super::InFlight;
+
 /// `INDEX@TERM CONTENTS`
-pub(super) fn entry(entry: &Entry) -> String {
+fn entry(entry: &Entry) -> String {
     let payload = match &entry.payload {
         Payload::Empty => "-".to_owned(),
         Payload::Command(bytes) => String::from_utf8_lossy(bytes).into_owned(),
@@ -21,7 +22,7 @@ fn position(position: Position) -> String {
     format!("{}@{}", position.index, position.term)
 }
 
-fn entries(entries: &[Entry]) -> String {
+pub(super) fn entries(entries: &[Entry]) -> String {
     let entries: Vec<String> = entries.iter().map(entry).collect();
     entries.join(", ")
 }
@@ -31,7 +32,7 @@ fn nodes(ids: &BTreeSet<NodeId>) -> String {
     ids.join(" ")
 }
 
-pub(super) fn configuration(configuration: &Configuration) -> String {
+fn configuration(configuration: &Configuration) -> String {
     let mut parts = vec![nodes(&configuration.voters)];
     for (label, ids) in [
         ("outgoing", &configuration.outgoing),
@@ -70,7 +71,7 @@ pub(super) fn kind(body: &Body) -> &'static str {
     }
 }
 
-pub(super) fn message(message: &Message) -> String {
+pub(super) fn in_flight(InFlight { from, to, message }: &InFlight) -> String {
     let details = match &message.body {
         Body::VoteRequest { last, forced, .. } => {
             let forced = if *forced { " forced" } else { "" };
@@ -106,7 +107,8 @@ pub(super) fn message(message: &Message) -> String {
         Body::ReadReply { index, commit, .. } => format!(" index {index} commit {commit}"),
         Body::TimeoutNow | Body::ReadRequest { .. } => String::new(),
     };
-    format!("{} term {}{details}", kind(&message.body), message.term)
+    let (kind, term) = (kind(&message.body), message.term);
+    format!("n{from} → n{to} {kind} term {term}{details}")
 }
 
 pub(super) fn status(status: &Status) -> String {

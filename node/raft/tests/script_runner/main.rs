@@ -40,6 +40,7 @@ fn scripts_produce_the_recorded_results() {
     assert!(failures.is_empty(), "{failures:#?}");
 }
 
+#[derive(Default)]
 struct Node {
     /// `None` while the node is down.
     raft: Option<Raft>,
@@ -69,7 +70,7 @@ struct Script {
     /// Messages that the script holds back.
     held: Vec<InFlight>,
     cut_links: BTreeSet<(NodeId, NodeId)>,
-    /// What has happened since the last command.
+    /// The output of the current command.
     output: String,
 }
 
@@ -83,20 +84,8 @@ macro_rules! output {
 use output;
 
 impl Script {
-    fn add_node(&mut self, id: NodeId, initial: Configuration) {
-        let node = Node {
-            raft: None,
-            disk: Restored::default(),
-            held_writes: None,
-            held_entries: None,
-            starts: 0,
-        };
-        self.nodes.insert(id, node);
-        self.start(id, initial);
-    }
-
     fn start(&mut self, id: NodeId, initial: Configuration) {
-        let node = self.nodes.get_mut(&id).expect("a known node");
+        let node = self.nodes.entry(id).or_default();
         node.starts += 1;
         let config = Config {
             id,
@@ -221,14 +210,13 @@ impl Script {
             held.extend(entries);
             return;
         }
-        let entries: Vec<String> = entries.iter().map(format::entry).collect();
-        output!(self, "n{id} applies {}", entries.join(", "));
+        output!(self, "n{id} applies {}", format::entries(&entries));
         self.raft(id).expect("a running node").applied(last);
     }
 
     fn deliver(&mut self, in_flight: InFlight) {
+        output!(self, "{}", format::in_flight(&in_flight));
         let InFlight { from, to, message } = in_flight;
-        output!(self, "n{from} → n{to} {}", format::message(&message));
         let snapshot = match &message.body {
             Body::Snapshot { meta } => Some(meta.clone()),
             _ => None,
