@@ -6,8 +6,7 @@ use raft::{Index, NodeId, ReadMode, Refused};
 use rand::RngExt;
 
 use super::cluster::Cluster;
-use super::event::Event;
-use super::host::Proposal;
+use super::event::{Attempt, Event, Input};
 use super::network::pick;
 use super::state_machine::{Action, Command, Request, Response};
 
@@ -141,7 +140,7 @@ impl Clients {
 impl Cluster {
     /// Starts a random operation, unless the client is busy.
     pub(crate) fn start_operation(&mut self, client: usize) {
-        if !self.active || self.clients.current[client].is_some() {
+        if self.clients.current[client].is_some() {
             return;
         }
         let key = self.rng.random_range(0..KEYS);
@@ -182,7 +181,7 @@ impl Cluster {
         };
         clients.operations.insert(id, operation);
         clients.current[client] = Some(id);
-        self.send_operation(client, id);
+        self.send_operation(id);
     }
 
     /// A compare-and-set that succeeds on at least one node, if any has a value.
@@ -200,32 +199,26 @@ impl Cluster {
     }
 
     /// Sends an operation to a node, for the first time or again.
-    fn send_operation(&mut self, client: usize, id: u64) {
+    fn send_operation(&mut self, id: u64) {
         let clients = &mut self.clients;
         let operation = clients.operations.get_mut(&id).expect("in progress");
-        let attempt = clients.next_attempt;
+        let attempt = Attempt {
+            id: clients.next_attempt,
+            operation: id,
+        };
         clients.next_attempt += 1;
-        operation.attempt = attempt;
+        operation.attempt = attempt.id;
         operation.attempts += 1;
         let leader = clients.leader.filter(|_| self.rng.random_range(0..3) != 0);
-        let nodes: Vec<NodeId> = self.hosts.keys().copied().collect();
-        let node = leader.unwrap_or_else(|| *pick(&mut self.rng, &nodes));
+        let node = leader.unwrap_or_else(|| self.random_node());
         let delay = self.rng.random_range(50..2_000);
-        let request = Event::Request {
-            node,
-            operation: id,
-            attempt,
-        };
-        self.schedule(delay, request);
-        let timeout = Event::ClientTimesOut {
-            client,
-            operation: id,
-        };
-        self.schedule(TIMEOUT_US, timeout);
+        self.schedule_input(delay, node, Input::Request(attempt));
+        self.schedule(TIMEOUT_US, Event::OperationTimesOut(id));
     }
 
     /// Handles a request that has arrived at a running node.
-    pub(super) fn handle_request(&mut self, node: NodeId, id: u64, attempt: u64) {
+    pub(super) fn handle_request(&mut self, node: NodeId, attempt: Attempt) {
+        let id = attempt.operation;
         let Some(operation) = self.clients.operations.get(&id) else {
             return;
         };
@@ -240,28 +233,23 @@ impl Cluster {
             None => {}
         }
         let command = Command {
-            attempt,
+            attempt: attempt.id,
             request: operation.request,
             key: operation.key,
             action: operation.action,
         };
         let padding = self.rng.random_range(0..200);
         if self.hosts[&node].disk.full_until_us > self.now_us {
-            return self.attempt_failed(id, attempt);
+            return self.attempt_failed(attempt);
         }
         let process = self.process_mut(node);
         match process.raft.propose(command.encode(padding)) {
             Ok((term, index)) => {
-                let proposal = Proposal {
-                    term,
-                    operation: id,
-                    attempt,
-                };
-                process.proposals.insert(index, proposal);
+                process.proposals.insert(index, (term, attempt));
             }
             Err(refused) => {
                 self.remember_leader(&refused);
-                self.attempt_failed(id, attempt);
+                self.attempt_failed(attempt);
             }
         }
     }
@@ -319,10 +307,11 @@ impl Cluster {
 
     /// Records that an attempt did not take effect and never will. The operation fails if this was
     /// its last attempt.
-    pub(crate) fn attempt_failed(&mut self, id: u64, attempt: u64) {
-        self.invariants.attempt_refused(attempt);
+    pub(crate) fn attempt_failed(&mut self, attempt: Attempt) {
+        let id = attempt.operation;
+        self.invariants.attempt_refused(attempt.id);
         let operation = self.clients.operations.get(&id);
-        if operation.is_some_and(|operation| operation.attempt == attempt) {
+        if operation.is_some_and(|operation| operation.attempt == attempt.id) {
             self.operation_failed(id);
         }
     }
@@ -338,7 +327,7 @@ impl Cluster {
             && operation.uncertain
         {
             // An earlier attempt may have taken effect.
-            return self.operation_timed_out(operation.client, id);
+            return self.operation_timed_out(id);
         }
         if let Some(operation) = self.clients.end(id, Outcome::Failed) {
             self.schedule_next_operation(operation.client);
@@ -347,17 +336,17 @@ impl Cluster {
 
     /// Sends an operation again if it belongs to a session, which executes it only once. Otherwise
     /// its outcome is unknown.
-    pub(crate) fn operation_timed_out(&mut self, client: usize, id: u64) {
+    pub(crate) fn operation_timed_out(&mut self, id: u64) {
         if let Some(operation) = self.clients.operations.get_mut(&id)
             && operation.request.is_some()
             && operation.attempts < ATTEMPTS_MAX
             && self.active
         {
             operation.uncertain = true;
-            return self.send_operation(client, id);
+            return self.send_operation(id);
         }
-        if self.clients.end(id, Outcome::Unknown).is_some() {
-            self.schedule_next_operation(client);
+        if let Some(operation) = self.clients.end(id, Outcome::Unknown) {
+            self.schedule_next_operation(operation.client);
         }
     }
 
@@ -370,6 +359,6 @@ impl Cluster {
 
     fn schedule_next_operation(&mut self, client: usize) {
         let pause = self.rng.random_range(100..20_000);
-        self.schedule(pause, Event::ClientStarts { client });
+        self.schedule(pause, Event::ClientStarts(client));
     }
 }

@@ -9,7 +9,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::clients::Clients;
 use super::disk::Disk;
-use super::event::Event;
+use super::event::{Event, Input};
 use super::host::{Clock, Host, Process};
 use super::invariants::Invariants;
 use super::network::Network;
@@ -66,7 +66,7 @@ impl Cluster {
             cluster.add_host(id);
         }
         for client in 0..CLIENTS {
-            cluster.schedule(0, Event::ClientStarts { client });
+            cluster.schedule(0, Event::ClientStarts(client));
         }
         cluster.schedule(0, Event::Fault);
         cluster
@@ -99,6 +99,11 @@ impl Cluster {
         self.invariants.event_scheduled(self.events.len());
     }
 
+    pub(crate) fn schedule_input(&mut self, after_us: u64, node: NodeId, input: Input) {
+        let epoch = self.hosts[&node].epoch;
+        self.schedule(after_us, Event::Input(node, epoch, input));
+    }
+
     /// Runs until the given simulated time.
     pub(crate) fn run(&mut self, until_us: u64) {
         while let Some(next) = self.events.first_entry()
@@ -106,31 +111,33 @@ impl Cluster {
         {
             let ((at_us, _), event) = next.remove_entry();
             self.now_us = at_us;
-            self.handle(event);
+            match event {
+                Event::Input(node, epoch, input) => self.deliver(node, epoch, input),
+                Event::Restart(node) => self.start(node),
+                Event::ClientStarts(client) if self.active => self.start_operation(client),
+                Event::OperationTimesOut(id) => self.operation_timed_out(id),
+                Event::Fault if self.active => self.inject_fault(),
+                Event::ClientStarts(_) | Event::Fault => {}
+            }
         }
         self.now_us = until_us;
     }
 
-    fn handle(&mut self, event: Event) {
-        let Some(node) = event.node() else {
-            return self.handle_outside_nodes(&event);
-        };
+    /// Passes an input to a node. Drops it if the node is down, and delays it during a pause.
+    fn deliver(&mut self, node: NodeId, epoch: u64, input: Input) {
         let host = &self.hosts[&node];
-        if host.process.is_none() || event.epoch().is_some_and(|epoch| epoch != host.epoch) {
-            if let Event::Request {
-                operation, attempt, ..
-            } = event
-            {
-                self.attempt_failed(operation, attempt);
+        if host.process.is_none() || input.is_local() && epoch != host.epoch {
+            if let Input::Request(attempt) = input {
+                self.attempt_failed(attempt);
             }
             return;
         }
         if host.paused_until_us > self.now_us {
             let wait = host.paused_until_us - self.now_us;
-            return self.schedule(wait, event);
+            return self.schedule_input(wait, node, input);
         }
         self.deliver_ticks(node);
-        self.handle_on_node(node, event);
+        self.handle(node, input);
         self.process_ready(node);
         self.events_done += 1;
         let raft = &self.process(node).raft;
@@ -153,66 +160,34 @@ impl Cluster {
         }
     }
 
-    fn handle_on_node(&mut self, node: NodeId, event: Event) {
-        match event {
-            Event::Tick { epoch, .. } => {
+    fn handle(&mut self, node: NodeId, input: Input) {
+        let process = self.process_mut(node);
+        match input {
+            Input::Tick => {
                 let wait = self.hosts[&node].clock.next_tick_us - self.now_us;
-                self.schedule(wait, Event::Tick { node, epoch });
+                self.schedule_input(wait, node, Input::Tick);
                 self.take_snapshot_if_due(node);
             }
-            Event::Deliver {
+            Input::Message {
                 from,
                 generation,
                 message,
-                ..
-            } => self.process_mut(node).receive(from, generation, message),
-            Event::Synced { .. } => self.synced(node),
-            Event::Apply { .. } => self.apply(node),
-            Event::SnapshotArrives {
-                from,
-                term,
-                snapshot,
-                ..
-            } => {
+            } => process.receive(from, generation, message),
+            Input::Synced => self.synced(node),
+            Input::Apply => self.apply(node),
+            Input::Snapshot(from, term, snapshot) => {
                 let meta = snapshot.meta.clone();
                 let body = Body::Snapshot {
                     meta: Box::new(meta.clone()),
                 };
-                let process = self.process_mut(node);
-                process.received_snapshot = Some(snapshot);
+                process.received_snapshot = Some(*snapshot);
                 let valid = process.raft.step(from, Message { term, body });
                 valid.expect("nodes send valid snapshots only");
-                let sent = Event::SnapshotSent {
-                    from,
-                    epoch: self.hosts[&from].epoch,
-                    to: node,
-                    meta: Some(meta),
-                };
-                self.schedule(1_000, sent);
+                self.schedule_input(1_000, from, Input::SnapshotSent(node, Some(meta)));
             }
-            Event::SnapshotSent { to, meta, .. } => {
-                let raft = &mut self.process_mut(node).raft;
-                raft.snapshot_sent(to, meta.as_ref());
-            }
-            Event::PeerUnreachable { peer, .. } => {
-                self.process_mut(node).raft.peer_unreachable(peer);
-            }
-            Event::Request {
-                operation, attempt, ..
-            } => self.handle_request(node, operation, attempt),
-            _ => unreachable!("{event:?} is not for a node"),
-        }
-    }
-
-    fn handle_outside_nodes(&mut self, event: &Event) {
-        match *event {
-            Event::Restart { node } => self.start(node),
-            Event::ClientStarts { client } => self.start_operation(client),
-            Event::ClientTimesOut { client, operation } => {
-                self.operation_timed_out(client, operation);
-            }
-            Event::Fault if self.active => self.inject_fault(),
-            _ => {}
+            Input::SnapshotSent(to, meta) => process.raft.snapshot_sent(to, meta.as_ref()),
+            Input::PeerUnreachable(peer) => process.raft.peer_unreachable(peer),
+            Input::Request(attempt) => self.handle_request(node, attempt),
         }
     }
 
@@ -257,8 +232,8 @@ impl Cluster {
             snapshot_index: last_commit,
         });
         host.clock.next_tick_us = self.now_us + host.clock.tick_us;
-        let (wait, epoch) = (host.clock.tick_us, host.epoch);
-        self.schedule(wait, Event::Tick { node, epoch });
+        let wait = host.clock.tick_us;
+        self.schedule_input(wait, node, Input::Tick);
         self.process_ready(node);
     }
 
@@ -284,10 +259,8 @@ impl Cluster {
     pub(crate) fn break_connections(&mut self, some: &[NodeId], others: &[NodeId]) {
         for &a in some {
             for &b in others {
-                for (node, peer) in [(a, b), (b, a)] {
-                    let event = Event::PeerUnreachable { node, peer };
-                    self.schedule(CONNECTION_TIMEOUT_US, event);
-                }
+                self.schedule_input(CONNECTION_TIMEOUT_US, a, Input::PeerUnreachable(b));
+                self.schedule_input(CONNECTION_TIMEOUT_US, b, Input::PeerUnreachable(a));
             }
         }
     }

@@ -6,90 +6,54 @@ use super::disk::Snapshot;
 
 #[derive(Debug)]
 pub(crate) enum Event {
-    Tick {
-        node: NodeId,
-        epoch: u64,
-    },
-    /// A message arrives.
-    Deliver {
+    /// An input for a node, with the node's epoch at the time of scheduling.
+    Input(NodeId, u64, Input),
+    Restart(NodeId),
+    /// A client starts its next operation.
+    ClientStarts(usize),
+    OperationTimesOut(u64),
+    /// A fault is injected, or an operator acts.
+    Fault,
+}
+
+/// An event that a running node handles.
+#[derive(Debug)]
+pub(crate) enum Input {
+    Tick,
+    Message {
         from: NodeId,
-        to: NodeId,
         /// The generation of the sender's disk.
         generation: u8,
         message: Message,
     },
     /// A sync is complete.
-    Synced {
-        node: NodeId,
-        epoch: u64,
-    },
+    Synced,
     /// The state machine applies some entries.
-    Apply {
-        node: NodeId,
-        epoch: u64,
-    },
-    SnapshotArrives {
-        from: NodeId,
-        to: NodeId,
-        term: Term,
-        snapshot: Snapshot,
-    },
-    /// The leader learns whether its snapshot has arrived.
-    SnapshotSent {
-        from: NodeId,
-        epoch: u64,
-        to: NodeId,
-        meta: Option<SnapshotMeta>,
-    },
-    Restart {
-        node: NodeId,
-    },
-    /// A node notices that the connection to a peer is broken.
-    PeerUnreachable {
-        node: NodeId,
-        peer: NodeId,
-    },
-    /// A client's request arrives at a node.
-    Request {
-        node: NodeId,
-        operation: u64,
-        attempt: u64,
-    },
-    /// A client starts its next operation.
-    ClientStarts {
-        client: usize,
-    },
-    ClientTimesOut {
-        client: usize,
-        operation: u64,
-    },
-    /// A fault is injected, or an operator acts.
-    Fault,
+    Apply,
+    /// A snapshot arrives from the leader of a term.
+    Snapshot(NodeId, Term, Box<Snapshot>),
+    /// The leader learns whether its snapshot has arrived at a peer.
+    SnapshotSent(NodeId, Option<SnapshotMeta>),
+    /// The connection to a peer is broken.
+    PeerUnreachable(NodeId),
+    /// A client's request arrives.
+    Request(Attempt),
 }
 
-impl Event {
-    /// The node that handles the event, if it is running.
-    pub(crate) fn node(&self) -> Option<NodeId> {
-        match *self {
-            Event::Tick { node, .. }
-            | Event::Synced { node, .. }
-            | Event::Apply { node, .. }
-            | Event::PeerUnreachable { node, .. }
-            | Event::Request { node, .. } => Some(node),
-            Event::Deliver { to, .. } | Event::SnapshotArrives { to, .. } => Some(to),
-            Event::SnapshotSent { from, .. } => Some(from),
-            _ => None,
-        }
+impl Input {
+    /// True if the input belongs to one process of the node, and is lost when that crashes.
+    pub(crate) fn is_local(&self) -> bool {
+        matches!(
+            self,
+            Input::Tick | Input::Synced | Input::Apply | Input::SnapshotSent(..)
+        )
     }
+}
 
-    /// The epoch of the process that scheduled the event, if only that process may handle it.
-    pub(crate) fn epoch(&self) -> Option<u64> {
-        match *self {
-            Event::Tick { epoch, .. }
-            | Event::Synced { epoch, .. }
-            | Event::Apply { epoch, .. }
-            | Event::SnapshotSent { epoch, .. } => Some(epoch),
-            _ => None,
-        }
-    }
+/// One attempt to execute a client's operation.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Attempt {
+    /// Unique among the attempts of all operations.
+    pub(crate) id: u64,
+    pub(crate) operation: u64,
 }

@@ -79,7 +79,7 @@ impl Cluster {
         }
     }
 
-    fn random_node(&mut self) -> NodeId {
+    pub(super) fn random_node(&mut self) -> NodeId {
         let nodes: Vec<NodeId> = self.hosts.keys().copied().collect();
         *pick(&mut self.rng, &nodes)
     }
@@ -120,7 +120,7 @@ impl Cluster {
         for node in nodes {
             self.crash(node);
             let downtime = self.rng.random_range(1_000..1_000_000);
-            self.schedule(downtime, Event::Restart { node });
+            self.schedule(downtime, Event::Restart(node));
         }
     }
 
@@ -176,7 +176,7 @@ impl Cluster {
         let host = self.hosts.get_mut(&node).expect("a known node");
         host.disk.wipe();
         self.invariants.disk_lost(node);
-        self.schedule(50_000, Event::Restart { node });
+        self.schedule(50_000, Event::Restart(node));
     }
 
     /// Fills a disk for a while: the node refuses proposals, and its writes wait.

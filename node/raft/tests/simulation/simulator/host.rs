@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use raft::{Entry, Index, Message, NodeId, Raft, Term};
 
 use super::disk::{Disk, Log, Snapshot};
+use super::event::Attempt;
 use super::state_machine::StateMachine;
 
 #[derive(Debug)]
@@ -12,14 +13,6 @@ pub(crate) struct Clock {
     /// The actual length of a tick. It differs between hosts.
     pub(crate) tick_us: u64,
     pub(crate) next_tick_us: u64,
-}
-
-/// A client's proposal that waits for its entry to be applied.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Proposal {
-    pub(crate) term: Term,
-    pub(crate) operation: u64,
-    pub(crate) attempt: u64,
 }
 
 /// A running node. Everything here is lost in a crash.
@@ -36,7 +29,8 @@ pub(crate) struct Process {
     pub(crate) received_snapshot: Option<Snapshot>,
     /// The latest known disk generation of each peer.
     pub(crate) peer_disks: BTreeMap<NodeId, u8>,
-    pub(crate) proposals: BTreeMap<Index, Proposal>,
+    /// Proposals that wait for their entry to be applied.
+    pub(crate) proposals: BTreeMap<Index, (Term, Attempt)>,
     /// The term and commit index after the last event.
     pub(crate) last_term: Term,
     pub(crate) last_commit: Index,

@@ -5,7 +5,7 @@ use rand::RngExt;
 
 use super::cluster::Cluster;
 use super::disk::{Job, Snapshot};
-use super::event::Event;
+use super::event::Input;
 
 impl Cluster {
     /// Does all the work that a node asks for, and checks the invariants.
@@ -65,40 +65,27 @@ impl Cluster {
         }
         let generation = self.hosts[&from].disk.generation;
         for delay in self.network.send(from, to, &mut self.rng) {
-            let deliver = Event::Deliver {
+            let input = Input::Message {
                 from,
-                to,
                 generation,
                 message: message.clone(),
             };
-            self.schedule(delay, deliver);
+            self.schedule_input(delay, to, input);
         }
     }
 
     fn send_snapshot(&mut self, from: NodeId, to: NodeId, term: Term) {
-        let host = &self.hosts[&from];
-        let (epoch, snapshot) = (host.epoch, host.disk.snapshot.clone());
-        let failed = Event::SnapshotSent {
-            from,
-            epoch,
-            to,
-            meta: None,
-        };
+        let snapshot = self.hosts[&from].disk.snapshot.clone();
+        let failed = Input::SnapshotSent(to, None);
         let delays = self.network.send(from, to, &mut self.rng);
         match (snapshot, delays.first()) {
             (Some(snapshot), Some(delay)) if self.hosts.contains_key(&to) => {
                 let delay = delay * 5;
-                let arrives = Event::SnapshotArrives {
-                    from,
-                    to,
-                    term,
-                    snapshot,
-                };
-                self.schedule(delay, arrives);
+                self.schedule_input(delay, to, Input::Snapshot(from, term, Box::new(snapshot)));
                 // Only relevant if the receiver is down: otherwise it reports success earlier.
-                self.schedule(delay + 2_000_000, failed);
+                self.schedule_input(delay + 2_000_000, from, failed);
             }
-            _ => self.schedule(100_000, failed),
+            _ => self.schedule_input(100_000, from, failed),
         }
     }
 
@@ -140,8 +127,7 @@ impl Cluster {
             // On a full disk, the sync waits for free space.
             let full_us = host.disk.full_until_us.saturating_sub(self.now_us);
             let wait = full_us + self.rng.random_range(50..max_us);
-            let epoch = host.epoch;
-            self.schedule(wait, Event::Synced { node, epoch });
+            self.schedule_input(wait, node, Input::Synced);
         }
     }
 
@@ -210,8 +196,7 @@ impl Cluster {
         if !process.applying.is_empty() && !process.apply_scheduled {
             process.apply_scheduled = true;
             let wait = self.rng.random_range(1..self.setup.apply_max_us);
-            let epoch = self.hosts[&node].epoch;
-            self.schedule(wait, Event::Apply { node, epoch });
+            self.schedule_input(wait, node, Input::Apply);
         }
     }
 
@@ -245,10 +230,10 @@ impl Cluster {
             self.readmit_if_listed(node, configuration);
         }
         match proposal {
-            Some(proposal) if proposal.term == entry.term => {
-                self.operation_succeeded(proposal.operation, response);
+            Some((term, attempt)) if term == entry.term => {
+                self.operation_succeeded(attempt.operation, response);
             }
-            Some(proposal) => self.attempt_failed(proposal.operation, proposal.attempt),
+            Some((_, attempt)) => self.attempt_failed(attempt),
             None => {}
         }
     }
