@@ -43,7 +43,8 @@ fn invariants_hold() {
                     match try_run(seed, &|_| {}) {
                         Ok(cluster) => {
                             events.fetch_add(cluster.events_done, Ordering::Relaxed);
-                            operations.fetch_add(cluster.clients.succeeded, Ordering::Relaxed);
+                            operations
+                                .fetch_add(cluster.clients.succeeded() as u64, Ordering::Relaxed);
                             entries
                                 .fetch_add(cluster.invariants.committed_len(), Ordering::Relaxed);
                         }

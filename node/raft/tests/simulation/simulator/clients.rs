@@ -1,4 +1,4 @@
-//! Clients, each of which executes one operation at a time, and the history of what they observe.
+//! Clients, each of which executes one operation at a time, and the history of their operations.
 
 use std::collections::HashMap;
 
@@ -32,8 +32,6 @@ pub(crate) struct Operation {
     uncertain: bool,
     /// The last index at which any operation had finished when this one started.
     started_after: Index,
-    /// Position in the history.
-    record: usize,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,14 +76,10 @@ pub(crate) struct Record {
 #[derive(Debug)]
 pub(crate) struct Clients {
     pub(crate) history: Vec<Record>,
-    /// The number of operations that succeeded.
-    pub(crate) succeeded: u64,
+    /// The operations in progress by id, which is their position in the history, counted from 1.
     operations: HashMap<u64, Operation>,
-    /// The current operation of each client.
-    current: Vec<Option<u64>>,
     /// The current process of each client.
     processes: Vec<usize>,
-    next_operation: u64,
     next_attempt: u64,
     last_value: u64,
     next_process: usize,
@@ -98,11 +92,8 @@ impl Clients {
     pub(crate) fn new(count: usize) -> Clients {
         Clients {
             history: Vec::new(),
-            succeeded: 0,
             operations: HashMap::new(),
-            current: vec![None; count],
             processes: (0..count).collect(),
-            next_operation: 1,
             next_attempt: 1,
             last_value: 1,
             next_process: count,
@@ -121,28 +112,18 @@ impl Clients {
         self.last_value
     }
 
-    /// Ends an operation and records its outcome. Returns `None` if it has ended before.
-    fn end(&mut self, id: u64, outcome: Outcome) -> Option<Operation> {
-        let operation = self.operations.remove(&id)?;
-        let now = self.tick();
-        let record = &mut self.history[operation.record];
-        record.outcome = outcome;
-        record.ended_at = (outcome != Outcome::Unknown).then_some(now);
-        self.current[operation.client] = None;
-        if outcome == Outcome::Unknown {
-            self.processes[operation.client] = self.next_process;
-            self.next_process += 1;
-        }
-        Some(operation)
+    /// The number of operations that took effect.
+    pub(crate) fn succeeded(&self) -> usize {
+        let outcomes = self.history.iter().map(|record| record.outcome);
+        outcomes
+            .filter(|it| matches!(it, Outcome::Ok(_) | Outcome::Mismatch))
+            .count()
     }
 }
 
 impl Cluster {
-    /// Starts a random operation, unless the client is busy.
+    /// Starts a random operation. The client's previous one has ended.
     pub(crate) fn start_operation(&mut self, client: usize) {
-        if self.clients.current[client].is_some() {
-            return;
-        }
         let key = self.rng.random_range(0..KEYS);
         let (action, read_mode) = match self.rng.random_range(0..10) {
             0..4 => (Action::Write(self.clients.unique_value()), None),
@@ -151,10 +132,8 @@ impl Cluster {
             _ => (Action::Read, Some(*pick(&mut self.rng, &READ_MODES))),
         };
         let clients = &mut self.clients;
-        let id = clients.next_operation;
-        clients.next_operation += 1;
+        let id = clients.history.len() as u64 + 1;
         let started_at = clients.tick();
-        let record = clients.history.len();
         clients.history.push(Record {
             process: clients.processes[client],
             key,
@@ -177,10 +156,8 @@ impl Cluster {
             attempts: 0,
             uncertain: false,
             started_after: self.invariants.last_finished,
-            record,
         };
         clients.operations.insert(id, operation);
-        clients.current[client] = Some(id);
         self.send_operation(id);
     }
 
@@ -274,14 +251,11 @@ impl Cluster {
 
     fn serve_stale_read(&mut self, node: NodeId, id: u64) {
         let state_machine = &self.process(node).state_machine;
-        let operation = &self.clients.operations[&id];
-        let (client, key) = (operation.client, operation.key);
+        let key = self.clients.operations[&id].key;
         let value = state_machine.registers.get(&key).copied();
         self.invariants
             .stale_read(node, state_machine.applied, key, value);
-        self.clients.end(id, Outcome::Ok(value));
-        self.clients.succeeded += 1;
-        self.schedule_next_operation(client);
+        self.end_operation(id, Outcome::Ok(value));
     }
 
     /// Ends an operation that has taken effect.
@@ -291,18 +265,13 @@ impl Cluster {
         } else {
             Outcome::Mismatch
         };
-        let Some(operation) = self.clients.end(id, outcome) else {
+        let Some(operation) = self.clients.operations.get(&id) else {
             return;
         };
-        self.clients.succeeded += 1;
-        let is_read = operation.read_mode.is_some();
-        self.invariants.operation_finished(
-            &operation,
-            operation.started_after,
-            response.index,
-            is_read,
-        );
-        self.schedule_next_operation(operation.client);
+        let (after, is_read) = (operation.started_after, operation.read_mode.is_some());
+        self.invariants
+            .operation_finished(operation, after, response.index, is_read);
+        self.end_operation(id, outcome);
     }
 
     /// Records that an attempt did not take effect and never will. The operation fails if this was
@@ -329,9 +298,7 @@ impl Cluster {
             // An earlier attempt may have taken effect.
             return self.operation_timed_out(id);
         }
-        if let Some(operation) = self.clients.end(id, Outcome::Failed) {
-            self.schedule_next_operation(operation.client);
-        }
+        self.end_operation(id, Outcome::Failed);
     }
 
     /// Sends an operation again if it belongs to a session, which executes it only once. Otherwise
@@ -345,9 +312,7 @@ impl Cluster {
             operation.uncertain = true;
             return self.send_operation(id);
         }
-        if let Some(operation) = self.clients.end(id, Outcome::Unknown) {
-            self.schedule_next_operation(operation.client);
-        }
+        self.end_operation(id, Outcome::Unknown);
     }
 
     fn remember_leader(&mut self, refused: &Refused) {
@@ -357,7 +322,20 @@ impl Cluster {
         };
     }
 
-    fn schedule_next_operation(&mut self, client: usize) {
+    /// Records the outcome of an operation, unless it has ended, and schedules the client's next.
+    fn end_operation(&mut self, id: u64, outcome: Outcome) {
+        let clients = &mut self.clients;
+        let Some(Operation { client, .. }) = clients.operations.remove(&id) else {
+            return;
+        };
+        let now = clients.tick();
+        let record = &mut clients.history[id as usize - 1];
+        record.outcome = outcome;
+        record.ended_at = (outcome != Outcome::Unknown).then_some(now);
+        if outcome == Outcome::Unknown {
+            clients.processes[client] = clients.next_process;
+            clients.next_process += 1;
+        }
         let pause = self.rng.random_range(100..20_000);
         self.schedule(pause, Event::ClientStarts(client));
     }
