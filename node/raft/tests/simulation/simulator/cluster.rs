@@ -10,7 +10,7 @@ use rand_chacha::ChaCha8Rng;
 use super::clients::Clients;
 use super::disk::Disk;
 use super::event::{Event, Input};
-use super::host::{Clock, Host, Process};
+use super::host::{Clock, Host, Hosts, Process};
 use super::invariants::Invariants;
 use super::network::Network;
 use super::setup::Setup;
@@ -31,7 +31,7 @@ pub(crate) struct Cluster {
     events_scheduled: u64,
     pub(crate) events_done: u64,
     pub(crate) rng: ChaCha8Rng,
-    pub(crate) hosts: BTreeMap<NodeId, Host>,
+    pub(crate) hosts: Hosts,
     pub(crate) network: Network,
     pub(crate) invariants: Invariants,
     pub(crate) clients: Clients,
@@ -278,9 +278,9 @@ impl Cluster {
 
     // --- invariants -------------------------------------------------------------------------
 
-    /// Checks what the last event has changed on a node.
+    /// Checks a node's term and commit index after an event.
     pub(super) fn check(&mut self, node: NodeId) {
-        let process = self.process(node);
+        let process = self.hosts[&node].running();
         let (term, commit) = (process.raft.term(), process.raft.commit());
         let (last_term, last_commit) = (process.last_term, process.last_commit);
         assert!(
@@ -291,13 +291,7 @@ impl Cluster {
             commit >= last_commit,
             "[commit index increases] {node} went from {last_commit} to {commit}"
         );
-        if commit > last_commit {
-            let hosts = self.hosts.iter();
-            let disks = hosts.map(|(id, host)| (*id, &host.disk)).collect();
-            let process = self.hosts[&node].running();
-            self.invariants
-                .committed(&process.raft, last_commit, &process.log, &disks);
-        }
+        self.invariants.committed(process, &self.hosts);
         let process = self.process_mut(node);
         process.last_term = term;
         process.last_commit = commit;

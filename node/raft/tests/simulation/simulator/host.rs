@@ -55,6 +55,8 @@ impl Process {
     }
 }
 
+pub(crate) type Hosts = BTreeMap<NodeId, Host>;
+
 #[derive(Debug)]
 pub(crate) struct Host {
     pub(crate) id: NodeId,

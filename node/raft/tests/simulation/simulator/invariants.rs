@@ -9,7 +9,8 @@ use raft::{
     SnapshotMeta, Term, Write,
 };
 
-use super::disk::{Disk, Log};
+use super::disk::Log;
+use super::host::{Hosts, Process};
 use super::state_machine::{Command, Request, StateMachine, digest_entry};
 
 /// More events than a cluster ever schedules, unless each reply causes several new messages.
@@ -47,15 +48,6 @@ pub(crate) struct Invariants {
     pub(crate) last_finished: Index,
 }
 
-macro_rules! check {
-    ($invariants:expr, $name:literal, $holds:expr, $($message:tt)+) => {
-        assert!(
-            $holds || $invariants.only.is_some_and(|only| only != $name),
-            "[{}] {}", $name, format!($($message)+)
-        )
-    };
-}
-
 impl Invariants {
     pub(crate) fn new(only: Option<&'static str>) -> Invariants {
         Invariants {
@@ -64,41 +56,38 @@ impl Invariants {
         }
     }
 
+    #[track_caller]
+    fn check(&self, name: &str, holds: bool, details: impl FnOnce() -> String) {
+        let is_skipped = self.only.is_some_and(|only| only != name);
+        assert!(holds || is_skipped, "[{name}] {}", details());
+    }
+
     /// The number of committed entries.
     pub(crate) fn committed_len(&self) -> Index {
         self.committed.len() as Index
     }
 
     pub(crate) fn event_scheduled(&self, scheduled: usize) {
-        check!(
-            self,
-            "messages do not multiply",
-            scheduled < EVENTS_MAX,
-            "{scheduled} events are scheduled"
-        );
+        self.check("messages do not multiply", scheduled < EVENTS_MAX, || {
+            format!("{scheduled} events are scheduled")
+        });
     }
 
     // --- elections --------------------------------------------------------------------------
 
     pub(crate) fn elected(&mut self, id: NodeId, term: Term, log: &Log) {
         let first = *self.leaders.entry(term).or_insert(id);
-        check!(
-            self,
-            "election safety",
-            first == id,
-            "both {first} and {id} lead term {term}"
-        );
+        self.check("election safety", first == id, || {
+            format!("both {first} and {id} lead term {term}")
+        });
         let last = self.committed.partition_point(|entry| entry.in_term < term) as Index;
         let complete = last <= log.start()
             || log
                 .get(last)
                 .is_some_and(|entry| entry.term == self.committed[last as usize - 1].term);
-        check!(
-            self,
-            "leader completeness",
-            complete,
-            "leader {id} of term {term} lacks entry {last}"
-        );
+        self.check("leader completeness", complete, || {
+            format!("leader {id} of term {term} lacks entry {last}")
+        });
     }
 
     pub(crate) fn message_sent(&mut self, id: NodeId, envelope: &Envelope) {
@@ -115,12 +104,9 @@ impl Invariants {
             let promised = self.promised_terms.entry(id).or_insert(term);
             let before = *promised;
             *promised = before.max(term);
-            check!(
-                self,
-                "terms increase",
-                term >= before,
-                "{id} went from term {before} to {term}"
-            );
+            self.check("terms increase", term >= before, || {
+                format!("{id} went from term {before} to {term}")
+            });
         }
         let vote = match envelope.message.body {
             Body::VoteReply {
@@ -134,12 +120,9 @@ impl Invariants {
             _ => return,
         };
         let first = *self.votes.entry((id, term)).or_insert(vote);
-        check!(
-            self,
-            "one vote per term",
-            first == vote,
-            "{id} voted for {first} and {vote} in term {term}"
-        );
+        self.check("one vote per term", first == vote, || {
+            format!("{id} voted for {first} and {vote} in term {term}")
+        });
     }
 
     /// A node lost its disk. Its term may decrease, but it must not vote twice.
@@ -174,12 +157,9 @@ impl Invariants {
                 .or_insert((previous, digest));
             known.0 = known.0.or(previous);
             let same = known.1 == digest && (previous.is_none() || known.0 == previous);
-            check!(
-                self,
-                "log matching",
-                same,
-                "another node has a different entry of the index and term of {entry:?}"
-            );
+            self.check("log matching", same, || {
+                format!("another node has a different entry of the index and term of {entry:?}")
+            });
             previous = Some(entry.term);
         }
         if raft.is_leader() {
@@ -205,26 +185,18 @@ impl Invariants {
                 let has_committed = log
                     .get(raft.commit())
                     .is_some_and(|entry| entry.term == raft.term());
-                check!(
-                    self,
+                self.check(
                     "leaders commit before they change members",
                     has_committed,
-                    "at {}",
-                    entry.index
+                    || format!("at {}", entry.index),
                 );
-                check!(
-                    self,
-                    "one membership change at a time",
-                    last_index <= raft.commit(),
-                    "{} follows {last_index}",
-                    entry.index
-                );
-                check!(
-                    self,
-                    "majorities overlap",
-                    majorities_overlap(old, new),
-                    "{old:?} is followed by {new:?}"
-                );
+                let finished = last_index <= raft.commit();
+                self.check("one membership change at a time", finished, || {
+                    format!("{} follows {last_index}", entry.index)
+                });
+                self.check("majorities overlap", majorities_overlap(old, new), || {
+                    format!("{old:?} is followed by {new:?}")
+                });
             }
             last = Some((entry.index, new));
         }
@@ -237,76 +209,54 @@ impl Invariants {
             Payload::Configuration(configuration) => Some(&**configuration),
             _ => None,
         });
-        check!(
-            self,
-            "configuration of the log",
-            last.is_none_or(|last| raft.configuration() == last),
-            "{:?}",
-            raft.configuration()
-        );
+        let same = last.is_none_or(|last| raft.configuration() == last);
+        self.check("configuration of the log", same, || {
+            format!("{:?}", raft.configuration())
+        });
     }
 
     pub(crate) fn snapshot_installed(&self, raft: &Raft, snapshot: &SnapshotMeta) {
-        check!(
-            self,
-            "configuration of the snapshot",
-            *raft.configuration() == snapshot.configuration,
-            "{:?}",
-            raft.configuration()
-        );
+        let same = *raft.configuration() == snapshot.configuration;
+        self.check("configuration of the snapshot", same, || {
+            format!("{:?}", raft.configuration())
+        });
     }
 
-    /// A node has raised its commit index from `from`.
-    pub(crate) fn committed(
-        &mut self,
-        raft: &Raft,
-        from: Index,
-        log: &Log,
-        disks: &BTreeMap<NodeId, &Disk>,
-    ) {
-        for index in from + 1..=raft.commit() {
+    /// Checks the entries that a node has committed since the last event.
+    pub(crate) fn committed(&mut self, process: &Process, hosts: &Hosts) {
+        let Process { raft, log, .. } = process;
+        for index in process.last_commit + 1..=raft.commit() {
             let Some(entry) = log.get(index) else {
                 continue;
             };
             let digest = digest_entry(entry);
             if let Some(known) = self.committed.get(index as usize - 1) {
                 let same = (known.term, known.digest) == (entry.term, digest);
-                check!(
-                    self,
-                    "state machine safety",
-                    same,
-                    "two different entries are committed at {index}"
-                );
+                self.check("state machine safety", same, || {
+                    format!("two different entries are committed at {index}")
+                });
                 continue;
             }
-            if index != self.committed_len() + 1 {
-                check!(
-                    self,
-                    "committed in order",
-                    false,
-                    "{index} was committed before {}",
-                    self.committed_len() + 1
-                );
+            let next = self.committed_len() + 1;
+            if index != next {
+                self.check("committed in order", false, || {
+                    format!("{index} was committed before {next}")
+                });
                 continue;
             }
             let (term, in_term) = (entry.term, raft.term());
             let configuration = raft.configuration();
-            check!(
-                self,
-                "durable on a quorum",
-                is_durable(index, term, configuration, disks),
-                "entry {index} of {configuration:?}"
-            );
+            let durable = is_durable(index, term, configuration, hosts);
+            self.check("durable on a quorum", durable, || {
+                format!("entry {index} of {configuration:?}")
+            });
             if raft.is_leader() {
                 let own_term = log
                     .get(raft.commit())
                     .is_some_and(|last| last.term == in_term);
-                check!(
-                    self,
-                    "leaders commit entries of their own term",
-                    own_term,
-                    "entry of term {term} in term {in_term}"
-                );
+                self.check("leaders commit entries of their own term", own_term, || {
+                    format!("entry of term {term} in term {in_term}")
+                });
             }
             self.committed.push(Committed {
                 term,
@@ -320,58 +270,40 @@ impl Invariants {
 
     /// A node has applied an entry. `state_machine` is the state after.
     pub(crate) fn applied(&mut self, raft: &Raft, entry: &Entry, state_machine: &StateMachine) {
-        check!(
-            self,
-            "only committed entries are applied",
-            entry.index <= raft.commit(),
-            "{entry:?}"
-        );
+        let committed = entry.index <= raft.commit();
+        self.check("only committed entries are applied", committed, || {
+            format!("{entry:?}")
+        });
+        let command = Command::decode(entry);
         let at = entry.index as usize - 1;
         if at == self.states.len() {
             self.states.push(state_machine.digest);
-            self.record_value(entry, state_machine);
+            if let Some(Command { key, .. }) = command
+                && let Some(&value) = state_machine.registers.get(&key)
+            {
+                let values = self.values.entry(key).or_default();
+                values.push((entry.index, value));
+            }
         }
-        check!(
-            self,
-            "equal state machines",
-            self.states.get(at) == Some(&state_machine.digest),
-            "states differ after {}",
-            entry.index
-        );
-        if let Payload::Command(bytes) = &entry.payload {
-            let attempt = Command::decode(bytes).attempt;
-            check!(
-                self,
-                "refused proposals have no effect",
-                !self.refused.contains(&attempt),
-                "{entry:?}"
-            );
-        }
-    }
-
-    fn record_value(&mut self, entry: &Entry, state_machine: &StateMachine) {
-        if let Payload::Command(bytes) = &entry.payload
-            && let key = Command::decode(bytes).key
-            && let Some(&value) = state_machine.registers.get(&key)
-        {
-            let values = self.values.entry(key).or_default();
-            values.push((entry.index, value));
-        }
+        let same = self.states.get(at) == Some(&state_machine.digest);
+        self.check("equal state machines", same, || {
+            format!("states differ after {}", entry.index)
+        });
+        let refused = command.is_some_and(|it| self.refused.contains(&it.attempt));
+        self.check("refused proposals have no effect", !refused, || {
+            format!("{entry:?}")
+        });
     }
 
     /// A node has applied an entry and returned the response of its execution at `executed_at`.
     pub(crate) fn executed(&mut self, entry: &Entry, executed_at: Index) {
         if executed_at == entry.index
-            && let Payload::Command(bytes) = &entry.payload
-            && let Some(request) = Command::decode(bytes).request
+            && let Some(request) = Command::decode(entry).and_then(|it| it.request)
         {
             let first = *self.requests.entry(request).or_insert(executed_at);
-            check!(
-                self,
-                "requests are executed once",
-                first == executed_at,
-                "{request:?} was executed at {first} and {executed_at}"
-            );
+            self.check("requests are executed once", first == executed_at, || {
+                format!("{request:?} was executed at {first} and {executed_at}")
+            });
         }
     }
 
@@ -389,12 +321,10 @@ impl Invariants {
         index: Index,
         is_read: bool,
     ) {
-        check!(
-            self,
-            "linearizable",
-            index > started_after || is_read && index == started_after,
-            "{operation:?} took effect at {index}, but started after {started_after}"
-        );
+        let in_order = index > started_after || is_read && index == started_after;
+        self.check("linearizable", in_order, || {
+            format!("{operation:?} took effect at {index}, but started after {started_after}")
+        });
         self.last_finished = self.last_finished.max(index);
     }
 
@@ -403,24 +333,17 @@ impl Invariants {
         let values = self.values.get(&key).map_or(&[][..], Vec::as_slice);
         let count = values.partition_point(|(index, _)| *index <= applied);
         let expected = values[..count].last().map(|(_, value)| *value);
-        check!(
-            self,
-            "stale reads return past values",
-            applied <= self.committed_len() && value == expected,
-            "{id} returned {value:?} for {key} at index {applied}, but the value was {expected:?}"
-        );
+        let existed = applied <= self.committed_len() && value == expected;
+        self.check("stale reads return past values", existed, || {
+            format!("{id} returned {value:?} for {key} at index {applied} instead of {expected:?}")
+        });
     }
 }
 
 /// True if a quorum has the entry on disk. Wiped disks count, because they may have had it.
-fn is_durable(
-    index: Index,
-    term: Term,
-    configuration: &Configuration,
-    disks: &BTreeMap<NodeId, &Disk>,
-) -> bool {
+fn is_durable(index: Index, term: Term, configuration: &Configuration, hosts: &Hosts) -> bool {
     let has_entry = |id: &&NodeId| {
-        let disk = disks.get(id);
+        let disk = hosts.get(id).map(|host| &host.disk);
         disk.is_some_and(|disk| disk.wiped || disk.contains(index, term))
     };
     [&configuration.voters, &configuration.outgoing]

@@ -48,7 +48,11 @@ impl Command {
         bytes.freeze()
     }
 
-    pub(crate) fn decode(bytes: &[u8]) -> Command {
+    /// The command in an entry, if it contains one.
+    pub(crate) fn decode(entry: &Entry) -> Option<Command> {
+        let Payload::Command(bytes) = &entry.payload else {
+            return None;
+        };
         let number = |at: usize| u64::from_be_bytes(bytes[at..at + 8].try_into().expect("8 bytes"));
         let action = match bytes[9] {
             0 => Action::Read,
@@ -56,12 +60,12 @@ impl Command {
             _ => Action::Cas(number(10), number(18)),
         };
         let request = (number(26), number(34));
-        Command {
+        Some(Command {
             attempt: number(0),
             request: (request != Request::default()).then_some(request),
             key: bytes[8],
             action,
-        }
+        })
     }
 }
 
@@ -95,14 +99,13 @@ impl StateMachine {
         );
         self.applied = entry.index;
         self.digest = digest(&(self.digest, digest_entry(entry)));
-        let Payload::Command(bytes) = &entry.payload else {
+        let Some(command) = Command::decode(entry) else {
             return Response {
                 index: entry.index,
                 success: true,
                 value: None,
             };
         };
-        let command = Command::decode(bytes);
         if let Some((session, sequence)) = command.request
             && let Some((last, response)) = self.sessions.get(&session)
             && sequence <= *last
