@@ -1,11 +1,9 @@
 //! Tests the simulation itself: it must detect each known bug, and be able to detect a violation of
 //! each invariant.
 
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicUsize, Ordering};
-
 use raft::{Bug, Bugs};
 
+use crate::in_parallel;
 use crate::simulator::setup::Setup;
 use crate::simulator::try_run;
 
@@ -100,38 +98,25 @@ fn invariant_name(error: &str) -> String {
     name.map_or(error, |(name, _)| name).to_owned()
 }
 
-/// Calls `work` for each item, on all processors.
-fn for_each<T: Sync>(items: &[T], work: impl Fn(&T) + Sync) {
-    let next = AtomicUsize::new(0);
-    std::thread::scope(|scope| {
-        for _ in 0..std::thread::available_parallelism().map_or(1, usize::from) {
-            scope.spawn(|| {
-                while let Some(item) = items.get(next.fetch_add(1, Ordering::Relaxed)) {
-                    work(item);
-                }
-            });
-        }
+/// Fails with the names of all cases that [`detect`] misses.
+fn assert_detected(cases: &[(&str, Bug, Option<&'static str>)]) {
+    let missed = in_parallel(cases.iter(), |&(name, bug, only)| {
+        let Some((seed, invariant)) = detect(bug, only) else {
+            return Some(name);
+        };
+        println!("seed {seed:3}: {bug:?} violates [{invariant}]");
+        None
     });
+    assert!(missed.is_empty(), "missed in {SEEDS} seeds: {missed:?}");
 }
 
 #[test]
 fn every_bug_is_detected() {
-    let missed = Mutex::new(Vec::new());
-    let only = std::env::var("ORDEAL_BUG").ok();
-    for_each(&Bugs::ALL, |&(bug, name)| {
-        if only.as_ref().is_some_and(|only| only != name) {
-            return;
-        }
-        match detect(bug, None) {
-            Some((seed, invariant)) => println!("{name:30} seed {seed:3}: {invariant}"),
-            None => missed.lock().expect("not poisoned").push(name),
-        }
-    });
-    let missed = missed.into_inner().expect("not poisoned");
-    assert!(
-        missed.is_empty(),
-        "not detected in {SEEDS} seeds: {missed:?}"
-    );
+    let mut cases = Bugs::ALL.map(|(bug, name)| (name, bug, None)).to_vec();
+    if let Ok(only) = std::env::var("ORDEAL_BUG") {
+        cases.retain(|(name, ..)| *name == only);
+    }
+    assert_detected(&cases);
 }
 
 /// Each invariant, and a bug that violates it.
@@ -172,14 +157,5 @@ const INVARIANTS: [(&str, Bug); 23] = [
 
 #[test]
 fn every_invariant_can_be_violated() {
-    let missed = Mutex::new(Vec::new());
-    for_each(&INVARIANTS, |(name, bug)| match detect(*bug, Some(name)) {
-        Some((seed, _)) => println!("{name:42} seed {seed:3}: {bug:?}"),
-        None => missed.lock().expect("not poisoned").push(*name),
-    });
-    let missed = missed.into_inner().expect("not poisoned");
-    assert!(
-        missed.is_empty(),
-        "not violated in {SEEDS} seeds: {missed:?}"
-    );
+    assert_detected(&INVARIANTS.map(|(name, bug)| (name, bug, Some(name))));
 }

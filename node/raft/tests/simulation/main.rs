@@ -1,15 +1,14 @@
 //! Simulates whole clusters with crashes, lost disks, partitions, pauses and membership changes,
 //! and checks the invariants of the protocol after every event.
 //!
-//! `ORDEAL_SEED=N` repeats one seed exactly. `ORDEAL_SEEDS=COUNT` runs another number of seeds, and
-//! `ORDEAL_FROM=N` starts at another one.
+//! `ORDEAL_SEED=N` repeats one seed exactly. `ORDEAL_SEEDS=COUNT` sets the number of seeds, and
+//! `ORDEAL_FROM=N` the first one.
 
 #[cfg(feature = "bugs")]
 mod bugs;
 mod simulator;
 
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, OnceLock};
 
 use simulator::{run, try_run};
 
@@ -17,6 +16,25 @@ fn env_number(name: &str) -> Option<u64> {
     let text = std::env::var(name).ok()?;
     let number = text.parse();
     Some(number.unwrap_or_else(|_| panic!("{name} must be a number, not {text:?}")))
+}
+
+/// Like `filter_map`, but on all processors. The results are in no particular order.
+fn in_parallel<T, R: Send>(
+    items: impl Iterator<Item = T> + Send,
+    work: impl Fn(T) -> Option<R> + Sync,
+) -> Vec<R> {
+    let (items, results) = (Mutex::new(items), Mutex::new(Vec::new()));
+    let next = || items.lock().expect("not poisoned").next();
+    std::thread::scope(|scope| {
+        for _ in 0..std::thread::available_parallelism().map_or(1, usize::from) {
+            scope.spawn(|| {
+                for result in std::iter::from_fn(next).filter_map(&work) {
+                    results.lock().expect("not poisoned").push(result);
+                }
+            });
+        }
+    });
+    results.into_inner().expect("not poisoned")
 }
 
 #[test]
@@ -29,37 +47,25 @@ fn invariants_hold() {
     }
     let seeds = env_number("ORDEAL_SEEDS").unwrap_or(500);
     let first = env_number("ORDEAL_FROM").unwrap_or(1);
-    let next = AtomicU64::new(first);
-    let failure = Mutex::new(None);
-    let (events, operations, entries) = (AtomicU64::new(0), AtomicU64::new(0), AtomicU64::new(0));
-    std::thread::scope(|scope| {
-        for _ in 0..std::thread::available_parallelism().map_or(1, usize::from) {
-            scope.spawn(|| {
-                loop {
-                    let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if seed >= first + seeds || failure.lock().expect("not poisoned").is_some() {
-                        return;
-                    }
-                    match try_run(seed, &|_| {}) {
-                        Ok(cluster) => {
-                            events.fetch_add(cluster.events_done, Ordering::Relaxed);
-                            operations
-                                .fetch_add(cluster.clients.succeeded() as u64, Ordering::Relaxed);
-                            entries
-                                .fetch_add(cluster.invariants.committed_len(), Ordering::Relaxed);
-                        }
-                        Err(error) => {
-                            *failure.lock().expect("not poisoned") = Some((seed, error));
-                        }
-                    }
-                }
-            });
+    let failure = OnceLock::new();
+    let until_failure = (first..first + seeds).take_while(|_| failure.get().is_none());
+    let counts = in_parallel(until_failure, |seed| match try_run(seed, &|_| {}) {
+        Ok(cluster) => Some([
+            cluster.events_done,
+            cluster.clients.succeeded() as u64,
+            cluster.invariants.committed_len(),
+        ]),
+        Err(error) => {
+            failure.get_or_init(|| (seed, error));
+            None
         }
     });
+    let total = |column: usize| counts.iter().map(|row| row[column]).sum::<u64>();
+    let [events, operations, entries] = [0, 1, 2].map(total);
     println!(
-        "{seeds} seeds from {first}: {events:?} events, {operations:?} operations, {entries:?} entries"
+        "{seeds} seeds from {first}: {events} events, {operations} operations, {entries} entries"
     );
-    if let Some((seed, error)) = failure.into_inner().expect("not poisoned") {
+    if let Some((seed, error)) = failure.get() {
         panic!(
             "seed {seed} violates an invariant: {error}\n\
              repeat with: ORDEAL_SEED={seed} cargo test -p ordeal-raft --test simulation invariants_hold"

@@ -249,6 +249,14 @@ impl Cluster {
         self.break_connections(&others, &[node]);
     }
 
+    pub(crate) fn host_mut(&mut self, node: NodeId) -> &mut Host {
+        self.hosts.get_mut(&node).expect("a known node")
+    }
+
+    pub(crate) fn nodes(&self) -> Vec<NodeId> {
+        self.hosts.keys().copied().collect()
+    }
+
     pub(crate) fn others(&self, node: NodeId) -> Vec<NodeId> {
         let ids = self.hosts.keys().copied();
         ids.filter(|id| *id != node).collect()
@@ -272,7 +280,7 @@ impl Cluster {
 
     /// The process of a running node.
     pub(crate) fn process_mut(&mut self, node: NodeId) -> &mut Process {
-        let host = self.hosts.get_mut(&node).expect("a known node");
+        let host = self.host_mut(node);
         host.process.as_mut().expect("a running node")
     }
 

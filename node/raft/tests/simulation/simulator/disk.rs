@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use raft::{Entry, HardState, Index, Position, Restored, SnapshotMeta, Write};
+use raft::{Entry, HardState, Index, Restored, SnapshotMeta, Write};
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 
@@ -49,7 +49,7 @@ impl Log {
     }
 
     /// Replaces the entries up to `end` by a snapshot, or all entries if `end` is not among them.
-    pub(crate) fn install_snapshot(&mut self, end: Position) {
+    pub(crate) fn install_snapshot(&mut self, end: &SnapshotMeta) {
         if self
             .get(end.index)
             .is_some_and(|entry| entry.term == end.term)
@@ -66,15 +66,6 @@ impl Log {
 pub(crate) struct Snapshot {
     pub(crate) meta: SnapshotMeta,
     pub(crate) state_machine: StateMachine,
-}
-
-impl Snapshot {
-    pub(crate) fn position(&self) -> Position {
-        Position {
-            index: self.meta.index,
-            term: self.meta.term,
-        }
-    }
 }
 
 /// An operation that the next sync makes durable.
@@ -129,25 +120,23 @@ impl Disk {
 
     /// True if the entry, or a snapshot that covers it, is durable.
     pub(crate) fn contains(&self, index: Index, term: u64) -> bool {
-        self.snapshot
-            .as_ref()
-            .is_some_and(|snapshot| snapshot.meta.index >= index)
-            || self.log.get(index).is_some_and(|entry| entry.term == term)
+        self.snapshot_covers(index) || self.log.get(index).is_some_and(|entry| entry.term == term)
+    }
+
+    fn snapshot_covers(&self, index: Index) -> bool {
+        let snapshot = self.snapshot.as_ref();
+        snapshot.is_some_and(|snapshot| snapshot.meta.index >= index)
     }
 
     fn execute(&mut self, job: &Job) {
         match job {
             Job::Write(write) => self.write(write, usize::MAX),
             Job::InstallSnapshot(snapshot) => {
-                self.log.install_snapshot(snapshot.position());
+                self.log.install_snapshot(&snapshot.meta);
                 self.snapshot = Some(snapshot.clone());
             }
             Job::StoreSnapshot(snapshot, _) => {
-                let newer = self
-                    .snapshot
-                    .as_ref()
-                    .is_none_or(|old| old.meta.index < snapshot.meta.index);
-                if newer {
+                if !self.snapshot_covers(snapshot.meta.index) {
                     self.snapshot = Some(snapshot.clone());
                 }
             }

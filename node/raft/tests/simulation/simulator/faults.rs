@@ -80,25 +80,15 @@ impl Cluster {
     }
 
     pub(super) fn random_node(&mut self) -> NodeId {
-        let nodes: Vec<NodeId> = self.hosts.keys().copied().collect();
+        let nodes = self.nodes();
         *pick(&mut self.rng, &nodes)
     }
 
     /// A random node that believes it leads.
     pub(crate) fn random_leader(&mut self) -> Option<NodeId> {
-        let running = |host: &&Host| host.paused_until_us <= self.now_us;
-        let leaders: Vec<NodeId> = self
-            .hosts
-            .values()
-            .filter(running)
-            .filter(|host| host.is_leader())
-            .map(|host| host.id)
-            .collect();
-        if leaders.is_empty() {
-            None
-        } else {
-            Some(*pick(&mut self.rng, &leaders))
-        }
+        let leads = |host: &&Host| host.paused_until_us <= self.now_us && host.is_leader();
+        let leaders: Vec<&Host> = self.hosts.values().filter(leads).collect();
+        (!leaders.is_empty()).then(|| pick(&mut self.rng, &leaders).id)
     }
 
     /// A leader, half of the time.
@@ -107,13 +97,18 @@ impl Cluster {
             .filter(|_| self.rng.random_range(0..2) == 0)
     }
 
+    /// A random node, with a bias towards leaders.
+    fn random_victim(&mut self) -> NodeId {
+        self.leader_or_none().unwrap_or_else(|| self.random_node())
+    }
+
     // --- faults -----------------------------------------------------------------------------
 
     fn crash_random(&mut self) {
         let everyone = self.rng.random_range(0..6) == 0;
         let leader = self.leader_or_none();
-        let nodes: Vec<NodeId> = match leader {
-            _ if everyone => self.hosts.keys().copied().collect(),
+        let nodes = match leader {
+            _ if everyone => self.nodes(),
             Some(leader) => vec![leader],
             None => vec![self.random_node()],
         };
@@ -126,7 +121,7 @@ impl Cluster {
 
     /// Cuts the links between two random groups of nodes, in one direction or both.
     fn partition(&mut self) {
-        let mut nodes: Vec<NodeId> = self.hosts.keys().copied().collect();
+        let mut nodes = self.nodes();
         nodes.shuffle(&mut self.rng);
         if let Some(leader) = self.leader_or_none() {
             nodes.sort_by_key(|id| *id != leader);
@@ -144,11 +139,9 @@ impl Cluster {
 
     /// Suspends a process, which does not notice.
     fn pause_random(&mut self) {
-        let node = self.leader_or_none();
-        let node = node.unwrap_or_else(|| self.random_node());
+        let node = self.random_victim();
         let duration = self.rng.random_range(10_000..1_500_000);
-        let host = self.hosts.get_mut(&node).expect("a known node");
-        host.paused_until_us = self.now_us + duration;
+        self.host_mut(node).paused_until_us = self.now_us + duration;
     }
 
     /// Replaces the disk of a node by an empty one, if all others have theirs.
@@ -173,19 +166,16 @@ impl Cluster {
             return;
         }
         self.crash(node);
-        let host = self.hosts.get_mut(&node).expect("a known node");
-        host.disk.wipe();
+        self.host_mut(node).disk.wipe();
         self.invariants.disk_lost(node);
         self.schedule(50_000, Event::Restart(node));
     }
 
     /// Fills a disk for a while: the node refuses proposals, and its writes wait.
     fn fill_random_disk(&mut self) {
-        let node = self.leader_or_none();
-        let node = node.unwrap_or_else(|| self.random_node());
+        let node = self.random_victim();
         let duration = self.rng.random_range(10_000..2_000_000);
-        let host = self.hosts.get_mut(&node).expect("a known node");
-        host.disk.full_until_us = self.now_us + duration;
+        self.host_mut(node).disk.full_until_us = self.now_us + duration;
     }
 
     // --- operators --------------------------------------------------------------------------
@@ -267,7 +257,7 @@ impl Cluster {
             1
         };
         let mut changes = Vec::new();
-        let mut nodes: Vec<NodeId> = self.hosts.keys().copied().collect();
+        let mut nodes = self.nodes();
         nodes.shuffle(&mut self.rng);
         let mut voters = configuration.voters.len();
         for id in nodes.into_iter().take(count) {
@@ -281,7 +271,7 @@ impl Cluster {
             changes.push(match self.rng.random_range(0..2) {
                 0 if is_voter => Change::Demote { id },
                 _ if is_voter => Change::Remove { id },
-                _ => self.random_addition(is_learner, id, context),
+                _ => self.change_non_voter(is_learner, id, context),
             });
         }
         let transitions = [
@@ -296,8 +286,7 @@ impl Cluster {
         self.change_membership(leader, &change);
     }
 
-    /// A change for a node that is not a voter.
-    fn random_addition(&mut self, is_learner: bool, id: NodeId, context: Bytes) -> Change {
+    fn change_non_voter(&mut self, is_learner: bool, id: NodeId, context: Bytes) -> Change {
         match self.rng.random_range(0..3) {
             _ if is_learner && self.rng.random_range(0..3) != 0 => Change::Promote { id },
             _ if is_learner => Change::Remove { id },

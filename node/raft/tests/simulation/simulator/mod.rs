@@ -53,9 +53,8 @@ pub(crate) fn try_run(seed: u64, adjust: &dyn Fn(&mut Setup)) -> Result<Cluster,
 fn recover(cluster: &mut Cluster) {
     cluster.active = false;
     cluster.network = Network::default();
-    let nodes: Vec<NodeId> = cluster.hosts.keys().copied().collect();
-    for node in nodes {
-        let host = cluster.hosts.get_mut(&node).expect("a known node");
+    for node in cluster.nodes() {
+        let host = cluster.host_mut(node);
         (host.paused_until_us, host.disk.full_until_us) = (0, 0);
         cluster.start(node);
     }
@@ -67,8 +66,7 @@ fn recover(cluster: &mut Cluster) {
     let end = cluster.now_us + timeout_us;
     let mut proposed = None;
     while cluster.now_us < end {
-        let until = cluster.now_us + 100_000;
-        cluster.run(until);
+        cluster.run(cluster.now_us + 100_000);
         let Some(leader) = cluster.random_leader() else {
             continue;
         };

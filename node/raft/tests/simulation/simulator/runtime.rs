@@ -26,7 +26,7 @@ impl Cluster {
             let snapshot = process.received_snapshot.take();
             let snapshot = snapshot.expect("a received snapshot");
             assert_eq!(snapshot.meta, meta, "[installs the received snapshot]");
-            process.log.install_snapshot(snapshot.position());
+            process.log.install_snapshot(&meta);
             process.proposals.clear();
             let raft = &self.hosts[&node].running().raft;
             self.invariants.snapshot_installed(raft, &meta);
@@ -109,8 +109,7 @@ impl Cluster {
     }
 
     fn queue(&mut self, node: NodeId, job: Job) {
-        let host = self.hosts.get_mut(&node).expect("a known node");
-        host.disk.queue(job);
+        self.host_mut(node).disk.queue(job);
         self.sync(node);
     }
 
@@ -133,8 +132,7 @@ impl Cluster {
 
     pub(super) fn synced(&mut self, node: NodeId) {
         let mut last_tag = None;
-        let host = self.hosts.get_mut(&node).expect("a known node");
-        for job in host.disk.complete_sync() {
+        for job in self.host_mut(node).disk.complete_sync() {
             match job {
                 Job::Write(write) => {
                     last_tag = Some(write.tag);
@@ -240,7 +238,7 @@ impl Cluster {
 
     /// Lets a wiped node vote again if the configuration lists its new disk.
     fn readmit_if_listed(&mut self, node: NodeId, configuration: &Configuration) {
-        let host = self.hosts.get_mut(&node).expect("a known node");
+        let host = self.host_mut(node);
         let listed = configuration
             .context
             .get(&node)
