@@ -5,7 +5,7 @@
 //! or applied. Puts that wait for a disk share one sync. A log is a preallocated file that is
 //! reused as a ring buffer, like recycled segments.
 
-use crate::load::{Client, Outcome};
+use crate::client::{Client, Outcome};
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use std::cell::RefCell;

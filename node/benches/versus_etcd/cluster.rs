@@ -1,6 +1,6 @@
 //! Clusters of three nodes on this machine.
 
-use crate::http::Http;
+use crate::client::http::Http;
 use anyhow::{Context, Result, bail};
 use std::fs::File;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};

@@ -1,6 +1,7 @@
 //! Load generation: a closed loop, in which each client waits for its response, or an open loop
 //! with a fixed rate.
 
+use crate::client::{Client, Outcome};
 use anyhow::Result;
 use hdrhistogram::Histogram;
 use rand::rngs::SmallRng;
@@ -10,18 +11,6 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 use tokio::task::LocalSet;
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Outcome {
-    Done,
-    /// Rejected with this error.
-    Refused(String),
-}
-
-pub(crate) trait Client {
-    async fn put(&mut self, key: u64, value: &[u8]) -> Result<Outcome>;
-    async fn get(&mut self, key: u64) -> Result<Outcome>;
-}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Operation {

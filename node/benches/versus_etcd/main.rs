@@ -8,20 +8,16 @@
 //! share one.
 
 mod baseline;
+mod client;
 mod cluster;
-mod grpc;
-mod http;
-mod http2;
 mod load;
-mod measure;
-mod restart;
-mod scaling;
-mod scenarios;
+mod measurements;
 
 use anyhow::{Result, bail};
 use clap::{Args, Parser, Subcommand};
 use cluster::{Recipe, System};
-use measure::Wire;
+use measurements::comparisons::Wire;
+use measurements::{comparisons, restart, scaling, scenarios};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -201,10 +197,10 @@ async fn measure(common: &Common, verb: Verb) -> Result<()> {
             } else {
                 &[Wire::Http1, Wire::Http2, Wire::Baseline, Wire::Grpc]
             };
-            measure::compare(common, rows, !reads_only, !puts_only).await
+            comparisons::compare(common, rows, !reads_only, !puts_only).await
         }
-        Verb::Switches => measure::switches(common).await,
-        Verb::Reads => measure::reads(common).await,
+        Verb::Switches => comparisons::switches(common).await,
+        Verb::Reads => comparisons::reads(common).await,
         Verb::Open { rate } => scenarios::open(common, rate).await,
         Verb::Groups { count } => scenarios::groups(common, count).await,
         Verb::Scaling { groups } => scaling::run(common, &groups).await,

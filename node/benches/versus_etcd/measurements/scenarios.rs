@@ -1,10 +1,11 @@
 //! Measurements of single scenarios: fixed rates, many groups, failover.
 
+use super::comparisons::figure;
 use crate::Common;
+use crate::client::http::Http;
+use crate::client::{Client, Outcome};
 use crate::cluster::{Cluster, System};
-use crate::http::Http;
-use crate::load::{Client, Operation, Outcome, Plan};
-use crate::measure::figure;
+use crate::load::{Operation, Plan};
 use anyhow::{Context, Result, bail};
 use std::path::Path;
 use std::time::{Duration, Instant};

@@ -1,7 +1,7 @@
 //! A client for the node with little overhead: HTTP/1.1 with one connection and one request at a
 //! time.
 
-use crate::load::{Client, Outcome};
+use super::{Client, Outcome};
 use anyhow::{Context, Result, bail};
 use std::io::Write;
 use std::net::SocketAddr;

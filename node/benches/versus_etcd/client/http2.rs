@@ -1,6 +1,6 @@
 //! A client for the node over HTTP/2. Several clients share a connection, like those of etcd.
 
-use crate::load::{Client, Outcome};
+use super::{Client, Outcome};
 use anyhow::Result;
 use bytes::Bytes;
 use h2::client::SendRequest;

@@ -1,10 +1,11 @@
 //! Throughput of puts by the number of groups and cores.
 
+use super::comparisons::{Figure, Table};
 use crate::Common;
+use crate::client::http::Http;
+use crate::client::{Client, Outcome};
 use crate::cluster::{Cluster, System};
-use crate::http::Http;
-use crate::load::{self, Client, Operation, Outcome};
-use crate::measure::{Figure, Table};
+use crate::load::{self, Operation};
 use anyhow::{Context, Result, ensure};
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use std::time::{Duration, Instant};

@@ -2,10 +2,10 @@
 
 use crate::Common;
 use crate::baseline::BaselineClient;
+use crate::client::grpc::Grpc;
+use crate::client::http::Http;
+use crate::client::http2::Http2;
 use crate::cluster::{Cluster, Recipe, System};
-use crate::grpc::Grpc;
-use crate::http::Http;
-use crate::http2::Http2;
 use crate::load::{self, Measured, Operation, Plan};
 use anyhow::Result;
 use std::time::Duration;

@@ -3,8 +3,8 @@
 //! Several clients share a connection, like in etcd's own benchmark. With a connection for each
 //! client etcd is slower.
 
-use crate::http2;
-use crate::load::{Client, Outcome};
+use super::http2;
+use super::{Client, Outcome};
 use anyhow::{Context, Result, bail};
 use bytes::{BufMut, Bytes, BytesMut};
 use h2::client::SendRequest;

@@ -1,11 +1,11 @@
 //! Recovery time of a node with a large state, compared with its limit: reading the node's files
 //! once. Both start without those files in the page cache.
 
+use super::scenarios::disk_usage;
 use crate::Common;
+use crate::client::http::Http;
+use crate::client::{Client, Outcome};
 use crate::cluster::{Cluster, System};
-use crate::http::Http;
-use crate::load::{Client, Outcome};
-use crate::scenarios::disk_usage;
 use anyhow::{Context, Result, bail};
 use rustix::fs::{Advice, fadvise};
 use std::fs::File;

@@ -1,0 +1,6 @@
+//! The measurements behind the subcommands.
+
+pub(crate) mod comparisons;
+pub(crate) mod restart;
+pub(crate) mod scaling;
+pub(crate) mod scenarios;
