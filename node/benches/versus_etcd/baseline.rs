@@ -86,6 +86,7 @@ fn follow(listen: SocketAddr, mut log: Log) -> Result<()> {
 }
 
 /// State shared by the leader's tasks.
+#[derive(Default)]
 struct Leader {
     /// Received puts that were not sent to the disks yet.
     batch: RefCell<Vec<u8>>,
@@ -105,11 +106,7 @@ struct State {
 }
 
 async fn lead(listen: SocketAddr, log: Log, followers: &[SocketAddr]) -> Result<()> {
-    let leader = Rc::new(Leader {
-        batch: RefCell::default(),
-        received: Notify::new(),
-        state: RefCell::default(),
-    });
+    let leader = Rc::new(Leader::default());
     let mut followers_inboxes = Vec::new();
     for (number, &follower) in followers.iter().enumerate() {
         let (mut answers, mut requests) = connect(follower).await?.into_split();
@@ -198,21 +195,16 @@ impl Leader {
 
     /// Records the progress of a node, and answers the puts that two nodes have synced.
     fn synced(&self, node: usize, stable: u64) {
-        let State {
-            stable: all,
-            waiting,
-            clients,
-            ..
-        } = &mut *self.state.borrow_mut();
-        all[node] = stable;
-        let mut sorted = *all;
+        let state = &mut *self.state.borrow_mut();
+        state.stable[node] = stable;
+        let mut sorted = state.stable;
         sorted.sort_unstable();
-        let answered = waiting.partition_point(|(end, _)| *end <= sorted[1]);
-        let mut due = vec![0; clients.len()];
-        waiting
-            .drain(..answered)
-            .for_each(|(_, client)| due[client] += 1);
-        for (client, puts) in clients.iter().zip(due).filter(|(_, puts)| *puts > 0) {
+        let answered = state.waiting.partition_point(|(end, _)| *end <= sorted[1]);
+        let mut due = vec![0; state.clients.len()];
+        for (_, client) in state.waiting.drain(..answered) {
+            due[client] += 1;
+        }
+        for (client, puts) in state.clients.iter().zip(due).filter(|(_, puts)| *puts > 0) {
             // The few bytes fit into the socket's buffer. A client that is gone is ignored.
             let _ = client.try_write(&vec![0; puts]);
         }
@@ -259,7 +251,7 @@ impl Client for BaselineClient {
         Ok(Outcome::Done)
     }
 
-    async fn get(&mut self, _key: u64) -> Result<Outcome> {
+    async fn get(&mut self, _key: u64, _mode: &str) -> Result<Outcome> {
         bail!("the baseline does not support reads")
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::client::http::Http;
 use anyhow::{Context, Result, bail};
+use serde_json::Value;
 use std::fs::File;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
@@ -157,16 +158,7 @@ impl Cluster {
 
     async fn leader_as_seen_by(&self, id: usize) -> Result<Option<usize>> {
         match self.recipe.system {
-            System::Ordeal => {
-                let status = Http::connect(self.address(id), "index")
-                    .await?
-                    .json("/status")
-                    .await?;
-                Ok(status["leader"]
-                    .as_u64()
-                    .map(|id| id as usize)
-                    .filter(|id| *id > 0))
-            }
+            System::Ordeal => Ok(leader_in(&self.status(id).await?)),
             // The leader listens once it is connected to the followers.
             System::Baseline => Ok(TcpStream::connect(self.address(1)).await.ok().map(|_| 1)),
             System::Etcd => {
@@ -177,6 +169,18 @@ impl Cluster {
                 Ok(metrics.contains("\netcd_server_is_leader 1").then_some(id))
             }
         }
+    }
+
+    async fn status(&self, id: usize) -> Result<Value> {
+        Http::connect(self.address(id)).await?.json("/status").await
+    }
+
+    /// The leader of each group of ordeal-node. Fails if a group has none.
+    pub(crate) async fn group_leaders(&self) -> Result<Vec<usize>> {
+        let status = self.status(1).await?;
+        let groups = status["groups"].as_array().context("no groups")?;
+        let leaders: Option<_> = groups.iter().map(leader_in).collect();
+        leaders.context("a group has no leader")
     }
 
     /// Processor time used by all nodes.
@@ -211,6 +215,24 @@ impl Drop for Cluster {
             let _ = self.kill(id);
         }
     }
+}
+
+fn leader_in(status: &Value) -> Option<usize> {
+    Some(status["leader"].as_u64()? as usize).filter(|id| *id > 0)
+}
+
+pub(crate) fn disk_usage(dir: &Path) -> u64 {
+    let Ok(entries) = std::fs::read_dir(dir) else {
+        return 0;
+    };
+    entries
+        .flatten()
+        .map(|entry| match entry.metadata() {
+            Ok(meta) if meta.is_dir() => disk_usage(&entry.path()),
+            Ok(meta) => meta.len(),
+            Err(_) => 0,
+        })
+        .sum()
 }
 
 /// User and system time of a process.

@@ -6,7 +6,7 @@ use anyhow::Result;
 use hdrhistogram::Histogram;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -15,7 +15,8 @@ use tokio::task::LocalSet;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Operation {
     Put,
-    Get,
+    /// A read in this mode; see [`Client::get`].
+    Get(&'static str),
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -62,7 +63,7 @@ impl Measured {
 
 struct Shared {
     next: Cell<u64>,
-    measured: Cell<Option<Measured>>,
+    measured: RefCell<Measured>,
 }
 
 /// Runs the clients on this thread until the plan is complete.
@@ -70,27 +71,27 @@ pub(crate) async fn run<C: Client + 'static>(clients: Vec<C>, plan: Plan) -> Res
     let origin = Instant::now();
     let shared = Rc::new(Shared {
         next: Cell::new(0),
-        measured: Cell::new(Some(Measured {
+        measured: RefCell::new(Measured {
             latency_us: Histogram::new_with_bounds(1, 60_000_000, 3)?,
             refused: BTreeMap::new(),
             elapsed: plan.measured,
-        })),
+        }),
     });
     let local = LocalSet::new();
     let mut tasks = Vec::new();
     for (number, client) in clients.into_iter().enumerate() {
         let random = SmallRng::seed_from_u64(plan.seed ^ number as u64);
-        let task = one(client, plan, random, origin, Rc::clone(&shared));
+        let task = run_client(client, plan, random, origin, Rc::clone(&shared));
         tasks.push(local.spawn_local(task));
     }
     local.await;
     for task in tasks {
         task.await??;
     }
-    Ok(shared.measured.take().expect("put back by every client"))
+    Ok(shared.measured.borrow().clone())
 }
 
-async fn one<C: Client>(
+async fn run_client<C: Client>(
     mut client: C,
     plan: Plan,
     mut random: SmallRng,
@@ -117,11 +118,11 @@ async fn one<C: Client>(
         let key = random.random_range(0..plan.keys);
         let outcome = match plan.operation {
             Operation::Put => client.put(key, &value).await?,
-            Operation::Get => client.get(key).await?,
+            Operation::Get(mode) => client.get(key, mode).await?,
         };
         let now = Instant::now();
         if due >= begin && now <= end + plan.measured {
-            let mut measured = shared.measured.take().expect("put back by every client");
+            let mut measured = shared.measured.borrow_mut();
             match &outcome {
                 Outcome::Done => {
                     if plan.rate.is_some() {
@@ -135,7 +136,6 @@ async fn one<C: Client>(
                     *measured.refused.entry(reason.clone()).or_default() += 1;
                 }
             }
-            shared.measured.set(Some(measured));
         }
         if outcome != Outcome::Done {
             tokio::time::sleep(Duration::from_millis(1)).await;

@@ -10,13 +10,15 @@
 mod baseline;
 mod client;
 mod cluster;
+mod figure;
 mod load;
 mod measurements;
+mod table;
 
 use anyhow::{Result, bail};
 use clap::{Args, Parser, Subcommand};
-use cluster::{Recipe, System};
-use measurements::comparisons::Wire;
+use cluster::{Cluster, Recipe, System};
+use load::{Operation, Plan};
 use measurements::{comparisons, restart, scaling, scenarios};
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -27,7 +29,7 @@ use tokio::signal::unix::{SignalKind, signal};
 #[derive(Debug, Parser)]
 struct Cli {
     #[command(flatten)]
-    common: Common,
+    options: Options,
     #[command(subcommand)]
     verb: Verb,
     /// Passed by cargo; ignored
@@ -36,14 +38,14 @@ struct Cli {
 }
 
 #[derive(Args, Clone, Debug)]
-struct Common {
-    /// Program of the node
+struct Options {
+    /// Path to ordeal-node
     #[arg(long, global = true, default_value = env!("CARGO_BIN_EXE_ordeal-node"))]
     node: PathBuf,
     /// Additional argument for the nodes; repeat for several
     #[arg(long = "node-arg", global = true, allow_hyphen_values = true)]
     node_args: Vec<String>,
-    /// Program of etcd
+    /// Path to etcd
     #[arg(long, global = true, default_value = "etcd")]
     etcd: PathBuf,
     /// Parent directory for the data directories, which are deleted afterwards
@@ -52,7 +54,7 @@ struct Common {
     /// Duration of each measurement in seconds
     #[arg(long, global = true, default_value_t = 5.0)]
     seconds: f64,
-    /// Duration before each measurement in seconds
+    /// Warm-up before each measurement in seconds
     #[arg(long, global = true, default_value_t = 1.0)]
     warm_up: f64,
     /// Number of repetitions
@@ -137,7 +139,7 @@ enum Verb {
     },
 }
 
-impl Common {
+impl Options {
     fn recipe(&self, system: System) -> Recipe {
         let (program, arguments) = match system {
             System::Ordeal => (self.node.clone(), self.node_args.clone()),
@@ -153,8 +155,17 @@ impl Common {
         }
     }
 
-    fn plan(&self, operation: load::Operation) -> load::Plan {
-        load::Plan {
+    /// Starts a cluster of ordeal-node with additional arguments.
+    fn start_with(&self, arguments: &[&str]) -> Result<Cluster> {
+        let mut recipe = self.recipe(System::Ordeal);
+        recipe
+            .arguments
+            .extend(arguments.iter().map(|&it| it.to_owned()));
+        Cluster::start(&recipe)
+    }
+
+    fn plan(&self, operation: Operation) -> Plan {
+        Plan {
             operation,
             warm_up: Duration::from_secs_f64(self.warm_up),
             measured: Duration::from_secs_f64(self.seconds),
@@ -168,45 +179,40 @@ impl Common {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<()> {
-    let Cli {
-        common,
-        verb,
-        bench: _,
-    } = Cli::parse();
-    let (mut ended, mut interrupted) = (
-        signal(SignalKind::terminate())?,
-        signal(SignalKind::interrupt())?,
-    );
+    let Cli { options, verb, .. } = Cli::parse();
+    let mut terminated = signal(SignalKind::terminate())?;
+    let mut interrupted = signal(SignalKind::interrupt())?;
     // Dropping the future kills the nodes and deletes their directories.
     tokio::select! {
-        done = measure(&common, verb) => done,
-        _ = ended.recv() => bail!("terminated"),
+        done = measure(&options, verb) => done,
+        _ = terminated.recv() => bail!("terminated"),
         _ = interrupted.recv() => bail!("interrupted"),
     }
 }
 
-async fn measure(common: &Common, verb: Verb) -> Result<()> {
+async fn measure(options: &Options, verb: Verb) -> Result<()> {
     match verb {
         Verb::Compare {
             alone,
             puts_only,
             reads_only,
         } => {
-            let rows: &[Wire] = if alone {
-                &[Wire::Http1, Wire::Http2]
-            } else {
-                &[Wire::Http1, Wire::Http2, Wire::Baseline, Wire::Grpc]
-            };
-            comparisons::compare(common, rows, !reads_only, !puts_only).await
+            if !reads_only {
+                comparisons::compare(options, Operation::Put, alone).await?;
+            }
+            if !puts_only {
+                comparisons::compare(options, Operation::Get("index"), alone).await?;
+            }
+            Ok(())
         }
-        Verb::Switches => comparisons::switches(common).await,
-        Verb::Reads => comparisons::reads(common).await,
-        Verb::Open { rate } => scenarios::open(common, rate).await,
-        Verb::Groups { count } => scenarios::groups(common, count).await,
-        Verb::Scaling { groups } => scaling::run(common, &groups).await,
-        Verb::Failover => scenarios::failover(common).await,
-        Verb::Restart { bytes, nodes } => restart::run(common, bytes, nodes).await,
-        Verb::Soak { rate } => scenarios::soak(common, rate).await,
+        Verb::Switches => comparisons::switches(options).await,
+        Verb::Reads => comparisons::reads(options).await,
+        Verb::Open { rate } => scenarios::open(options, rate).await,
+        Verb::Groups { count } => scenarios::groups(options, count).await,
+        Verb::Scaling { groups } => scaling::run(options, &groups).await,
+        Verb::Failover => scenarios::failover(options).await,
+        Verb::Restart { bytes, nodes } => restart::run(options, bytes, nodes).await,
+        Verb::Soak { rate } => scenarios::soak(options, rate).await,
         Verb::Baseline {
             listen,
             log,

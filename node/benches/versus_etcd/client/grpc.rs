@@ -1,28 +1,22 @@
 //! A minimal client for etcd's native protocol, gRPC over HTTP/2.
 //!
-//! Several clients share a connection, like in etcd's own benchmark. With a connection for each
+//! Several clients share a connection, as in etcd's own benchmark. With a connection for each
 //! client etcd is slower.
 
-use super::http2;
+use super::http2::Http2;
 use super::{Client, Outcome};
 use anyhow::{Context, Result, bail};
-use bytes::{BufMut, Bytes, BytesMut};
-use h2::client::SendRequest;
+use bytes::{BufMut, BytesMut};
 use http::Request;
 use std::net::SocketAddr;
 
 /// A client. Clones share its connection.
 #[derive(Clone)]
-pub(crate) struct Grpc {
-    send: SendRequest<Bytes>,
-    /// Allow reads that may be stale.
-    serializable: bool,
-}
+pub(crate) struct Grpc(Http2);
 
 impl Grpc {
-    pub(crate) async fn connect(address: SocketAddr, serializable: bool) -> Result<Grpc> {
-        let send = http2::connect(address).await?;
-        Ok(Grpc { send, serializable })
+    pub(crate) async fn connect(address: SocketAddr) -> Result<Grpc> {
+        Http2::connect(address).await.map(Grpc)
     }
 
     async fn call(&mut self, method: &str, message: &[u8]) -> Result<Outcome> {
@@ -34,15 +28,8 @@ impl Grpc {
             .header("content-type", "application/grpc")
             .header("te", "trailers")
             .body(())?;
-        let mut send = self.send.clone().ready().await?;
-        let (response, mut stream) = send.send_request(request, false)?;
-        stream.send_data(body.freeze(), true)?;
-        let mut answer = response.await?.into_body();
-        while let Some(data) = answer.data().await {
-            let data = data?;
-            answer.flow_control().release_capacity(data.len())?;
-        }
-        let trailers = answer.trailers().await?.context("no trailers")?;
+        let (_, mut response) = self.0.call(request, body.freeze()).await?;
+        let trailers = response.trailers().await?.context("no trailers")?;
         match trailers.get("grpc-status").map(http::HeaderValue::as_bytes) {
             Some(b"0") => Ok(Outcome::Done),
             Some(status) => Ok(Outcome::Refused(format!(
@@ -73,10 +60,11 @@ impl Client for Grpc {
         self.call("Put", &message).await
     }
 
-    async fn get(&mut self, key: u64) -> Result<Outcome> {
+    async fn get(&mut self, key: u64, mode: &str) -> Result<Outcome> {
         let mut message = Vec::with_capacity(32);
         put_field(&mut message, 0x0a, format!("key{key:08}").as_bytes());
-        if self.serializable {
+        if mode == "stale" {
+            // Sets the field `serializable`.
             message.extend_from_slice(&[0x38, 1]);
         }
         self.call("Range", &message).await

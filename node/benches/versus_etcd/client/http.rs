@@ -10,32 +10,29 @@ use tokio::net::TcpStream;
 
 pub(crate) struct Http {
     stream: TcpStream,
-    out: Vec<u8>,
-    arrived: Vec<u8>,
-    /// Value of the query parameter `read`.
-    read: &'static str,
+    request: Vec<u8>,
+    response: Vec<u8>,
 }
 
 impl Http {
-    pub(crate) async fn connect(address: SocketAddr, read: &'static str) -> Result<Http> {
+    pub(crate) async fn connect(address: SocketAddr) -> Result<Http> {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
         Ok(Http {
             stream,
-            out: Vec::new(),
-            arrived: Vec::new(),
-            read,
+            request: Vec::new(),
+            response: Vec::new(),
         })
     }
 
-    /// Sends a request. Returns the status, and the offset of the body in `arrived`.
+    /// Sends a request. Returns the status, and the offset of the body in `response`.
     async fn call(&mut self, body: &[u8]) -> Result<(u16, usize)> {
-        self.out.extend_from_slice(body);
-        self.stream.write_all(&self.out).await?;
-        self.arrived.clear();
+        self.request.extend_from_slice(body);
+        self.stream.write_all(&self.request).await?;
+        self.response.clear();
         loop {
-            if let Some(end) = find(&self.arrived, b"\r\n\r\n") {
-                let head = std::str::from_utf8(&self.arrived[..end])?;
+            if let Some(end) = find(&self.response, b"\r\n\r\n") {
+                let head = std::str::from_utf8(&self.response[..end])?;
                 let status = head.get(9..12).context("no status line")?.parse()?;
                 let len = head
                     .split("\r\n")
@@ -44,11 +41,11 @@ impl Http {
                     .context("no content-length")?
                     .1
                     .parse::<usize>()?;
-                if self.arrived.len() >= end + 4 + len {
+                if self.response.len() >= end + 4 + len {
                     return Ok((status, end + 4));
                 }
             }
-            if self.stream.read_buf(&mut self.arrived).await? == 0 {
+            if self.stream.read_buf(&mut self.response).await? == 0 {
                 bail!("the node closed the connection");
             }
         }
@@ -56,32 +53,34 @@ impl Http {
 
     fn refused(&self, status: u16, body: usize) -> Outcome {
         let body: serde_json::Value =
-            serde_json::from_slice(&self.arrived[body..]).unwrap_or_default();
+            serde_json::from_slice(&self.response[body..]).unwrap_or_default();
         let message = body["error"]["message"].as_str().unwrap_or_default();
         Outcome::Refused(format!("{status} {message}"))
     }
 
     pub(crate) async fn json(&mut self, path: &str) -> Result<serde_json::Value> {
-        self.out.clear();
-        write!(self.out, "GET {path} HTTP/1.1\r\nhost: node\r\n\r\n")?;
+        self.request.clear();
+        write!(self.request, "GET {path} HTTP/1.1\r\nhost: node\r\n\r\n")?;
         let (status, body) = self.call(b"").await?;
         if status != 200 {
-            bail!("{path} answers {status}");
+            bail!("{path} returned status {status}");
         }
-        Ok(serde_json::from_slice(&self.arrived[body..])?)
+        Ok(serde_json::from_slice(&self.response[body..])?)
     }
 }
 
-fn find(bytes: &[u8], what: &[u8]) -> Option<usize> {
-    bytes.windows(what.len()).position(|window| window == what)
+fn find(bytes: &[u8], needle: &[u8]) -> Option<usize> {
+    bytes
+        .windows(needle.len())
+        .position(|window| window == needle)
 }
 
 impl Client for Http {
     async fn put(&mut self, key: u64, value: &[u8]) -> Result<Outcome> {
-        self.out.clear();
+        self.request.clear();
         let len = value.len();
         write!(
-            self.out,
+            self.request,
             "PUT /kv/key{key:08} HTTP/1.1\r\nhost: node\r\ncontent-length: {len}\r\n\r\n"
         )?;
         match self.call(value).await? {
@@ -90,12 +89,11 @@ impl Client for Http {
         }
     }
 
-    async fn get(&mut self, key: u64) -> Result<Outcome> {
-        self.out.clear();
-        let read = self.read;
+    async fn get(&mut self, key: u64, mode: &str) -> Result<Outcome> {
+        self.request.clear();
         write!(
-            self.out,
-            "GET /kv/key{key:08}?read={read} HTTP/1.1\r\nhost: node\r\n\
+            self.request,
+            "GET /kv/key{key:08}?read={mode} HTTP/1.1\r\nhost: node\r\n\
              accept: application/octet-stream\r\n\r\n"
         )?;
         match self.call(b"").await? {

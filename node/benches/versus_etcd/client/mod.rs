@@ -15,5 +15,6 @@ pub(crate) enum Outcome {
 
 pub(crate) trait Client {
     async fn put(&mut self, key: u64, value: &[u8]) -> Result<Outcome>;
-    async fn get(&mut self, key: u64) -> Result<Outcome>;
+    /// `mode` is a value of the node's query parameter `read`.
+    async fn get(&mut self, key: u64, mode: &str) -> Result<Outcome>;
 }

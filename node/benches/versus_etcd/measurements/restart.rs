@@ -1,11 +1,11 @@
 //! Recovery time of a node with a large state, compared with its limit: reading the node's files
 //! once. Both start without those files in the page cache.
 
-use super::scenarios::disk_usage;
-use crate::Common;
+use crate::Options;
 use crate::client::http::Http;
 use crate::client::{Client, Outcome};
-use crate::cluster::{Cluster, System};
+use crate::cluster::{Cluster, System, disk_usage};
+use crate::table::median_and_range;
 use anyhow::{Context, Result, bail};
 use rustix::fs::{Advice, fadvise};
 use std::fs::File;
@@ -21,10 +21,10 @@ const RESTARTS: usize = 9;
 
 /// Writes a large state once. Then repeatedly kills a node, which is a follower if there are
 /// several, and measures the time until it is ready.
-pub(crate) async fn run(common: &Common, bytes: u64, nodes: usize) -> Result<()> {
+pub(crate) async fn run(options: &Options, bytes: u64, nodes: usize) -> Result<()> {
     let value = vec![7; 16 << 10];
     let keys = (bytes / value.len() as u64).max(1);
-    let mut recipe = common.recipe(System::Ordeal);
+    let mut recipe = options.recipe(System::Ordeal);
     recipe.nodes = nodes;
     let mut cluster = Cluster::start(&recipe)?;
     let leader = cluster.leader().await?;
@@ -71,17 +71,11 @@ pub(crate) async fn run(common: &Common, bytes: u64, nodes: usize) -> Result<()>
         ratios.push(took / limit);
     }
     println!("median of {RESTARTS} restarts: {}", usage(&cluster, id));
-    print_median("seconds until ready", &mut restarts);
-    print_median("seconds to read the files once (limit)", &mut limits);
-    print_median("ratio", &mut ratios);
+    let [restarts, limits, ratios] = [restarts, limits, ratios].map(median_and_range);
+    println!("seconds until ready: {restarts}");
+    println!("seconds to read the files once (limit): {limits}");
+    println!("ratio: {ratios}");
     Ok(())
-}
-
-fn print_median(name: &str, values: &mut [f64]) {
-    values.sort_by(f64::total_cmp);
-    let (least, most) = (values[0], values[values.len() - 1]);
-    let median = values[values.len() / 2];
-    println!("{name}: {median:.2} ({least:.2} to {most:.2})");
 }
 
 /// Waits until no snapshot is being written, and the files that the last one replaces are deleted.
@@ -99,7 +93,7 @@ async fn wait_for_snapshot(data: &Path) -> Result<()> {
 
 async fn wait_until_ready(cluster: &mut Cluster, id: usize) -> Result<Http> {
     loop {
-        if let Ok(mut node) = Http::connect(cluster.address(id), "stale").await
+        if let Ok(mut node) = Http::connect(cluster.address(id)).await
             && node.json("/ready").await.is_ok()
         {
             return Ok(node);
@@ -139,7 +133,7 @@ fn read_all(paths: &[PathBuf]) -> Result<usize> {
 
 /// Writes one client's share of the keys, and shows the progress.
 async fn write_keys(cluster: &Cluster, id: usize, keys: Range<u64>, value: &[u8]) -> Result<()> {
-    let mut client = Http::connect(cluster.address(id), "index").await?;
+    let mut client = Http::connect(cluster.address(id)).await?;
     let (total, started) = (keys.end, Instant::now());
     for key in keys.step_by(WRITERS as usize) {
         let sent = Instant::now();

@@ -1,20 +1,20 @@
 //! Throughput of puts by the number of groups and cores.
 
-use super::comparisons::{Figure, Table};
-use crate::Common;
 use crate::client::http::Http;
 use crate::client::{Client, Outcome};
-use crate::cluster::{Cluster, System};
+use crate::cluster::Cluster;
+use crate::figure::{Figure, connect_all};
 use crate::load::{self, Operation};
-use anyhow::{Context, Result, ensure};
+use crate::{Options, table};
+use anyhow::{Result, ensure};
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
-pub(crate) async fn run(common: &Common, groups: &[u32]) -> Result<()> {
+pub(crate) async fn run(options: &Options, groups: &[u32]) -> Result<()> {
     let cores = std::thread::available_parallelism()?.get();
     let rows: Vec<(u32, usize)> = groups.iter().map(|&count| (count, cores)).collect();
-    compare(common, "puts by groups", &rows).await?;
+    compare(options, "puts by groups", &rows).await?;
     if cores <= 2 {
         println!("\nputs by cores: skipped: needs more than 2 cores, but {cores} are available");
         return Ok(());
@@ -22,37 +22,30 @@ pub(crate) async fn run(common: &Common, groups: &[u32]) -> Result<()> {
     // Three groups give each node one to lead.
     let counts = (1..=cores).filter(|count| count.is_power_of_two() || *count == cores);
     let rows: Vec<(u32, usize)> = counts.map(|count| (3, count)).collect();
-    compare(common, "puts by cores", &rows).await
+    compare(options, "puts by cores", &rows).await
 }
 
 /// Prints a table. Each row has a number of groups, and of cores that nodes and clients share.
-async fn compare(common: &Common, title: &str, rows: &[(u32, usize)]) -> Result<()> {
+async fn compare(options: &Options, title: &str, rows: &[(u32, usize)]) -> Result<()> {
     let allowed = sched_getaffinity(None)?;
     let name = |(groups, cores): &(u32, usize)| format!("groups: {groups}, cores: {cores}");
-    let mut table = Table::new(rows.iter().map(name));
-    for _ in 0..common.rounds {
-        for &clients in &common.clients {
-            for (row, &(groups, cores)) in rows.iter().enumerate() {
-                let mut chosen = CpuSet::new();
-                let available = (0..CpuSet::MAX_CPU).filter(|&id| allowed.is_set(id));
-                for id in available.take(cores) {
-                    chosen.set(id);
-                }
-                // The clients run on this thread, and the nodes inherit its cores.
-                sched_setaffinity(None, &chosen)?;
-                table.add(row, clients, puts(common, groups, clients).await?);
-            }
+    let cell = async |&(groups, cores): &(u32, usize), clients| {
+        let mut chosen = CpuSet::new();
+        let available = (0..CpuSet::MAX_CPU).filter(|&id| allowed.is_set(id));
+        for id in available.take(cores) {
+            chosen.set(id);
         }
-    }
+        // The clients run on this thread, and the nodes inherit its cores.
+        sched_setaffinity(None, &chosen)?;
+        puts(options, groups, clients).await
+    };
+    table::run(options, title, rows, name, cell).await?;
     sched_setaffinity(None, &allowed)?;
-    table.print(title, common);
     Ok(())
 }
 
-async fn puts(common: &Common, groups: u32, clients: usize) -> Result<Figure> {
-    let mut recipe = common.recipe(System::Ordeal);
-    recipe.arguments.push(format!("--groups={groups}"));
-    let cluster = Cluster::start(&recipe)?;
+async fn puts(options: &Options, groups: u32, clients: usize) -> Result<Figure> {
+    let cluster = options.start_with(&[&format!("--groups={groups}")])?;
     let started = Instant::now();
     let leaders = loop {
         match balanced_leaders(&cluster).await {
@@ -63,28 +56,19 @@ async fn puts(common: &Common, groups: u32, clients: usize) -> Result<Figure> {
     };
     let mut routed = Vec::new();
     for _ in 0..clients {
-        let mut nodes = Vec::new();
-        for id in 1..=recipe.nodes {
-            nodes.push(Http::connect(cluster.address(id), "index").await?);
-        }
+        let nodes = connect_all((1..=3).map(|id| cluster.address(id)), Http::connect).await?;
         let leaders = leaders.clone();
         routed.push(Routed { nodes, leaders });
     }
-    let (before, plan) = (cluster.processor_time(), common.plan(Operation::Put));
+    let (before, plan) = (cluster.processor_time(), options.plan(Operation::Put));
     let measured = load::run(routed, plan).await?;
     Ok(Figure::new(&cluster, before, plan, measured))
 }
 
 /// The leader of each group. Fails while the nodes are still electing or moving leaders.
 async fn balanced_leaders(cluster: &Cluster) -> Result<Vec<usize>> {
-    let mut node = Http::connect(cluster.address(1), "index").await?;
-    let status = node.json("/status").await?;
-    let (mut leaders, mut counts) = (Vec::new(), [0_usize; 3]);
-    for group in status["groups"].as_array().context("no groups")? {
-        let id = group["leader"].as_u64().context("a group has no leader")? as usize;
-        counts[id - 1] += 1;
-        leaders.push(id);
-    }
+    let leaders = cluster.group_leaders().await?;
+    let mut counts = [1, 2, 3].map(|id| leaders.iter().filter(|it| **it == id).count());
     counts.sort_unstable();
     ensure!(counts[2] - counts[0] <= 1, "unbalanced leaders: {counts:?}");
     Ok(leaders)
@@ -109,7 +93,7 @@ impl Client for Routed {
         self.leader_of(key).put(key, value).await
     }
 
-    async fn get(&mut self, key: u64) -> Result<Outcome> {
-        self.leader_of(key).get(key).await
+    async fn get(&mut self, key: u64, mode: &str) -> Result<Outcome> {
+        self.leader_of(key).get(key, mode).await
     }
 }
