@@ -43,16 +43,16 @@ pub(crate) struct Recipe {
     pub(crate) scratch: PathBuf,
 }
 
-pub(crate) struct Node {
+struct Node {
     child: Option<Child>,
     client: SocketAddr,
-    arguments: Vec<String>,
+    peer: SocketAddr,
 }
 
 /// Running nodes. Dropping it kills them and deletes their directories.
 pub(crate) struct Cluster {
     recipe: Recipe,
-    pub(crate) nodes: Vec<Node>,
+    nodes: Vec<Node>,
     dir: TempDir,
 }
 
@@ -64,19 +64,14 @@ impl Cluster {
             .prefix("versus-")
             .tempdir_in(&recipe.scratch)?;
         let ports = free_ports(2 * recipe.nodes)?;
-        let addresses: Vec<(SocketAddr, SocketAddr)> = (0..recipe.nodes)
-            .map(|i| (ports[2 * i], ports[2 * i + 1]))
-            .collect();
-        let nodes = (1..=recipe.nodes)
-            .map(|id| Node {
-                child: None,
-                client: addresses[id - 1].0,
-                arguments: arguments(recipe, dir.path(), id, &addresses),
-            })
-            .collect();
+        let nodes = ports.chunks(2).map(|pair| Node {
+            child: None,
+            client: pair[0],
+            peer: pair[1],
+        });
         let mut cluster = Cluster {
             recipe: recipe.clone(),
-            nodes,
+            nodes: nodes.collect(),
             dir,
         };
         for id in 1..=recipe.nodes {
@@ -91,20 +86,50 @@ impl Cluster {
             .create(true)
             .append(true)
             .open(self.log(id))?;
-        let node = &mut self.nodes[id - 1];
         let program = &self.recipe.program;
         let child = Command::new(program)
-            .args(&node.arguments)
+            .args(self.arguments(id).split_whitespace())
+            .arg(self.data(id))
+            .args(&self.recipe.arguments)
             .stdout(Stdio::null())
             .stderr(log)
             .env("RUST_LOG", "warn")
             .spawn()
             .with_context(|| format!("cannot start {}", program.display()))?;
-        node.child = Some(child);
+        self.nodes[id - 1].child = Some(child);
         Ok(())
     }
 
-    pub(crate) fn log(&self, id: usize) -> PathBuf {
+    /// A node's arguments. The last is the option for its data, whose path may contain spaces.
+    fn arguments(&self, id: usize) -> String {
+        let Node { client, peer, .. } = &self.nodes[id - 1];
+        let members = |entry: fn(usize, &Node) -> String| -> Vec<String> {
+            (1..)
+                .zip(&self.nodes)
+                .map(|(id, it)| entry(id, it))
+                .collect()
+        };
+        match self.recipe.system {
+            System::Ordeal => format!(
+                "serve --id {id} --http {client} --peer {peer} --cluster versus {} --data",
+                members(|id, it| format!("--member {id}={},{}", it.peer, it.client)).join(" ")
+            ),
+            System::Etcd => format!(
+                "--name n{id} --log-level error --initial-cluster-state new \
+                 --listen-client-urls http://{client} --advertise-client-urls http://{client} \
+                 --listen-peer-urls http://{peer} --initial-advertise-peer-urls http://{peer} \
+                 --initial-cluster {} --data-dir",
+                members(|id, it| format!("n{id}=http://{}", it.peer)).join(",")
+            ),
+            System::Baseline if id == 1 => format!(
+                "baseline --listen {client} --follower {} --follower {} --log",
+                self.nodes[1].peer, self.nodes[2].peer
+            ),
+            System::Baseline => format!("baseline --listen {peer} --log"),
+        }
+    }
+
+    fn log(&self, id: usize) -> PathBuf {
         self.dir.path().join(format!("{id}.log"))
     }
 
@@ -265,54 +290,4 @@ fn free_ports(count: usize) -> Result<Vec<SocketAddr>> {
         .iter()
         .map(|listener| Ok(listener.local_addr()?))
         .collect()
-}
-
-fn arguments(
-    recipe: &Recipe,
-    dir: &Path,
-    id: usize,
-    addresses: &[(SocketAddr, SocketAddr)],
-) -> Vec<String> {
-    let (client, peer) = addresses[id - 1];
-    let data = dir.join(format!("node{id}")).display().to_string();
-    let mut arguments: Vec<String> = match recipe.system {
-        System::Ordeal => {
-            let text = format!(
-                "serve --id {id} --data {data} --http {client} --peer {peer} --cluster versus"
-            );
-            let mut arguments: Vec<_> = text.split(' ').map(str::to_owned).collect();
-            for (member, (client, peer)) in addresses.iter().enumerate() {
-                arguments.push("--member".into());
-                arguments.push(format!("{}={peer},{client}", member + 1));
-            }
-            arguments
-        }
-        System::Etcd => {
-            let members: Vec<String> = addresses
-                .iter()
-                .enumerate()
-                .map(|(member, (_, peer))| format!("n{}=http://{peer}", member + 1))
-                .collect();
-            let text = format!(
-                "--name n{id} --data-dir {data} --log-level error --initial-cluster-state new \
-                 --listen-client-urls http://{client} --advertise-client-urls http://{client} \
-                 --listen-peer-urls http://{peer} --initial-advertise-peer-urls http://{peer} \
-                 --initial-cluster {}",
-                members.join(",")
-            );
-            text.split_whitespace().map(str::to_owned).collect()
-        }
-        System::Baseline => {
-            let listen = match (id, addresses) {
-                (1, [_, (_, second), (_, third)]) => {
-                    format!("{client} --follower {second} --follower {third}")
-                }
-                _ => peer.to_string(),
-            };
-            let text = format!("baseline --log {data} --listen {listen}");
-            text.split(' ').map(str::to_owned).collect()
-        }
-    };
-    arguments.extend(recipe.arguments.iter().cloned());
-    arguments
 }
