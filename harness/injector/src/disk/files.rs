@@ -11,20 +11,14 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use fuser::{
-    Errno, FileAttr, FileHandle, FileType, INodeNo, Owner, ReplyEmpty, Request, TimeOrNow,
-};
-use ordeal_injector::Call;
+use fuser::{Errno, FileAttr, FileHandle, FileType, INodeNo, Owner};
 use parking_lot::{Mutex, MutexGuard};
-use rustix::fs::{AtFlags, Gid, Mode, OFlags, Stat, Timespec, UTIME_NOW, UTIME_OMIT, Uid};
+use rustix::fs::{AtFlags, Gid, Mode, OFlags, Stat, Uid};
 
-use super::gate::{Execute, Gate};
+use super::gate::Gate;
 use super::names::{Change, Entry, NameLog};
 use super::path;
 use super::undo::UndoLog;
-
-/// How long the kernel may remember names and attributes. Only power cuts bypass it.
-pub(super) const CACHE_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// The inode number of the mount's root.
 pub(super) const ROOT: u64 = 1;
@@ -117,7 +111,8 @@ impl Disk {
         FileHandle(number)
     }
 
-    pub(super) fn attributes(&self, stat: &Stat) -> FileAttr {
+    pub(super) fn attributes(&self, file: &OwnedFd) -> Result<FileAttr> {
+        let stat = rustix::fs::fstat(file).map_err(errno)?;
         let time = |seconds: i64, nanos: u64| -> SystemTime {
             let seconds = Duration::new(seconds.unsigned_abs(), nanos as u32);
             UNIX_EPOCH.checked_add(seconds).unwrap_or(UNIX_EPOCH)
@@ -127,7 +122,7 @@ impl Disk {
         } else {
             stat.st_ino
         };
-        FileAttr {
+        Ok(FileAttr {
             ino: INodeNo(number),
             size: stat.st_size.unsigned_abs(),
             blocks: stat.st_blocks.unsigned_abs(),
@@ -143,7 +138,7 @@ impl Disk {
             rdev: stat.st_rdev as u32,
             blksize: stat.st_blksize as u32,
             flags: 0,
-        }
+        })
     }
 
     /// Finds a file by its name, and adds a reference.
@@ -151,7 +146,7 @@ impl Disk {
         let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let found = rustix::fs::openat(&*self.file(parent)?, name, flags, Mode::empty());
         let found = found.map_err(errno)?;
-        let attributes = self.attributes(&rustix::fs::fstat(&found).map_err(errno)?);
+        let attributes = self.attributes(&found)?;
         let mut open = self.open();
         let known = open.files.entry(attributes.ino.0).or_insert_with(|| Known {
             file: Arc::new(found),
@@ -201,40 +196,10 @@ impl Disk {
         let file = rustix::fs::open(path, backing_flags(flags), Mode::empty()).map_err(errno)?;
         Ok(File::from(file))
     }
-
-    /// Syncs a file, unless the disk lies.
-    pub(super) fn sync(
-        &self,
-        request: &Request,
-        number: INodeNo,
-        file: Arc<File>,
-        only_data: bool,
-        reply: ReplyEmpty,
-    ) {
-        let undo = Arc::clone(&self.undo);
-        let names = Arc::clone(&self.names);
-        self.gate
-            .pass(request, Call::Fsync, file, move |file, how| {
-                let sync = || {
-                    if how? == Execute::Correctly {
-                        // The real call keeps the timing of the disk below.
-                        if only_data {
-                            file.sync_data()?;
-                        } else {
-                            file.sync_all()?;
-                        }
-                        undo.lock().keep(number.0);
-                        names.lock().keep(number.0);
-                    }
-                    Ok(())
-                };
-                answer(reply, sync());
-            });
-    }
 }
 
-/// The flags for opening a backing file. The kernel has followed links and says where to write. It
-/// sends truncation and the fsync of synchronous writes as calls of their own.
+/// The flags for opening a backing file. The kernel has followed links and passes the offset of
+/// each write. It sends truncation and the fsync of synchronous writes as separate calls.
 pub(super) fn backing_flags(flags: i32) -> OFlags {
     let handled = OFlags::NOFOLLOW | OFlags::APPEND | OFlags::DIRECT | OFlags::SYNC | OFlags::TRUNC;
     (OFlags::from_bits_retain(flags as u32) - handled) | OFlags::CLOEXEC
@@ -261,27 +226,5 @@ pub(super) fn kind(kind: rustix::fs::FileType) -> FileType {
         rustix::fs::FileType::CharacterDevice => FileType::CharDevice,
         rustix::fs::FileType::BlockDevice => FileType::BlockDevice,
         _ => FileType::RegularFile,
-    }
-}
-
-pub(super) fn timespec(time: Option<TimeOrNow>) -> Timespec {
-    let (seconds, nanos) = match time {
-        None => (0, UTIME_OMIT),
-        Some(TimeOrNow::Now) => (0, UTIME_NOW),
-        Some(TimeOrNow::SpecificTime(time)) => {
-            let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
-            (since.as_secs().cast_signed(), since.subsec_nanos().into())
-        }
-    };
-    Timespec {
-        tv_sec: seconds,
-        tv_nsec: nanos,
-    }
-}
-
-pub(super) fn answer(reply: ReplyEmpty, result: Result<()>) {
-    match result {
-        Ok(()) => reply.ok(),
-        Err(error) => reply.error(error),
     }
 }

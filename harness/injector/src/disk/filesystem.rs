@@ -6,7 +6,7 @@ use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use fuser::{
     BsdFileFlags, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation,
@@ -14,20 +14,77 @@ use fuser::{
     ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, Request, TimeOrNow, WriteFlags,
 };
 use ordeal_injector::Call;
-use rustix::fs::{AtFlags, CWD, Dir, FallocateFlags, Mode, OFlags, RenameFlags, Timestamps};
-
-use super::files::{
-    CACHE_TIMEOUT, Disk, Handle, ROOT, Result, answer, backing_flags, errno, ids, kind, stat_at,
-    timespec,
+use rustix::fs::{
+    AtFlags, CWD, Dir, FallocateFlags, Mode, OFlags, RenameFlags, Timespec, Timestamps, UTIME_NOW,
+    UTIME_OMIT,
 };
+
+use super::files::{Disk, Handle, ROOT, Result, backing_flags, errno, ids, kind, stat_at};
 use super::gate::Execute;
 use super::names::Change;
 use super::path;
+
+/// How long the kernel may cache names and attributes. Only power cuts bypass it.
+const CACHE_TIMEOUT: Duration = Duration::from_secs(3600);
+
+fn timespec(time: Option<TimeOrNow>) -> Timespec {
+    let (seconds, nanos) = match time {
+        None => (0, UTIME_OMIT),
+        Some(TimeOrNow::Now) => (0, UTIME_NOW),
+        Some(TimeOrNow::SpecificTime(time)) => {
+            let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+            (since.as_secs().cast_signed(), since.subsec_nanos().into())
+        }
+    };
+    Timespec {
+        tv_sec: seconds,
+        tv_nsec: nanos,
+    }
+}
+
+fn answer(reply: ReplyEmpty, result: Result<()>) {
+    match result {
+        Ok(()) => reply.ok(),
+        Err(error) => reply.error(error),
+    }
+}
 
 fn answer_entry(reply: ReplyEntry, found: Result<FileAttr>) {
     match found {
         Ok(attributes) => reply.entry(&CACHE_TIMEOUT, &attributes, Generation(0)),
         Err(error) => reply.error(error),
+    }
+}
+
+impl Disk {
+    /// Syncs a file, unless the disk lies.
+    fn sync(
+        &self,
+        request: &Request,
+        number: INodeNo,
+        file: Arc<File>,
+        only_data: bool,
+        reply: ReplyEmpty,
+    ) {
+        let undo = Arc::clone(&self.undo);
+        let names = Arc::clone(&self.names);
+        self.gate
+            .pass(request, Call::Fsync, file, move |file, how| {
+                let sync = || {
+                    if how? == Execute::Correctly {
+                        // The real call keeps the timing of the disk below.
+                        if only_data {
+                            file.sync_data()?;
+                        } else {
+                            file.sync_all()?;
+                        }
+                        undo.lock().keep(number.0);
+                        names.lock().keep(number.0);
+                    }
+                    Ok(())
+                };
+                answer(reply, sync());
+            });
     }
 }
 
@@ -51,11 +108,8 @@ impl Filesystem for Disk {
     }
 
     fn getattr(&self, _: &Request, number: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
-        let stat = self
-            .file(number)
-            .and_then(|file| rustix::fs::fstat(&*file).map_err(errno));
-        match stat {
-            Ok(stat) => reply.attr(&CACHE_TIMEOUT, &self.attributes(&stat)),
+        match self.file(number).and_then(|file| self.attributes(&file)) {
+            Ok(attributes) => reply.attr(&CACHE_TIMEOUT, &attributes),
             Err(error) => reply.error(error),
         }
     }
@@ -103,7 +157,7 @@ impl Filesystem for Disk {
                 let flags = AtFlags::empty();
                 rustix::fs::utimensat(CWD, path(&file), &times, flags).map_err(errno)?;
             }
-            Ok(self.attributes(&rustix::fs::fstat(&*file).map_err(errno)?))
+            self.attributes(&file)
         };
         match change() {
             Ok(attributes) => reply.attr(&CACHE_TIMEOUT, &attributes),
