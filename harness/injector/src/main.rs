@@ -1,4 +1,5 @@
-//! The injector: runs on a node and disturbs the disk, clock, packets and messages of its daemon.
+//! The injector: runs on a node and injects faults into the disk, clock, packets and messages of
+//! its daemon.
 //!
 //! `serve` stays resident during a run. Most other commands are requests to it, over a Unix socket
 //! that only root can use.

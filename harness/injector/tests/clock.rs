@@ -102,13 +102,7 @@ fn a_jump_reaches_a_statically_linked_go_program() {
     let Some(injector) = Injector::start() else {
         return;
     };
-    if !injector
-        .shell("go version")
-        .output()
-        .unwrap()
-        .status
-        .success()
-    {
+    if !injector::succeeds(injector.shell("go version")) {
         return injector::skip("needs the package golang-go");
     }
     let source =

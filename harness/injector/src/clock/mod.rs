@@ -56,7 +56,7 @@ impl Clock {
             settings.offsets_ns[clock as usize] = real_offset_ns(clock);
         }
         let state = State {
-            settings: continued(&settings, ClockRule::default()),
+            settings: next_settings(&settings, ClockRule::default()),
             version: 0,
             rule: None,
             processes: HashMap::new(),
@@ -111,7 +111,7 @@ impl State {
     fn change(&mut self, rule: ClockRule) {
         self.processes
             .retain(|_, vdso| vdso.write_version(self.version + 1).is_ok());
-        self.settings = continued(&self.settings, rule);
+        self.settings = next_settings(&self.settings, rule);
         self.version = self.version.wrapping_add(2);
         self.processes
             .retain(|_, vdso| vdso.write_settings(&self.settings, self.version).is_ok());
@@ -120,7 +120,7 @@ impl State {
 
 /// The settings for a rule. Monotonic clocks continue without a step, and wall clocks start from the
 /// correct time.
-fn continued(old: &Settings, rule: ClockRule) -> Settings {
+fn next_settings(old: &Settings, rule: ClockRule) -> Settings {
     let since_ns = real_ns(CLOCK_MONOTONIC);
     let origin_ns = old.time_ns(CLOCK_MONOTONIC, since_ns);
     let mut offsets_ns = old.offsets_ns;

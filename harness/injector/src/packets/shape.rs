@@ -16,7 +16,7 @@ pub(crate) struct Shape {
     /// Bytes per second. 0: no limit.
     rate: f64,
     /// When the last packet will have been sent, if there is a limit.
-    free: Option<Instant>,
+    busy_until: Option<Instant>,
 }
 
 impl Shape {
@@ -58,9 +58,9 @@ impl Shape {
     pub(crate) fn due(&mut self, now: Instant, bytes: usize) -> Instant {
         let mut due = now;
         if self.rate > 0.0 {
-            let start = self.free.map_or(now, |free| free.max(now));
+            let start = self.busy_until.map_or(now, |until| until.max(now));
             due = start + Duration::from_secs_f64(bytes as f64 / self.rate);
-            self.free = Some(due);
+            self.busy_until = Some(due);
         }
         if self.delay.is_zero() || rand::random::<f64>() < self.reorder {
             return due;

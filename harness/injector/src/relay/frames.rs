@@ -6,9 +6,9 @@ const MESSAGE_BYTES_MAX: u64 = 64 << 20;
 
 /// The length of the first message, if all of it has arrived. Without framing, all bytes are one
 /// message. The error is a length that cannot be right.
-pub(super) fn first_length(frame: Option<Frame>, arrived: &[u8]) -> Result<Option<usize>, u64> {
+pub(super) fn first_length(frame: Option<Frame>, received: &[u8]) -> Result<Option<usize>, u64> {
     let Some(frame) = frame else {
-        return Ok((!arrived.is_empty()).then_some(arrived.len()));
+        return Ok((!received.is_empty()).then_some(received.len()));
     };
     let size = match frame.length {
         Length::U16Le | Length::U16Be => 2,
@@ -17,7 +17,7 @@ pub(super) fn first_length(frame: Option<Frame>, arrived: &[u8]) -> Result<Optio
         Length::U64Le | Length::U64Be => 8,
     };
     let header = usize::from(frame.at) + size;
-    let Some(field) = arrived.get(header - size..header) else {
+    let Some(field) = received.get(header - size..header) else {
         return Ok(None);
     };
     let append = |number: u64, byte: &u8| number << 8 | u64::from(*byte);
@@ -31,7 +31,7 @@ pub(super) fn first_length(frame: Option<Frame>, arrived: &[u8]) -> Result<Optio
     if !(header as u64..=MESSAGE_BYTES_MAX).contains(&length) {
         return Err(length);
     }
-    Ok((length as usize <= arrived.len()).then_some(length as usize))
+    Ok((length as usize <= received.len()).then_some(length as usize))
 }
 
 #[cfg(test)]

@@ -55,10 +55,8 @@ impl Relay {
         let accepting = Arc::clone(&relay);
         spawn(move || {
             for client in listener.incoming() {
-                let (relay, client) = (
-                    Arc::clone(&accepting),
-                    client.expect("the relay can accept"),
-                );
+                let relay = Arc::clone(&accepting);
+                let client = client.expect("the relay can accept");
                 spawn(move || relay.serve(&client));
             }
         });
@@ -129,29 +127,29 @@ impl Direction<'_> {
     fn copy(&mut self) -> Result<()> {
         self.sink.set_nodelay(true)?;
         self.source.set_read_timeout(Some(REORDER_TIMEOUT))?;
-        let (mut arrived, mut buffer) = (Vec::new(), vec![0; 64 << 10]);
+        let (mut received, mut buffer) = (Vec::new(), vec![0; 64 << 10]);
         loop {
             match self.source.read(&mut buffer) {
                 Ok(0) => break,
-                Ok(length) => arrived.extend_from_slice(&buffer[..length]),
+                Ok(length) => received.extend_from_slice(&buffer[..length]),
                 Err(error) if error.kind() == ErrorKind::WouldBlock => self.send_postponed()?,
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) => return Err(error),
             }
             let mut done = 0;
-            while let Some(length) = self.next_length(&arrived[done..])? {
-                self.forward(&arrived[done..done + length])?;
+            while let Some(length) = self.next_length(&received[done..])? {
+                self.forward(&received[done..done + length])?;
                 done += length;
             }
-            arrived.drain(..done);
+            received.drain(..done);
         }
         self.send_postponed()?;
-        self.sink.write_all(&arrived)?;
+        self.sink.write_all(&received)?;
         self.sink.shutdown(Shutdown::Write)
     }
 
-    fn next_length(&self, arrived: &[u8]) -> Result<Option<usize>> {
-        frames::first_length(self.relay.frame, arrived).map_err(|length| {
+    fn next_length(&self, received: &[u8]) -> Result<Option<usize>> {
+        frames::first_length(self.relay.frame, received).map_err(|length| {
             let _ = self.relay.failure.set(format!(
                 "the relay cannot split the messages from {} to {}: one seems to have {length} bytes; \
                  correct `messages.frame` in the system file",

@@ -59,7 +59,12 @@ pub(crate) fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
     }
 }
 
-fn succeed(command: &mut Command) -> String {
+pub(crate) fn succeeds(mut command: Command) -> bool {
+    command.output().unwrap().status.success()
+}
+
+/// Runs a command that must succeed, and returns its output.
+fn output_of(mut command: Command) -> String {
     let output = command.output().unwrap();
     assert!(output.status.success(), "{command:?}: {output:?}");
     String::from_utf8(output.stdout).unwrap().trim().to_owned()
@@ -74,6 +79,12 @@ fn command(top: &Path, arguments: &[&str]) -> Command {
     command
 }
 
+fn shell(top: &Path, script: &str) -> Command {
+    let mut shell = Command::new("sh");
+    shell.args(["-ec", script]).current_dir(top);
+    shell
+}
+
 impl Injector {
     /// Mounts the file system over `data`, and relays messages that begin with a length of two bytes.
     pub(crate) fn start() -> Option<Injector> {
@@ -85,26 +96,15 @@ impl Injector {
         }
         let top = tempfile::tempdir().unwrap();
         let prepare = "mount --make-rprivate / && ip link set lo up && mkdir data && echo old >log";
-        succeed(
-            Command::new("sh")
-                .args(["-c", prepare])
-                .current_dir(top.path()),
-        );
+        output_of(shell(top.path(), prepare));
         let setup = json!({
             "pidfile": "pid", "log": "log", "folders": [top.path().join("data")],
             "relay_port": 7719, "frame": {"length": "u16be", "plus": 2}, "logs_names": true,
         });
-        let server = Process(
-            command(top.path(), &["serve", &setup.to_string()])
-                .spawn()
-                .unwrap(),
-        );
+        let server = command(top.path(), &["serve", &setup.to_string()]).spawn();
+        let server = Process(server.unwrap());
         wait_until("the injector answers", || {
-            command(top.path(), &["check"])
-                .output()
-                .unwrap()
-                .status
-                .success()
+            succeeds(command(top.path(), &["check"]))
         });
         Some(Injector {
             _server: server,
@@ -121,7 +121,7 @@ impl Injector {
     }
 
     pub(crate) fn ask(&self, request: &[&str]) -> String {
-        succeed(&mut self.command(request))
+        output_of(self.command(request))
     }
 
     pub(crate) fn add(&self, id: &str, rule: &Value) {
@@ -135,13 +135,11 @@ impl Injector {
 
     /// Runs a script that must succeed, and returns its output.
     pub(crate) fn run(&self, script: &str) -> String {
-        succeed(&mut self.shell(script))
+        output_of(self.shell(script))
     }
 
     pub(crate) fn shell(&self, script: &str) -> Command {
-        let mut shell = Command::new("sh");
-        shell.args(["-ec", script]).current_dir(self.top.path());
-        shell
+        shell(self.top.path(), script)
     }
 }
 
