@@ -35,10 +35,10 @@ pub mod history;
 mod integer;
 mod large;
 mod linearizability;
+mod model;
 pub mod models;
 mod narrowing;
 mod objects;
-mod options;
 mod parallel;
 #[cfg(test)]
 #[path = "../tests/random.rs"]
@@ -49,11 +49,13 @@ pub mod transactions;
 
 pub use budget::Budget;
 pub use large::{Source, Task, check_source};
+pub use model::Model;
+pub use model::options::{Options, Uncertainty};
 pub use objects::{Effect, Observed, Specification};
-pub use options::{Model, Options, Uncertainty};
 pub use report::{Anomaly, Figures, KeyReport, NotUnderstood, Report, Verdict};
 
 use history::History;
+use model::options;
 
 /// Checks a history against the model in the options. A history that is malformed or exceeds the
 /// budget is not an error: its verdict is unknown, with a reason.

@@ -20,7 +20,8 @@ use std::time::Instant;
 use serde_json::{Map, Value};
 
 use crate::history::{History, Process, ReadError, ReadOptions, Type, read_parts};
-use crate::options::{Model, Options};
+use crate::model::Model;
+use crate::options::Options;
 use crate::report::{Report, Verdict};
 use buckets::Buckets;
 use router::Router;

@@ -2,8 +2,8 @@
 
 use super::{Model, Operation};
 use crate::linearizability;
+use crate::model::operation::{ANY, Format, LIST_OR_NULL};
 use crate::objects::log::Log;
-use crate::options::operation::{ANY, Format, LIST_OR_NULL};
 
 /// `append` a value, `read` all of them.
 pub const MODEL: Model = Model {

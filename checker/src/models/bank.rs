@@ -8,8 +8,8 @@ use super::entry::Entry;
 use super::one_pass::{Tally, check_keys};
 use super::{Finding, Model, Operation, Setting};
 use crate::integer;
+use crate::model::operation::Format;
 pub use crate::options::Bank;
-use crate::options::operation::Format;
 use crate::sort::Sort;
 
 /// `transfer` moves money, `read` answers all balances.

@@ -3,8 +3,8 @@
 use super::not_understood::Survey;
 use super::{Model, Operation, Setting};
 use crate::linearizability;
+use crate::model::operation::{Format, INTEGER};
 use crate::objects::counter::Counter;
-use crate::options::operation::{Format, INTEGER};
 
 /// `add`, `dec`, `add-and-get`, `read`.
 pub const MODEL: Model = Model {

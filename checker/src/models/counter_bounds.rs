@@ -11,8 +11,8 @@ use super::one_pass::{Tally, check_keys};
 use super::{Finding, Model, Operation, Setting, counter};
 use crate::history::Call;
 use crate::integer;
+use crate::model::operation::{Format, INTEGER};
 use crate::objects::counter::added;
-use crate::options::operation::{Format, INTEGER};
 use crate::sort::Sort;
 
 /// The operations of the model [`counter`]. The answer of `add-and-get` is ignored.

@@ -15,7 +15,7 @@ use super::entry::Entry;
 use super::one_pass::{Tally, after_greatest, check_keys};
 use super::{Finding, Model, Operation};
 use crate::budget::BudgetTracker;
-use crate::options::operation::{Format, list};
+use crate::model::operation::{Format, list};
 
 /// The requests of `operations.json`, except those with leases.
 pub const MODEL: Model = Model {

@@ -16,7 +16,7 @@ use super::entry::Entry;
 use super::one_pass::{Tally, after_greatest, check_keys};
 use super::{Finding, Model, Operation};
 use crate::history::{Call, History, Row, ValueId};
-use crate::options::operation::Format;
+use crate::model::operation::Format;
 use crate::report::Verdict;
 use crate::sort::Sort;
 

@@ -11,8 +11,8 @@ use serde_json::Value;
 use super::entry::entries;
 use super::{Model, Setting, multi_register, register};
 use crate::history::{Call, History};
+use crate::model::operation::is_read;
 use crate::options::Options;
-use crate::options::operation::is_read;
 use crate::report::{Report, Verdict};
 
 /// Longer histories are examined only if their counterexample reads an unwritten value.

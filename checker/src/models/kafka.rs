@@ -18,7 +18,7 @@ use super::log::{ABORTED_READ, DUPLICATE, GARBAGE_READ, INCONSISTENT_OFFSET, LOS
 use super::one_pass::{Tally, check_keys};
 use super::{Finding, Model, Operation};
 use crate::history::name;
-use crate::options::operation::{Format, is_list_of, list};
+use crate::model::operation::{Format, is_list_of, list};
 
 /// `send`, `poll` and `txn` are lists of steps.
 pub const MODEL: Model = Model {

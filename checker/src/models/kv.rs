@@ -5,9 +5,9 @@ use serde_json::{Value, json};
 use super::{Model, Operation};
 use crate::history::{History, Process};
 use crate::linearizability;
+use crate::model::operation::Format;
 use crate::objects::kv::{Kv, text};
 use crate::options::Options;
-use crate::options::operation::Format;
 use crate::report::Report;
 
 /// `get`, `put`, and either `append` or `cas`.

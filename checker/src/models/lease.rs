@@ -5,8 +5,8 @@
 
 use super::{Model, Operation};
 use crate::linearizability;
+use crate::model::operation::Format;
 use crate::objects::lock::Lease;
-use crate::options::operation::Format;
 
 /// `acquire` answers a token, `renew` and `release` take it.
 pub const MODEL: Model = Model {

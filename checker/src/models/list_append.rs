@@ -6,7 +6,7 @@
 use serde_json::Value;
 
 use super::{Model, Operation, Setting};
-use crate::options::operation::{Format, is_list_of, list};
+use crate::model::operation::{Format, is_list_of, list};
 use crate::transactions::{self, Data};
 
 /// `txn` is a list of steps: `append` an element to a key, or read a key with `r`.

@@ -2,8 +2,8 @@
 
 use super::{Model, Operation};
 use crate::linearizability;
+use crate::model::operation::Format;
 use crate::objects::lock::Lock;
-use crate::options::operation::Format;
 
 /// `acquire`, `release`.
 pub const MODEL: Model = Model {

@@ -19,7 +19,7 @@ use super::entry::Entry;
 use super::one_pass::{Tally, after_greatest, check_keys};
 use super::{Finding, Model, Operation};
 use crate::history::Outcome;
-use crate::options::operation::{ANY, Format, is_list_of, list};
+use crate::model::operation::{ANY, Format, is_list_of, list};
 
 /// `send` a value, `poll` some of them with their offsets.
 pub const MODEL: Model = Model {

@@ -11,7 +11,7 @@ use super::entry::Entry;
 use super::list_append::is_transaction_of;
 use super::one_pass::{Tally, check_keys};
 use super::{Finding, Model, Operation};
-use crate::options::operation::{Format, list};
+use crate::model::operation::{Format, list};
 
 /// `txn` writes a key once, or reads a group of keys.
 pub const MODEL: Model = Model {

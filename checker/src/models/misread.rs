@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::Model;
 use crate::history::{History, Outcome, Process, Type, ValueId};
-use crate::options::operation::Operation;
+use crate::model::operation::Operation;
 
 /// The reason for an unknown verdict if no write has a value.
 pub(super) fn nothing_written(model: &Model, history: &History) -> Option<String> {

@@ -47,8 +47,8 @@ use serde::{Deserialize, Deserializer, de};
 use serde_json::Value;
 
 use crate::history::{Extent, History};
+pub use crate::model::{Finding, Format, Model, Operation, Setting, Weight};
 use crate::options::Options;
-pub use crate::options::{Finding, Format, Model, Operation, Setting, Weight};
 use crate::report::{Anomaly, Report, Verdict};
 use crate::transactions::{self, Level};
 use not_understood::Survey;

@@ -14,7 +14,7 @@ use serde_json::json;
 use super::entry::Entry;
 use super::one_pass::{Tally, after_greatest, check_keys};
 use super::{Finding, Model, Operation};
-use crate::options::operation::{Format, INTEGER};
+use crate::model::operation::{Format, INTEGER};
 
 /// `read`, `write` of a value greater than all before, `inc` that answers the new value.
 pub const MODEL: Model = Model {

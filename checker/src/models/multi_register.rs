@@ -6,8 +6,8 @@ use super::list_append::is_transaction_of;
 use super::not_understood::Survey;
 use super::{Model, Operation, Setting};
 use crate::linearizability;
+use crate::model::operation::Format;
 use crate::objects::multi_register::MultiRegister;
-use crate::options::operation::Format;
 
 /// `txn` is a list of reads and writes that take effect at once.
 pub const MODEL: Model = Model {

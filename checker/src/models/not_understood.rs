@@ -10,8 +10,8 @@ use serde_json::Value;
 use super::entry::{Entry, entries};
 use super::{Model, misread};
 use crate::history::{Extent, History, Outcome, Type, ValueId};
+use crate::model::operation::is_read;
 use crate::options::Options;
-use crate::options::operation::is_read;
 use crate::report::{NotUnderstood, Report};
 
 /// Counts the operations that a model understands, and lists the others.

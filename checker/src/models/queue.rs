@@ -2,8 +2,8 @@
 
 use super::{Model, Operation};
 use crate::linearizability;
+use crate::model::operation::ANY;
 use crate::objects::queue::{Discipline, Queue};
-use crate::options::operation::ANY;
 
 /// `enqueue`, `dequeue`.
 pub const MODEL: Model = Model {

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use super::{Model, Operation, Setting, versions};
 use crate::history::Extent;
-use crate::options::operation::{ANY, Format};
+use crate::model::operation::{ANY, Format};
 use crate::{fallback_consistency, linearizability};
 
 /// `read`, `write` a value, `cas` from an old value to a new one.

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::list_append::is_transaction_of;
 use super::{Model, Operation, Setting};
 use crate::history::{History, Process};
-use crate::options::operation::{ANY, Format};
+use crate::model::operation::{ANY, Format};
 use crate::transactions::{self, Data};
 
 /// `txn` is a list of steps: write a key with `w`, or read it with `r`.

@@ -2,8 +2,8 @@
 
 use super::{Model, Operation};
 use crate::linearizability;
+use crate::model::operation::{ANY, BOOLEAN, Format, LIST};
 use crate::objects::set::Set;
-use crate::options::operation::{ANY, BOOLEAN, Format, LIST};
 
 /// `add`, `remove`, `contains` one element, `read` all of them.
 pub const MODEL: Model = Model {

@@ -13,7 +13,7 @@ use super::entry::Entry;
 use super::one_pass::{Tally, check_keys};
 use super::{Finding, Model, Operation};
 use crate::history::{Call, ValueId};
-use crate::options::operation::{ANY, LIST_OR_NULL};
+use crate::model::operation::{ANY, LIST_OR_NULL};
 
 /// `add` one element, `read` all of them.
 pub const MODEL: Model = Model {

@@ -10,7 +10,7 @@ use super::entry::Entry;
 use super::one_pass::{Tally, check_keys};
 use super::{Finding, Model, Operation};
 use crate::history::ValueId;
-use crate::options::operation::{ANY, LIST, list};
+use crate::model::operation::{ANY, LIST, list};
 use crate::sort::Sort;
 
 /// `enqueue`, `dequeue` one item, `drain` all that are left.

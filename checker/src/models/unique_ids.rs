@@ -9,7 +9,7 @@ use super::entry::Entry;
 use super::one_pass::{Tally, check_keys};
 use super::{Finding, Model, Operation};
 use crate::history::ValueId;
-use crate::options::operation::Format;
+use crate::model::operation::Format;
 
 /// `generate` answers a new ID.
 pub const MODEL: Model = Model {

@@ -1,4 +1,11 @@
-//! The declaration of a model.
+//! The declaration of a model, and the options that its check takes.
+//!
+//! The engines depend on this module. The [`models`](crate::models) themselves depend on the
+//! engines.
+
+mod level;
+pub(crate) mod operation;
+pub(crate) mod options;
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -6,10 +13,10 @@ use std::hash::{Hash, Hasher};
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 
-use super::Options;
-use super::operation::{Format, Operation};
 use crate::history::History;
 use crate::report::{Report, Verdict};
+pub use operation::{Format, Operation};
+use options::Options;
 
 /// A consistency model.
 ///

@@ -1,15 +1,10 @@
 //! How to check a history: the model, its options, and the budget.
 
-mod level;
-mod model;
-pub(crate) mod operation;
-
 use serde_json::Value;
 
+use super::Model;
+pub use super::level::Level;
 use crate::budget::Budget;
-pub use level::Level;
-pub use model::{Finding, Model, Setting, Weight};
-pub use operation::{Format, Operation};
 
 /// How to check a history.
 // Independent switches, as on the command line.
