@@ -30,16 +30,16 @@ struct Readme;
 struct Transactions;
 
 mod budget;
-mod fallback_consistency;
 pub mod history;
 mod integer;
 mod large;
 mod linearizability;
 mod model;
 pub mod models;
-mod narrowing;
 mod objects;
+mod one_pass;
 mod parallel;
+mod pipeline;
 #[cfg(test)]
 #[path = "../tests/random.rs"]
 mod random;
@@ -70,7 +70,7 @@ use model::options;
 /// ```
 pub fn check(history: &History, options: &Options) -> Report {
     timed(history, options.threads, || {
-        narrowing::check(history, options)
+        pipeline::narrowing::check(history, options)
     })
 }
 

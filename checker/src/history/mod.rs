@@ -6,6 +6,7 @@
 
 mod calls;
 mod columns;
+pub(crate) mod entry;
 mod error;
 mod files;
 mod formats;

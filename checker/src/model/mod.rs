@@ -3,9 +3,11 @@
 //! The engines depend on this module. The [`models`](crate::models) themselves depend on the
 //! engines.
 
+pub(crate) mod confirmation;
 mod level;
 pub(crate) mod operation;
 pub(crate) mod options;
+pub(crate) mod survey;
 
 use std::fmt;
 use std::hash::{Hash, Hasher};

@@ -4,11 +4,11 @@
 
 use serde_json::{Value, json};
 
-use super::entry::Entry;
-use super::one_pass::{Tally, check_keys};
 use super::{Finding, Model, Operation, Setting};
+use crate::history::entry::Entry;
 use crate::integer;
 use crate::model::operation::Format;
+use crate::one_pass::{Tally, check_keys};
 pub use crate::options::Bank;
 use crate::sort::Sort;
 

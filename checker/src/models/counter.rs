@@ -1,9 +1,9 @@
 //! A linearizable counter per key.
 
-use super::not_understood::Survey;
 use super::{Model, Operation, Setting};
 use crate::linearizability;
 use crate::model::operation::{Format, INTEGER};
+use crate::model::survey::Survey;
 use crate::objects::counter::Counter;
 
 /// `add`, `dec`, `add-and-get`, `read`.

@@ -6,13 +6,13 @@
 
 use serde_json::json;
 
-use super::entry::Entry;
-use super::one_pass::{Tally, check_keys};
 use super::{Finding, Model, Operation, Setting, counter};
 use crate::history::Call;
+use crate::history::entry::Entry;
 use crate::integer;
 use crate::model::operation::{Format, INTEGER};
 use crate::objects::counter::added;
+use crate::one_pass::{Tally, check_keys};
 use crate::sort::Sort;
 
 /// The operations of the model [`counter`]. The answer of `add-and-get` is ignored.

@@ -11,11 +11,11 @@ use std::collections::BTreeMap;
 use hashbrown::{HashMap, HashSet};
 use serde_json::{Value, json};
 
-use super::entry::Entry;
-use super::one_pass::{Tally, after_greatest, check_keys};
 use super::{Finding, Model, Operation};
 use crate::budget::BudgetTracker;
+use crate::history::entry::Entry;
 use crate::model::operation::{Format, list};
+use crate::one_pass::{Tally, after_greatest, check_keys};
 
 /// The requests of `operations.json`, except those with leases.
 pub const MODEL: Model = Model {

@@ -12,11 +12,11 @@
 use hashbrown::HashMap;
 use serde_json::{Value, json};
 
-use super::entry::Entry;
-use super::one_pass::{Tally, after_greatest, check_keys};
 use super::{Finding, Model, Operation};
+use crate::history::entry::Entry;
 use crate::history::{Call, History, Row, ValueId};
 use crate::model::operation::Format;
+use crate::one_pass::{Tally, after_greatest, check_keys};
 use crate::report::Verdict;
 use crate::sort::Sort;
 

@@ -13,12 +13,12 @@ use std::collections::BTreeMap;
 use hashbrown::HashMap;
 use serde_json::{Value, json};
 
-use super::entry::Entry;
 use super::log::{ABORTED_READ, DUPLICATE, GARBAGE_READ, INCONSISTENT_OFFSET, LOST, Log, RECORDS};
-use super::one_pass::{Tally, check_keys};
 use super::{Finding, Model, Operation};
+use crate::history::entry::Entry;
 use crate::history::name;
 use crate::model::operation::{Format, is_list_of, list};
+use crate::one_pass::{Tally, check_keys};
 
 /// `send`, `poll` and `txn` are lists of steps.
 pub const MODEL: Model = Model {

@@ -15,11 +15,11 @@ use std::collections::BTreeMap;
 use hashbrown::HashMap;
 use serde_json::{Value, json};
 
-use super::entry::Entry;
-use super::one_pass::{Tally, after_greatest, check_keys};
 use super::{Finding, Model, Operation};
 use crate::history::Outcome;
+use crate::history::entry::Entry;
 use crate::model::operation::{ANY, Format, is_list_of, list};
+use crate::one_pass::{Tally, after_greatest, check_keys};
 
 /// `send` a value, `poll` some of them with their offsets.
 pub const MODEL: Model = Model {

@@ -7,11 +7,11 @@
 use hashbrown::HashMap;
 use serde_json::{Value, json};
 
-use super::entry::Entry;
 use super::list_append::is_transaction_of;
-use super::one_pass::{Tally, check_keys};
 use super::{Finding, Model, Operation};
+use crate::history::entry::Entry;
 use crate::model::operation::{Format, list};
+use crate::one_pass::{Tally, check_keys};
 
 /// `txn` writes a key once, or reads a group of keys.
 pub const MODEL: Model = Model {

@@ -11,10 +11,10 @@
 use hashbrown::HashMap;
 use serde_json::json;
 
-use super::entry::Entry;
-use super::one_pass::{Tally, after_greatest, check_keys};
 use super::{Finding, Model, Operation};
+use crate::history::entry::Entry;
 use crate::model::operation::{Format, INTEGER};
+use crate::one_pass::{Tally, after_greatest, check_keys};
 
 /// `read`, `write` of a value greater than all before, `inc` that answers the new value.
 pub const MODEL: Model = Model {

@@ -3,10 +3,10 @@
 use serde_json::Value;
 
 use super::list_append::is_transaction_of;
-use super::not_understood::Survey;
 use super::{Model, Operation, Setting};
 use crate::linearizability;
 use crate::model::operation::Format;
+use crate::model::survey::Survey;
 use crate::objects::multi_register::MultiRegister;
 
 /// `txn` is a list of reads and writes that take effect at once.

@@ -9,11 +9,11 @@
 use hashbrown::HashMap;
 use serde_json::{Value, json};
 
-use super::entry::Entry;
-use super::one_pass::{Tally, check_keys};
 use super::{Finding, Model, Operation};
+use crate::history::entry::Entry;
 use crate::history::{Call, ValueId};
 use crate::model::operation::{ANY, LIST_OR_NULL};
+use crate::one_pass::{Tally, check_keys};
 
 /// `add` one element, `read` all of them.
 pub const MODEL: Model = Model {

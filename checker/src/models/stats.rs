@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 
 use serde_json::json;
 
-use super::entry::Entry;
-use super::one_pass::{Tally, check_keys};
 use super::{Finding, Model};
 use crate::history::Outcome;
+use crate::history::entry::Entry;
+use crate::one_pass::{Tally, check_keys};
 
 /// Takes operations of any kind.
 pub const MODEL: Model = Model {

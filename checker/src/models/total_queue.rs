@@ -6,11 +6,11 @@
 use hashbrown::HashMap;
 use serde_json::{Value, json};
 
-use super::entry::Entry;
-use super::one_pass::{Tally, check_keys};
 use super::{Finding, Model, Operation};
 use crate::history::ValueId;
+use crate::history::entry::Entry;
 use crate::model::operation::{ANY, LIST, list};
+use crate::one_pass::{Tally, check_keys};
 use crate::sort::Sort;
 
 /// `enqueue`, `dequeue` one item, `drain` all that are left.

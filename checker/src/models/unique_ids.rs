@@ -5,11 +5,11 @@
 use hashbrown::HashMap;
 use serde_json::json;
 
-use super::entry::Entry;
-use super::one_pass::{Tally, check_keys};
 use super::{Finding, Model, Operation};
 use crate::history::ValueId;
+use crate::history::entry::Entry;
 use crate::model::operation::Format;
+use crate::one_pass::{Tally, check_keys};
 
 /// `generate` answers a new ID.
 pub const MODEL: Model = Model {

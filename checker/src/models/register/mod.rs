@@ -3,12 +3,15 @@
 //! A failed `cas` did not happen. When its error is `mismatch` the system compared and found
 //! another value: that is an observation, and is checked too.
 
+mod fallback_consistency;
+mod versions;
+
 use std::time::Instant;
 
-use super::{Model, Operation, Setting, versions};
+use super::{Model, Operation, Setting};
 use crate::history::Extent;
+use crate::linearizability;
 use crate::model::operation::{ANY, Format};
-use crate::{fallback_consistency, linearizability};
 
 /// `read`, `write` a value, `cas` from an old value to a new one.
 pub const MODEL: Model = Model {

@@ -1,7 +1,7 @@
 //! Recordings that name their objects in a field that is not known, such as `"register"`.
 
-use super::Model;
 use crate::history::History;
+use crate::model::Model;
 use crate::options::Options;
 use crate::report::{Report, Verdict};
 

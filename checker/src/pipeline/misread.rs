@@ -5,9 +5,9 @@
 
 use serde_json::Value;
 
-use super::Model;
 use crate::history::{History, Outcome, Process, Type, ValueId};
-use crate::model::operation::Operation;
+use crate::model::confirmation::{changes, kind};
+use crate::model::{Model, Operation};
 
 /// The reason for an unknown verdict if no write has a value.
 pub(super) fn nothing_written(model: &Model, history: &History) -> Option<String> {
@@ -118,23 +118,6 @@ fn read_with_argument(model: &Model, history: &History) -> Option<String> {
     })
 }
 
-/// True if an answer names another argument. Answers of another kind, such as `"OK"` for a number,
-/// just confirm the operation.
-pub(super) fn changes(argument: &Value, answer: &Value) -> bool {
-    is_data(answer) && kind(argument) == kind(answer) && !completes(argument, answer)
-}
-
-/// True if an answer is the argument, with values for some of its nulls.
-pub(super) fn completes(argument: &Value, answer: &Value) -> bool {
-    match (argument, answer) {
-        (Value::Null, _) => true,
-        (Value::Array(asked), Value::Array(answered)) if asked.len() == answered.len() => {
-            asked.iter().zip(answered).all(|(a, b)| completes(a, b))
-        }
-        _ => argument == answer,
-    }
-}
-
 /// Detects reads and writes that have no JSON type in common.
 fn type_mismatch(model: &Model, history: &History, initial: &Value) -> Option<String> {
     let operations = history.functions().iter().map(|f| model.operation(f));
@@ -186,27 +169,6 @@ fn type_mismatch(model: &Model, history: &History, initial: &Value) -> Option<St
         "clients wrote {wrote}, such as {example}, and read only {answered}, such as {other}: record \
          what is read in the form in which it was written"
     ))
-}
-
-/// True if an answer says more than that the operation succeeded.
-pub(super) fn is_data(answer: &Value) -> bool {
-    let is_ok = answer
-        .as_str()
-        .is_some_and(|text| text.eq_ignore_ascii_case("ok"));
-    !is_ok && !answer.is_null() && !answer.is_boolean()
-}
-
-/// The kind of a value, in the plural. None for null.
-fn kind(value: &Value) -> Option<&'static str> {
-    Some(match value {
-        Value::Null => return None,
-        Value::Bool(_) => "booleans",
-        Value::Number(number) if number.is_f64() => "decimals",
-        Value::Number(_) => "integers",
-        Value::String(_) => "strings",
-        Value::Array(_) => "lists",
-        Value::Object(_) => "objects",
-    })
 }
 
 fn ignored_fields(history: &History) -> String {

@@ -6,9 +6,9 @@
 
 use std::borrow::Cow;
 
-use super::{Model, Operation, misread};
 use crate::history::fields::is_transaction;
 use crate::history::{Call, Extent, History, Outcome, Process, Type};
+use crate::model::{Model, Operation, confirmation};
 use crate::parallel;
 
 /// The number of rows that a thread scans at a time.
@@ -163,8 +163,8 @@ fn fill_in(history: &mut Cow<History>, operation: &Operation, call: Call) -> boo
     // In `[null [old new]]`, the null stands for a version.
     let is_cas = operation.names[0] == "cas" && !answer[1].is_array();
     let is_late = (argument.is_null() || is_cas)
-        && misread::is_data(&answer)
-        && misread::completes(&argument, &answer);
+        && confirmation::is_data(&answer)
+        && confirmation::completes(&argument, &answer);
     if is_late {
         history.to_mut().set_value(call.invoke as usize, completion);
     }

@@ -43,7 +43,7 @@ const SEARCH_TIME: Duration = Duration::from_millis(250);
 const NODES_SHOWN: usize = 5;
 
 /// Adds the guarantees that still hold to a report on registers that are not linearizable.
-pub(crate) fn add(
+pub(super) fn add(
     history: &History,
     by_key: bool,
     initial: &Value,

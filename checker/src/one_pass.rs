@@ -7,11 +7,11 @@
 use hashbrown::HashMap;
 use serde_json::{Map, Value};
 
-use super::entry::{Entry, entries};
-use super::not_understood::Survey;
-use super::{Finding, Weight};
+use crate::history::entry::{Entry, entries};
 use crate::history::{Extent, History, Outcome, ValueId};
 use crate::integer;
+use crate::model::survey::Survey;
+use crate::model::{Finding, Weight};
 use crate::options::Options;
 use crate::report::{Anomaly, Report, Verdict};
 use crate::sort::Sort;
@@ -21,7 +21,7 @@ use crate::sort::Sort;
 ///
 /// # Errors
 /// If the history is malformed.
-pub(super) fn check_keys(
+pub(crate) fn check_keys(
     history: &History,
     options: &Options,
     check: fn(&mut Tally, &[Entry]),
@@ -60,7 +60,7 @@ pub(super) fn check_keys(
 
 /// Pairs each operation with the one that had the greatest number of those that ended before it
 /// began. The operations are in the order of their invocations.
-pub(super) fn after_greatest<'a, N: Copy + Ord>(
+pub(crate) fn after_greatest<'a, N: Copy + Ord>(
     operations: &[(N, Entry<'a>)],
 ) -> impl Iterator<Item = [(N, Entry<'a>); 2]> {
     let mut ended = operations.to_vec();
@@ -78,13 +78,13 @@ pub(super) fn after_greatest<'a, N: Copy + Ord>(
 }
 
 /// The findings of a check so far.
-pub(super) struct Tally<'a> {
-    pub(super) history: &'a History,
-    pub(super) options: &'a Options,
+pub(crate) struct Tally<'a> {
+    pub(crate) history: &'a History,
+    pub(crate) options: &'a Options,
     operations: u64,
-    pub(super) keys: u64,
+    pub(crate) keys: u64,
     /// The key that findings are about, or null.
-    pub(super) key: Value,
+    pub(crate) key: Value,
     found: Vec<Found>,
     undecided: Option<String>,
     unusable: Option<String>,
@@ -114,7 +114,7 @@ impl<'a> Tally<'a> {
 
     /// Adds a finding that the model declares. The details are computed for the first of its kind
     /// only.
-    pub(super) fn found(&mut self, name: &str, entries: &[Entry], details: impl Fn() -> Value) {
+    pub(crate) fn found(&mut self, name: &str, entries: &[Entry], details: impl Fn() -> Value) {
         self.add(name, entries, &details);
     }
 
@@ -150,47 +150,47 @@ impl<'a> Tally<'a> {
     }
 
     /// States why the check cannot call the history valid, although nothing may be wrong.
-    pub(super) fn undecided(&mut self, reason: String) {
+    pub(crate) fn undecided(&mut self, reason: String) {
         self.undecided.get_or_insert(reason);
     }
 
     /// Records that the clients broke a precondition of the model. All findings are then discarded.
-    pub(super) fn unusable(&mut self, reason: impl FnOnce() -> String) {
+    pub(crate) fn unusable(&mut self, reason: impl FnOnce() -> String) {
         self.unusable.get_or_insert_with(reason);
     }
 
     /// Adds to a number in the report's details.
-    pub(super) fn count(&mut self, name: &str, more: u64) {
+    pub(crate) fn count(&mut self, name: &str, more: u64) {
         let before = self.details.get(name).and_then(Value::as_u64).unwrap_or(0);
         self.detail(name, Value::from(before + more));
     }
 
     /// Sets a field of the report's details.
-    pub(super) fn detail(&mut self, name: &str, value: Value) {
+    pub(crate) fn detail(&mut self, name: &str, value: Value) {
         self.details.insert(name.to_owned(), value);
     }
 
-    pub(super) fn value(&self, id: ValueId) -> Value {
+    pub(crate) fn value(&self, id: ValueId) -> Value {
         self.history.values().value(id)
     }
 
     /// The integer of an id; none for other values.
-    pub(super) fn integer(&self, id: ValueId) -> Option<i64> {
+    pub(crate) fn integer(&self, id: ValueId) -> Option<i64> {
         id.small_integer().or_else(|| self.value(id).as_i64())
     }
 
     /// True if an operation failed with this error.
-    pub(super) fn failed_with(&self, entry: &Entry, error: &str) -> bool {
+    pub(crate) fn failed_with(&self, entry: &Entry, error: &str) -> bool {
         let actual = entry.completed.and_then(|row| self.history.error(row));
         entry.outcome == Outcome::Fail && actual.as_deref() == Some(error)
     }
 
     /// The recorded time of a row.
-    pub(super) fn time_ns(&self, row: u32) -> u64 {
+    pub(crate) fn time_ns(&self, row: u32) -> u64 {
         self.history.row(row as usize).time
     }
 
-    pub(super) fn is_violated(&self) -> bool {
+    pub(crate) fn is_violated(&self) -> bool {
         self.found
             .iter()
             .any(|found| found.finding.weight != Weight::Remark)

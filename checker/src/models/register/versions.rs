@@ -6,9 +6,9 @@
 
 use serde_json::{Value, json};
 
-use super::entry::{Entry, entries};
-use super::one_pass::after_greatest;
+use crate::history::entry::{Entry, entries};
 use crate::history::{History, Process, Type, ValueId};
+use crate::one_pass::after_greatest;
 use crate::report::{Report, Verdict};
 use crate::sort::Sort;
 

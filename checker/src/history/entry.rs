@@ -1,6 +1,6 @@
 //! The operations of a history's clients, each with its argument and its answer.
 
-use crate::history::{Call, History, Outcome, Process, ValueId};
+use super::{Call, History, Outcome, Process, ValueId};
 
 /// A client's operation, from its invocation to its completion.
 #[derive(Clone, Copy, Debug)]
@@ -18,7 +18,7 @@ pub(crate) struct Entry<'a> {
     /// known to have happened.
     pub(crate) ended: u32,
     /// The row of the completion, whatever the outcome.
-    pub(super) completed: Option<usize>,
+    pub(crate) completed: Option<usize>,
 }
 
 impl Entry<'_> {
@@ -31,7 +31,7 @@ impl Entry<'_> {
     }
 
     /// The rows to show: the invocation, and the completion if the outcome is known.
-    pub(super) fn rows(&self) -> impl Iterator<Item = u32> + use<> {
+    pub(crate) fn rows(&self) -> impl Iterator<Item = u32> + use<> {
         let completed = self.completed.filter(|_| self.outcome != Outcome::Info);
         std::iter::once(self.invoked).chain(completed.map(|row| row as u32))
     }

@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 use hashbrown::HashMap;
 use serde_json::Value;
 
-use super::entry::entries;
-use super::{Model, Setting, multi_register, register};
+use crate::history::entry::entries;
 use crate::history::{Call, History};
 use crate::model::operation::is_read;
+use crate::models::{Model, Setting, multi_register, register};
 use crate::options::Options;
 use crate::report::{Report, Verdict};
 

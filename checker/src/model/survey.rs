@@ -1,4 +1,4 @@
-//! Operations that a model does not understand.
+//! Finds the operations of a history that a model does not understand.
 //!
 //! They may be of another workload, or a client may have answered in a form that the model does not
 //! know. A history with such an operation is never valid. It is invalid only if it has a violation
@@ -7,11 +7,10 @@
 use hashbrown::HashMap;
 use serde_json::Value;
 
-use super::entry::{Entry, entries};
-use super::{Model, misread};
+use super::options::Options;
+use super::{Model, confirmation};
+use crate::history::entry::{Entry, entries};
 use crate::history::{Extent, History, Outcome, Type, ValueId};
-use crate::model::operation::is_read;
-use crate::options::Options;
 use crate::report::{NotUnderstood, Report};
 
 /// Counts the operations that a model understands, and lists the others.
@@ -49,7 +48,7 @@ impl<'a> Survey<'a> {
         Ok(survey)
     }
 
-    pub(super) fn new(history: &'a History, model: Model) -> Self {
+    pub(crate) fn new(history: &'a History, model: Model) -> Self {
         Survey {
             history,
             model,
@@ -61,7 +60,7 @@ impl<'a> Survey<'a> {
     }
 
     /// True if the model understands an operation; counts it.
-    pub(super) fn understands(&mut self, entry: &Entry) -> bool {
+    pub(crate) fn understands(&mut self, entry: &Entry) -> bool {
         let Some((part, reason)) = self.flaw(entry) else {
             self.understood += 1;
             return true;
@@ -113,7 +112,7 @@ impl<'a> Survey<'a> {
         let is_late = answer.is_ignored() && !argument.is_ignored();
         if is_late && entry.argument.is_null() && !entry.answer.is_null() {
             let answer = value(entry.answer);
-            if misread::is_data(&answer) {
+            if confirmation::is_data(&answer) {
                 let expected = "the argument in the invocation, or no answer";
                 return Some((Part::Confirmation, says("answer", &answer, expected)));
             }
@@ -121,9 +120,9 @@ impl<'a> Survey<'a> {
         if operation.is_confirmed && entry.answer != entry.argument {
             let [asked, answered] = [entry.argument, entry.answer].map(value);
             let is_changed = if argument.has_steps() {
-                changes_steps(&asked, &answered)
+                confirmation::changes_steps(&asked, &answered)
             } else {
-                misread::changes(&asked, &answered)
+                confirmation::changes(&asked, &answered)
             };
             if is_changed {
                 let expected = format!("to confirm {}", shortened(&asked));
@@ -167,7 +166,7 @@ impl<'a> Survey<'a> {
 ///
 /// The first has the keys without such operations. The second ends each key before the first one is
 /// invoked; if only its answer is not understood, its outcome is taken as unknown instead.
-pub(super) fn independent_parts(history: &History, options: &Options) -> Option<[History; 2]> {
+pub(crate) fn independent_parts(history: &History, options: &Options) -> Option<[History; 2]> {
     let (entries, survey) = (entries(history).ok()?, Survey::new(history, options.model));
     let level = options.transactions.level;
     let is_timeless = history.is_without_real_time()
@@ -219,19 +218,6 @@ impl Model {
         let names: Vec<&str> = self.operations.iter().map(|it| it.names[0]).collect();
         format!("expected one of {}", names.join(", "))
     }
-}
-
-/// True if the steps of a completion differ from those of its invocation. Only the answers of reads
-/// may be new.
-fn changes_steps(asked: &Value, answered: &Value) -> bool {
-    let (Some(asked), Some(answered)) = (asked.as_array(), answered.as_array()) else {
-        return false;
-    };
-    let is_same = |(asked, answered): (&Value, &Value)| {
-        let parts = if is_read(asked) { 0..2 } else { 0..3 };
-        parts.into_iter().all(|part| asked[part] == answered[part])
-    };
-    asked.len() != answered.len() || !asked.iter().zip(answered).all(is_same)
 }
 
 /// The beginning of a value that may be long.

@@ -1,0 +1,56 @@
+//! Compares the value of a completion with the argument that it should confirm.
+
+use serde_json::Value;
+
+use super::operation::is_read;
+
+/// True if an answer names another argument. Answers of another kind, such as `"OK"` for a number,
+/// just confirm the operation.
+pub(crate) fn changes(argument: &Value, answer: &Value) -> bool {
+    is_data(answer) && kind(argument) == kind(answer) && !completes(argument, answer)
+}
+
+/// True if an answer is the argument, with values for some of its nulls.
+pub(crate) fn completes(argument: &Value, answer: &Value) -> bool {
+    match (argument, answer) {
+        (Value::Null, _) => true,
+        (Value::Array(asked), Value::Array(answered)) if asked.len() == answered.len() => {
+            asked.iter().zip(answered).all(|(a, b)| completes(a, b))
+        }
+        _ => argument == answer,
+    }
+}
+
+/// True if an answer says more than that the operation succeeded.
+pub(crate) fn is_data(answer: &Value) -> bool {
+    let is_ok = answer
+        .as_str()
+        .is_some_and(|text| text.eq_ignore_ascii_case("ok"));
+    !is_ok && !answer.is_null() && !answer.is_boolean()
+}
+
+/// The kind of a value, in the plural. None for null.
+pub(crate) fn kind(value: &Value) -> Option<&'static str> {
+    Some(match value {
+        Value::Null => return None,
+        Value::Bool(_) => "booleans",
+        Value::Number(number) if number.is_f64() => "decimals",
+        Value::Number(_) => "integers",
+        Value::String(_) => "strings",
+        Value::Array(_) => "lists",
+        Value::Object(_) => "objects",
+    })
+}
+
+/// True if the steps of a completion differ from those of its invocation. Only the answers of reads
+/// may be new.
+pub(crate) fn changes_steps(asked: &Value, answered: &Value) -> bool {
+    let (Some(asked), Some(answered)) = (asked.as_array(), answered.as_array()) else {
+        return false;
+    };
+    let is_same = |(asked, answered): (&Value, &Value)| {
+        let parts = if is_read(asked) { 0..2 } else { 0..3 };
+        parts.into_iter().all(|part| asked[part] == answered[part])
+    };
+    asked.len() != answered.len() || !asked.iter().zip(answered).all(is_same)
+}
