@@ -158,11 +158,7 @@ impl Model {
         if initial.is_null() {
             return Ok(());
         }
-        let format = self.settings.iter().find_map(|setting| match setting {
-            Setting::Initial(format) => Some(format),
-            _ => None,
-        });
-        match format {
+        match self.initial_format() {
             None => Err(format!("the model {self} takes no initial value")),
             Some(format) if format.accepts(initial) => Ok(()),
             Some(format) => Err(format!(
@@ -170,6 +166,14 @@ impl Model {
                 format.text
             )),
         }
+    }
+
+    /// The format of the initial value, if the model takes one.
+    pub(crate) fn initial_format(&self) -> Option<Format> {
+        self.settings.iter().find_map(|setting| match setting {
+            Setting::Initial(format) => Some(*format),
+            _ => None,
+        })
     }
 
     /// True if the check is against one of several isolation levels.
@@ -182,6 +186,12 @@ impl Model {
     pub fn operation(&self, name: &str) -> Option<&'static Operation> {
         let mut operations = self.operations.iter();
         operations.find(|operation| operation.names.contains(&name))
+    }
+
+    /// The operation that each function of a history stands for, by the number of the function.
+    pub(crate) fn operations_of(&self, history: &History) -> Vec<Option<&'static Operation>> {
+        let functions = history.functions().iter();
+        functions.map(|f| self.operation(f)).collect()
     }
 
     /// True if the model understands operations of this name.

@@ -1,5 +1,7 @@
 //! How to check a history: the model, its options, and the budget.
 
+use std::time::Instant;
+
 use serde_json::Value;
 
 use super::Model;
@@ -104,5 +106,12 @@ impl Options {
             bank: Bank::default(),
             uncertainty: None,
         }
+    }
+
+    /// The same options with the time that is left of a check that began at `started`.
+    pub(crate) fn remaining_since(&self, started: Instant) -> Self {
+        let mut options = self.clone();
+        options.budget.time = self.budget.time.saturating_sub(started.elapsed());
+        options
     }
 }

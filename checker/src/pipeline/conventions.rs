@@ -7,7 +7,7 @@
 use std::borrow::Cow;
 
 use crate::history::fields::is_transaction;
-use crate::history::{Call, Extent, History, Outcome, Process, Type};
+use crate::history::{Call, Extent, History, Outcome, Process, Row, Type};
 use crate::model::{Model, Operation, confirmation};
 use crate::parallel;
 
@@ -23,11 +23,7 @@ pub(super) fn apply<'a>(model: &Model, history: &'a History) -> (Cow<'a, History
             history.to_mut().rename_function(f, "txn");
         }
     }
-    let operations: Vec<_> = history
-        .functions()
-        .iter()
-        .map(|f| model.operation(f))
-        .collect();
+    let operations = model.operations_of(&history);
     if !has_blanks(&history, &operations) {
         return (history, None);
     }
@@ -36,11 +32,8 @@ pub(super) fn apply<'a>(model: &Model, history: &'a History) -> (Cow<'a, History
     let mut unknown_argument = None;
     for &call in history.calls().unwrap_or_default().iter() {
         let row = call.invoke as usize;
-        let key = call
-            .completion()
-            .map(|it| history.row(it).key)
-            .filter(|it| !it.is_null());
-        if let Some(key) = key.filter(|_| history.row(row).key.is_null()) {
+        let key = history.row(call.completion().unwrap_or(row)).key;
+        if history.row(row).key.is_null() && !key.is_null() {
             history.to_mut().set_key(row, key);
         }
         let Some(operation) = operations[history.function_of(row)].filter(|it| it.is_late) else {
@@ -64,12 +57,10 @@ pub(super) fn apply<'a>(model: &Model, history: &'a History) -> (Cow<'a, History
 /// The numbers of functions that the model does not know and whose arguments are all transactions.
 fn transactions_by_value(model: &Model, history: &History) -> Vec<usize> {
     let has_transactions = |f: &str| {
-        let rows = history
-            .rows()
-            .filter(|row| matches!(row.type_, Type::Invoke | Type::Ok));
-        let mut rows = rows
-            .filter(|row| row.f == f && !row.value.is_null())
-            .peekable();
+        let has_value =
+            |row: &Row| matches!(row.type_, Type::Invoke | Type::Ok) && !row.value.is_null();
+        let rows = history.rows().filter(|row| row.f == f);
+        let mut rows = rows.filter(has_value).peekable();
         rows.peek().is_some() && rows.all(|row| is_transaction(&history.values().value(row.value)))
     };
     let functions = history.functions().iter().enumerate();
@@ -79,18 +70,16 @@ fn transactions_by_value(model: &Model, history: &History) -> Vec<usize> {
 
 /// False if there is certainly nothing to fill in. Faster than pairing the ops.
 fn has_blanks(history: &History, operations: &[Option<&Operation>]) -> bool {
-    // By tag: a function and a type.
-    let needs_value = operations.iter().flat_map(|operation| {
-        let late = operation.filter(|it| it.is_late);
-        [
-            late.is_some(),
-            late.is_some_and(|it| it.argument.has_steps()),
-            false,
-            false,
-        ]
-    });
-    let tags = (0..).zip(needs_value).filter(|(_, needs)| *needs);
-    let tags: Vec<u16> = tags.map(|(tag, _)| tag).collect();
+    // The tags, each a function and a type, of the ops that need a value.
+    let mut tags: Vec<u16> = Vec::new();
+    for (function, operation) in (0_u16..).zip(operations) {
+        if let Some(late) = operation.filter(|it| it.is_late) {
+            tags.push(function << 2 | Type::Invoke as u16);
+            if late.argument.has_steps() {
+                tags.push(function << 2 | Type::Ok as u16);
+            }
+        }
+    }
     let parts = parallel::map(history.len().div_ceil(PART_ROWS), &|part| {
         let rows = part * PART_ROWS..history.len().min((part + 1) * PART_ROWS);
         let (mut lacks_value, mut has_key, mut lacks_key) = (false, false, false);

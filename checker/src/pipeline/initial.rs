@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 use hashbrown::HashMap;
 use serde_json::Value;
 
+use crate::history::History;
 use crate::history::entry::entries;
-use crate::history::{Call, History};
 use crate::model::operation::is_read;
-use crate::models::{Model, Setting, multi_register, register};
+use crate::models::{multi_register, register};
 use crate::options::Options;
 use crate::report::{Report, Verdict};
 
@@ -19,19 +19,11 @@ use crate::report::{Report, Verdict};
 const OPS_MAX: usize = 100_000;
 
 /// Suggests an initial value if the first reads return one that nobody wrote.
-pub(super) fn suggest(
-    model: &Model,
-    history: &History,
-    options: &Options,
-    mut report: Report,
-) -> Report {
-    let takes_initial = model
-        .settings
-        .iter()
-        .any(|it| matches!(it, Setting::Initial(_)));
-    let is_cheap = *model == register::MODEL && history.len() <= OPS_MAX;
+pub(super) fn suggest(history: &History, options: &Options, mut report: Report) -> Report {
+    let model = options.model;
+    let is_cheap = model == register::MODEL && history.len() <= OPS_MAX;
     if report.verdict != Verdict::Invalid
-        || !takes_initial
+        || model.initial_format().is_none()
         || !options.initial.is_null()
         || !(is_cheap || has_unwritten_read(&report))
     {
@@ -46,7 +38,7 @@ pub(super) fn suggest(
     let is_everywhere = preset.len() == first.len();
     let initial = if is_everywhere && first.values().all(|it| it == value) {
         value.clone()
-    } else if *model == multi_register::MODEL {
+    } else if model == multi_register::MODEL {
         let by_name = preset.into_iter().map(|(key, value)| {
             let name = serde_json::from_str::<String>(key).unwrap_or_else(|_| key.clone());
             (name, value.clone())
@@ -69,14 +61,14 @@ pub(super) fn suggest(
         initial: initial.clone(),
         ..options.clone()
     };
-    let with_it = (model.check)(history, &again).map(|report| report.verdict);
-    let with_it = match with_it {
+    let verdict = (model.check)(history, &again).map(|report| report.verdict);
+    let advice = match verdict {
         Ok(Verdict::Invalid) => "if the system began with it, see the violation with",
         Ok(Verdict::Valid) => "the history is valid with",
         _ => "try",
     };
     report.notes.push(format!(
-        "the first reads return {initial}, which nobody had written: {with_it} --initial '{initial}'"
+        "the first reads return {initial}, which nobody had written: {advice} --initial '{initial}'"
     ));
     report
 }
@@ -119,10 +111,8 @@ fn first_values(history: &History) -> BTreeMap<String, Value> {
             }
             if let Some(value) = access.written {
                 key.written.entry(value).or_insert(entry.invoked);
-                if entry.ended != Call::OPEN {
-                    let first = key.replaced.map_or(entry.ended, |row| row.min(entry.ended));
-                    key.replaced = Some(first);
-                }
+                let first = key.replaced.get_or_insert(entry.ended);
+                *first = entry.ended.min(*first);
             }
         }
     }
@@ -132,8 +122,8 @@ fn first_values(history: &History) -> BTreeMap<String, Value> {
                 && key.written.get(value).is_none_or(|row| row > ended)
         });
         let (_, first) = early.next()?;
-        let is_one = early.all(|(_, value)| value == first);
-        Some((name, if is_one { first } else { Value::Null }))
+        let all_agree = early.all(|(_, value)| value == first);
+        Some((name, if all_agree { first } else { Value::Null }))
     });
     initial.collect()
 }
@@ -160,12 +150,12 @@ fn accesses(f: &str, key: String, argument: &Value, answer: &Value) -> Vec<Acces
         "txn" => {
             let steps = answer.as_array().or(argument.as_array());
             let step = |step: &Value| {
-                let (read, written) = if is_read(step) {
-                    (step.get(2), None)
+                let (key, value) = (step[1].to_string(), step.get(2));
+                if is_read(step) {
+                    access(key, value, None)
                 } else {
-                    (None, step.get(2))
-                };
-                access(step[1].to_string(), read, written)
+                    access(key, None, value)
+                }
             };
             steps.into_iter().flatten().map(step).collect()
         }

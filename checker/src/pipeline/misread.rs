@@ -5,7 +5,7 @@
 
 use serde_json::Value;
 
-use crate::history::{History, Outcome, Process, Type, ValueId};
+use crate::history::{Call, History, Outcome, Process, Type, ValueId};
 use crate::model::confirmation::{changes, kind};
 use crate::model::{Model, Operation};
 
@@ -31,8 +31,17 @@ pub(super) fn nothing_written(model: &Model, history: &History) -> Option<String
 
 /// The reason why a violation may be a mistake of the recording.
 pub(super) fn false_alarm(model: &Model, history: &History, initial: &Value) -> Option<String> {
-    changed_argument(model, history)
-        .or_else(|| read_with_argument(model, history))
+    let is_ok = |call: &&Call| call.outcome(history) == Outcome::Ok;
+    let calls = history.calls().unwrap_or_default();
+    let operations = model.operations_of(history);
+    let find = |sign: fn(&History, &Operation, Call) -> Option<String>| {
+        calls.iter().filter(is_ok).find_map(|&call| {
+            let operation = operations[history.function_of(call.invoke as usize)]?;
+            sign(history, operation, call)
+        })
+    };
+    find(changed_argument)
+        .or_else(|| find(read_with_argument))
         .or_else(|| type_mismatch(model, history, initial))
 }
 
@@ -50,78 +59,48 @@ pub(super) fn nothing_read(model: &Model, history: &History) -> Option<String> {
     is_empty.then(|| "no operation has read anything, so there could be no violation".into())
 }
 
-/// Finds a completion that changes its argument, or supplies one that the invocation should have
+/// Detects a completion that changes its argument, or supplies one that the invocation should have
 /// had.
-fn changed_argument(model: &Model, history: &History) -> Option<String> {
-    let is_confirmed = of_functions(model, history, |it| it.is_confirmed);
-    let writes = of_functions(model, history, |it| {
-        it.argument.has_data() && !it.argument.has_steps()
-    });
-    if !writes.contains(&true) {
+fn changed_argument(history: &History, operation: &Operation, call: Call) -> Option<String> {
+    let rows = [call.invoke as usize, call.complete as usize];
+    let [argument, answer] = rows.map(|row| history.value_column()[row]);
+    if !operation.argument.has_data() || operation.argument.has_steps() || argument == answer {
         return None;
     }
-    let calls = history.calls().ok()?;
-    let value = |row: usize| history.value_column()[row];
-    let mut written = calls.iter().filter(|call| {
-        writes[history.function_of(call.invoke as usize)] && call.outcome(history) == Outcome::Ok
-    });
-    written.find_map(|call| {
-        let (invoked, completed) = (call.invoke as usize, call.complete as usize);
-        let [asked, answered] = [invoked, completed].map(value);
-        if !is_confirmed[history.function_of(invoked)] {
-            let is_late = asked == ValueId::NULL && answered != ValueId::NULL;
-            return is_late.then(|| {
-                let (index, f) = (history.index(invoked), history.row(invoked).f);
-                format!("the history is malformed: op {index} invokes {f} without an argument")
-            });
-        }
-        let changed = asked != answered
-            && changes(
-                &history.values().value(asked),
-                &history.values().value(answered),
-            );
-        changed.then(|| {
-            let [asked, answered] = [asked, answered].map(|id| history.values().json(id));
-            let (index, f) = (history.index(completed), history.row(invoked).f);
-            format!("the history is malformed: op {index} completes {f} {asked} as {f} {answered}")
-        })
+    let (values, f) = (history.values(), history.row(rows[0]).f);
+    if !operation.is_confirmed {
+        return argument.is_null().then(|| {
+            let index = history.index(rows[0]);
+            format!("the history is malformed: op {index} invokes {f} without an argument")
+        });
+    }
+    changes(&values.value(argument), &values.value(answer)).then(|| {
+        let [argument, answer] = [argument, answer].map(|id| values.json(id));
+        let index = history.index(rows[1]);
+        format!("the history is malformed: op {index} completes {f} {argument} as {f} {answer}")
     })
 }
 
-/// Finds a read with an argument, which may name one of several objects. Some recordings have the
+/// Detects a read with an argument, which may name one of several objects. Some recordings have the
 /// answer in the invocation too.
-fn read_with_argument(model: &Model, history: &History) -> Option<String> {
-    let reads = of_functions(model, history, |it| it.names.contains(&"read"));
-    let calls = history.calls().ok()?;
-    let value = |row: u32| history.value_column()[row as usize];
-    let is_name = |id| {
-        matches!(
-            history.values().value(id),
-            Value::String(_) | Value::Object(_)
-        )
-    };
-    let mut specific = calls.iter().filter(|call| {
-        let asked = value(call.invoke);
-        reads[history.function_of(call.invoke as usize)]
-            && call.outcome(history) == Outcome::Ok
-            && asked != value(call.complete)
-            && is_name(asked)
-    });
-    specific.next().map(|call| {
-        let row = call.invoke as usize;
-        let (index, f) = (history.index(row), history.row(row).f);
-        let asked = history.values().json(value(call.invoke));
-        format!(
-            "op {index} invokes {f} with {asked}: expected no argument, and the name of an object in the \
+fn read_with_argument(history: &History, operation: &Operation, call: Call) -> Option<String> {
+    let (values, row) = (history.values(), call.invoke as usize);
+    let [argument, answer] = [row, call.complete as usize].map(|it| history.value_column()[it]);
+    let is_name = argument != answer
+        && operation.names.contains(&"read")
+        && matches!(values.value(argument), Value::String(_) | Value::Object(_));
+    is_name.then(|| {
+let (index, f, argument) = (history.index(row), history.row(row).f, values.json(argument));
+format!(
+            "op {index} invokes {f} with {argument}: expected no argument, and the name of an object in the \
              field \"key\""
-        )
-    })
+)
+})
 }
 
 /// Detects reads and writes that have no JSON type in common.
 fn type_mismatch(model: &Model, history: &History, initial: &Value) -> Option<String> {
-    let operations = history.functions().iter().map(|f| model.operation(f));
-    let operations: Vec<Option<&Operation>> = operations.collect();
+    let operations = model.operations_of(history);
     let mut written: Vec<(&str, Value)> = Vec::new();
     let mut read: Vec<(&str, Value)> = Vec::new();
     written.extend(kind(initial).map(|kind| (kind, initial.clone())));
@@ -188,8 +167,6 @@ fn client_rows(history: &History) -> impl Iterator<Item = usize> {
 }
 
 fn of_functions(model: &Model, history: &History, has: impl Fn(&Operation) -> bool) -> Vec<bool> {
-    let names = history.functions().iter();
-    names
-        .map(|f| model.operation(f).is_some_and(&has))
-        .collect()
+    let operations = model.operations_of(history).into_iter();
+    operations.map(|it| it.is_some_and(&has)).collect()
 }

@@ -44,7 +44,7 @@ use crate::sort::Sort;
 /// Checks the recorded history, and the narrowed one if the verdict depends on it.
 pub(crate) fn check(history: &History, options: &Options) -> Report {
     let started = Instant::now();
-    let widened = options.model.check(history, options);
+    let widened = super::check(history, options);
     let Some(uncertainty) = &options.uncertainty else {
         return widened;
     };
@@ -79,11 +79,10 @@ fn confirm(
     started: Instant,
 ) -> Result<(), String> {
     let narrowed = narrow(history, options, uncertainty)?;
-    let mut options = options.clone();
+    let mut options = options.remaining_since(started);
     options.explain = false;
     options.certify = false;
-    options.budget.time = options.budget.time.saturating_sub(started.elapsed());
-    let report = options.model.check(&narrowed, &options);
+    let report = super::check(&narrowed, &options);
     let largest = uncertainty.by_second_ns.iter().copied().max();
     let largest = Duration::from_nanos(largest.unwrap_or(0));
     let what = format!("with each interval narrowed by up to {largest:.1?}, the history is");
