@@ -233,7 +233,7 @@ fn has_key_and_answer(model: &Model, history: &History) -> bool {
                 return false;
             };
             let answer = history.values().value(op.value);
-            let data = operation.answer.read(&answer);
+            let data = operation.answer.data(&answer, true);
             data.iter().any(|datum| !datum.is_null())
         })
 }

@@ -68,18 +68,20 @@ impl Operation {
         }
     }
 
-    pub(crate) const fn late(self) -> Self {
-        Operation {
-            is_late: true,
-            ..self
-        }
+    /// The operation `txn`, whose argument and answer are lists of steps in this format.
+    pub(crate) const fn transaction(steps: Format) -> Self {
+        let steps = steps.with(Content::Steps);
+        Self::new(&["txn"]).takes(steps).answers(steps).confirmed()
     }
 
-    pub(crate) const fn confirmed(self) -> Self {
-        Operation {
-            is_confirmed: true,
-            ..self.late()
-        }
+    pub(crate) const fn late(mut self) -> Self {
+        self.is_late = true;
+        self
+    }
+
+    pub(crate) const fn confirmed(mut self) -> Self {
+        self.is_confirmed = true;
+        self.late()
     }
 
     pub(crate) const fn takes(self, argument: Format) -> Self {
@@ -90,12 +92,9 @@ impl Operation {
         Operation { answer, ..self }
     }
 
-    pub(crate) const fn null_means(self, meaning: &'static str) -> Self {
-        let null_answer = Some(meaning);
-        Operation {
-            null_answer,
-            ..self
-        }
+    pub(crate) const fn null_means(mut self, meaning: &'static str) -> Self {
+        self.null_answer = Some(meaning);
+        self
     }
 
     pub(crate) const fn fails_with(self, errors: &'static [(&'static str, &'static str)]) -> Self {
@@ -110,10 +109,8 @@ impl Format {
         accepts: fn(&Value) -> bool,
     ) -> Self {
         Format {
-            text,
-            example,
             accepts: Some(accepts),
-            content: Content::Other,
+            ..Self::any(text, example)
         }
     }
 
@@ -124,11 +121,6 @@ impl Format {
     /// Marks the elements of a list as data.
     pub(crate) const fn of_elements(self) -> Self {
         self.with(Content::Elements)
-    }
-
-    /// Marks the values of a transaction's steps as data.
-    pub(crate) const fn of_steps(self) -> Self {
-        self.with(Content::Steps)
     }
 
     /// A format that accepts every value.
@@ -166,17 +158,8 @@ impl Format {
         !matches!(self.content, Content::Ignored | Content::Other)
     }
 
-    /// The data that an argument writes.
-    pub(crate) fn written<'a>(&self, argument: &'a Value) -> Vec<&'a Value> {
-        self.data(argument, false)
-    }
-
-    /// The data that an answer has read.
-    pub(crate) fn read<'a>(&self, answer: &'a Value) -> Vec<&'a Value> {
-        self.data(answer, true)
-    }
-
-    fn data<'a>(&self, value: &'a Value, is_answer: bool) -> Vec<&'a Value> {
+    /// The data that an argument writes, or that an answer has read.
+    pub(crate) fn data<'a>(&self, value: &'a Value, is_answer: bool) -> Vec<&'a Value> {
         let mut data: Vec<&Value> = match self.content {
             Content::Ignored | Content::Other => Vec::new(),
             Content::Data => vec![value],
@@ -203,6 +186,13 @@ pub(crate) fn list(value: &Value) -> &[Value] {
 
 pub(crate) fn is_list_of(value: &Value, is_element: impl Fn(&Value) -> bool) -> bool {
     value.is_array() && list(value).iter().all(is_element)
+}
+
+/// True if a value is a list of `[function, key, value]`, with one of these functions each.
+pub(crate) fn is_transaction_of(value: &Value, functions: &[&str]) -> bool {
+    is_list_of(value, |step| {
+        list(step).len() == 3 && step[0].as_str().is_some_and(|f| functions.contains(&f))
+    })
 }
 
 /// True if a step of a transaction is a read.

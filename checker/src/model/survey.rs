@@ -8,9 +8,9 @@ use hashbrown::HashMap;
 use serde_json::Value;
 
 use super::options::Options;
-use super::{Model, confirmation};
+use super::{Format, Model, confirmation};
 use crate::history::entry::{Entry, entries};
-use crate::history::{Extent, History, Outcome, Type, ValueId};
+use crate::history::{Extent, History, Type, ValueId};
 use crate::report::{NotUnderstood, Report};
 
 /// Counts the operations that a model understands, and lists the others.
@@ -22,7 +22,7 @@ pub(crate) struct Survey<'a> {
     relevant: u64,
     others: Vec<(Part, NotUnderstood)>,
     /// The id of the value `false`, if it occurs.
-    no: Option<ValueId>,
+    false_id: Option<ValueId>,
 }
 
 /// The part of an operation that is not understood.
@@ -55,7 +55,7 @@ impl<'a> Survey<'a> {
             understood: 0,
             relevant: 0,
             others: Vec::new(),
-            no: history.values().find(&Value::Bool(false)),
+            false_id: history.values().find(&Value::Bool(false)),
         }
     }
 
@@ -85,37 +85,38 @@ impl<'a> Survey<'a> {
     /// The part of an operation that is not understood, and what was expected.
     fn flaw(&self, entry: &Entry) -> Option<(Part, String)> {
         let Some(operation) = self.model.operation(entry.f) else {
-            let is_unknown = !self.model.operations.is_empty();
-            return is_unknown.then(|| (Part::Name, self.model.expected_operations()));
+            let names: Vec<&str> = self.model.operations.iter().map(|it| it.names[0]).collect();
+            let expected = || format!("expected one of {}", names.join(", "));
+            return (!names.is_empty()).then(|| (Part::Name, expected()));
         };
         let value = |id| self.history.values().value(id);
-        let says = |part: &str, value: &Value, expected: &str| {
-            format!("{part} {}: expected {expected}", shortened(value))
+        let rejects = |format: Format, id| !format.accepts_all() && !format.accepts(&value(id));
+        let flaw = |part: Part, expected: &str| {
+            let (name, id) = match part {
+                Part::Argument => ("argument", entry.argument),
+                _ => ("answer", entry.answer),
+            };
+            let found = shortened(&value(id));
+            Some((part, format!("{name} {found}: expected {expected}")))
         };
         let (argument, answer) = (operation.argument, operation.answer);
-        if !entry.may_have_happened() {
+        if entry.may_have_happened() && rejects(argument, entry.argument) {
+            return flaw(Part::Argument, argument.text);
+        }
+        if !entry.is_ok() {
             return None;
         }
-        if !argument.accepts_all() {
-            let value = value(entry.argument);
-            if !argument.accepts(&value) {
-                return Some((Part::Argument, says("argument", &value, argument.text)));
-            }
-        }
-        if entry.outcome != Outcome::Ok {
-            return None;
-        }
-        if answer.is_ignored() && Some(entry.answer) == self.no && entry.answer != entry.argument {
+        if answer.is_ignored()
+            && Some(entry.answer) == self.false_id
+            && entry.answer != entry.argument
+        {
             let expected = "the operation to fail, or an answer that confirms it";
-            return Some((Part::Answer, says("answer", &Value::Bool(false), expected)));
+            return flaw(Part::Answer, expected);
         }
         let is_late = answer.is_ignored() && !argument.is_ignored();
-        if is_late && entry.argument.is_null() && !entry.answer.is_null() {
-            let answer = value(entry.answer);
-            if confirmation::is_data(&answer) {
-                let expected = "the argument in the invocation, or no answer";
-                return Some((Part::Confirmation, says("answer", &answer, expected)));
-            }
+        if is_late && entry.argument.is_null() && confirmation::is_data(&value(entry.answer)) {
+            let expected = "the argument in the invocation, or no answer";
+            return flaw(Part::Confirmation, expected);
         }
         if operation.is_confirmed && entry.answer != entry.argument {
             let [asked, answered] = [entry.argument, entry.answer].map(value);
@@ -126,14 +127,11 @@ impl<'a> Survey<'a> {
             };
             if is_changed {
                 let expected = format!("to confirm {}", shortened(&asked));
-                return Some((Part::Confirmation, says("answer", &answered, &expected)));
+                return flaw(Part::Confirmation, &expected);
             }
         }
-        if !answer.accepts_all() {
-            let value = value(entry.answer);
-            if !answer.accepts(&value) {
-                return Some((Part::Answer, says("answer", &value, answer.text)));
-            }
+        if rejects(answer, entry.answer) {
+            return flaw(Part::Answer, answer.text);
         }
         None
     }
@@ -150,11 +148,11 @@ impl<'a> Survey<'a> {
         } else {
             format!("only {} of {all} operations", self.understood)
         };
-        let of_each: Vec<String> = self.others.iter().map(|(_, it)| it.to_string()).collect();
+        let reasons: Vec<String> = self.others.iter().map(|(_, it)| it.to_string()).collect();
         let mut report = report.without_verdict(format!(
             "the model {} understands {share}: {}",
             self.model,
-            of_each.join("; ")
+            reasons.join("; ")
         ));
         report.figures.ops = all;
         report.not_understood = self.others.into_iter().map(|(_, it)| it).collect();
@@ -169,7 +167,7 @@ impl<'a> Survey<'a> {
 pub(crate) fn independent_parts(history: &History, options: &Options) -> Option<[History; 2]> {
     let (entries, survey) = (entries(history).ok()?, Survey::new(history, options.model));
     let level = options.transactions.level;
-    let is_timeless = history.is_without_real_time()
+    let ignores_real_time = history.is_without_real_time()
         || (options.model.has_levels() && level == level.without_real_time());
     // The row at which each affected key ends. Null stands for all keys.
     let mut ends: HashMap<ValueId, u32> = HashMap::new();
@@ -184,7 +182,7 @@ pub(crate) fn independent_parts(history: &History, options: &Options) -> Option<
         let end = ends.entry(key).or_insert(u32::MAX);
         match part {
             Part::Answer => is_weakened[entry.ended as usize] = true,
-            _ if is_timeless => *end = 0,
+            _ if ignores_real_time => *end = 0,
             _ => *end = entry.invoked.min(*end),
         }
     }
@@ -211,13 +209,6 @@ pub(crate) fn independent_parts(history: &History, options: &Options) -> Option<
         part.extent = extent;
         part
     }))
-}
-
-impl Model {
-    fn expected_operations(&self) -> String {
-        let names: Vec<&str> = self.operations.iter().map(|it| it.names[0]).collect();
-        format!("expected one of {}", names.join(", "))
-    }
 }
 
 /// The beginning of a value that may be long.

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::{Model, Operation};
 use crate::history::{History, Process};
 use crate::linearizability;
-use crate::model::operation::Format;
+use crate::model::operation::{Format, list};
 use crate::objects::kv::{Kv, text};
 use crate::options::Options;
 use crate::report::Report;
@@ -29,7 +29,7 @@ pub const MODEL: Model = Model {
 const TEXT: Format = Format::any("a string; other values stand for their JSON", r#""ab""#);
 
 const CHANGE: Format = Format::new("[old, new]", r#"["a", "b"]"#, |value| {
-    value.as_array().is_some_and(|pair| pair.len() == 2)
+    list(value).len() == 2
 });
 
 /// Strings that are compared and never appended to are registers.

@@ -3,20 +3,15 @@
 //! Each key is a list. Transactions append unique elements and read whole lists, so that a read
 //! tells the order of all writes before it. See [`transactions`].
 
-use serde_json::Value;
-
 use super::{Model, Operation, Setting};
-use crate::model::operation::{Format, is_list_of, list};
+use crate::model::operation::{Format, is_transaction_of};
 use crate::transactions::{self, Data};
 
 /// `txn` is a list of steps: `append` an element to a key, or read a key with `r`.
 pub const MODEL: Model = Model {
     name: "list-append",
     summary: "transactions that append to lists and read them keep an isolation level",
-    operations: &[Operation::new(&["txn"])
-        .takes(STEPS)
-        .answers(STEPS)
-        .confirmed()],
+    operations: &[Operation::transaction(STEPS)],
     settings: &[Setting::Transactions],
     spans_keys: true,
     check: |history, options| Ok(transactions::check(history, options, Data::Lists)),
@@ -27,12 +22,4 @@ const STEPS: Format = Format::new(
     r#"a list of ["append", key, value] and ["r", key, list]"#,
     r#"[["append", "x", 3], ["r", "y", [1, 2]]]"#,
     |value| is_transaction_of(value, &["append", "r"]),
-)
-.of_steps();
-
-/// True if a value is a list of `[function, key, value]`, with one of these functions each.
-pub(super) fn is_transaction_of(value: &Value, functions: &[&str]) -> bool {
-    is_list_of(value, |step| {
-        list(step).len() == 3 && step[0].as_str().is_some_and(|f| functions.contains(&f))
-    })
-}
+);

@@ -7,20 +7,16 @@
 use hashbrown::HashMap;
 use serde_json::{Value, json};
 
-use super::list_append::is_transaction_of;
 use super::{Finding, Model, Operation};
 use crate::history::entry::Entry;
-use crate::model::operation::{Format, list};
+use crate::model::operation::{Format, is_transaction_of, list};
 use crate::one_pass::{Tally, check_keys};
 
 /// `txn` writes a key once, or reads a group of keys.
 pub const MODEL: Model = Model {
     name: "long-fork",
     summary: "no two reads see two writes in opposite orders",
-    operations: &[Operation::new(&["txn"])
-        .takes(STEPS)
-        .answers(STEPS)
-        .confirmed()],
+    operations: &[Operation::transaction(STEPS)],
     findings: &[Finding::violation(
         "long-fork",
         "one read saw the write of {one} and not that of {other}, and another saw it the other way",
@@ -36,8 +32,7 @@ const STEPS: Format = Format::new(
     r#"a list of ["w", key, value] and ["r", key, value]"#,
     r#"[["r", "x", 1], ["r", "y", null]]"#,
     |value| is_transaction_of(value, &["w", "r"]),
-)
-.of_steps();
+);
 
 /// Two keys, the smaller number first, with a read that saw only the first and one that saw only
 /// the second.

@@ -94,20 +94,16 @@ impl FromStr for Model {
     type Err = String;
 
     fn from_str(name: &str) -> Result<Self, String> {
-        // Knossos' name.
-        let name = if name == "cas-register" {
-            "register"
-        } else {
-            name
-        };
-        let found = ALL.iter().copied().find(|model| model.name == name);
-        found.ok_or_else(|| {
-            let names: Vec<&str> = ALL.iter().map(|model| model.name).collect();
-            format!(
-                "unknown model {name:?}: must be one of {}",
-                names.join(", ")
-            )
-        })
+        match ALL.iter().find(|model| model.name == name) {
+            Some(model) => Ok(*model),
+            // Knossos' name.
+            None if name == "cas-register" => Ok(register::MODEL),
+            None => {
+                let names: Vec<&str> = ALL.iter().map(|model| model.name).collect();
+                let names = names.join(", ");
+                Err(format!("unknown model {name:?}: must be one of {names}"))
+            }
+        }
     }
 }
 

@@ -2,10 +2,9 @@
 
 use serde_json::Value;
 
-use super::list_append::is_transaction_of;
 use super::{Model, Operation, Setting};
 use crate::linearizability;
-use crate::model::operation::Format;
+use crate::model::operation::{Format, is_transaction_of};
 use crate::model::survey::Survey;
 use crate::objects::multi_register::MultiRegister;
 
@@ -13,10 +12,7 @@ use crate::objects::multi_register::MultiRegister;
 pub const MODEL: Model = Model {
     name: "multi-register",
     summary: "all keys together are linearizable, and transactions read and write several at once",
-    operations: &[Operation::new(&["txn"])
-        .takes(STEPS)
-        .answers(STEPS)
-        .confirmed()],
+    operations: &[Operation::transaction(STEPS)],
     settings: &[Setting::Initial(INITIAL)],
     spans_keys: true,
     check: |history, options| {
@@ -31,8 +27,7 @@ const STEPS: Format = Format::new(
     r#"a list of ["write", key, value] and ["read", key, value]"#,
     r#"[["write", "x", 3], ["read", "y", 2]]"#,
     |value| is_transaction_of(value, &["write", "w", "read", "r"]),
-)
-.of_steps();
+);
 
 const INITIAL: Format = Format::any(
     "one value for all keys, or an object with the value of each",

@@ -9,16 +9,15 @@ use crate::objects::queue::{Discipline, Queue};
 pub const MODEL: Model = Model {
     name: "queue",
     summary: "each key is a linearizable queue: first in, first out",
-    operations: &[PUT, TAKE],
+    operations: &[
+        put(&["enqueue", "push", "insert", "add"]),
+        take(&["dequeue", "pop", "extract", "remove", "poll"]),
+    ],
     check: |history, options| {
         linearizability::check_structured(&Queue(Discipline::Queue), history, options)
     },
     ..Model::DEFAULT
 };
-
-const PUT: Operation = put(&["enqueue", "push", "insert", "add"]);
-
-const TAKE: Operation = take(&["dequeue", "pop", "extract", "remove", "poll"]);
 
 /// All kinds of queues have the same operations under different primary names.
 pub(super) const fn put(names: &'static [&'static str]) -> Operation {

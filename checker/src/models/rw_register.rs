@@ -5,20 +5,16 @@
 
 use serde_json::Value;
 
-use super::list_append::is_transaction_of;
 use super::{Model, Operation, Setting};
 use crate::history::{History, Process};
-use crate::model::operation::{ANY, Format};
+use crate::model::operation::{ANY, Format, is_transaction_of};
 use crate::transactions::{self, Data};
 
 /// `txn` is a list of steps: write a key with `w`, or read it with `r`.
 pub const MODEL: Model = Model {
     name: "rw-register",
     summary: "transactions that write and read registers keep an isolation level",
-    operations: &[Operation::new(&["txn"])
-        .takes(STEPS)
-        .answers(STEPS)
-        .confirmed()],
+    operations: &[Operation::transaction(STEPS)],
     settings: &[Setting::Transactions, Setting::Initial(ANY)],
     spans_keys: true,
     check: |history, options| {
@@ -35,8 +31,7 @@ const STEPS: Format = Format::new(
     r#"a list of ["w", key, value] and ["r", key, value]"#,
     r#"[["w", "x", 3], ["r", "y", 2]]"#,
     |value| is_transaction_of(value, &["w", "r"]),
-)
-.of_steps();
+);
 
 /// The same history with null for the initial value.
 fn without_initial(history: &History, initial: &Value) -> Result<History, String> {

@@ -108,19 +108,13 @@ fn type_mismatch(model: &Model, history: &History, initial: &Value) -> Option<St
         let Some(operation) = operations[history.function_of(row)] else {
             continue;
         };
-        let value;
-        let (data, known) = match history.row(row).type_ {
-            Type::Invoke if operation.argument.has_data() => {
-                value = history.values().value(history.value_column()[row]);
-                (operation.argument.written(&value), &mut written)
-            }
-            Type::Ok if operation.answer.has_data() => {
-                value = history.values().value(history.value_column()[row]);
-                (operation.answer.read(&value), &mut read)
-            }
+        let op = history.row(row);
+        let (format, known) = match op.type_ {
+            Type::Invoke if operation.argument.has_data() => (operation.argument, &mut written),
+            Type::Ok if operation.answer.has_data() => (operation.answer, &mut read),
             _ => continue,
         };
-        for datum in data {
+        for datum in format.data(&history.values().value(op.value), op.type_ == Type::Ok) {
             let Some(kind) = kind(datum) else { continue };
             if known.iter().all(|(other, _)| *other != kind) {
                 known.push((kind, datum.clone()));

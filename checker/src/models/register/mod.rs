@@ -11,7 +11,7 @@ use std::time::Instant;
 use super::{Model, Operation, Setting};
 use crate::history::Extent;
 use crate::linearizability;
-use crate::model::operation::{ANY, Format};
+use crate::model::operation::{ANY, Format, list};
 
 /// `read`, `write` a value, `cas` from an old value to a new one.
 pub const MODEL: Model = Model {
@@ -52,7 +52,5 @@ pub const MODEL: Model = Model {
     ..Model::DEFAULT
 };
 
-const PAIR: Format = Format::new("[old, new]", "[1, 2]", |value| {
-    value.as_array().is_some_and(|pair| pair.len() == 2)
-})
-.of_elements();
+const PAIR: Format =
+    Format::new("[old, new]", "[1, 2]", |value| list(value).len() == 2).of_elements();
