@@ -5,7 +5,7 @@
 //! [`Tally`], as data; the model declares a message for each kind of finding.
 
 use hashbrown::HashMap;
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 use crate::history::entry::{Entry, entries};
 use crate::history::{Extent, History, Outcome, ValueId};
@@ -27,35 +27,47 @@ pub(crate) fn check_keys(
     check: fn(&mut Tally, &[Entry]),
 ) -> Result<Report, String> {
     let mut entries = entries(history)?;
-    let mut tally = Tally::new(history, options);
-    tally.operations = entries.len() as u64;
+    let mut tally = Tally {
+        history,
+        options,
+        key: Value::Null,
+        report: Report::new(options.model.name, Verdict::Valid),
+        found: Vec::new(),
+        unusable: None,
+    };
+    tally.report.figures.ops = entries.len() as u64;
     let mut survey = Survey::new(history, options.model);
     entries.retain(|entry| survey.understands(entry));
-    let mut order: Vec<Vec<Entry>> = Vec::new();
-    let mut places: HashMap<ValueId, usize> = HashMap::new();
-    if options.by_key {
-        for entry in entries {
-            let place = *places.entry(entry.key).or_insert_with(|| {
-                order.push(Vec::new());
-                order.len() - 1
-            });
-            order[place].push(entry);
-        }
+    let objects = if options.by_key {
+        group_by_key(entries)
     } else {
-        order.push(entries);
-    }
-    tally.keys = order.len() as u64;
-    for entries in &order {
-        tally.key = entries
-            .first()
-            .filter(|_| options.by_key)
-            .map_or(Value::Null, |entry| tally.value(entry.key));
+        vec![entries]
+    };
+    tally.report.figures.keys = objects.len() as u64;
+    for entries in &objects {
+        if options.by_key {
+            tally.key = tally.value(entries[0].key);
+        }
         check(&mut tally, entries);
     }
     if let Some(reason) = tally.unusable {
         return Err(reason);
     }
-    Ok(survey.apply(tally.report()))
+    Ok(survey.apply(tally.finish()))
+}
+
+/// The operations of each key, in the order in which the keys first occur.
+fn group_by_key(entries: Vec<Entry<'_>>) -> Vec<Vec<Entry<'_>>> {
+    let mut groups: Vec<Vec<Entry>> = Vec::new();
+    let mut places: HashMap<ValueId, usize> = HashMap::new();
+    for entry in entries {
+        let place = *places.entry(entry.key).or_insert_with(|| {
+            groups.push(Vec::new());
+            groups.len() - 1
+        });
+        groups[place].push(entry);
+    }
+    groups
 }
 
 /// Pairs each operation with the one that had the greatest number of those that ended before it
@@ -81,37 +93,16 @@ pub(crate) fn after_greatest<'a, N: Copy + Ord>(
 pub(crate) struct Tally<'a> {
     pub(crate) history: &'a History,
     pub(crate) options: &'a Options,
-    operations: u64,
-    pub(crate) keys: u64,
     /// The key that findings are about, or null.
     pub(crate) key: Value,
-    found: Vec<Found>,
-    undecided: Option<String>,
+    /// The report, still without the findings.
+    pub(crate) report: Report,
+    /// Each kind of finding with its count and its first example.
+    found: Vec<(&'static Finding, Anomaly)>,
     unusable: Option<String>,
-    details: Map<String, Value>,
 }
 
-/// All findings of one kind, of which the first is kept.
-struct Found {
-    finding: &'static Finding,
-    anomaly: Anomaly,
-}
-
-impl<'a> Tally<'a> {
-    fn new(history: &'a History, options: &'a Options) -> Self {
-        Self {
-            history,
-            options,
-            operations: 0,
-            keys: 0,
-            key: Value::Null,
-            found: Vec::new(),
-            undecided: None,
-            unusable: None,
-            details: Map::new(),
-        }
-    }
-
+impl Tally<'_> {
     /// Adds a finding that the model declares. The details are computed for the first of its kind
     /// only.
     pub(crate) fn found(&mut self, name: &str, entries: &[Entry], details: impl Fn() -> Value) {
@@ -119,9 +110,8 @@ impl<'a> Tally<'a> {
     }
 
     fn add(&mut self, name: &str, entries: &[Entry], details: &dyn Fn() -> Value) {
-        let same = |found: &&mut Found| found.finding.id == name;
-        if let Some(found) = self.found.iter_mut().find(same) {
-            found.anomaly.count += 1;
+        if let Some((_, anomaly)) = self.found.iter_mut().find(|(it, _)| it.id == name) {
+            anomaly.count += 1;
             return;
         }
         let mut declared = self.options.model.findings.iter();
@@ -146,12 +136,13 @@ impl<'a> Tally<'a> {
             ops: ops.collect(),
             details,
         };
-        self.found.push(Found { finding, anomaly });
+        self.found.push((finding, anomaly));
     }
 
     /// States why the check cannot call the history valid, although nothing may be wrong.
     pub(crate) fn undecided(&mut self, reason: String) {
-        self.undecided.get_or_insert(reason);
+        self.report.verdict = Verdict::Unknown;
+        self.report.reason.get_or_insert(reason);
     }
 
     /// Records that the clients broke a precondition of the model. All findings are then discarded.
@@ -161,13 +152,8 @@ impl<'a> Tally<'a> {
 
     /// Adds to a number in the report's details.
     pub(crate) fn count(&mut self, name: &str, more: u64) {
-        let before = self.details.get(name).and_then(Value::as_u64).unwrap_or(0);
-        self.detail(name, Value::from(before + more));
-    }
-
-    /// Sets a field of the report's details.
-    pub(crate) fn detail(&mut self, name: &str, value: Value) {
-        self.details.insert(name.to_owned(), value);
+        let count = &mut self.report.details[name];
+        *count = Value::from(count.as_u64().unwrap_or(0) + more);
     }
 
     pub(crate) fn value(&self, id: ValueId) -> Value {
@@ -191,45 +177,26 @@ impl<'a> Tally<'a> {
     }
 
     pub(crate) fn is_violated(&self) -> bool {
-        self.found
-            .iter()
-            .any(|found| found.finding.weight != Weight::Remark)
+        self.found.iter().any(|(it, _)| it.weight != Weight::Remark)
     }
 
-    fn report(mut self) -> Report {
-        let is_violation = |found: &Found| found.finding.weight != Weight::Remark;
-        let violated = self.is_violated();
-        let verdict = match (violated, &self.undecided) {
-            (true, _) => Verdict::Invalid,
-            (false, Some(_)) => Verdict::Unknown,
-            (false, None) => Verdict::Valid,
-        };
-        self.found
-            .order_by(|found| (!is_violation(found), found.finding.name));
-        let worst = self
-            .found
-            .first()
-            .filter(|found| found.anomaly.count > 1 && self.history.extent == Extent::Whole);
-        let count = worst.map(|worst| {
-            let count = integer::with_commas(worst.anomaly.count);
-            format!("{count} {}; for example, ", worst.finding.plural)
-        });
-        let mut report = Report::new(self.options.model.name, verdict);
-        report.figures.ops = self.operations;
-        report.figures.keys = self.keys;
-        report.anomalies = self.found.into_iter().map(|it| it.anomaly).collect();
-        if violated {
-            let worst = &report.anomalies[0];
-            let message = worst.explanation.first();
-            report.reason = message.map(|it| count.unwrap_or_default() + it);
+    fn finish(self) -> Report {
+        let (mut report, mut found) = (self.report, self.found);
+        found.order_by(|(it, _)| (it.weight == Weight::Remark, it.name));
+        if let Some((finding, worst)) = found.first()
+            && finding.weight != Weight::Remark
+        {
+            let mut reason = worst.explanation.concat();
+            if worst.count > 1 && self.history.extent == Extent::Whole {
+                let count = integer::with_commas(worst.count);
+                reason = format!("{count} {}; for example, {reason}", finding.plural);
+            }
+            report.verdict = Verdict::Invalid;
+            report.reason = Some(reason);
             report.explanation.clone_from(&worst.explanation);
             report.counterexample.clone_from(&worst.ops);
-        } else {
-            report.reason = self.undecided;
         }
-        if !self.details.is_empty() {
-            report.details = Value::Object(self.details);
-        }
+        report.anomalies = found.into_iter().map(|(_, anomaly)| anomaly).collect();
         report
     }
 }

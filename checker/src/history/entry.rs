@@ -49,14 +49,9 @@ pub(crate) fn entries(history: &History) -> Result<Vec<Entry<'_>>, String> {
             return None;
         };
         let outcome = call.outcome(history);
-        let ended = if outcome == Outcome::Ok {
-            call.complete
-        } else {
-            Call::OPEN
-        };
-        let answer = match ended {
-            Call::OPEN => ValueId::NULL,
-            row => history.row(row as usize).value,
+        let (ended, answer) = match outcome {
+            Outcome::Ok => (call.complete, history.row(call.complete as usize).value),
+            Outcome::Fail | Outcome::Info => (Call::OPEN, ValueId::NULL),
         };
         Some(Entry {
             process,

@@ -150,7 +150,7 @@ fn check_logs(tally: &mut Tally, entries: &[Entry]) {
             .or_default()
             .advance(tally, &logs, *entry);
     }
-    tally.keys = logs.len() as u64;
+    tally.report.figures.keys = logs.len() as u64;
 }
 
 /// The last offset that a client has sent to each log, and polled from it.

@@ -37,7 +37,7 @@ fn count(tally: &mut Tally, entries: &[Entry]) {
         functions.entry(entry.f).or_default()[column] += 1;
     }
     for (f, [ok, fail, info]) in functions {
-        tally.detail(f, json!({"ok": ok, "fail": fail, "info": info}));
+        tally.report.details[f] = json!({"ok": ok, "fail": fail, "info": info});
         if ok == 0 {
             let details = || json!({"f": f, "fail": fail, "info": info});
             tally.found("never-ok", &[], details);
