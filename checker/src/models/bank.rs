@@ -58,19 +58,13 @@ const BALANCES: Format = Format::new(
 
 /// The accounts of a read with their balances. In a list, the index identifies the account.
 fn balances(value: &Value) -> Option<Vec<(String, i128)>> {
-    let accounts: Vec<(String, &Value)> = match value {
-        Value::Object(accounts) => accounts
-            .iter()
-            .map(|(name, it)| (name.clone(), it))
-            .collect(),
-        Value::Array(list) => (0..)
-            .zip(list)
-            .map(|(at, it): (u32, _)| (at.to_string(), it))
-            .collect(),
-        _ => return None,
-    };
-    let balance = |(account, balance)| Some((account, integer::from_json(balance)?));
-    accounts.into_iter().map(balance).collect()
+    let balance = |name: String, value| Some((name, integer::from_json(value)?));
+    if let Value::Object(accounts) = value {
+        let balances = accounts.iter().map(|(name, it)| balance(name.clone(), it));
+        return balances.collect();
+    }
+    let list = value.as_array()?.iter().enumerate();
+    list.map(|(at, it)| balance(at.to_string(), it)).collect()
 }
 
 fn check_balances(tally: &mut Tally, entries: &[Entry]) {

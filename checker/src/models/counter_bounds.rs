@@ -7,7 +7,6 @@
 use serde_json::json;
 
 use super::{Finding, Model, Operation, Setting, counter};
-use crate::history::Call;
 use crate::history::entry::Entry;
 use crate::integer;
 use crate::model::operation::{Format, INTEGER};
@@ -43,70 +42,43 @@ const SUM: Format = Format::new("an integer", "3", |value| {
     integer::from_json(value).is_some()
 });
 
-/// Sums of positive and of negative additions.
-#[derive(Clone, Copy, Default)]
-struct Sums {
-    /// Acknowledged additions.
-    certain: [i128; 2],
-    /// Additions that were invoked and did not fail.
-    possible: [i128; 2],
-}
-
-enum Event<'a> {
-    AddBegins(i64),
-    AddEnded(i64),
-    ReadBegins(usize),
-    ReadEnded(usize, Entry<'a>),
-}
-
 fn check_bounds(tally: &mut Tally, entries: &[Entry]) {
-    let initial = i128::from(tally.options.initial.as_i64().unwrap_or(0));
-    let mut events: Vec<(u32, Event)> = Vec::new();
-    let mut reads = 0;
+    let (mut invoked, mut acknowledged, mut reads) = (Vec::new(), Vec::new(), Vec::new());
     for entry in entries.iter().filter(|entry| entry.may_have_happened()) {
-        if entry.f == "read" {
-            if entry.is_ok() {
-                events.push((entry.invoked, Event::ReadBegins(reads)));
-                events.push((entry.ended, Event::ReadEnded(reads, *entry)));
-                reads += 1;
-            }
-            continue;
-        }
-        let Some(Ok(amount)) = added(entry.f, &tally.value(entry.argument)) else {
-            continue;
-        };
-        events.push((entry.invoked, Event::AddBegins(amount)));
-        if entry.ended != Call::OPEN {
-            events.push((entry.ended, Event::AddEnded(amount)));
+        if entry.f == "read" && entry.is_ok() {
+            reads.push(entry);
+        } else if let Some(Ok(amount)) = added(entry.f, &tally.value(entry.argument)) {
+            invoked.push((entry.invoked, amount));
+            acknowledged.extend(entry.is_ok().then_some((entry.ended, amount)));
         }
     }
-    events.order_by_number(|(row, _)| *row);
-    tally.count("reads", reads as u64);
-    let mut sums = Sums::default();
-    let mut at_begin = vec![Sums::default(); reads];
-    for (_, event) in events {
-        match event {
-            Event::AddBegins(amount) => {
-                sums.possible[usize::from(amount < 0)] += i128::from(amount);
-            }
-            Event::AddEnded(amount) => sums.certain[usize::from(amount < 0)] += i128::from(amount),
-            Event::ReadBegins(read) => at_begin[read] = sums,
-            Event::ReadEnded(read, entry) => {
-                let certain = at_begin[read].certain;
-                let least = initial + certain[0] + sums.possible[1];
-                let most = initial + sums.possible[0] + certain[1];
-                check_read(tally, entry, least, most);
-            }
+    let (possible, certain) = (sums_before(invoked), sums_before(acknowledged));
+    let initial = i128::from(tally.options.initial.as_i64().unwrap_or(0));
+    tally.count("reads", reads.len() as u64);
+    reads.order_by_number(|read| read.ended);
+    for read in reads {
+        let [certain_gain, certain_loss] = certain(read.invoked);
+        let [possible_gain, possible_loss] = possible(read.ended);
+        let least = initial + certain_gain + possible_loss;
+        let most = initial + possible_gain + certain_loss;
+        let value = tally.value(read.answer);
+        if !integer::from_json(&value).is_some_and(|sum| (least..=most).contains(&sum)) {
+            let [least, most] = [least, most].map(integer::to_json);
+            let details = || json!({"value": value, "least": least, "most": most});
+            tally.found("out-of-bounds", &[*read], details);
         }
     }
 }
 
-fn check_read(tally: &mut Tally, read: Entry, least: i128, most: i128) {
-    let value = tally.value(read.answer);
-    let is_within = |sum| (least..=most).contains(&sum);
-    if !integer::from_json(&value).is_some_and(is_within) {
-        let [least, most] = [least, most].map(integer::to_json);
-        let details = || json!({"value": value, "least": least, "most": most});
-        tally.found("out-of-bounds", &[read], details);
+/// Takes rows with their amounts. Returns a function from a row to the sums of the positive and of
+/// the negative amounts before it.
+fn sums_before(mut amounts: Vec<(u32, i64)>) -> impl Fn(u32) -> [i128; 2] {
+    amounts.order_by_number(|&(row, _)| row);
+    let mut sum = [0; 2];
+    let mut sums = vec![sum];
+    for &(_, amount) in &amounts {
+        sum[usize::from(amount < 0)] += i128::from(amount);
+        sums.push(sum);
     }
+    move |row| sums[amounts.partition_point(|&(at, _)| at < row)]
 }

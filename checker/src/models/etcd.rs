@@ -105,32 +105,23 @@ fn check_revisions(tally: &mut Tally, entries: &[Entry]) {
         .collect();
     for [(earlier, first), (later, second)] in after_greatest(&places) {
         if earlier > later {
-            tally.found(
-                "stale-revision",
-                &[first, second],
-                || json!({"earlier": earlier.0, "later": later.0}),
-            );
+            let details = || json!({"earlier": earlier.0, "later": later.0});
+            tally.found("stale-revision", &[first, second], details);
         }
     }
     let mut revisions: HashMap<u64, Revision> = HashMap::new();
     for request in &known {
-        let (revision, asked) = (
-            request.revision(),
-            number(&request.input["Range"]["Revision"]),
-        );
-        let at = revisions
-            .entry(if asked > 0 { asked } else { revision })
-            .or_default();
-        if asked > revision || (request.is_change() && revision == 1) {
+        let revision = request.revision();
+        let requested = number(&request.input["Range"]["Revision"]);
+        let read_at = if requested > 0 { requested } else { revision };
+        let at = revisions.entry(read_at).or_default();
+        if requested > revision || (request.is_change() && revision == 1) {
             wrong_response(tally, request, revision);
         } else if !request.is_change() {
             at.reads.push(request);
         } else if let Some(other) = at.change.replace(request) {
-            tally.found(
-                "duplicate-revision",
-                &[other.entry, request.entry],
-                || json!({"revision": revision}),
-            );
+            let details = || json!({"revision": revision});
+            tally.found("duplicate-revision", &[other.entry, request.entry], details);
         }
         let ranges = list(&request.output["Txn"]["Results"])
             .iter()
@@ -149,11 +140,8 @@ fn check_revisions(tally: &mut Tally, entries: &[Entry]) {
 
 fn wrong_response(tally: &mut Tally, request: &Request, revision: u64) {
     let op = tally.history.index(request.entry.invoked as usize);
-    tally.found(
-        "wrong-response",
-        &[request.entry],
-        || json!({"op": op, "revision": revision}),
-    );
+    let details = || json!({"op": op, "revision": revision});
+    tally.found("wrong-response", &[request.entry], details);
 }
 
 /// The facts about one revision, taken from the responses.

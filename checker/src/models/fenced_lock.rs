@@ -17,7 +17,8 @@ use crate::history::entry::Entry;
 use crate::history::{Call, History, Row, ValueId};
 use crate::model::operation::Format;
 use crate::one_pass::{Tally, after_greatest, check_keys};
-use crate::report::Verdict;
+use crate::options::Options;
+use crate::report::{Report, Verdict};
 use crate::sort::Sort;
 
 /// `acquire` answers a token, `renew` and `release` take it, and so does a `write` to the protected
@@ -53,19 +54,7 @@ pub const MODEL: Model = Model {
         )
         .counted("writes with an old token accepted"),
     ],
-    check: |history, options| {
-        if !has_leases_without_times(history) {
-            return check_keys(history, options, |tally, entries| {
-                let holds = check_tokens(tally, entries);
-                check_exclusion(tally, &holds);
-            });
-        }
-        let report = check_keys(history, options, |tally, entries| drop(check_tokens(tally, entries)))?;
-        Ok(match report.verdict {
-            Verdict::Valid => report.without_verdict("leases with ttl_ms need a `time` in nanoseconds in each op".to_owned()),
-            _ => report,
-        })
-    },
+    check,
     ..Model::DEFAULT
 };
 
@@ -80,6 +69,21 @@ const TOKEN: Format = Format::new(
     r#"{"token": 17}"#,
     |value| token_of(value).is_some(),
 );
+
+fn check(history: &History, options: &Options) -> Result<Report, String> {
+    if !has_leases_without_times(history) {
+        return check_keys(history, options, |tally, entries| {
+            let holds = check_tokens(tally, entries);
+            check_exclusion(tally, holds);
+        });
+    }
+    let report = check_keys(history, options, |tally, it| drop(check_tokens(tally, it)))?;
+    let reason = "leases with ttl_ms need a `time` in nanoseconds in each op";
+    Ok(match report.verdict {
+        Verdict::Valid => report.without_verdict(reason.to_owned()),
+        _ => report,
+    })
+}
 
 /// Readers give an op without a time its position instead. By that clock, no lease would ever expire.
 fn has_leases_without_times(history: &History) -> bool {
@@ -96,7 +100,6 @@ fn token_of(value: &Value) -> Option<i64> {
 }
 
 /// A span in which a client holds the lock for certain.
-#[derive(Clone)]
 struct Hold<'a> {
     token: i64,
     acquire: Entry<'a>,
@@ -171,8 +174,7 @@ fn lease_end(tally: &Tally, entry: &Entry, acquire: &Entry) -> u64 {
 }
 
 /// No two clients hold the lock at the same time.
-fn check_exclusion(tally: &mut Tally, holds: &[Hold]) {
-    let mut holds = holds.to_vec();
+fn check_exclusion(tally: &mut Tally, mut holds: Vec<Hold>) {
     holds.order_by_number(|hold| hold.acquire.ended);
     let mut holding: Vec<Hold> = Vec::new();
     for hold in holds {

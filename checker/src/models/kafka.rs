@@ -189,11 +189,8 @@ impl<'a> Client<'a> {
     fn access(&mut self, tally: &mut Tally, log: &Log, access: Access, entry: Entry<'a>) {
         tally.key = access.key.as_str().into();
         if !access.is_send && log.is_sent_by(&access.value, &entry) {
-            tally.found(
-                "precommitted-read",
-                &[entry],
-                || json!({"value": access.value}),
-            );
+            let details = || json!({"value": access.value});
+            tally.found("precommitted-read", &[entry], details);
         }
         let last = if access.is_send {
             &mut self.sent

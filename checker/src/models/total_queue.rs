@@ -111,23 +111,19 @@ fn take<'a>(
 
 /// Decides whether acknowledged items that were never dequeued are lost.
 fn check_missing(tally: &mut Tally, entries: &[Entry], items: &HashMap<ValueId, Item>) {
-    let mut missing: Vec<(ValueId, Entry)> = Vec::new();
-    for (id, item) in items {
-        let left = item.acknowledged.saturating_sub(item.taken);
-        let enqueue = item.enqueue.into_iter();
-        missing.extend(enqueue.flat_map(|entry| (0..left).map(move |_| (*id, entry))));
-    }
-    missing.order_by_number(|(_, enqueue)| enqueue.invoked);
+    let missing = |item: &Item| item.acknowledged.saturating_sub(item.taken);
+    let count: usize = items.values().map(missing).sum();
     tally.count("items", items.len() as u64);
-    tally.count("missing", missing.len() as u64);
-    let Some((id, enqueue)) = missing.first().copied() else {
+    tally.count("missing", count as u64);
+    let examples = items.values().filter(|item| missing(item) > 0);
+    let examples = examples.filter_map(|it| Some((it.enqueue?, it.acknowledged, it.taken)));
+    let Some((enqueue, put, taken)) = examples.min_by_key(|(enqueue, ..)| enqueue.invoked) else {
         return;
     };
     let of_unknown_outcome = |f: &str| {
         let open = |entry: &&Entry| entry.f == f && !entry.is_ok() && entry.may_have_happened();
         entries.iter().filter(open).count()
     };
-    let count = missing.len();
     let Some(empty) = seen_empty(tally, entries) else {
         return tally.undecided(format!(
             "{count} acknowledged items never came out, but the queue was not seen empty after them"
@@ -139,13 +135,9 @@ fn check_missing(tally: &mut Tally, entries: &[Entry], items: &HashMap<ValueId, 
         ));
     } else {
         // Each dequeue of unknown outcome may have taken one.
-        let Item {
-            acknowledged: put,
-            taken,
-            ..
-        } = items[&id];
         for _ in of_unknown_outcome("dequeue")..count {
-            let (value, time_ns) = (tally.value(id), tally.time_ns(enqueue.invoked));
+            let value = tally.value(enqueue.argument);
+            let time_ns = tally.time_ns(enqueue.invoked);
             let details =
                 || json!({"item": value, "enqueued_ns": time_ns, "put": put, "taken": taken});
             tally.found("lost", &[enqueue, empty], details);
