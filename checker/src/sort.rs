@@ -43,6 +43,30 @@ pub(crate) fn sort_nearly_sorted<T: Copy>(items: &mut [T], key: impl Fn(&T) -> u
     }
 }
 
+/// Sorts items by their numbers, which are below `count`, and keeps the order of equal ones. Also
+/// returns the start of each number's items, and the end of the last one's.
+pub(crate) fn counting_sort<T: Copy>(
+    items: &[T],
+    numbers: &[u32],
+    count: usize,
+) -> (Vec<T>, Vec<u32>) {
+    let mut starts = vec![0_u32; count + 1];
+    for &number in numbers {
+        starts[number as usize + 1] += 1;
+    }
+    for number in 0..count {
+        starts[number + 1] += starts[number];
+    }
+    let mut next = starts.clone();
+    let mut sorted = items.to_vec();
+    for (item, &number) in items.iter().zip(numbers) {
+        let place = &mut next[number as usize];
+        sorted[*place as usize] = *item;
+        *place += 1;
+    }
+    (sorted, starts)
+}
+
 #[inline(never)]
 fn sorted_positions(len: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<usize> {
     let mut order: Vec<usize> = (0..len).collect();

@@ -5,10 +5,12 @@ use hashbrown::HashMap;
 
 use serde_json::Value;
 
-use super::partition::{DecodeError, Partition};
+use super::context::{Context, DecodeError};
+use super::fast_path::FastPath;
+use super::partition::Partition;
 use super::state_space::TimedOp;
 use crate::budget::BudgetTracker;
-use crate::history::{Call, Calls, History, Outcome, Process, ValueId};
+use crate::history::{Call, History, Outcome, Process, ValueId};
 use crate::objects::register::NEVER;
 use crate::objects::{Observed, Specification};
 use crate::parallel;
@@ -28,10 +30,6 @@ impl<Op> Object<Op> {
     }
 }
 
-/// Decodes the answer of an operation from its JSON text. None if it must be parsed. The buffer is
-/// used for one answer after the other.
-pub(crate) type DecodeList<'a, Op> = &'a (dyn Fn(&str, &[u8], &mut Vec<u32>) -> Option<Op> + Sync);
-
 /// The budget is checked once in this much decoded text.
 const CHECK_EVERY_BYTES: usize = 1 << 16;
 
@@ -40,22 +38,19 @@ const PARALLEL_CALLS_MIN: usize = 1 << 12;
 
 pub(crate) fn decode<M: Specification>(
     model: &M,
-    history: &History,
-    calls: &Calls,
-    by_key: bool,
-    tracker: &BudgetTracker,
-    decode_list: DecodeList<M::Op>,
+    fast_path: Option<&dyn FastPath<M::Op>>,
+    context: &Context,
 ) -> Result<Vec<Object<M::Op>>, DecodeError> {
-    let partition = partition(history, calls, by_key, tracker)?;
+    let partition = partition(context)?;
     let decoder = Decoder {
         model,
-        history,
-        tracker,
-        decode_list,
+        fast_path,
+        history: context.history,
+        tracker: context.tracker,
     };
     let decode = |number| decoder.object(partition.keys()[number], &partition.items(number));
     let numbers = 0..partition.keys().len();
-    let objects: Vec<Result<Object<M::Op>, DecodeError>> = if calls.len() < PARALLEL_CALLS_MIN {
+    let objects: Vec<_> = if context.calls.len() < PARALLEL_CALLS_MIN {
         numbers.map(decode).collect()
     } else {
         parallel::map(numbers.len(), &decode)
@@ -66,20 +61,15 @@ pub(crate) fn decode<M: Specification>(
 }
 
 /// Not generic, so that it is compiled once.
-fn partition(
-    history: &History,
-    calls: &Calls,
-    by_key: bool,
-    tracker: &BudgetTracker,
-) -> Result<Partition<Call>, DecodeError> {
-    Partition::new(history, calls, by_key, tracker, |call| Ok(Some(call)))
+fn partition(context: &Context) -> Result<Partition<Call>, DecodeError> {
+    Partition::new(context, |call| Ok(Some(call)))
 }
 
 struct Decoder<'a, M: Specification> {
     model: &'a M,
+    fast_path: Option<&'a dyn FastPath<M::Op>>,
     history: &'a History,
     tracker: &'a BudgetTracker,
-    decode_list: DecodeList<'a, M::Op>,
 }
 
 impl<M: Specification> Decoder<'_, M> {
@@ -136,7 +126,8 @@ impl<M: Specification> Decoder<'_, M> {
         let values = self.history.values();
         if let Some(answer) = answer.filter(|_| outcome == Outcome::Ok)
             && let Some(text) = values.json_bytes(answer)
-            && let Some(op) = (self.decode_list)(invocation.f, text, buffer)
+            && let Some(fast_path) = self.fast_path
+            && let Some(op) = fast_path.decode_list(invocation.f, text, buffer)
         {
             return Ok(Some(op));
         }

@@ -9,6 +9,16 @@ pub(crate) enum Evidence {
     Contradiction(Contradiction),
 }
 
+impl Evidence {
+    /// See [`Contradiction::elements`].
+    pub(crate) fn elements(&self) -> &[String] {
+        match self {
+            Evidence::Contradiction(contradiction) => &contradiction.elements,
+            Evidence::Near(_) => &[],
+        }
+    }
+}
+
 /// A few operations that contradict each other, whatever the others did.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Contradiction {

@@ -1,13 +1,15 @@
 //! Explains an invalid verdict: the fewest operations that are invalid by themselves, how far each
 //! order of them gets, and which operation is to blame.
 
+use std::time::Duration;
+
 use hashbrown::HashMap;
 use serde_json::{Value, json};
 
+use super::context::Context;
 use super::evidence::Evidence;
 use super::shrink::{self, Core};
 use super::state_space::{StateSpace, TimedOp};
-use crate::budget::BudgetTracker;
 use crate::history::{Call, Calls, History, Outcome, Process};
 use crate::objects::register::NEVER;
 use crate::report::Report;
@@ -25,17 +27,18 @@ struct PartialOrder {
 const SHOWN_OPERATIONS_MAX: usize = 64;
 const SHOWN_ORDERS_MAX: usize = 8;
 const ORDERS_TRIED_MAX: usize = 20_000;
+const TIME_MAX: Duration = Duration::from_secs(1);
 
 /// Adds the explanation to the report. Returns the cause in one sentence, if it is known.
 pub(crate) fn explain(
+    context: &Context,
     report: &mut Report,
     space: &mut dyn StateSpace,
     operations: &[TimedOp],
     evidence: &Evidence,
-    history: &History,
-    calls: &Calls,
-    tracker: &BudgetTracker,
 ) -> Option<String> {
+    let (history, calls) = (context.history, context.calls);
+    let tracker = &context.tracker.with_timeout(TIME_MAX);
     let core: Core = match evidence {
         Evidence::Contradiction(contradiction) => {
             let mut numbers = contradiction.operations.clone();
@@ -76,10 +79,9 @@ pub(crate) fn explain(
         });
     }
     paragraphs.extend(shown.iter().map(Line::text));
-    let mut elements: &[String] = &[];
+    let elements = evidence.elements();
     let mut summary = None;
     if let Evidence::Contradiction(contradiction) = evidence {
-        elements = &contradiction.elements;
         match elements {
             [] => {}
             [one] => paragraphs.push(format!("Only the element {one} matters.")),

@@ -12,6 +12,7 @@
 //!
 //! No engine knows the models: an object is a [`state_space`].
 
+mod context;
 mod decode;
 mod evidence;
 mod explain;
@@ -33,17 +34,16 @@ use std::borrow::Cow;
 
 use serde_json::Value;
 
-use crate::budget::{BudgetTracker, Exhausted, Meter};
-use crate::history::{Calls, History, ValueId};
+use crate::budget::{Exhausted, Meter};
+use crate::history::{History, ValueId};
 use crate::objects::Specification;
-use crate::objects::register::{Decoder, Operation};
+use crate::objects::register::Decoder;
 use crate::options::Options;
 use crate::report::Report;
-use decode::Object;
+use context::{Context, DecodeError};
 use evidence::Evidence;
 use fast_path::{FastPath, NoOrder};
-use partition::{DecodeError, Partition};
-use report::Reporter;
+use partition::Partition;
 use rounds::{Decision, FIRST_STEPS};
 use state_space::{Answer, NumberedStates, RegisterStates, StateSpace, TimedOp};
 
@@ -57,49 +57,36 @@ pub(crate) fn check_registers(
     failed_cas_differs: bool,
     options: &Options,
 ) -> Result<Report, String> {
-    let tracker = BudgetTracker::new(&options.budget).with_growth_limit();
-    let decoder = Decoder::new(history, failed_cas_differs);
-    let initial = decoder.id(initial);
-    let input = calls(history, &tracker).and_then(|calls| {
-        let decode = |call| decoder.decode(call);
-        let registers = Partition::new(history, &calls, options.by_key, &tracker, decode)?;
-        Ok((calls, registers))
-    });
-    let (calls, registers) = match input {
-        Ok(input) => input,
-        Err(error) => return report::undecoded(options, error),
-    };
-    let decisions = rounds::decide_all(registers.keys().len(), &tracker, &|number, steps| {
-        let operations = registers.items(number);
-        let copied_bytes = match &operations {
-            Cow::Borrowed(_) => 0,
-            Cow::Owned(copy) => size_of_val(&copy[..]),
-        };
-        let _memory = tracker.hold(copied_bytes)?;
-        let mut meter = Meter::new(&tracker, steps);
-        match zones::check(&operations, initial, options.certify, &mut meter) {
-            zones::Outcome::Valid(order) => Ok(Decision::Valid(order)),
-            zones::Outcome::Invalid(near) => Ok(Decision::Invalid(Evidence::Near(near))),
-            zones::Outcome::Exhausted(exhausted) => Err(exhausted),
-            zones::Outcome::Ambiguous => {
-                let (mut space, timed) = RegisterStates::new(&operations, initial);
-                // Registers are common enough for a search that is compiled for them.
-                decide_by_search(history, &mut space, search::search, &timed, &tracker, steps)
+    Context::run(history, options, &|context| {
+        let tracker = context.tracker;
+        let decoder = Decoder::new(history, failed_cas_differs);
+        let initial = decoder.id(initial);
+        let registers = Partition::new(context, |call| decoder.decode(call))?;
+        let decisions = rounds::decide_all(registers.keys().len(), tracker, &|number, steps| {
+            let operations = registers.items(number);
+            let copied_bytes = match &operations {
+                Cow::Borrowed(_) => 0,
+                Cow::Owned(copy) => size_of_val(&copy[..]),
+            };
+            let _memory = tracker.hold(copied_bytes)?;
+            let mut meter = Meter::new(tracker, steps);
+            match zones::check(&operations, initial, options.certify, &mut meter) {
+                zones::Outcome::Valid(order) => Ok(Decision::Valid(order)),
+                zones::Outcome::Invalid(near) => Ok(Decision::Invalid(Evidence::Near(near))),
+                zones::Outcome::Exhausted(exhausted) => Err(exhausted),
+                zones::Outcome::Ambiguous => {
+                    let (mut space, timed) = RegisterStates::new(&operations, initial);
+                    // Registers are common enough for a search that is compiled for them.
+                    decide_by_search(context, &mut space, search::search, &timed, steps)
+                }
             }
-        }
-    });
-    let reporter = Reporter {
-        history,
-        options,
-        calls: &calls,
-        keys: registers.keys(),
-        tracker: &tracker,
-    };
-    Ok(reporter.report(&decisions, &|number, _| {
-        let operations: &[Operation] = &registers.items(number);
-        let (space, timed) = RegisterStates::new(operations, initial);
-        (Box::new(space), timed)
-    }))
+        });
+        let report = report::build(context, registers.keys(), &decisions, &|number, _| {
+            let (space, timed) = RegisterStates::new(&registers.items(number), initial);
+            (Box::new(space), timed)
+        });
+        Ok(report)
+    })
 }
 
 /// Checks objects of any specification.
@@ -111,7 +98,7 @@ pub(crate) fn check_objects<M: Specification>(
     history: &History,
     options: &Options,
 ) -> Result<Report, String> {
-    check(model, None, history, options)
+    Context::run(history, options, &|it| check(model, None, it))
 }
 
 /// Checks objects that have a fast path.
@@ -123,38 +110,24 @@ pub(crate) fn check_structured<M: Specification + FastPath<M::Op>>(
     history: &History,
     options: &Options,
 ) -> Result<Report, String> {
-    check(model, Some(model), history, options)
+    Context::run(history, options, &|it| check(model, Some(model), it))
 }
 
 fn check<M: Specification>(
     model: &M,
     fast_path: Option<&dyn FastPath<M::Op>>,
-    history: &History,
-    options: &Options,
-) -> Result<Report, String> {
-    let tracker = BudgetTracker::new(&options.budget).with_growth_limit();
-    let decode_list = |f: &str, text: &[u8], buffer: &mut Vec<u32>| {
-        fast_path.and_then(|it| it.decode_list(f, text, buffer))
-    };
-    let input = calls(history, &tracker).and_then(|calls| {
-        let by_key = options.by_key;
-        let objects = decode::decode(model, history, &calls, by_key, &tracker, &decode_list)?;
-        Ok((calls, objects))
-    });
-    let (calls, objects) = match input {
-        Ok(input) => input,
-        Err(error) => return report::undecoded(options, error),
-    };
+    context: &Context,
+) -> Result<Report, DecodeError> {
+    let tracker = context.tracker;
+    let objects = decode::decode(model, fast_path, context)?;
     let decide = |operations: &[TimedOp], ops: &[M::Op], meter: &mut Meter<'_>| match fast_path {
         Some(fast_path) => fast_path::decide(model, fast_path, operations, ops, meter),
         None => Err(NoOrder::Undecided),
     };
-    let decisions = rounds::decide_all(objects.len(), &tracker, &|number, steps| {
-        let Object {
-            operations, ops, ..
-        } = &objects[number];
+    let decisions = rounds::decide_all(objects.len(), tracker, &|number, steps| {
+        let (operations, ops) = (&objects[number].operations, &objects[number].ops);
         if steps == FIRST_STEPS {
-            match decide(operations, ops, &mut Meter::new(&tracker, u64::MAX)) {
+            match decide(operations, ops, &mut Meter::new(tracker, u64::MAX)) {
                 Ok(order) => return Ok(Decision::Valid(Some(order))),
                 Err(NoOrder::Invalid(evidence)) => return Ok(Decision::Invalid(evidence)),
                 Err(NoOrder::Undecided) => {}
@@ -162,11 +135,10 @@ fn check<M: Specification>(
         }
         let mut space = NumberedStates::new(model, ops.as_slice());
         decide_by_search(
-            history,
+            context,
             &mut space,
             |space, operations, meter| search::search::<dyn StateSpace>(space, operations, meter),
             operations,
-            &tracker,
             steps,
         )
     });
@@ -174,14 +146,7 @@ fn check<M: Specification>(
         fast_path::is_valid(&decide(operations, ops, meter))
     };
     let keys: Vec<ValueId> = objects.iter().map(|object| object.key).collect();
-    let reporter = Reporter {
-        history,
-        options,
-        calls: &calls,
-        keys: &keys,
-        tracker: &tracker,
-    };
-    Ok(reporter.report(&decisions, &|number, elements| {
+    let report = report::build(context, &keys, &decisions, &|number, elements| {
         let object = &objects[number];
         let space = match fast_path {
             Some(fast_path) if !elements.is_empty() => {
@@ -191,27 +156,19 @@ fn check<M: Specification>(
             _ => NumberedStates::new(model, object.ops.as_slice()).decided_by(&decide_quickly),
         };
         (Box::new(space), object.operations.clone())
-    }))
-}
-
-/// Pairs invocations with completions.
-fn calls(history: &History, tracker: &BudgetTracker) -> Result<Calls, DecodeError> {
-    match history.calls_while(&|| tracker.check().is_ok()) {
-        Ok(Some(calls)) => Ok(calls),
-        Ok(None) => Err(tracker.exhausted().into()),
-        Err(error) => Err(DecodeError::Malformed(error.to_string())),
-    }
+    });
+    Ok(report)
 }
 
 fn decide_by_search<S: StateSpace>(
-    history: &History,
+    context: &Context,
     space: &mut S,
     search: fn(&mut S, &[TimedOp], &mut Meter<'_>) -> Result<Answer, Exhausted>,
     operations: &[TimedOp],
-    tracker: &BudgetTracker,
     steps: u64,
 ) -> Result<Decision, Exhausted> {
     const FRONTIER_SHARE: u64 = 8;
+    let (history, tracker) = (context.history, context.tracker);
     if steps == FIRST_STEPS
         && let Some(order) = revision_order::linearization(history, space, operations)
     {

@@ -13,24 +13,10 @@ use std::borrow::Cow;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 
-use crate::budget::{BudgetTracker, Exhausted};
-use crate::history::{Call, Calls, History, ValueId};
+use super::context::{Context, DecodeError};
+use crate::history::{Call, ValueId};
 use crate::parallel;
-
-/// Why the operations of a history could not be decoded.
-pub(crate) enum DecodeError {
-    /// An invocation or completion has no partner.
-    Malformed(String),
-    /// The model does not understand an operation.
-    Unexpected(String),
-    Exhausted(Exhausted),
-}
-
-impl From<Exhausted> for DecodeError {
-    fn from(exhausted: Exhausted) -> Self {
-        DecodeError::Exhausted(exhausted)
-    }
-}
+use crate::sort::counting_sort;
 
 /// The decoded calls of a history by key, each in order of invocation.
 pub(crate) struct Partition<T> {
@@ -61,12 +47,11 @@ impl<T: Copy + Send + Sync> Partition<T> {
     /// Calls for which `decode` returns none are left out. If keys do not matter, all calls belong
     /// to the key null.
     pub(crate) fn new(
-        history: &History,
-        calls: &Calls,
-        by_key: bool,
-        tracker: &BudgetTracker,
+        context: &Context,
         decode: impl Fn(Call) -> Result<Option<T>, String> + Sync,
     ) -> Result<Self, DecodeError> {
+        let (history, calls, tracker) = (context.history, context.calls, context.tracker);
+        let by_key = context.options.by_key;
         tracker.reserve(calls.memory_bytes())?;
         let key_of = |call: &Call| {
             if by_key {
@@ -116,7 +101,7 @@ impl<T: Copy + Send + Sync> Partition<T> {
             let keys = vec![(keys[0], items.len() as u32)];
             return Partition::join(vec![Chunk { keys, items }]);
         }
-        let (pieces, piece_starts) = sort_by_number(&pieces, &key_numbers, keys.len());
+        let (pieces, piece_starts) = counting_sort(&pieces, &key_numbers, keys.len());
         Partition {
             keys,
             chunks,
@@ -137,14 +122,7 @@ impl<T: Copy + Send + Sync> Partition<T> {
         };
         match &self.pieces[pieces] {
             [only] => Cow::Borrowed(items(only)),
-            pieces => {
-                let len = pieces.iter().map(|it| (it.end - it.start) as usize).sum();
-                let mut joined = Vec::with_capacity(len);
-                for piece in pieces {
-                    joined.extend_from_slice(items(piece));
-                }
-                Cow::Owned(joined)
-            }
+            pieces => Cow::Owned(pieces.iter().map(items).collect::<Vec<_>>().concat()),
         }
     }
 }
@@ -198,32 +176,8 @@ impl<T: Copy> Sorter<T> {
             let keys = vec![(only, items.len() as u32)];
             return Ok(Chunk { keys, items });
         }
-        let (items, starts) = sort_by_number(&self.items, &self.key_numbers, keys.len());
+        let (items, starts) = counting_sort(&self.items, &self.key_numbers, keys.len());
         let keys = keys.into_iter().zip(starts.into_iter().skip(1)).collect();
         Ok(Chunk { keys, items })
     }
-}
-
-/// Sorts items by their numbers, which are below `count`, and keeps the order of equal ones. Also
-/// returns the start of each number's items, and the end of the last one's.
-pub(super) fn sort_by_number<T: Copy>(
-    items: &[T],
-    numbers: &[u32],
-    count: usize,
-) -> (Vec<T>, Vec<u32>) {
-    let mut starts = vec![0_u32; count + 1];
-    for &number in numbers {
-        starts[number as usize + 1] += 1;
-    }
-    for number in 0..count {
-        starts[number + 1] += starts[number];
-    }
-    let mut next = starts.clone();
-    let mut sorted = items.to_vec();
-    for (item, &number) in items.iter().zip(numbers) {
-        let place = &mut next[number as usize];
-        sorted[*place as usize] = *item;
-        *place += 1;
-    }
-    (sorted, starts)
 }

@@ -38,10 +38,9 @@ mod slots;
 #[cfg(test)]
 mod tests;
 
-use super::partition::sort_by_number;
 use crate::budget::{Exhausted, Meter};
 use crate::objects::register::{Action, NEVER, Operation};
-use crate::sort::sort_nearly_sorted;
+use crate::sort::{counting_sort, sort_nearly_sorted};
 use slots::Slots;
 
 #[derive(Debug, PartialEq, Eq)]
@@ -428,7 +427,7 @@ impl<'a> Zones<'a> {
                 slots.push(self.slots.of(value) as u32);
             }
         }
-        let (reads, starts) = sort_by_number(&reads, &slots, self.clusters.len());
+        let (reads, starts) = counting_sort(&reads, &slots, self.clusters.len());
         let mut order = Vec::with_capacity(self.operations.len());
         for zone in sorted {
             let mut slot = self.initial;

@@ -24,6 +24,7 @@ use serde_json::{Value, json};
 use crate::budget::{Budget, BudgetTracker, Exhausted};
 use crate::history::{History, ValueId};
 use crate::objects::register::{Action, Decoder, NEVER, Operation};
+use crate::options::Options;
 use crate::report::{Report, Verdict};
 use crate::sort::Sort;
 use crate::transactions::{
@@ -43,21 +44,15 @@ const SEARCH_TIME: Duration = Duration::from_millis(250);
 const NODES_SHOWN: usize = 5;
 
 /// Adds the guarantees that still hold to a report on registers that are not linearizable.
-pub(super) fn add(
-    history: &History,
-    by_key: bool,
-    initial: &Value,
-    time_left: Duration,
-    report: &mut Report,
-) {
+pub(super) fn add(history: &History, options: &Options, report: &mut Report) {
     if report.verdict != Verdict::Invalid {
         return;
     }
     let tracker = BudgetTracker::new(&Budget {
-        time: time_left.min(BUDGET.time),
+        time: options.budget.time.min(BUDGET.time),
         ..BUDGET
     });
-    if let Ok(weaker) = Weaker::find(history, by_key, initial, &tracker) {
+    if let Ok(weaker) = Guarantees::find(history, options, &tracker) {
         report.explanation.push(weaker.sentence());
         report.details["weaker"] = weaker.details();
     }
@@ -66,25 +61,25 @@ pub(super) fn add(
 }
 
 /// The guarantees that hold.
-struct Weaker {
+struct Guarantees {
     sequential: LevelStatus,
     causal: LevelStatus,
     staleness: Staleness,
 }
 
-impl Weaker {
+impl Guarantees {
     fn find(
         history: &History,
-        by_key: bool,
-        initial: &Value,
+        options: &Options,
         tracker: &BudgetTracker,
     ) -> Result<Self, Exhausted> {
         let decoder = Decoder::new(history, false);
-        let initial = decoder.id(initial);
-        let mut steps = steps(history, by_key, &decoder, tracker)?;
+        let initial = decoder.id(&options.initial);
+        let mut steps = steps(history, options.by_key, &decoder, tracker)?;
         let _memory = tracker.hold(steps.capacity() * size_of::<Step>())?;
-        let (sequential, causal) = in_sessions(&steps, initial, &tracker.with_timeout(SEARCH_TIME));
-        Ok(Weaker {
+        let (sequential, causal) =
+            session_levels(&steps, initial, &tracker.with_timeout(SEARCH_TIME));
+        Ok(Guarantees {
             sequential,
             causal,
             staleness: Staleness::of(history, &mut steps, initial, tracker)?,
@@ -191,7 +186,7 @@ fn steps(
 }
 
 /// Checks the sequential and the causal consistency of the registers.
-fn in_sessions(
+fn session_levels(
     steps: &[Step],
     initial: u32,
     tracker: &BudgetTracker,

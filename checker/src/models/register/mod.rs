@@ -43,9 +43,7 @@ pub const MODEL: Model = Model {
         let started = Instant::now();
         let mut report = check(history)?;
         if options.explain && history.extent == Extent::Whole {
-            let time_left = options.budget.time.saturating_sub(started.elapsed());
-            let (by_key, initial) = (options.by_key, &options.initial);
-            fallback_consistency::add(history, by_key, initial, time_left, &mut report);
+            fallback_consistency::add(history, &options.remaining_since(started), &mut report);
         }
         Ok(report)
     },
