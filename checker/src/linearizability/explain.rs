@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use hashbrown::HashMap;
+use hashbrown::{HashMap, HashSet};
 use serde_json::{Value, json};
 
 use super::context::Context;
@@ -15,8 +15,8 @@ use crate::objects::register::NEVER;
 use crate::report::Report;
 use crate::sort::Sort;
 
-/// An order that is legal as far as it goes.
-struct PartialOrder {
+/// A legal order of some operations that cannot be continued.
+struct DeadEnd {
     order: Vec<u32>,
     state: u32,
     /// The operation that must take effect next, and cannot.
@@ -67,10 +67,11 @@ pub(crate) fn explain(
         1 => "This operation is impossible, whatever else happened:".to_owned(),
         many => format!("No order of these {many} operations is legal, whatever else happened:"),
     }];
-    let lines = lines(&described, &rows);
+    let lines = described.chunk_by(|one, next| one.is_repeated_by(next, &rows));
+    let lines: Vec<&[Described]> = lines.collect();
     let (hidden, shown) = lines.split_at(lines.len().saturating_sub(SHOWN_OPERATIONS_MAX));
     if !hidden.is_empty() {
-        let count: usize = hidden.iter().map(|line| line.times).sum();
+        let count: usize = hidden.iter().map(|line| line.len()).sum();
         paragraphs.push(match evidence {
             Evidence::Contradiction(_) => format!("({count} earlier operations are not shown)"),
             Evidence::Near(_) => format!(
@@ -78,7 +79,7 @@ pub(crate) fn explain(
             ),
         });
     }
-    paragraphs.extend(shown.iter().map(Line::text));
+    paragraphs.extend(shown.iter().map(|repeats| line(history, repeats)));
     let elements = evidence.elements();
     let mut summary = None;
     if let Evidence::Contradiction(contradiction) = evidence {
@@ -114,7 +115,7 @@ pub(crate) fn explain(
         }
         .to_owned(),
     );
-    let order_data = |order: &PartialOrder| {
+    let order_data = |order: &DeadEnd| {
         let indices = order.order.iter();
         json!({
             "order": indices.map(|&it| described[it as usize].index).collect::<Vec<_>>(),
@@ -142,17 +143,9 @@ struct Described {
     index: u64,
     process: Process,
     text: String,
-    span: Span,
+    outcome: Outcome,
     /// True if the outcome is known but irrelevant to the violation.
     is_weakened: bool,
-}
-
-/// The end of an operation, by the index of its completion.
-#[derive(Clone, Copy, PartialEq)]
-enum Span {
-    Ended(u64),
-    Unknown(u64),
-    Open,
 }
 
 impl Described {
@@ -166,13 +159,12 @@ impl Described {
     fn of_call(history: &History, call: Call, is_weakened: bool) -> Self {
         let invocation = history.op(call.invoke as usize);
         let outcome = call.outcome(history);
-        let completion = call.completion();
         let mut text = invocation.f;
         let argument = shortened(&invocation.value);
         if !invocation.value.is_null() {
             text = format!("{text} {argument}");
         }
-        match (outcome, completion) {
+        match (outcome, call.completion()) {
             (Outcome::Ok, Some(row)) => {
                 let answer = shortened(&history.op(row).value);
                 if invocation.value.is_null() || answer != argument {
@@ -182,17 +174,12 @@ impl Described {
             (Outcome::Fail, _) => text.push_str(FAILED),
             _ => {}
         }
-        let span = match completion.map(|row| history.index(row)) {
-            Some(index) if outcome == Outcome::Info => Span::Unknown(index),
-            Some(index) => Span::Ended(index),
-            None => Span::Open,
-        };
         Described {
             call,
             index: invocation.index,
             process: invocation.process,
             text,
-            span,
+            outcome,
             is_weakened,
         }
     }
@@ -214,8 +201,9 @@ impl Described {
     }
 
     /// True if the other operation repeats this one, with no other shown operation in between.
+    /// `rows` are the sorted rows of all shown operations.
     fn is_repeated_by(&self, other: &Described, rows: &[usize]) -> bool {
-        let is_plain = |it: &Described| matches!(it.span, Span::Ended(_)) && !it.is_weakened;
+        let is_plain = |it: &Described| it.outcome != Outcome::Info && !it.is_weakened;
         let end = self.call.complete as usize;
         let start = other.call.invoke as usize;
         (self.process, &self.text) == (other.process, &other.text)
@@ -229,56 +217,26 @@ impl Described {
     }
 }
 
-/// An operation that a process repeated this many times.
-struct Line<'a> {
-    first: &'a Described,
-    last: &'a Described,
-    times: usize,
-}
-
-/// The rows are those of all operations, sorted.
-fn lines<'a>(described: &'a [Described], rows: &[usize]) -> Vec<Line<'a>> {
-    let mut lines: Vec<Line<'a>> = Vec::new();
-    for it in described {
-        match lines.last_mut() {
-            Some(line) if line.last.is_repeated_by(it, rows) => {
-                (line.last, line.times) = (it, line.times + 1);
-            }
-            _ => lines.push(Line {
-                first: it,
-                last: it,
-                times: 1,
-            }),
-        }
-    }
-    lines
-}
-
-impl Line<'_> {
-    fn text(&self) -> String {
-        let Described {
-            index,
-            process,
-            text,
-            is_weakened,
-            ..
-        } = self.first;
-        let times = match self.times {
-            1 => String::new(),
-            times => format!(", {times} times"),
-        };
-        let span = match self.last.span {
-            Span::Ended(end) => format!("from op {index} to op {end}"),
-            Span::Unknown(end) => format!("invoked at op {index}, outcome unknown since op {end}"),
-            Span::Open => format!("invoked at op {index}, never completed"),
-        };
-        let note = if *is_weakened {
-            " (when it ended does not matter)"
-        } else {
-            ""
-        };
-        format!("process {process}: {text}{times}, {span}{note}")
-    }
+/// Describes an operation that a process ran once, or several times in a row.
+fn line(history: &History, repeats: &[Described]) -> String {
+    let (first, last) = (&repeats[0], &repeats[repeats.len() - 1]);
+    let times = match repeats.len() {
+        1 => String::new(),
+        times => format!(", {times} times"),
+    };
+    let index = first.index;
+    let span = match last.call.completion().map(|row| history.index(row)) {
+        Some(end) if last.outcome != Outcome::Info => format!("from op {index} to op {end}"),
+        Some(end) => format!("invoked at op {index}, outcome unknown since op {end}"),
+        None => format!("invoked at op {index}, never completed"),
+    };
+    let note = if first.is_weakened {
+        " (when it ended does not matter)"
+    } else {
+        ""
+    };
+    let (process, text) = (first.process, &first.text);
+    format!("process {process}: {text}{times}, {span}{note}")
 }
 
 /// The JSON of a value. Long lists are cut in the middle.
@@ -394,7 +352,7 @@ fn order_in_words(
     space: &dyn StateSpace,
     history: &History,
     described: &[Described],
-    order: &PartialOrder,
+    order: &DeadEnd,
 ) -> String {
     let texts = order.order.iter();
     let texts: Vec<&str> = texts
@@ -414,8 +372,8 @@ fn order_in_words(
 }
 
 /// The longest legal orders, one for each stuck operation and state.
-fn longest_orders(space: &mut dyn StateSpace, operations: &[TimedOp]) -> Vec<PartialOrder> {
-    let mut found: Vec<PartialOrder> = Vec::new();
+fn longest_orders(space: &mut dyn StateSpace, operations: &[TimedOp]) -> Vec<DeadEnd> {
+    let mut found: Vec<DeadEnd> = Vec::new();
     let mut work = vec![(Vec::<u32>::new(), space.initial())];
     for _ in 0..ORDERS_TRIED_MAX {
         let Some((order, state)) = work.pop() else {
@@ -436,7 +394,7 @@ fn longest_orders(space: &mut dyn StateSpace, operations: &[TimedOp]) -> Vec<Par
             }
         }
         if work.len() == longer && first_return != NEVER {
-            found.push(PartialOrder {
+            found.push(DeadEnd {
                 order,
                 state,
                 stuck: first,
@@ -444,12 +402,8 @@ fn longest_orders(space: &mut dyn StateSpace, operations: &[TimedOp]) -> Vec<Par
         }
     }
     found.order_by(|it| std::cmp::Reverse(it.order.len()));
-    let mut seen = Vec::new();
-    found.retain(|it| {
-        let is_new = !seen.contains(&(it.stuck, it.state));
-        seen.push((it.stuck, it.state));
-        is_new
-    });
+    let mut seen = HashSet::new();
+    found.retain(|it| seen.insert((it.stuck, it.state)));
     found.truncate(SHOWN_ORDERS_MAX);
     found
 }
