@@ -24,7 +24,7 @@ impl Evidence {
 pub(crate) struct Contradiction {
     pub(crate) operations: Vec<u32>,
     /// The JSON of the elements that the contradiction is about. The answers of the operations are
-    /// reduced to these. None if the answers count as a whole.
+    /// reduced to these. Empty if the answers count as a whole.
     pub(crate) elements: Vec<String>,
     /// The reason, in words.
     pub(crate) reason: Option<String>,
@@ -40,6 +40,19 @@ impl Contradiction {
             reason: Some(reason.into()),
             ..Contradiction::default()
         }
+    }
+
+    /// The loss of an acknowledged operation. See [`Contradiction::lost`].
+    pub(crate) fn loss(operations: Vec<u32>, lost: u32, fate: impl Into<String>) -> Self {
+        Contradiction {
+            lost: Some(lost),
+            ..Self::new(operations, fate)
+        }
+    }
+
+    /// Restricts the contradiction to these elements.
+    pub(crate) fn about(self, elements: Vec<String>) -> Self {
+        Contradiction { elements, ..self }
     }
 }
 

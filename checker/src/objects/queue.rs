@@ -40,6 +40,17 @@ pub(crate) enum Taken {
     Unknown,
 }
 
+impl Taken {
+    /// True if this answer is possible when `first` is the next element to leave.
+    pub(crate) fn matches(&self, first: Option<&Value>) -> bool {
+        match self {
+            Taken::Element(value) => first == Some(value),
+            Taken::Nothing => first.is_none(),
+            Taken::Unknown => true,
+        }
+    }
+}
+
 impl Specification for Queue {
     /// The elements. Those of a priority queue are sorted.
     type State = VecDeque<Value>;
@@ -85,11 +96,7 @@ impl Specification for Queue {
                     Discipline::Stack => state.pop_back(),
                     Discipline::Queue | Discipline::Priority => state.pop_front(),
                 };
-                match taken {
-                    Taken::Element(value) => first.as_ref() == Some(value),
-                    Taken::Nothing => first.is_none(),
-                    Taken::Unknown => true,
-                }
+                taken.matches(first.as_ref())
             }
         }
     }

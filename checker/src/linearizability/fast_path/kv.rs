@@ -178,13 +178,11 @@ impl<'a> Strings<'a> {
         Ok((0..).zip(self.operations).map(action).collect())
     }
 
-    /// If the budget ran out, the search will report it.
-    fn check_budget(&self, meter: &mut Meter<'_>, more_bytes: usize) -> Result<(), NoOrder> {
+    fn check_budget(&self, meter: &mut Meter<'_>, more_bytes: usize) -> Result<(), Exhausted> {
         // While a table grows, it exists twice.
         let tables = 3 * (self.values.allocation_size() + self.written.allocation_size());
-        let held = meter.hold(vec_bytes(&self.prefixes, 1) + tables + more_bytes);
-        let result = held.and_then(|()| meter.check());
-        result.map_err(|_| NoOrder::Undecided)
+        meter.hold(vec_bytes(&self.prefixes, 1) + tables + more_bytes)?;
+        meter.check()
     }
 
     /// The string that each class of reads returned. None if there are several ways to parse it.
@@ -205,8 +203,7 @@ impl<'a> Strings<'a> {
                     unchecked = 0;
                     self.check_budget(meter, text.len() * size_of::<Ways>())?;
                 }
-                let parsed = parser.parse(text.as_bytes(), &self.puts, &self.appends, meter);
-                parsed.map_err(|_| NoOrder::Undecided)?;
+                parser.parse(text.as_bytes(), &self.puts, &self.appends, meter)?;
                 let value = match parser.ways() {
                     0 => {
                         let reason = "the string that was read cannot be made of those that were put and \
@@ -307,7 +304,7 @@ impl<'a> Strings<'a> {
         let Prefix {
             before, first_read, ..
         } = self.prefixes[value as usize];
-        if !self.is_put(value as usize) && self.has_prefix(before, other) {
+        if !self.is_put(value as usize) && self.with_prefixes(before).any(|it| it == other) {
             let reason = "a read has a text twice that was appended once";
             return Err(Contradiction::new(vec![first_read, writer], reason).into());
         }
@@ -316,10 +313,8 @@ impl<'a> Strings<'a> {
         if !(self.has_unique_texts(other) && self.has_unique_texts(before)) {
             return Err(self.near(&reads));
         }
-        let mut operations = self.all_writers(other);
-        operations.extend(self.all_writers(before));
-        operations.extend(reads);
-        operations.push(writer);
+        let writers = self.all_writers(other).chain(self.all_writers(before));
+        let operations: Vec<u32> = writers.chain(reads).chain([writer]).collect();
         Err(Contradiction::from(operations).into())
     }
 
@@ -354,22 +349,16 @@ impl<'a> Strings<'a> {
         }
     }
 
-    fn has_prefix(&self, mut value: u32, prefix: u32) -> bool {
-        while value > prefix {
-            value = self.prefixes[value as usize].before;
-        }
-        value == prefix
+    /// A string and its prefixes, longest first, without the empty string.
+    fn with_prefixes(&self, value: u32) -> impl Iterator<Item = u32> {
+        let before = |&value: &u32| Some(self.prefixes[value as usize].before);
+        std::iter::successors(Some(value), before).take_while(|&value| value != EMPTY)
     }
 
     /// The writers of all texts of a string.
-    fn all_writers(&self, mut value: u32) -> Vec<u32> {
-        let mut writers = Vec::new();
-        while value != EMPTY {
-            let prefix = self.prefixes[value as usize];
-            writers.push(prefix.writer);
-            value = prefix.before;
-        }
-        writers
+    fn all_writers(&self, value: u32) -> impl Iterator<Item = u32> {
+        self.with_prefixes(value)
+            .map(|it| self.prefixes[it as usize].writer)
     }
 
     /// Adds the operations to a conflict that show which strings the involved ones wrote or read.
@@ -410,11 +399,9 @@ impl<'a> Strings<'a> {
     }
 
     /// True if each text of a string was written by one operation only.
-    fn has_unique_texts(&self, mut value: u32) -> bool {
-        while value != EMPTY && self.writers_of(value).len() == 1 {
-            value = self.prefixes[value as usize].before;
-        }
-        value == EMPTY
+    fn has_unique_texts(&self, value: u32) -> bool {
+        self.with_prefixes(value)
+            .all(|it| self.writers_of(it).len() == 1)
     }
 }
 

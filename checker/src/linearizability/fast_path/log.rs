@@ -14,7 +14,7 @@
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 
-use super::{FastPath, Gaps, NoOrder, Outcome};
+use super::{FastPath, NoOrder, Outcome};
 use crate::budget::Meter;
 use crate::linearizability::evidence::{Contradiction, Evidence};
 use crate::linearizability::state_space::TimedOp;
@@ -65,7 +65,6 @@ struct Layout<'a> {
     log: &'a Log,
     operations: &'a [TimedOp],
     ops: &'a [LogOp],
-    gaps: Gaps,
     reads: Vec<u32>,
     longest: &'a [u32],
     /// The `append` at each offset, if it is known.
@@ -80,7 +79,6 @@ impl<'a> Layout<'a> {
             log,
             operations,
             ops,
-            gaps: Gaps::new(operations),
             reads: Vec::new(),
             longest: &[],
             appends: Vec::new(),
@@ -135,8 +133,6 @@ impl<'a> Layout<'a> {
 
     /// Places the `append`s that returned their offsets, and checks that the reads agree.
     fn place_by_offset(&mut self) -> Result<(), NoOrder> {
-        let contradiction =
-            |operations, reason: &str| Contradiction::new(operations, reason).into();
         let mut by_offset: HashMap<u64, u32, FixedState> = HashMap::default();
         for number in self.numbers() {
             let LogOp::Append(value, Some(offset)) = self.op(number) else {
@@ -147,7 +143,7 @@ impl<'a> Layout<'a> {
             }
             if let Some(other) = by_offset.insert(*offset, number) {
                 let reason = format!("two operations were appended at offset {offset}");
-                return Err(contradiction(vec![other, number], &reason));
+                return Err(Contradiction::new(vec![other, number], reason).into());
             }
             let at = usize::try_from(*offset).unwrap_or(usize::MAX);
             if self.longest.get(at).is_some_and(|it| it != value) {
@@ -155,14 +151,14 @@ impl<'a> Layout<'a> {
                 let read = self.reads.iter().copied().find(has_other);
                 let operations = std::iter::once(number).chain(read).collect();
                 let reason = format!("a read has another value at offset {offset}");
-                return Err(contradiction(operations, &reason));
+                return Err(Contradiction::new(operations, reason).into());
             }
         }
         if let Some((&offset, &number)) = by_offset.iter().max()
             && offset >= self.operations.len() as u64
         {
             let reason = format!("offset {offset} is higher than the number of values");
-            return Err(contradiction(vec![number], &reason));
+            return Err(Contradiction::new(vec![number], reason).into());
         }
         for &read in &self.reads {
             let values = self.read(read);
@@ -171,7 +167,7 @@ impl<'a> Layout<'a> {
                 let other = self.reads.iter().copied().find(agrees);
                 let operations = std::iter::once(read).chain(other).collect();
                 let reason = format!("two reads have different values at offset {at}");
-                return Err(contradiction(operations, &reason));
+                return Err(Contradiction::new(operations, reason).into());
             }
         }
         let len = by_offset.keys().map(|&offset| offset as usize + 1).max();
@@ -240,15 +236,13 @@ impl<'a> Layout<'a> {
             order.extend(appends.next());
         }
         order.extend(&self.unplaced);
-        // The operation so far that was invoked last.
+        // The operation so far that was invoked last, which has the highest number.
         let mut latest = order.first().copied().unwrap_or(0);
         for &number in &order {
-            if self.gaps.last[number as usize] < self.gaps.first[latest as usize] {
+            if self.operations[number as usize].ret < self.operations[latest as usize].invoke {
                 return Err(self.wrong_order(latest, number));
             }
-            if self.gaps.first[number as usize] > self.gaps.first[latest as usize] {
-                latest = number;
-            }
+            latest = latest.max(number);
         }
         Ok(order)
     }

@@ -17,7 +17,7 @@ mod set;
 use super::evidence::{Contradiction, Evidence};
 use super::replay::replay;
 use super::state_space::TimedOp;
-use crate::budget::Meter;
+use crate::budget::{Exhausted, Meter};
 use crate::objects::Specification;
 
 /// Applies operations to an object. Returns false if one is impossible.
@@ -61,6 +61,13 @@ pub(crate) enum NoOrder {
 impl From<Contradiction> for NoOrder {
     fn from(contradiction: Contradiction) -> Self {
         NoOrder::Invalid(Evidence::Contradiction(contradiction))
+    }
+}
+
+/// If the budget ran out, the search will report it.
+impl From<Exhausted> for NoOrder {
+    fn from(_: Exhausted) -> Self {
+        NoOrder::Undecided
     }
 }
 

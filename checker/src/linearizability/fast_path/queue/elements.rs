@@ -122,17 +122,10 @@ pub(super) fn never_empty(number: u32, cover: &[Element<'_>]) -> Contradiction {
     let operations = cover.iter().flat_map(Element::operations).chain([number]);
     let operations = operations.collect();
     match cover {
-        [
-            Element {
-                put, take: None, ..
-            },
-        ] => Contradiction {
-            lost: Some(*put),
-            ..Contradiction::new(
-                operations,
-                "was never taken, although nothing was left later",
-            )
-        },
+        [only] if only.take.is_none() => {
+            let fate = "was never taken, although nothing was left later";
+            Contradiction::loss(operations, only.put, fate)
+        }
         _ => Contradiction::new(operations, "it was found empty while it had elements"),
     }
 }

@@ -107,25 +107,16 @@ impl<'a, 'u> Fifo<'a, 'u> {
 
     /// The first element was put before the second, but taken after it.
     fn wrong_order(&self, pair: &[Element<'_>; 2]) -> Contradiction {
-        let operations = pair.iter().flat_map(|it| self.involved(it)).collect();
-        let [first, second] = pair;
-        match first.take {
-            None if self.unknown_takes.is_empty() => Contradiction {
-                lost: Some(first.put),
-                ..Contradiction::new(
-                    operations,
-                    format!(
-                        "was never taken, but {} was, which was added later",
-                        second.value
-                    ),
-                )
-            },
-            Some(_) if self.unknown_takes.is_empty() => {
-                let (first, second) = (first.value, second.value);
-                let reason = format!("{first} was added before {second}, but taken after it");
-                Contradiction::new(operations, reason)
-            }
-            _ => operations.into(),
+        let operations: Vec<u32> = pair.iter().flat_map(|it| self.involved(it)).collect();
+        let [first, second] = pair.map(|it| it.value);
+        if !self.unknown_takes.is_empty() {
+            operations.into()
+        } else if pair[0].take.is_none() {
+            let fate = format!("was never taken, but {second} was, which was added later");
+            Contradiction::loss(operations, pair[0].put, fate)
+        } else {
+            let reason = format!("{first} was added before {second}, but taken after it");
+            Contradiction::new(operations, reason)
         }
     }
 

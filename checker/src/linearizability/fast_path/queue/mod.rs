@@ -36,8 +36,8 @@ impl FastPath<QueueOp> for Queue {
         let takes = |taken: Taken| -> Vec<u32> {
             let op = QueueOp::Take(taken);
             let numbers = 0..operations.len() as u32;
-            let is_it = |&it: &u32| ops[operations[it as usize].class as usize] == op;
-            numbers.filter(is_it).collect()
+            let has_answer = |&it: &u32| ops[operations[it as usize].class as usize] == op;
+            numbers.filter(has_answer).collect()
         };
         let (found_empty, unknown) = (takes(Taken::Nothing), takes(Taken::Unknown));
         if discipline == Discipline::Queue {
@@ -52,12 +52,16 @@ impl FastPath<QueueOp> for Queue {
         if let Err((number, cover)) = empty_gaps(&gaps, &certain, &found_empty) {
             return Err(never_empty(number, &cover).into());
         }
-        let placed = match place(discipline, &gaps, &certain, &[]) {
+        let place = |elements, spare_takes| match discipline {
+            Discipline::Priority => priority::place(&gaps, elements),
+            Discipline::Queue | Discipline::Stack => stack::place(&gaps, elements, spare_takes),
+        };
+        let placed = match place(&certain, &[]) {
             Ok(placed) if unknown.is_empty() => placed,
             Ok(_) => {
                 let spare =
                     assign_unknown_takes(discipline, &gaps, &mut elements, &found_empty, &unknown);
-                place(discipline, &gaps, &elements, spare).map_err(|_| NoOrder::Undecided)?
+                place(&elements, spare).map_err(|_| NoOrder::Undecided)?
             }
             Err(conflict) => {
                 let operations: Vec<u32> = conflict.iter().flat_map(Element::operations).collect();
@@ -75,25 +79,8 @@ impl FastPath<QueueOp> for Queue {
         let mut queue: BTreeSet<Priority<Value>> = BTreeSet::new();
         Some(Box::new(move |op| match op {
             QueueOp::Put(value) => queue.insert(Priority(value.clone())),
-            QueueOp::Take(taken) => match (queue.pop_first(), taken) {
-                (first, Taken::Element(value)) => first.is_some_and(|it| it.0 == *value),
-                (first, Taken::Nothing) => first.is_none(),
-                (_, Taken::Unknown) => true,
-            },
+            QueueOp::Take(taken) => taken.matches(queue.pop_first().as_ref().map(|it| &it.0)),
         }))
-    }
-}
-
-/// If there is no order, returns elements that contradict each other.
-fn place<'a>(
-    discipline: Discipline,
-    gaps: &Gaps,
-    elements: &[Element<'a>],
-    spare_takes: &[u32],
-) -> Result<Vec<Element<'a>>, Vec<Element<'a>>> {
-    match discipline {
-        Discipline::Priority => priority::place(gaps, elements),
-        Discipline::Queue | Discipline::Stack => stack::place(gaps, elements, spare_takes),
     }
 }
 

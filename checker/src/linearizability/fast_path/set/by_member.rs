@@ -60,7 +60,7 @@ pub(super) fn decide(
     }
     for (number, read) in &reads {
         let is_known = |element| elements.contains_key(&element);
-        if let Some(contradiction) = impossible_read::find(set, *number, read, is_known) {
+        if let Some(contradiction) = impossible_read(set, *number, read, is_known) {
             return Err(contradiction.into());
         }
     }
@@ -125,17 +125,14 @@ impl ByElement<'_> {
             let register: Vec<Operation> = all.iter().map(operation).collect();
             let (mut space, timed) = RegisterStates::new(&register, ABSENT);
             let mut meter = Meter::new(self.tracker, ELEMENT_STEPS);
-            let order = match search::search(&mut space, &timed, &mut meter) {
-                Ok(Answer::Linearizable(order)) => order,
-                Ok(Answer::Stuck(stuck)) => {
+            let order = match search::search(&mut space, &timed, &mut meter)? {
+                Answer::Linearizable(order) => order,
+                Answer::Stuck(stuck) => {
                     let core = shrink(&mut space, &timed, &[stuck], self.tracker);
                     let operations = core.iter().map(|&(it, _)| all[it as usize].0);
-                    return Err(NoOrder::from(Contradiction {
-                        elements: vec![self.set.members.text(*element)],
-                        ..Contradiction::from(operations.collect::<Vec<_>>())
-                    }));
+                    let proof = Contradiction::from(operations.collect::<Vec<_>>());
+                    return Err(proof.about(vec![self.set.members.text(*element)]).into());
                 }
-                Err(_) => return Err(NoOrder::Undecided),
             };
             let mut moment = 0;
             for (place, it) in order.into_iter().enumerate() {

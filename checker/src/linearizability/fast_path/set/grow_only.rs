@@ -21,7 +21,7 @@ use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 
 use super::super::{Gaps, NO_GAP, NoOrder, Outcome};
-use super::impossible_read;
+use super::{contradiction, impossible_read};
 use crate::budget::Meter;
 use crate::linearizability::evidence::Contradiction;
 use crate::linearizability::state_space::TimedOp;
@@ -46,8 +46,8 @@ pub(super) fn decide(
         all: Vec::new(),
         levels: Vec::new(),
     };
-    elements.add_adds()?;
-    elements.add_observers()?;
+    elements.collect_adds()?;
+    elements.collect_observers()?;
     elements.find_levels(meter)?;
     elements.place()?;
     Ok(elements.write_order())
@@ -137,15 +137,7 @@ impl<'a> Elements<'a> {
         self.set.members.text(self.all[number as usize].value)
     }
 
-    fn contradiction(&self, operations: Vec<u32>, element: u32, problem: &str) -> Contradiction {
-        let element = self.text(element);
-        Contradiction {
-            elements: vec![element.clone()],
-            ..Contradiction::new(operations, format!("{element} {problem}"))
-        }
-    }
-
-    fn add_adds(&mut self) -> Result<(), Contradiction> {
+    fn collect_adds(&mut self) -> Result<(), Contradiction> {
         for (number, operation) in (0..).zip(self.operations) {
             let SetOp::Add(value, changed) = *self.op(number) else {
                 continue;
@@ -174,11 +166,8 @@ impl<'a> Elements<'a> {
             if changed == Some(true) {
                 if element.is_adder_certain {
                     let adders = vec![element.adder, number];
-                    return Err(self.contradiction(
-                        adders,
-                        at,
-                        "was added twice, but never removed",
-                    ));
+                    let problem = "was added twice, but never removed";
+                    return Err(contradiction(self.set, adders, value, problem));
                 }
                 (element.adder, element.is_adder_certain) = (number, true);
                 element.lower = element.lower.later(first);
@@ -189,7 +178,7 @@ impl<'a> Elements<'a> {
         Ok(())
     }
 
-    fn add_observers(&mut self) -> Result<(), Contradiction> {
+    fn collect_observers(&mut self) -> Result<(), Contradiction> {
         let mut reads: HashMap<u32, Vec<u32>, FixedState> = HashMap::default();
         for (number, operation) in (0..).zip(self.operations) {
             let (value, is_observed) = match self.op(number) {
@@ -214,7 +203,7 @@ impl<'a> Elements<'a> {
                 }
                 Some(element) => element.lower = element.lower.later(first),
                 None if is_observed => {
-                    let read = impossible_read::find(self.set, number, &[*value], |_| false);
+                    let read = impossible_read(self.set, number, &[*value], |_| false);
                     return Err(read.expect("the element was never added"));
                 }
                 None => {}
@@ -236,11 +225,11 @@ impl<'a> Elements<'a> {
     fn find_levels(&mut self, meter: &Meter<'_>) -> Result<(), NoOrder> {
         let mut size_before = 0;
         for level in 0..self.levels.len() {
-            meter.check().map_err(|_| NoOrder::Undecided)?;
+            meter.check()?;
             let (class, first_read) = (self.levels[level].class, self.levels[level].reads[0]);
             let read = read_of(self.ops, class);
             let is_added = |value| self.numbers.contains_key(&value);
-            if let Some(impossible) = impossible_read::find(self.set, first_read, read, is_added) {
+            if let Some(impossible) = impossible_read(self.set, first_read, read, is_added) {
                 return Err(impossible.into());
             }
             let mut new = Vec::new();
@@ -284,10 +273,7 @@ impl<'a> Elements<'a> {
         let reason = format!(
             "one read has {one} but not {other}, another has {other} but not {one}, and nothing was removed"
         );
-        Contradiction {
-            elements: vec![one, other],
-            ..Contradiction::new(operations, reason)
-        }
+        Contradiction::new(operations, reason).about(vec![one, other])
     }
 
     /// Places each arrival at its lower bound.
@@ -298,14 +284,9 @@ impl<'a> Elements<'a> {
             let new = std::mem::take(&mut self.levels[level].new);
             let reads = &self.levels[level].reads;
             let first_read = reads[0];
-            let earliest_end = reads.iter().map(|&it| self.last(it));
-            let earliest_end = earliest_end
-                .reduce(Bound::earlier)
-                .expect("a level has reads");
-            let latest_start = reads.iter().map(|&it| self.first(it));
-            let latest_start = latest_start
-                .reduce(Bound::later)
-                .expect("a level has reads");
+            let ends = reads.iter().map(|&it| self.last(it));
+            let earliest_end = ends.fold(Bound::NO_UPPER, Bound::earlier);
+            let latest_start = self.first(reads[reads.len() - 1]);
             let before = after;
             for &element in &new {
                 let arrival = self.arrive(element, before, earliest_end)?;
@@ -337,7 +318,7 @@ impl<'a> Elements<'a> {
         if lower.gap <= upper.gap {
             return Ok(lower);
         }
-        let adder = element.adder;
+        let (adder, value) = (element.adder, element.value);
         let mut operations = vec![lower.operation, upper.operation, adder];
         if let Some((other, read)) = lower.through {
             operations.extend([self.all[other as usize].adder, read]);
@@ -346,25 +327,20 @@ impl<'a> Elements<'a> {
                 "{one} was there before {other}, but a read has {other} and not {one}, and nothing was \
                  removed"
             );
-            return Err(Contradiction {
-                elements: vec![one, other],
-                ..Contradiction::new(operations, reason)
-            });
+            return Err(Contradiction::new(operations, reason).about(vec![one, other]));
         }
         let is_missed = !matches!(self.op(lower.operation), SetOp::Add(..));
         if is_missed && matches!(self.op(upper.operation), SetOp::Add(..)) {
-            return Err(Contradiction {
-                elements: vec![self.text(number)],
-                lost: Some(upper.operation),
-                ..Contradiction::new(operations, self.missing_from(number, upper.operation))
-            });
+            let fate = self.missing_from(number, upper.operation);
+            let loss = Contradiction::loss(operations, upper.operation, fate);
+            return Err(loss.about(vec![self.text(number)]));
         }
         let problem = if is_missed {
             "was there and went missing, but was never removed"
         } else {
             "was there before it was added"
         };
-        Err(self.contradiction(operations, number, problem))
+        Err(contradiction(self.set, operations, value, problem))
     }
 
     /// Describes how many later reads lack an element that was added.

@@ -2,10 +2,10 @@
 
 mod by_member;
 mod grow_only;
-mod impossible_read;
 
 use super::{FastPath, Outcome};
 use crate::budget::Meter;
+use crate::linearizability::evidence::Contradiction;
 use crate::linearizability::state_space::TimedOp;
 use crate::objects::set::{Set, SetOp};
 
@@ -31,4 +31,31 @@ impl FastPath<SetOp> for Set {
         let members = members.iter().copied();
         SetOp::Read(members.filter(|it| elements.contains(it)).collect())
     }
+}
+
+/// The contradiction if a read returned an element twice, or one that nobody can have added.
+fn impossible_read(
+    set: &Set,
+    number: u32,
+    read: &[u32],
+    is_added: impl Fn(u32) -> bool,
+) -> Option<Contradiction> {
+    let repeated = read.windows(2).filter(|pair| pair[0] == pair[1]);
+    if let Some(element) = set.members.least(repeated.map(|pair| pair[0])) {
+        return Some(contradiction(
+            set,
+            vec![number],
+            element,
+            "is in a read twice",
+        ));
+    }
+    let never_added = read.iter().copied().filter(|&it| !is_added(it));
+    let element = set.members.least(never_added)?;
+    Some(contradiction(set, vec![number], element, "was never added"))
+}
+
+/// A contradiction about one element.
+fn contradiction(set: &Set, operations: Vec<u32>, element: u32, problem: &str) -> Contradiction {
+    let element = set.members.text(element);
+    Contradiction::new(operations, format!("{element} {problem}")).about(vec![element])
 }
