@@ -177,13 +177,12 @@ impl BudgetTracker {
         self.memory.held.fetch_sub(bytes, Ordering::Relaxed);
     }
 
-    /// Counts memory until the reservation is dropped.
-    pub(crate) fn hold(&self, bytes: usize) -> Result<Reservation<'_>, Exhausted> {
+    /// Counts memory until the returned meter is dropped.
+    pub(crate) fn hold(&self, bytes: usize) -> Result<Meter<'_>, Exhausted> {
         self.reserve(bytes)?;
-        Ok(Reservation {
-            tracker: self,
-            bytes,
-        })
+        let mut meter = Meter::new(self, u64::MAX);
+        meter.held = bytes;
+        Ok(meter)
     }
 
     /// Fails if this much more memory exceeds the budget.
@@ -200,19 +199,6 @@ impl BudgetTracker {
     /// The most memory that was held at once.
     pub(crate) fn peak_bytes(&self) -> usize {
         self.memory.peak.load(Ordering::Relaxed)
-    }
-}
-
-/// Memory that counts towards the budget until this is dropped.
-#[derive(Debug)]
-pub(crate) struct Reservation<'a> {
-    tracker: &'a BudgetTracker,
-    bytes: usize,
-}
-
-impl Drop for Reservation<'_> {
-    fn drop(&mut self) {
-        self.tracker.release(self.bytes);
     }
 }
 
