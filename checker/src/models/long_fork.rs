@@ -39,14 +39,12 @@ const STEPS: Format = Format::new(
 type Pairs<'a> = HashMap<(u32, u32), [Option<Entry<'a>>; 2]>;
 
 /// The values that were written, with their keys.
-fn written(tally: &mut Tally, entries: &[Entry]) -> HashMap<String, Value> {
+fn written(tally: &mut Tally, entries: &[Entry]) -> HashMap<Value, Value> {
     let mut written = HashMap::new();
     for entry in entries {
         let steps = tally.value(entry.argument);
         for step in list(&steps).iter().filter(|step| step[0] == "w") {
-            let value = written
-                .entry(step[1].to_string())
-                .or_insert(step[2].clone());
+            let value = written.entry(step[1].clone()).or_insert(step[2].clone());
             if *value != step[2] {
                 let key = &step[1];
                 tally.unusable(|| {
@@ -59,9 +57,9 @@ fn written(tally: &mut Tally, entries: &[Entry]) -> HashMap<String, Value> {
 }
 
 /// Before its write a key must be null. A read of another value would seem to have seen the write.
-fn check_premise(tally: &mut Tally, written: &HashMap<String, Value>, steps: &[Value]) {
+fn check_premise(tally: &mut Tally, written: &HashMap<Value, Value>, steps: &[Value]) {
     let was_written = |step: &&Value| {
-        let value = written.get(&step[1].to_string());
+        let value = written.get(&step[1]);
         step[2].is_null() || value.is_none_or(|value| *value == step[2])
     };
     if let Some(step) = steps.iter().find(|step| !was_written(step)) {
@@ -75,8 +73,8 @@ fn check_premise(tally: &mut Tally, written: &HashMap<String, Value>, steps: &[V
 }
 
 fn check_forks(tally: &mut Tally, entries: &[Entry]) {
-    let mut numbers: HashMap<String, u32> = HashMap::new();
-    let mut names: Vec<String> = Vec::new();
+    let mut numbers: HashMap<Value, u32> = HashMap::new();
+    let mut names: Vec<Value> = Vec::new();
     let mut pairs = Pairs::new();
     let written = written(tally, entries);
     for entry in entries.iter().filter(|entry| entry.is_ok()) {
@@ -90,12 +88,10 @@ fn check_forks(tally: &mut Tally, entries: &[Entry]) {
         tally.count("reads", 1);
         let (mut seen, mut unseen) = (Vec::new(), Vec::new());
         for step in &steps {
-            let key = *numbers
-                .entry(step[1].to_string())
-                .or_insert_with_key(|key| {
-                    names.push(key.clone());
-                    names.len() as u32 - 1
-                });
+            let key = *numbers.entry(step[1].clone()).or_insert_with_key(|key| {
+                names.push(key.clone());
+                names.len() as u32 - 1
+            });
             let side = if step[2].is_null() {
                 &mut unseen
             } else {
