@@ -103,7 +103,7 @@ pub(crate) fn explain(
     }
     paragraphs.extend(summary.iter().map(|it| format!("Why: {it}.")));
     for order in orders.iter().take(3) {
-        paragraphs.push(order_in_words(space, history, &described, order));
+        paragraphs.push(order_in_words(space, &described, order));
     }
     paragraphs.push(
         match is_confirmed {
@@ -119,7 +119,7 @@ pub(crate) fn explain(
         let indices = order.order.iter();
         json!({
             "order": indices.map(|&it| described[it as usize].index).collect::<Vec<_>>(),
-            "state": space.show(history, order.state),
+            "state": space.show( order.state),
             "stuck": described[order.stuck as usize].index,
         })
     };
@@ -348,18 +348,13 @@ fn is_part(f: &str, argument: &Value, answer: &Value) -> bool {
     is_kv && texts.is_some_and(|(part, whole)| !part.is_empty() && whole.contains(part))
 }
 
-fn order_in_words(
-    space: &dyn StateSpace,
-    history: &History,
-    described: &[Described],
-    order: &DeadEnd,
-) -> String {
+fn order_in_words(space: &dyn StateSpace, described: &[Described], order: &DeadEnd) -> String {
     let texts = order.order.iter();
     let texts: Vec<&str> = texts
         .map(|&it| described[it as usize].text.as_str())
         .collect();
     let stuck = &described[order.stuck as usize];
-    let state = space.show(history, order.state);
+    let state = space.show(order.state);
     let state = if texts.is_empty() {
         format!("The initial state is {state}")
     } else {

@@ -82,7 +82,8 @@ pub(crate) fn check_registers(
             }
         });
         let report = report::build(context, registers.keys(), &decisions, &|number, _| {
-            let (space, timed) = RegisterStates::new(&registers.items(number), initial);
+            let (mut space, timed) = RegisterStates::new(&registers.items(number), initial);
+            space.decoder = Some(&decoder);
             (Box::new(space), timed)
         });
         Ok(report)

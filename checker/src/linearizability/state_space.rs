@@ -11,8 +11,7 @@ use serde_json::Value;
 
 use super::zones;
 use crate::budget::{Meter, table_bytes, vec_bytes};
-use crate::history::History;
-use crate::objects::register::{Action, NEVER, Operation};
+use crate::objects::register::{Action, Decoder, NEVER, Operation};
 use crate::objects::{Effect, Specification};
 
 /// Capacity that suffices for short histories, so that their tables never grow.
@@ -71,7 +70,7 @@ pub(crate) trait StateSpace {
     }
 
     /// The state as it is shown in explanations.
-    fn show(&self, history: &History, state: u32) -> Value;
+    fn show(&self, state: u32) -> Value;
 
     /// A function that applies operations, by class, to a new object. It returns false if an
     /// operation is impossible. Unlike [`StateSpace::step`], it keeps no states.
@@ -93,13 +92,15 @@ pub(crate) trait StateSpace {
 }
 
 /// The states of a register are its values.
-pub(crate) struct RegisterStates {
+pub(crate) struct RegisterStates<'a> {
     initial: u32,
     /// By class.
     actions: Vec<Action>,
+    /// Needed only to show states.
+    pub(crate) decoder: Option<&'a Decoder<'a>>,
 }
 
-impl RegisterStates {
+impl RegisterStates<'_> {
     pub(crate) fn new(operations: &[Operation], initial: u32) -> (Self, Vec<TimedOp>) {
         let mut classes: HashMap<Action, u32, FixedState> =
             HashMap::with_capacity_and_hasher(SMALL_CAPACITY, FixedState::default());
@@ -116,7 +117,12 @@ impl RegisterStates {
             }
         });
         let timed = timed.collect();
-        (RegisterStates { initial, actions }, timed)
+        let space = RegisterStates {
+            initial,
+            actions,
+            decoder: None,
+        };
+        (space, timed)
     }
 
     fn action(&self, operation: &TimedOp) -> Action {
@@ -124,7 +130,7 @@ impl RegisterStates {
     }
 }
 
-impl StateSpace for RegisterStates {
+impl StateSpace for RegisterStates<'_> {
     fn initial(&self) -> u32 {
         self.initial
     }
@@ -145,8 +151,8 @@ impl StateSpace for RegisterStates {
         self.actions.len()
     }
 
-    fn show(&self, history: &History, state: u32) -> Value {
-        history.values().value_of_raw(state)
+    fn show(&self, state: u32) -> Value {
+        self.decoder.map_or(Value::Null, |it| it.value(state))
     }
 
     fn replayer(&self) -> Box<dyn FnMut(u32) -> bool + '_> {
@@ -328,7 +334,7 @@ impl<M: Specification> StateSpace for NumberedStates<'_, M> {
             + table_bytes(steps.len() + 1, steps.capacity(), steps.allocation_size())
     }
 
-    fn show(&self, _history: &History, state: u32) -> Value {
+    fn show(&self, state: u32) -> Value {
         self.model.show(&self.states[state as usize])
     }
 

@@ -199,4 +199,14 @@ impl<'a> Decoder<'a> {
         let next = (values.len() + inner_values.len()) as u32;
         *inner_values.entry(value.to_string()).or_insert(next)
     }
+
+    /// The value of a raw id. Takes linear time, so it is only meant for explanations.
+    pub(crate) fn value(&self, id: u32) -> Value {
+        let inner_values = self.inner_values.lock();
+        let inner_values = inner_values.unwrap_or_else(PoisonError::into_inner);
+        match inner_values.iter().find(|(_, it)| **it == id) {
+            Some((json, _)) => json.parse().unwrap_or_default(),
+            None => self.history.values().value_of_raw(id),
+        }
+    }
 }
