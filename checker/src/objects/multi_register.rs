@@ -89,10 +89,9 @@ impl Specification for MultiRegister {
     }
 
     fn show(&self, state: &Self::State) -> Value {
-        let registers = state.iter();
-        registers
-            .map(|(key, value)| (key.clone(), value.clone()))
-            .collect()
+        let name = |key: &String| serde_json::from_str(key).unwrap_or_else(|_| key.clone());
+        let registers = state.iter().map(|(key, value)| (name(key), value.clone()));
+        registers.collect()
     }
 
     fn effect(&self, txn: &Txn) -> Effect {
