@@ -27,7 +27,8 @@ pub(crate) fn build(
     for (number, decision) in decisions.iter().enumerate() {
         let reason = match decision {
             Decision::Valid(_) => continue,
-            Decision::Unknown(reason) => reason.clone(),
+            Decision::Exhausted(exhausted) => exhausted.to_string(),
+            Decision::Skipped => "skipped: another key was found invalid first".to_owned(),
             Decision::Invalid(evidence) => {
                 let mut summary = None;
                 // Only the first invalid key is explained.

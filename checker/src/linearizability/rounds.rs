@@ -16,7 +16,9 @@ pub(crate) enum Decision {
     /// It is linearizable: in this order, if one is known.
     Valid(Option<Vec<u32>>),
     Invalid(Evidence),
-    Unknown(String),
+    Exhausted(Exhausted),
+    /// Another object was found invalid first.
+    Skipped,
 }
 
 impl Decision {
@@ -24,7 +26,7 @@ impl Decision {
         match self {
             Decision::Valid(_) => Verdict::Valid,
             Decision::Invalid(_) => Verdict::Invalid,
-            Decision::Unknown(_) => Verdict::Unknown,
+            Decision::Exhausted(_) | Decision::Skipped => Verdict::Unknown,
         }
     }
 }
@@ -40,7 +42,7 @@ pub(crate) fn decide_all(
     tracker: &BudgetTracker,
     decide: &(dyn Fn(usize, u64) -> Result<Decision, Exhausted> + Sync),
 ) -> Vec<Decision> {
-    let mut decisions: Vec<Option<Decision>> = (0..count).map(|_| None).collect();
+    let mut decisions: Vec<Decision> = (0..count).map(|_| Decision::Skipped).collect();
     let mut undecided: Vec<usize> = (0..count).collect();
     let mut out_of_memory: Vec<usize> = Vec::new();
     let mut steps = FIRST_STEPS;
@@ -55,11 +57,11 @@ pub(crate) fn decide_all(
             match result {
                 Ok(decision) => {
                     is_invalid |= decision.verdict() == Verdict::Invalid;
-                    decisions[number] = Some(decision);
+                    decisions[number] = decision;
                 }
                 Err(Exhausted::Steps) => undecided.push(number),
                 Err(Exhausted::Memory) => out_of_memory.push(number),
-                Err(exhausted) => decisions[number] = Some(Decision::Unknown(exhausted.into())),
+                Err(exhausted) => decisions[number] = Decision::Exhausted(exhausted),
             }
         }
         steps = steps.saturating_mul(GROWTH);
@@ -67,12 +69,8 @@ pub(crate) fn decide_all(
     if !is_invalid {
         // The memory may suffice for each of them alone.
         for number in out_of_memory {
-            let result = decide(number, u64::MAX);
-            let unknown = |exhausted: Exhausted| Decision::Unknown(exhausted.into());
-            decisions[number] = Some(result.unwrap_or_else(unknown));
+            decisions[number] = decide(number, u64::MAX).unwrap_or_else(Decision::Exhausted);
         }
     }
-    let skipped = || Decision::Unknown("skipped: another key was found invalid first".into());
-    let decisions = decisions.into_iter();
-    decisions.map(|it| it.unwrap_or_else(skipped)).collect()
+    decisions
 }

@@ -82,18 +82,14 @@ fn prefix(space: &dyn StateSpace, operations: &[TimedOp], end: u32) -> Core {
 
 /// Removes reads from a range of operations, and weakens the others. None if that changes nothing.
 fn without(space: &dyn StateSpace, core: &Core, range: std::ops::Range<usize>) -> Option<Core> {
-    let mut weaker = Vec::with_capacity(core.len());
-    let mut is_changed = false;
-    for (at, &(number, mut operation)) in core.iter().enumerate() {
-        if range.contains(&at) {
-            is_changed |= !operation.is_open();
-            if space.effect(operation.class) == Effect::Observes {
-                continue;
-            }
-            operation.ret = NEVER;
+    let is_changed = core[range.clone()].iter().any(|(_, it)| !it.is_open());
+    let mut weaker = core[..range.start].to_vec();
+    for &(number, it) in &core[range.clone()] {
+        if space.effect(it.class) != Effect::Observes {
+            weaker.push((number, TimedOp { ret: NEVER, ..it }));
         }
-        weaker.push((number, operation));
     }
+    weaker.extend(&core[range.end..]);
     space.remove_unneeded(&mut weaker);
     (is_changed || weaker.len() < core.len()).then_some(weaker)
 }

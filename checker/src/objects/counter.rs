@@ -12,22 +12,16 @@ pub(crate) struct Counter {
 
 /// The amount that an operation adds. None if operations of this name do not add.
 pub(crate) fn added(f: &str, argument: &Value) -> Option<Result<i64, String>> {
-    let subtracts = match f {
-        "add" | "inc" | "increment" | "add-and-get" => false,
-        "dec" | "decrement" => true,
+    let sign = match f {
+        "add" | "inc" | "increment" | "add-and-get" => 1,
+        "dec" | "decrement" => -1,
         _ => return None,
     };
     let amount = match argument {
         Value::Null => Some(1),
         value => value.as_i64(),
     };
-    let amount = amount.and_then(|it| {
-        if subtracts {
-            it.checked_neg()
-        } else {
-            Some(it)
-        }
-    });
+    let amount = amount.and_then(|it| it.checked_mul(sign));
     Some(amount.ok_or_else(|| format!("{f} of an integer of 64 bits")))
 }
 

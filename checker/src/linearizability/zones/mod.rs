@@ -54,6 +54,12 @@ pub(crate) enum Outcome {
     Exhausted(Exhausted),
 }
 
+impl From<Exhausted> for Outcome {
+    fn from(exhausted: Exhausted) -> Self {
+        Outcome::Exhausted(exhausted)
+    }
+}
+
 /// No operation.
 const NONE: u32 = u32::MAX;
 /// The writer of the initial value.
@@ -144,9 +150,7 @@ impl<'a> Zones<'a> {
                 + slots.memory_bytes()
                 + operations.len() / 2 * (size_of::<Zone>() + size_of::<(u32, u32)>())
         };
-        meter
-            .hold(bytes(&slots, expected))
-            .map_err(Outcome::Exhausted)?;
+        meter.hold(bytes(&slots, expected))?;
         let mut zones = Zones {
             operations,
             initial: slots.insert(initial),
@@ -159,12 +163,10 @@ impl<'a> Zones<'a> {
         zones.cluster(initial).writer = INITIAL;
         let mut unknown_cas = Vec::new();
         for (first, batch) in (0..).step_by(BATCH_LEN).zip(operations.chunks(BATCH_LEN)) {
-            check_round(first, meter)?;
+            meter.tracker().check_round(first)?;
             zones.add_batch(first, batch, &mut unknown_cas)?;
         }
-        meter
-            .hold(bytes(&zones.slots, zones.clusters.len()))
-            .map_err(Outcome::Exhausted)?;
+        meter.hold(bytes(&zones.slots, zones.clusters.len()))?;
         zones.add_unknown_cas(unknown_cas)?;
         zones.check_writers()?;
         Ok(zones)
@@ -244,7 +246,7 @@ impl<'a> Zones<'a> {
             return Ok(());
         }
         // Both replaced the same value. That is a conflict unless it was written again.
-        let writes = |action| matches!(action, Action::Write(v) | Action::Cas(_, v) if v == old);
+        let writes = |action: Action| action.written() == Some(old);
         let written = self.operations.iter().filter(|it| writes(it.action));
         let is_initial = self.slots.of(old) == self.initial;
         Err(if written.count() + usize::from(is_initial) > 1 {
@@ -315,7 +317,7 @@ impl<'a> Zones<'a> {
             zones.push(self.zone(NONE, self.initial, &mut linked)?);
         }
         for (round, &(write, slot)) in (0..).zip(&self.writes) {
-            check_round(round, meter)?;
+            meter.tracker().check_round(round)?;
             let operation = &self.operations[write as usize];
             let slot = slot as usize;
             if operation.ret != NEVER || self.clusters[slot].is_observed {
@@ -466,9 +468,4 @@ fn ones(mut bits: u64) -> impl Iterator<Item = u32> {
 
 fn written(action: Action) -> u32 {
     action.written().expect("it is a write or a cas")
-}
-
-fn check_round(round: u32, meter: &Meter<'_>) -> Result<(), Outcome> {
-    let tracker = meter.tracker();
-    tracker.check_round(round).map_err(Outcome::Exhausted)
 }
