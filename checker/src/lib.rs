@@ -76,6 +76,9 @@ pub fn check(history: &History, options: &Options) -> Report {
 
 /// Checks that a history is linearizable with respect to a specification of your own. The model,
 /// the initial value and the uncertainty in the options are ignored.
+///
+/// # Examples
+/// See [`Specification`].
 pub fn check_with<M: Specification>(model: &M, history: &History, options: &Options) -> Report {
     timed(history, options.threads, || {
         let report = linearizability::check_objects(model, history, options);

@@ -50,7 +50,7 @@ use state_space::{Answer, NumberedStates, RegisterStates, StateSpace, TimedOp};
 /// Checks registers.
 ///
 /// # Errors
-/// Says why the history is malformed, or which operation is not understood.
+/// If the history is malformed, or an operation is not understood.
 pub(crate) fn check_registers(
     history: &History,
     initial: &Value,
@@ -93,7 +93,7 @@ pub(crate) fn check_registers(
 /// Checks objects of any specification.
 ///
 /// # Errors
-/// Says why the history is malformed, or which operation is not understood.
+/// If the history is malformed, or an operation is not understood.
 pub(crate) fn check_objects<M: Specification>(
     model: &M,
     history: &History,
@@ -105,8 +105,8 @@ pub(crate) fn check_objects<M: Specification>(
 /// Checks objects that have a fast path.
 ///
 /// # Errors
-/// Says why the history is malformed, or which operation is not understood.
-pub(crate) fn check_structured<M: Specification + FastPath<M::Op>>(
+/// If the history is malformed, or an operation is not understood.
+pub(crate) fn check_with_fast_path<M: Specification + FastPath<M::Op>>(
     model: &M,
     history: &History,
     options: &Options,

@@ -14,8 +14,8 @@ pub(crate) fn changes(argument: &Value, answer: &Value) -> bool {
 pub(crate) fn completes(argument: &Value, answer: &Value) -> bool {
     match (argument, answer) {
         (Value::Null, _) => true,
-        (Value::Array(asked), Value::Array(answered)) if asked.len() == answered.len() => {
-            asked.iter().zip(answered).all(|(a, b)| completes(a, b))
+        (Value::Array(argument), Value::Array(answer)) if argument.len() == answer.len() => {
+            argument.iter().zip(answer).all(|(a, b)| completes(a, b))
         }
         _ => argument == answer,
     }
@@ -44,13 +44,13 @@ pub(crate) fn kind(value: &Value) -> Option<&'static str> {
 
 /// True if the steps of a completion differ from those of its invocation. Only the answers of reads
 /// may be new.
-pub(crate) fn changes_steps(asked: &Value, answered: &Value) -> bool {
-    let (Some(asked), Some(answered)) = (asked.as_array(), answered.as_array()) else {
+pub(crate) fn changes_steps(argument: &Value, answer: &Value) -> bool {
+    let (Some(argument), Some(answer)) = (argument.as_array(), answer.as_array()) else {
         return false;
     };
-    let is_same = |(asked, answered): (&Value, &Value)| {
-        let parts = if is_read(asked) { 0..2 } else { 0..3 };
-        parts.into_iter().all(|part| asked[part] == answered[part])
+    let is_same = |(argument, answer): (&Value, &Value)| {
+        let parts = if is_read(argument) { 0..2 } else { 0..3 };
+        parts.into_iter().all(|part| argument[part] == answer[part])
     };
-    asked.len() != answered.len() || !asked.iter().zip(answered).all(is_same)
+    argument.len() != answer.len() || !argument.iter().zip(answer).all(is_same)
 }

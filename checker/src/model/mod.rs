@@ -22,8 +22,9 @@ use options::Options;
 
 /// A consistency model.
 ///
-/// Models are constants, each in a module of its own, and can be looked up by name:
+/// Models are constants, each in a module of its own, and can be looked up by name.
 ///
+/// # Examples
 /// ```
 /// use ordeal_checker::{Model, models};
 ///
@@ -80,7 +81,7 @@ pub enum Setting {
 pub struct Finding {
     /// Its name in the report.
     pub name: &'static str,
-    /// Says what happened. `{field}` stands for a field of the anomaly's details.
+    /// The message. `{field}` stands for a field of the anomaly's details.
     pub message: &'static str,
     /// Its severity.
     pub weight: Weight,
@@ -131,8 +132,7 @@ impl Finding {
         Finding { name, ..self }
     }
 
-    /// Sets the plural.
-    pub(crate) const fn counted(self, plural: &'static str) -> Self {
+    pub(crate) const fn plural(self, plural: &'static str) -> Self {
         Finding { plural, ..self }
     }
 }
@@ -153,7 +153,7 @@ impl Model {
     /// Checks an initial value. Null stands for the default.
     ///
     /// # Errors
-    /// Says what the model expects.
+    /// If the model takes no initial value, or one of another format.
     pub fn accepts_initial(&self, initial: &Value) -> Result<(), String> {
         if initial.is_null() {
             return Ok(());

@@ -33,7 +33,7 @@ pub struct Format {
     pub text: &'static str,
     /// An example, as JSON.
     pub example: &'static str,
-    /// Tells values of this format from others. None: every value is accepted.
+    /// The test for this format. None if every value is accepted.
     accepts: Option<fn(&Value) -> bool>,
     content: Content,
 }

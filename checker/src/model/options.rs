@@ -9,6 +9,15 @@ pub use super::level::Level;
 use crate::budget::Budget;
 
 /// How to check a history.
+///
+/// # Examples
+/// ```
+/// use ordeal_checker::{Options, models};
+///
+/// let mut options = Options::new(models::counter::MODEL);
+/// options.initial = 100.into();
+/// options.budget.time = std::time::Duration::from_secs(5);
+/// ```
 // Independent switches, as on the command line.
 #[allow(clippy::struct_excessive_bools)]
 #[derive(Clone, Debug, PartialEq)]
@@ -83,7 +92,7 @@ pub struct Assume {
 pub struct Bank {
     /// Expected total of all balances. Defaults to the total of the first read.
     pub total: Option<i64>,
-    /// The accounts that every read must have. By default any.
+    /// The accounts that every read must have. By default, accounts are not checked.
     pub accounts: Option<Vec<String>>,
     /// True if accounts may be overdrawn. By default, negative balances are violations.
     pub negative_balances: bool,

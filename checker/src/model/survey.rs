@@ -119,14 +119,14 @@ impl<'a> Survey<'a> {
             return flaw(Part::Confirmation, expected);
         }
         if operation.is_confirmed && entry.answer != entry.argument {
-            let [asked, answered] = [entry.argument, entry.answer].map(value);
+            let [sent, returned] = [entry.argument, entry.answer].map(value);
             let is_changed = if argument.has_steps() {
-                confirmation::changes_steps(&asked, &answered)
+                confirmation::changes_steps(&sent, &returned)
             } else {
-                confirmation::changes(&asked, &answered)
+                confirmation::changes(&sent, &returned)
             };
             if is_changed {
-                let expected = format!("to confirm {}", shortened(&asked));
+                let expected = format!("to confirm {}", shortened(&sent));
                 return flaw(Part::Confirmation, &expected);
             }
         }

@@ -15,7 +15,9 @@ pub const MODEL: Model = Model {
             .answers(LIST_OR_NULL)
             .null_means("the log was empty"),
     ],
-    check: |history, options| linearizability::check_structured(&Log::default(), history, options),
+    check: |history, options| {
+        linearizability::check_with_fast_path(&Log::default(), history, options)
+    },
     ..Model::DEFAULT
 };
 

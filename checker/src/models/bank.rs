@@ -12,7 +12,7 @@ use crate::one_pass::{Tally, check_keys};
 pub use crate::options::Bank;
 use crate::sort::Sort;
 
-/// `transfer` moves money, `read` answers all balances.
+/// `transfer` moves money, `read` returns all balances.
 pub const MODEL: Model = Model {
     name: "bank",
     summary: "transfers between accounts keep the total of all balances",
@@ -28,17 +28,17 @@ pub const MODEL: Model = Model {
             "wrong-total",
             "the balances of a read add up to {total}, not to {expected}",
         )
-        .counted("reads with a wrong total"),
+        .plural("reads with a wrong total"),
         Finding::violation(
             "negative-balance",
             "account {account} has a balance of {balance}; --negative-balances allows that",
         )
-        .counted("negative balances"),
+        .plural("negative balances"),
         Finding::violation(
             "wrong-accounts",
             "a read has the accounts {accounts}, not {expected}",
         )
-        .counted("reads of other accounts"),
+        .plural("reads of other accounts"),
     ],
     check: |history, options| check_keys(history, options, check_balances),
     needs_real_time: false,

@@ -21,7 +21,7 @@ pub const MODEL: Model = Model {
     settings: &[Setting::Initial(INTEGER)],
     check: |history, options| {
         let initial = options.initial.as_i64().unwrap_or(0);
-        let report = linearizability::check_structured(&Counter { initial }, history, options)?;
+        let report = linearizability::check_with_fast_path(&Counter { initial }, history, options)?;
         Ok(Survey::of(history, MODEL)?.apply(report))
     },
     ..Model::DEFAULT

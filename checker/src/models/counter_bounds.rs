@@ -31,7 +31,7 @@ pub const MODEL: Model = Model {
         "out-of-bounds",
         "a read returned {value}, but the adds so far allow only values from {least} to {most}",
     )
-    .counted("reads out of bounds")],
+    .plural("reads out of bounds")],
     check: |history, options| check_keys(history, options, check_bounds),
     ..Model::DEFAULT
 };

@@ -32,7 +32,7 @@ pub const MODEL: Model = Model {
             "stale-revision",
             "a request got revision {later}, although revision {earlier} existed before it began",
         )
-        .counted("stale revisions"),
+        .plural("stale revisions"),
         Finding::violation("duplicate-revision", "two changes got revision {revision}"),
         Finding::violation(
             "wrong-response",

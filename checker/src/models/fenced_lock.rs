@@ -21,7 +21,7 @@ use crate::options::Options;
 use crate::report::{Report, Verdict};
 use crate::sort::Sort;
 
-/// `acquire` answers a token, `renew` and `release` take it, and so does a `write` to the protected
+/// `acquire` returns a token, `renew` and `release` take it, and so does a `write` to the protected
 /// resource.
 pub const MODEL: Model = Model {
     name: "fenced-lock",
@@ -37,22 +37,22 @@ pub const MODEL: Model = Model {
             "held-twice",
             "the holder of token {first} had not released the lock when the holder of token {second} acquired it",
         )
-        .counted("locks held twice"),
+        .plural("locks held twice"),
         Finding::violation(
             "token-twice",
             "token {token} was given out twice",
         )
-        .counted("tokens given out twice"),
+        .plural("tokens given out twice"),
         Finding::violation(
             "token-order",
             "token {earlier} was given out before token {later}, which is not greater",
         )
-        .counted("tokens out of order"),
+        .plural("tokens out of order"),
         Finding::violation(
             "fence-broken",
             "a write with token {older} was accepted after one with token {newer}",
         )
-        .counted("writes with an old token accepted"),
+        .plural("writes with an old token accepted"),
     ],
     check,
     ..Model::DEFAULT

@@ -36,16 +36,16 @@ const CHANGE: Format = Format::new("[old, new]", r#"["a", "b"]"#, |value| {
 fn check(history: &History, options: &Options) -> Result<Report, String> {
     let has = |f: &str| history.functions().iter().any(|it| it == f);
     if !has("cas") {
-        return linearizability::check_structured(&Kv, history, options);
+        return linearizability::check_with_fast_path(&Kv, history, options);
     }
     if has("append") {
         return Err("the model kv does not support append and cas in one history".into());
     }
-    linearizability::check_registers(&of_texts(history), &json!(""), false, options)
+    linearizability::check_registers(&with_string_values(history), &json!(""), false, options)
 }
 
 /// The same history with a string for each value.
-fn of_texts(history: &History) -> History {
+fn with_string_values(history: &History) -> History {
     let mut history = history.clone();
     for row in 0..history.len() {
         let op = history.row(row);

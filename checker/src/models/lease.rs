@@ -1,6 +1,6 @@
 //! A lease per key that may expire at any time, with fencing tokens.
 //!
-//! Each `acquire` answers a token greater than all before. A token can be used until the next
+//! Each `acquire` returns a token greater than all before. A token can be used until the next
 //! `acquire`.
 
 use super::{Model, Operation};
@@ -8,7 +8,7 @@ use crate::linearizability;
 use crate::model::operation::Format;
 use crate::objects::lock::Lease;
 
-/// `acquire` answers a token, `renew` and `release` take it.
+/// `acquire` returns a token, `renew` and `release` take it.
 pub const MODEL: Model = Model {
     name: "lease",
     summary: "each key is a linearizable lease with fencing tokens that grow",

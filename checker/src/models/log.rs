@@ -41,7 +41,7 @@ pub const MODEL: Model = Model {
             "order",
             "a send got offset {earlier}, and one that began after it got {later}",
         )
-        .counted("sends out of order"),
+        .plural("sends out of order"),
         Finding::violation(
             "poll-order",
             "one poll delivered offset {before} and then {after}",
@@ -63,27 +63,27 @@ pub(super) const INCONSISTENT_OFFSET: Finding = Finding::violation(
     "inconsistent-offset",
     "offset {offset} has two values, {value} and {other}",
 )
-.counted("offset conflicts");
+.plural("offset conflicts");
 pub(super) const DUPLICATE: Finding = Finding::violation(
     "duplicate",
     "value {value} is at offset {offset} and at {other}",
 )
-.counted("records with several offsets");
+.plural("records with several offsets");
 pub(super) const ABORTED_READ: Finding = Finding::violation(
     "aborted-read",
     "value {value} was polled at offset {offset}, but its send failed",
 )
-.counted("polls of failed sends");
+.plural("polls of failed sends");
 pub(super) const GARBAGE_READ: Finding = Finding::violation(
     "garbage-read",
     "value {value} was polled at offset {offset}, but nobody sent it",
 )
-.counted("polls of records that nobody sent");
+.plural("polls of records that nobody sent");
 pub(super) const LOST: Finding = Finding::at_the_end(
     "lost",
     "value {value} is at offset {offset}; polls went on to {highest} and none delivered it",
 )
-.counted("acknowledged records lost");
+.plural("acknowledged records lost");
 
 const OFFSET: Format = Format::new("an offset, or [offset, value]", "4", |value| {
     value.is_i64() || value[0].is_i64()

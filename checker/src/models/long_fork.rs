@@ -21,7 +21,7 @@ pub const MODEL: Model = Model {
         "long-fork",
         "one read saw the write of {one} and not that of {other}, and another saw it the other way",
     )
-    .counted("long forks")],
+    .plural("long forks")],
     spans_keys: true,
     check: |history, options| check_keys(history, options, check_forks),
     needs_real_time: false,
@@ -57,7 +57,7 @@ fn written(tally: &mut Tally, entries: &[Entry]) -> HashMap<Value, Value> {
 }
 
 /// Before its write a key must be null. A read of another value would seem to have seen the write.
-fn check_premise(tally: &mut Tally, written: &HashMap<Value, Value>, steps: &[Value]) {
+fn check_initial_nulls(tally: &mut Tally, written: &HashMap<Value, Value>, steps: &[Value]) {
     let was_written = |step: &&Value| {
         let value = written.get(&step[1]);
         step[2].is_null() || value.is_none_or(|value| *value == step[2])
@@ -84,7 +84,7 @@ fn check_forks(tally: &mut Tally, entries: &[Entry]) {
         if steps.iter().any(|step| step[0] != "r") {
             continue;
         }
-        check_premise(tally, &written, &steps);
+        check_initial_nulls(tally, &written, &steps);
         tally.count("reads", 1);
         let (mut seen, mut unseen) = (Vec::new(), Vec::new());
         for step in &steps {

@@ -16,7 +16,7 @@ use crate::history::entry::Entry;
 use crate::model::operation::{Format, INTEGER};
 use crate::one_pass::{Tally, after_greatest, check_keys};
 
-/// `read`, `write` of a value greater than all before, `inc` that answers the new value.
+/// `read`, `write` of a value greater than all before, `inc` that returns the new value.
 pub const MODEL: Model = Model {
     name: "monotonic",
     summary: "no process sees a growing value go back",
@@ -32,17 +32,17 @@ pub const MODEL: Model = Model {
             "non-monotonic-read",
             "process {process} read {before}, and later {after}, which is older",
         )
-        .counted("reads that went back"),
+        .plural("reads that went back"),
         Finding::violation(
             "own-write-unread",
             "process {process} wrote {before}, and later read {after}, which is older",
         )
-        .counted("reads that missed their process's write"),
+        .plural("reads that missed their process's write"),
         Finding::violation(
             "non-monotonic-write",
             "process {process} had seen {before}, and its later increment made {after}",
         )
-        .counted("increments that went back"),
+        .plural("increments that went back"),
     ],
     check: |history, options| check_keys(history, options, check_sessions),
     ..Model::DEFAULT

@@ -17,7 +17,7 @@ pub const MODEL: Model = Model {
         take(&["extract", "dequeue", "pop", "remove", "poll"]),
     ],
     check: |history, options| {
-        linearizability::check_structured(&Queue(Discipline::Priority), history, options)
+        linearizability::check_with_fast_path(&Queue(Discipline::Priority), history, options)
     },
     ..Model::DEFAULT
 };

@@ -14,7 +14,7 @@ pub const MODEL: Model = Model {
         take(&["dequeue", "pop", "extract", "remove", "poll"]),
     ],
     check: |history, options| {
-        linearizability::check_structured(&Queue(Discipline::Queue), history, options)
+        linearizability::check_with_fast_path(&Queue(Discipline::Queue), history, options)
     },
     ..Model::DEFAULT
 };

@@ -18,7 +18,9 @@ pub const MODEL: Model = Model {
         Operation::new(&["contains"]).takes(ANY).answers(BOOLEAN),
         Operation::new(&["read"]).answers(LIST),
     ],
-    check: |history, options| linearizability::check_structured(&Set::default(), history, options),
+    check: |history, options| {
+        linearizability::check_with_fast_path(&Set::default(), history, options)
+    },
     ..Model::DEFAULT
 };
 

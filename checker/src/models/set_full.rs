@@ -30,14 +30,14 @@ pub const MODEL: Model = Model {
             "lost",
             "element {element} was added but is missing from the last read",
         )
-        .counted("acknowledged elements lost"),
+        .plural("acknowledged elements lost"),
         Finding::violation(
             "unexpected",
             "element {element} was read before anyone began to add it",
         )
-        .counted("unexpected elements"),
+        .plural("unexpected elements"),
         Finding::violation("duplicated", "one read has element {element} twice")
-            .counted("duplicated elements"),
+            .plural("duplicated elements"),
         Finding::remark(
             "stale",
             "element {element} was missing from a read {after_ms} ms after it was added, but appeared later",

@@ -14,7 +14,7 @@ pub const MODEL: Model = Model {
         take(&["pop", "dequeue", "extract", "remove", "poll"]),
     ],
     check: |history, options| {
-        linearizability::check_structured(&Queue(Discipline::Stack), history, options)
+        linearizability::check_with_fast_path(&Queue(Discipline::Stack), history, options)
     },
     ..Model::DEFAULT
 };

@@ -30,17 +30,17 @@ pub const MODEL: Model = Model {
             "lost",
             "item {item} is missing (enqueued: {put}, dequeued: {taken})",
         )
-        .counted("acknowledged items lost"),
+        .plural("acknowledged items lost"),
         Finding::violation(
             "unexpected",
             "item {item} came out before anyone began to enqueue it",
         )
-        .counted("unexpected items"),
+        .plural("unexpected items"),
         Finding::violation(
             "duplicated",
             "item {item} came out {taken} times, more often than it was enqueued",
         )
-        .counted("items delivered too often"),
+        .plural("items delivered too often"),
     ],
     check: |history, options| check_keys(history, options, check_items),
     ..Model::DEFAULT

@@ -11,13 +11,13 @@ use crate::history::entry::Entry;
 use crate::model::operation::Format;
 use crate::one_pass::{Tally, check_keys};
 
-/// `generate` answers a new ID.
+/// `generate` returns a new ID.
 pub const MODEL: Model = Model {
     name: "unique-ids",
     summary: "no ID is given out twice",
     operations: &[Operation::new(&["generate"]).answers(ID)],
     findings: &[
-        Finding::violation("duplicated", "ID {id} was given out twice").counted("duplicated IDs"),
+        Finding::violation("duplicated", "ID {id} was given out twice").plural("duplicated IDs"),
     ],
     check: |history, options| check_keys(history, options, check_ids),
     needs_real_time: false,

@@ -69,7 +69,7 @@ impl Specification for Counter {
             f => added(f, &call.argument)
                 .unwrap_or_else(|| Err("one of add, inc, dec, add-and-get, read".into()))?,
         };
-        // Many clients answer an add with its argument, so only add-and-get answers the new value.
+        // Many clients answer an add with its argument, so only add-and-get returns the new value.
         let answer = match (call.f, call.outcome) {
             ("add-and-get", Outcome::Ok) => {
                 Some(call.answer.as_i64().ok_or("add-and-get with an integer")?)

@@ -60,7 +60,7 @@ impl Specification for Lock {
     }
 }
 
-/// A lease that may expire at any time. Each `acquire` answers a larger token than all before;
+/// A lease that may expire at any time. Each `acquire` returns a larger token than all before;
 /// `renew` and `release` take a token and succeed until the next `acquire`.
 pub(crate) struct Lease;
 

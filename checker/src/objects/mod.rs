@@ -18,7 +18,7 @@ use serde_json::Value;
 
 use crate::history::Outcome;
 
-/// How an operation treats the state. A wrong answer makes verdicts wrong. If in doubt, use
+/// How an operation treats the state. A wrong choice causes wrong verdicts. If in doubt, use
 /// [`Effect::Updates`], which is always right; the others make the search faster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
@@ -56,11 +56,12 @@ impl Observed<'_> {
 
 /// A sequential specification: what an object does when its operations happen one at a time.
 ///
+/// # Examples
 /// ```
 /// use ordeal_checker::history::{History, Op, Outcome, Type};
 /// use ordeal_checker::{Observed, Options, Specification, Verdict, check_with};
 ///
-/// /// A register that only grows: `raise n` answers the maximum so far.
+/// /// A register that only grows: `raise n` returns the maximum so far.
 /// struct Maximum;
 ///
 /// #[derive(Clone, PartialEq, Eq, Hash)]

@@ -1,6 +1,6 @@
 //! Queues, stacks and priority queues.
 //!
-//! Taking from an empty one answers null, or fails with the error `empty`.
+//! Taking from an empty one returns null, or fails with the error `empty`.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;

@@ -1,4 +1,4 @@
-//! A set: `add v`, `remove v`, `contains v` answers a boolean, `read` answers all members.
+//! A set: `add v`, `remove v`, `contains v` returns a boolean, `read` returns all members.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ pub(crate) struct Set {
 pub(crate) enum SetOp {
     /// The flag is the answer, if any: true if the set changed.
     Add(u32, Option<bool>),
-    /// Likewise.
+    /// With the same flag as `Add`.
     Remove(u32, Option<bool>),
     Contains(u32, bool),
     /// The members, sorted.

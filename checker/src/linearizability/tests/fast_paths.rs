@@ -5,7 +5,7 @@ use std::fmt::Debug;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use super::random::{Invent, Random, Shape, any};
+use super::random::{Generator, Random, Shape, any};
 use super::specifications::{SetKind, Values, counter, kv, log, queue, set};
 use super::{compare_searches, is_linearizable, is_proof, meter, tracker};
 use crate::budget::Meter;
@@ -28,7 +28,7 @@ const SOME: f64 = 0.05;
 const MANY: f64 = 0.9;
 
 /// Compares everything on random histories.
-fn compare<M>(model: &M, invent: &Invent<M>, undecided_max: f64)
+fn compare<M>(model: &M, generate: &Generator<M>, undecided_max: f64)
 where
     M: Specification + FastPath<M::Op>,
     M::Op: Debug,
@@ -38,7 +38,7 @@ where
     for round in 0..rounds {
         let mut rng = StdRng::seed_from_u64(seed.wrapping_add(round));
         let shape = Shape::small(&mut rng);
-        let random = any(model, &mut rng, shape, invent);
+        let random = any(model, &mut rng, shape, generate);
         let context = format!("round {round}: {:#?}\n{:#?}", random.timed, random.ops);
         let _shown_if_this_fails = OnPanic(&context);
         compare_effects(model, &random);
@@ -168,9 +168,9 @@ fn sets_agree_with_the_reference() {
 
 #[test]
 fn logs_agree_with_the_reference() {
-    let compare = |invented, undecided_max| {
+    let compare = |written, undecided_max| {
         let values = Values::elements();
-        compare(&Log { values }, &log(invented), undecided_max);
+        compare(&Log { values }, &log(written), undecided_max);
     };
     compare(Values::unique(), SOME);
     compare(Values::Few(3), MANY);

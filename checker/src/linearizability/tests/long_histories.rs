@@ -4,7 +4,7 @@
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
-use super::random::{Invent, Random, Shape, correct};
+use super::random::{Generator, Random, Shape, correct};
 use super::specifications::{SetKind, Values, counter, queue, set};
 use super::{meter, tracker};
 use crate::linearizability::fast_path::{FastPath, decide, is_valid};
@@ -17,11 +17,11 @@ use crate::random::seed;
 fn decide_both<M: Specification + FastPath<M::Op>>(
     model: &M,
     shape: Shape,
-    invent: &Invent<M>,
+    generate: &Generator<M>,
     corrupt: impl Fn(&mut Random<M>),
 ) {
     let seed = seed();
-    let mut random = correct(model, &mut StdRng::seed_from_u64(seed), shape, invent);
+    let mut random = correct(model, &mut StdRng::seed_from_u64(seed), shape, generate);
     let tracker = tracker();
     let outcome = |random: &Random<M>| {
         let mut meter = meter(&tracker);
@@ -46,8 +46,8 @@ fn queues_that_are_often_empty_are_decided_with_many_overlapping_operations() {
             clients: 30,
             unknown,
         };
-        let invent = queue(discipline, Values::unique());
-        decide_both(&Queue(discipline), shape, &invent, |random| {
+        let generate = queue(discipline, Values::unique());
+        decide_both(&Queue(discipline), shape, &generate, |random| {
             // An element is taken twice.
             let takes = random.ops.iter_mut();
             let mut takes = takes.filter(|op| matches!(op, QueueOp::Take(Taken::Element(_))));

@@ -37,9 +37,9 @@ pub(super) struct Random<M: Specification> {
     pub(super) states: Vec<M::State>,
 }
 
-/// Invents an operation with the right answer for this state. If the outcome is to be unknown,
+/// Generates an operation with the right answer for this state. If the outcome is to be unknown,
 /// without an answer. None if there is no such operation.
-pub(super) type Invent<M> = Box<
+pub(super) type Generator<M> = Box<
     dyn Fn(&mut StdRng, &<M as Specification>::State, bool) -> Option<<M as Specification>::Op>,
 >;
 
@@ -49,7 +49,7 @@ pub(super) fn correct<M: Specification>(
     model: &M,
     rng: &mut StdRng,
     shape: Shape,
-    invent: &Invent<M>,
+    generate: &Generator<M>,
 ) -> Random<M> {
     const STATES_MAX: usize = 16;
     let mut state = model.initial();
@@ -68,7 +68,7 @@ pub(super) fn correct<M: Specification>(
             }
             Turn::TakeEffect(number) => {
                 let is_unknown = rng.random_bool(shape.unknown);
-                let op = invent(rng, &state, is_unknown);
+                let op = generate(rng, &state, is_unknown);
                 if let Some(op) = &op
                     && (!is_unknown || rng.random_bool(0.5))
                 {
@@ -101,11 +101,11 @@ pub(super) fn any<M: Specification>(
     model: &M,
     rng: &mut StdRng,
     shape: Shape,
-    invent: &Invent<M>,
+    generate: &Generator<M>,
 ) -> Random<M> {
-    let mut random = correct(model, rng, shape, invent);
+    let mut random = correct(model, rng, shape, generate);
     if !random.timed.is_empty() && rng.random_bool(0.5) {
-        corrupt(model, rng, &mut random, invent);
+        corrupt(model, rng, &mut random, generate);
     }
     share_classes(&mut random);
     random
@@ -115,7 +115,7 @@ fn corrupt<M: Specification>(
     model: &M,
     rng: &mut StdRng,
     random: &mut Random<M>,
-    invent: &Invent<M>,
+    generate: &Generator<M>,
 ) {
     let at = rng.random_range(0..random.timed.len());
     match rng.random_range(0..6) {
@@ -131,7 +131,7 @@ fn corrupt<M: Specification>(
         _ => {
             let is_open = random.timed[at].is_open();
             let state = random.states[rng.random_range(0..random.states.len())].clone();
-            if let Some(op) = invent(rng, &state, is_open) {
+            if let Some(op) = generate(rng, &state, is_open) {
                 random.ops[random.timed[at].class as usize] = op;
             }
         }

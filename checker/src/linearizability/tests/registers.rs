@@ -3,7 +3,7 @@
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use super::random::{Invent, Shape, any};
+use super::random::{Generator, Shape, any};
 use super::{compare_searches, is_linearizable, meter, tracker};
 use crate::history::Outcome;
 use crate::linearizability::replay::replay;
@@ -44,7 +44,7 @@ impl Specification for Register {
 }
 
 /// Writes values below `values`. `writes` of ten operations are writes.
-fn register(values: u32, writes: u32, has_mismatches: bool) -> Invent<Register> {
+fn register(values: u32, writes: u32, has_mismatches: bool) -> Generator<Register> {
     Box::new(move |rng, &state, is_unknown| {
         let value = rng.random_range(0..values);
         match rng.random_range(0..10) {
@@ -66,8 +66,8 @@ fn registers_agree_with_the_reference() {
         let mut rng = StdRng::seed_from_u64(seed.wrapping_add(round));
         let shape = Shape::small(&mut rng);
         let values = [1_000, 1_000, 3][round as usize % 3];
-        let invent = register(values, rng.random_range(2..7), round % 7 == 0);
-        let random = any(&Register, &mut rng, shape, &invent);
+        let generate = register(values, rng.random_range(2..7), round % 7 == 0);
+        let random = any(&Register, &mut rng, shape, &generate);
         let operation = |it: &TimedOp| it.with_action(random.ops[it.class as usize]);
         let operations: Vec<Operation> = random.timed.iter().map(operation).collect();
         let (mut space, timed) = RegisterStates::new(&operations, 0);

@@ -1,4 +1,4 @@
-//! Invents operations of each kind of object, with answers that are right in a given state.
+//! Generates operations of each kind of object, with answers that are right in a given state.
 
 use std::cell::Cell;
 
@@ -6,7 +6,7 @@ use rand::RngExt;
 use rand::rngs::StdRng;
 use serde_json::{Value, json};
 
-use super::random::Invent;
+use super::random::Generator;
 use crate::objects::counter::{Counter, CounterOp};
 use crate::objects::elements::Elements;
 use crate::objects::kv::{Kv, KvOp};
@@ -47,7 +47,7 @@ impl Values {
     }
 }
 
-pub(super) fn queue(discipline: Discipline, values: Values) -> Invent<Queue> {
+pub(super) fn queue(discipline: Discipline, values: Values) -> Generator<Queue> {
     Box::new(move |rng, state, is_unknown| {
         if rng.random_bool(0.5) {
             return Some(QueueOp::Put(json!(values.next(rng))));
@@ -71,7 +71,7 @@ pub(super) struct SetKind {
     pub(super) has_removals: bool,
 }
 
-pub(super) fn set(kind: SetKind, members: u32) -> Invent<Set> {
+pub(super) fn set(kind: SetKind, members: u32) -> Generator<Set> {
     Box::new(move |rng, state, is_unknown| {
         let member = rng.random_range(0..members);
         let is_member = state.contains(&member);
@@ -86,7 +86,7 @@ pub(super) fn set(kind: SetKind, members: u32) -> Invent<Set> {
     })
 }
 
-pub(super) fn log(values: Values) -> Invent<Log> {
+pub(super) fn log(values: Values) -> Generator<Log> {
     Box::new(move |rng, state, is_unknown| {
         if rng.random_bool(0.5) {
             let answers = !is_unknown && rng.random_bool(0.5);
@@ -97,7 +97,7 @@ pub(super) fn log(values: Values) -> Invent<Log> {
     })
 }
 
-pub(super) fn kv(values: Values) -> Invent<Kv> {
+pub(super) fn kv(values: Values) -> Generator<Kv> {
     Box::new(move |rng, state, is_unknown| {
         let value = values.next(rng);
         let text = match values {
@@ -112,7 +112,7 @@ pub(super) fn kv(values: Values) -> Invent<Kv> {
     })
 }
 
-pub(super) fn counter(amounts: &'static [i64]) -> Invent<Counter> {
+pub(super) fn counter(amounts: &'static [i64]) -> Generator<Counter> {
     Box::new(move |rng, state, is_unknown| {
         let value = i64::try_from(*state).expect("the amounts are small");
         let amount = amounts[rng.random_range(0..amounts.len())];

@@ -1,6 +1,6 @@
 //! Sets.
 
-mod by_member;
+mod by_element;
 mod grow_only;
 
 use super::{FastPath, Outcome};
@@ -12,7 +12,7 @@ use crate::objects::set::{Set, SetOp};
 impl FastPath<SetOp> for Set {
     fn decide(&self, operations: &[TimedOp], ops: &[SetOp], meter: &mut Meter<'_>) -> Outcome {
         if ops.iter().any(|op| matches!(op, SetOp::Remove(..))) {
-            by_member::decide(self, operations, ops, meter)
+            by_element::decide(self, operations, ops, meter)
         } else {
             grow_only::decide(self, operations, ops, meter)
         }
