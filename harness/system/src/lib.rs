@@ -9,7 +9,7 @@ pub mod workload;
 
 pub use system::{
     Answer, Change, ChangeStep, Client, ClientFailure, Configuration, Connection, Definition,
-    Deployment, Engine, Exchange, Join, Members, Node, NodeUpload, Observation, Outcome, Probes,
-    RaftProbe, RaftState, Refusal, Session, StatusCondition, System, UNREADABLE_VALUE,
-    check_parameters, compile, find, find_program, injector, quorum,
+    Deployment, Exchange, Join, Members, Node, NodeUpload, Observation, Outcome, Probes, RaftProbe,
+    RaftState, Refusal, Session, StatusCondition, System, UNREADABLE_VALUE, check_parameters,
+    compile, find, find_program, injector, quorum,
 };

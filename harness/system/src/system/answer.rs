@@ -1,7 +1,10 @@
 //! The result of an operation, for every kind of client.
 
+use minijinja::value::Value;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
+
+use super::System;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
@@ -41,6 +44,15 @@ pub const UNREADABLE_VALUE: &str = "unreadable value";
 pub struct Refusal {
     /// Index of the leader, if the node knows it.
     pub leader: Option<usize>,
+}
+
+impl Refusal {
+    /// `leader` is the name, id or address in the node's answer.
+    pub(super) fn new(system: &System, leader: &Value) -> Refusal {
+        let name = system.find_node(leader).map(|node| &node.name);
+        let leader = system.nodes.iter().position(|it| Some(&it.name) == name);
+        Refusal { leader }
+    }
 }
 
 /// A failure of a client, rather than of the system.

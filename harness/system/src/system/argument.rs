@@ -2,12 +2,9 @@
 
 use std::fmt;
 
-use minijinja::value::Value;
 use schemars::JsonSchema;
 use serde::de::{self, Deserializer, MapAccess, Visitor};
 use serde::{Deserialize, Serialize};
-
-use super::template::Engine;
 
 /// An element of a command line. A template always becomes exactly one argument.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
@@ -15,7 +12,7 @@ use super::template::Engine;
 pub enum Argument {
     One(String),
     /// Repeated or conditional arguments.
-    Some(Group),
+    Group(Group),
 }
 
 /// Arguments that are repeated for each element of a list, or included under a condition.
@@ -56,52 +53,9 @@ impl<'de> Deserialize<'de> for Argument {
             }
 
             fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Argument, A::Error> {
-                Group::deserialize(de::value::MapAccessDeserializer::new(map)).map(Argument::Some)
+                Group::deserialize(de::value::MapAccessDeserializer::new(map)).map(Argument::Group)
             }
         }
         deserializer.deserialize_any(ArgumentVisitor)
     }
-}
-
-/// Renders a command. It is empty if the conditions omit all of its arguments.
-pub(super) fn render(
-    engine: &Engine,
-    arguments: &[Argument],
-    context: &Value,
-) -> Result<Vec<String>, String> {
-    let mut argv = Vec::new();
-    for argument in arguments {
-        match argument {
-            Argument::One(text) => argv.push(engine.render(text, context)?),
-            Argument::Some(group) => render_group(engine, group, context, &mut argv)?,
-        }
-    }
-    Ok(argv)
-}
-
-fn render_group(
-    engine: &Engine,
-    group: &Group,
-    context: &Value,
-    argv: &mut Vec<String>,
-) -> Result<(), String> {
-    if !engine.holds(group.when.as_deref(), context)? {
-        return Ok(());
-    }
-    let items: Vec<Value> = match &group.each {
-        None => vec![Value::UNDEFINED],
-        Some(each) => {
-            let list = engine.evaluate(each, context)?;
-            list.try_iter()
-                .map_err(|error| format!("`{each}` is not a list: {error}"))?
-                .collect()
-        }
-    };
-    for item in items {
-        let context = minijinja::context! { item, ..context.clone() };
-        for text in &group.args {
-            argv.push(engine.render(text, &context)?);
-        }
-    }
-    Ok(())
 }

@@ -9,6 +9,7 @@ use serde::de::{MapAccess, SeqAccess};
 use serde::{Deserialize, Serialize};
 
 pub(super) use super::argument::Argument;
+pub(super) use super::messages::Messages;
 
 /// The system under test.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
@@ -67,7 +68,7 @@ pub struct Definition {
     pub members: Option<MembersDefinition>,
     /// How the nodes talk to each other, for faults and conditions on messages.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub messages: Option<super::messages::Messages>,
+    pub messages: Option<Messages>,
     /// Faults of this system, by name. A playbook uses them with `command: NAME`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub faults: BTreeMap<String, super::faults::FaultDefinition>,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
 use futures::future::{join_all, try_join_all};
-use minijinja::value::Value;
+use minijinja::value::{Serde, Value};
 use ordeal_control::cluster::Kind;
 use ordeal_control::daemon::{Daemon, Exit};
 use ordeal_control::digest::sha256;
@@ -17,7 +17,7 @@ use tokio::sync::{Mutex, OnceCell};
 
 use super::definition::Argument;
 use super::probe::Probes;
-use super::{Node, System, argument, injector};
+use super::{Node, System, injector};
 
 /// A daemon is killed if it does not exit within this time.
 const STOP_GRACE: Duration = Duration::from_secs(5);
@@ -161,7 +161,11 @@ impl Deployment {
             if once.settle.is_empty() {
                 break;
             }
-            let context = self.system.leader_context(nodes[0], probes).await?;
+            let mut context = first.clone();
+            if self.system.definition.leader.is_some() {
+                let leader = probes.wait_leader().await.map_err(anyhow::Error::msg)?;
+                context = minijinja::context! { leader => Value::from(Serde(leader)), ..context };
+            }
             match self.commands(nodes[0], &once.settle, &context).await {
                 Ok(()) => break,
                 Err(error) if attempts_left == 0 => return Err(error),
@@ -410,7 +414,10 @@ impl Deployment {
         context: &Value,
     ) -> Result<()> {
         for command in commands {
-            let argv = argument::render(&self.system.engine, command, context)
+            let argv = self
+                .system
+                .engine
+                .command(command, context)
                 .map_err(|why| anyhow!(why))?;
             // The command's conditions can omit all of its arguments.
             if !argv.is_empty() {
@@ -529,7 +536,9 @@ fn trace_file(daemon: &Daemon) -> String {
 
 fn daemon(system: &System, context: &Value) -> Result<Daemon> {
     let definition = &system.definition.daemon;
-    let argv = argument::render(&system.engine, &definition.argv, context)
+    let argv = system
+        .engine
+        .command(&definition.argv, context)
         .map_err(|why| anyhow!("{}: daemon: {why}", system.definition.name))?;
     let mut env = BTreeMap::new();
     for (name, value) in &definition.env {

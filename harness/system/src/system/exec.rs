@@ -30,10 +30,10 @@ use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::answer::{Answer, ClientFailure, Exchange, NOT_LEADER, Outcome};
+use super::answer::{Answer, ClientFailure, Exchange, NOT_LEADER, Outcome, Refusal};
 use super::definition::ExecDefinition;
 use super::variables::without_node;
-use super::{Node, System, argument, preparation};
+use super::{Node, System, preparation};
 use crate::generator::Invocation;
 use crate::http::BODY_MEBIBYTES_MAX;
 
@@ -168,7 +168,7 @@ impl ExecClient {
     /// The command that starts a program.
     fn command(&self, context: &Value, log: &Path) -> Result<Command, String> {
         let exec = self.definition();
-        let argv = argument::render(&self.system.engine, &exec.argv, context)?;
+        let argv = self.system.engine.command(&exec.argv, context)?;
         let (program, arguments) = argv.split_first().ok_or("its `argv` is empty")?;
         let log_file = File::options().create(true).append(true).open(log);
         let log_file = log_file.map_err(|error| format!("{}: {error}", log.display()))?;
@@ -475,7 +475,7 @@ fn parse(system: &System, line: &str) -> Result<Answer, ClientFailure> {
         return Err(invalid("only a `fail` can have a `leader`".into()));
     }
     let leader = response.leader.as_ref();
-    let refusal = leader.map(|leader| system.refusal(&Value::from(Serde(leader))));
+    let refusal = leader.map(|leader| Refusal::new(system, &Value::from(Serde(leader))));
     Ok(Answer {
         outcome,
         value: response.value,

@@ -9,7 +9,7 @@ use ordeal_control::cluster::Kind;
 use ordeal_control::digest::sha256;
 use ordeal_control::packages::ReleasePackage;
 
-use super::{Node, System, argument};
+use super::{Node, System};
 
 /// Extensions that identify an argument of the client's command as a script file.
 const SCRIPTS: [&str; 9] = ["py", "sh", "rb", "js", "mjs", "pl", "lua", "php", "jar"];
@@ -150,7 +150,7 @@ impl System {
         let Some(exec) = &self.definition.client.exec else {
             return Ok(Vec::new());
         };
-        let argv = argument::render(&self.engine, &exec.argv, &self.node_context(node));
+        let argv = self.engine.command(&exec.argv, &self.node_context(node));
         argv.map_err(|why| anyhow!("client: {why}"))
     }
 }

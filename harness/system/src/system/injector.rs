@@ -87,12 +87,10 @@ pub(super) async fn start(
     if layers.contains(&Layer::Clock) {
         script(session, &["clock", &setup.pidfile], &[]).await?;
     }
-    if let Some(messages) = messages {
+    if messages.is_some() {
         let mut peers = Vec::new();
         for peer in system.nodes.iter().filter(|peer| peer.name != node.name) {
-            let ports = messages
-                .ports_of(system, peer)
-                .map_err(anyhow::Error::msg)?;
+            let ports = system.message_ports(peer).map_err(anyhow::Error::msg)?;
             peers.extend(ports.iter().map(|port| format!("{}:{port}", peer.address)));
         }
         script(session, &["redirect", &RELAY_PORT.to_string()], &peers).await?;

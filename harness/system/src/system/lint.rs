@@ -10,7 +10,6 @@ use minijinja::value::Value;
 use ordeal_control::yaml::source::{Source, Step, YamlError, nearest};
 use ordeal_control::{memory, secrets};
 
-use super::argument::render;
 use super::definition::{Argument, Definition, MembersDefinition, Probe, Query, Request};
 use super::outcome::Rules;
 use super::raft_probe::Expressions;
@@ -94,9 +93,9 @@ pub fn compile(
     };
     memory::guard(&source.file, || {
         check.deployment()?;
-        if let (Some(messages), Some(node)) = (&system.definition.messages, system.nodes.first()) {
-            messages
-                .ports_of(&system, node)
+        if let (Some(_), Some(node)) = (&system.definition.messages, system.nodes.first()) {
+            system
+                .message_ports(node)
                 .map_err(check.at(&["messages".into(), "ports".into()]))?;
         }
         for (name, fault) in &system.definition.faults {
@@ -182,7 +181,7 @@ impl Check<'_> {
             let path = [path, &[at.into()]].concat();
             match argument {
                 Argument::One(text) => self.text(text, names, &path)?,
-                Argument::Some(group) => {
+                Argument::Group(group) => {
                     let with_item = [names, &["item"]].concat();
                     for expression in group.each.iter().chain(&group.when) {
                         self.expression(expression, names, &path)?;
@@ -193,7 +192,7 @@ impl Check<'_> {
                 }
             }
             for context in contexts {
-                let rendered = render(&self.strict, std::slice::from_ref(argument), context);
+                let rendered = self.strict.command(std::slice::from_ref(argument), context);
                 rendered.map_err(self.at(&path))?;
             }
         }
@@ -444,30 +443,12 @@ impl Check<'_> {
 }
 
 impl System {
-    /// Checks that the system defines all operations that a workload needs.
-    pub fn check_operations<'a>(
-        &self,
-        kind: &str,
-        needed: impl Iterator<Item = &'a str>,
-    ) -> Result<(), String> {
-        let missing: Vec<&str> = needed
-            .filter(|f| self.operation(kind, f).is_none())
-            .collect();
-        if missing.is_empty() {
-            return Ok(());
-        }
-        Err(format!(
-            "the system `{}` does not define {} for the workload `{kind}`; it defines {}. Add \
-             them, or leave them out of the workload with `mix:`",
-            self.definition.name,
-            missing.join(", "),
-            self.definition
-                .operations
-                .keys()
-                .map(String::as_str)
-                .collect::<Vec<_>>()
-                .join(", ")
-        ))
+    /// The same system with some parameters changed.
+    pub fn with(&self, changes: &BTreeMap<String, serde_json::Value>) -> Result<System, String> {
+        check_parameters(&self.definition, changes).map_err(|(_, why)| why)?;
+        let mut parameters = self.parameters.clone();
+        parameters.extend(changes.clone());
+        compile(&self.source, &parameters, self.nodes.clone()).map_err(|error| error.to_string())
     }
 }
 

@@ -36,7 +36,9 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use minijinja::value::{Serde, Value};
+use ordeal_control::names;
 use ordeal_control::yaml::source::Source;
+use ordeal_injector::Pattern;
 use serde::{Deserialize, Serialize};
 
 use crate::http::Address;
@@ -45,7 +47,7 @@ pub use answer::{Answer, ClientFailure, Exchange, Outcome, Refusal, UNREADABLE_V
 pub use client::{Client, Connection};
 pub use configuration::{Change, ChangeStep, Configuration, Join, quorum};
 pub use definition::Definition;
-use definition::Starts;
+use definition::{Messages, Request, Starts};
 pub use deploy::Deployment;
 pub use files::{NodeUpload, find_program};
 pub use find::find;
@@ -55,7 +57,7 @@ pub use probe::Probes;
 pub use raft_probe::{RaftProbe, RaftState};
 pub use session::Session;
 pub use status::StatusCondition;
-pub use template::Engine;
+use template::Engine;
 
 /// A node of the cluster, as available in templates.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -83,14 +85,6 @@ pub struct System {
 }
 
 impl System {
-    /// The same system with some parameters changed.
-    pub fn with(&self, changes: &BTreeMap<String, serde_json::Value>) -> Result<System, String> {
-        check_parameters(&self.definition, changes).map_err(|(_, why)| why)?;
-        let mut parameters = self.parameters.clone();
-        parameters.extend(changes.clone());
-        compile(&self.source, &parameters, self.nodes.clone()).map_err(|error| error.to_string())
-    }
-
     /// Finds an operation: first `workload.operation`, then `operation`.
     fn operation(&self, kind: &str, f: &str) -> Option<&definition::Operation> {
         let operations = &self.definition.operations;
@@ -108,6 +102,25 @@ impl System {
         })
     }
 
+    /// Checks that the system defines all operations that a workload needs.
+    pub fn check_operations<'a>(
+        &self,
+        kind: &str,
+        needed: impl Iterator<Item = &'a str>,
+    ) -> Result<(), String> {
+        let missing = needed.filter(|f| self.operation(kind, f).is_none());
+        let missing = missing.collect::<Vec<_>>().join(", ");
+        if missing.is_empty() {
+            return Ok(());
+        }
+        Err(format!(
+            "the system `{}` does not define {missing} for the workload `{kind}`; it defines {}. \
+             Add them, or leave them out of the workload with `mix:`",
+            self.definition.name,
+            names::join(self.definition.operations.keys(), ", ")
+        ))
+    }
+
     /// The template variables for a node: `node`, `nodes`, `founders` and `members`. The members
     /// are the founders.
     fn node_context(&self, node: &Node) -> Value {
@@ -121,17 +134,6 @@ impl System {
         let founders: Vec<&Node> = self.nodes.iter().filter(|node| !node.joins).collect();
         let (founders, members) = (Value::from(Serde(&founders)), Value::from(Serde(&members)));
         minijinja::context! { node, nodes, founders, members }
-    }
-
-    /// Like [`node_context`](Self::node_context), with the node `leader` if the system reports one.
-    async fn leader_context(&self, node: &Node, probes: &Probes) -> anyhow::Result<Value> {
-        let context = self.node_context(node);
-        if self.definition.leader.is_none() {
-            return Ok(context);
-        }
-        let leader = probes.wait_leader().await.map_err(anyhow::Error::msg)?;
-        let leader = Value::from(Serde(leader));
-        Ok(minijinja::context! { leader, ..context })
     }
 
     /// True if a node runs only while it is a member.
@@ -155,13 +157,74 @@ impl System {
         self.nodes.iter().find(is_match)
     }
 
-    /// The refusal of a node that names the leader.
-    fn refusal(&self, leader: &Value) -> Refusal {
-        let leader = self.find_node(leader);
-        let is_leader = |node: &Node| leader.is_some_and(|leader| leader.name == node.name);
-        Refusal {
-            leader: self.nodes.iter().position(is_leader),
+    /// The address for a probe. The default is the client's address.
+    fn address_for(&self, request: &Request, node: &Node) -> Result<Address, String> {
+        let http = self.definition.client.http.as_ref();
+        let template = request.address.as_ref().or(http.map(|http| &http.address));
+        let template = template.ok_or("needs an `address`, because the client is not HTTP")?;
+        Address::parse(&self.engine.render(template, &self.node_context(node))?)
+    }
+
+    /// The commands that install, verify and heal a fault of the system file on a node.
+    pub fn fault_commands(&self, name: &str, node: &Node) -> Result<Vec<Vec<String>>, String> {
+        let faults = &self.definition.faults;
+        let Some(fault) = faults.get(name) else {
+            let hint = if faults.is_empty() {
+                "add `faults:` to its file".to_owned()
+            } else {
+                format!("expected one of {}", names::join(faults.keys(), ", "))
+            };
+            let system = &self.definition.name;
+            return Err(format!(
+                "unknown fault `{name}` for the system `{system}`; {hint}"
+            ));
+        };
+        let context = self.node_context(node);
+        let mut commands = Vec::new();
+        for (key, template) in fault.templates() {
+            let command = self.engine.command(template, &context)?;
+            if command.is_empty() {
+                return Err(format!(
+                    "`{key}` of the fault `{name}` is empty on {}",
+                    node.name
+                ));
+            }
+            commands.push(command);
         }
+        Ok(commands)
+    }
+
+    pub fn messages(&self) -> Result<&Messages, String> {
+        self.definition.messages.as_ref().ok_or_else(|| {
+            let name = &self.definition.name;
+            format!(
+                "the system `{name}` does not describe its messages; add `messages:` to its file"
+            )
+        })
+    }
+
+    /// The pattern for a kind of message.
+    pub fn message_kind(&self, name: &str) -> Result<&Pattern, String> {
+        let kinds = &self.messages()?.kinds;
+        kinds.get(name).ok_or_else(|| {
+            let known = names::join(kinds.keys(), ", ");
+            format!(
+                "unknown kind of message `{name}`; `messages.kinds` of the system has [{known}]"
+            )
+        })
+    }
+
+    /// The ports on which a node accepts other nodes.
+    fn message_ports(&self, node: &Node) -> Result<Vec<u16>, String> {
+        let ports = &self.messages()?.ports;
+        if ports.is_empty() {
+            return Err("expected at least one port".into());
+        }
+        let ports = ports.iter().map(|port| {
+            let port = self.engine.render(port, &self.node_context(node))?;
+            port.parse().map_err(|_| format!("invalid port `{port}`"))
+        });
+        ports.collect()
     }
 }
 
@@ -214,7 +277,7 @@ mod tests {
         let system = etcd();
         let initial_members = |context: Value| {
             let argv = &system.definition.daemon.argv;
-            let argv = argument::render(&system.engine, argv, &context);
+            let argv = system.engine.command(argv, &context);
             let argv = argv.expect("the templates are valid");
             let list = argv
                 .into_iter()
@@ -239,7 +302,7 @@ mod tests {
     fn an_address_can_use_the_founders() {
         let system = etcd_with("node.address", "founders[0].address").unwrap();
         let ready = system.definition.ready.http.as_ref().unwrap();
-        let address = request::address_of(&system, ready, &system.nodes[1]).unwrap();
+        let address = system.address_for(ready, &system.nodes[1]).unwrap();
         assert_eq!(address.host(), "10.77.0.10");
     }
 }

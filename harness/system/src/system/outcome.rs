@@ -4,7 +4,7 @@ use minijinja::value::Value;
 use serde_json::Value as Json;
 
 use super::System;
-use super::answer::{Answer, NOT_LEADER, Outcome, UNREADABLE_VALUE};
+use super::answer::{Answer, NOT_LEADER, Outcome, Refusal, UNREADABLE_VALUE};
 use super::definition::Rule;
 use super::template::{Engine, Expr, Text, to_json};
 
@@ -60,7 +60,7 @@ impl Rules {
             }
             let eval = |it: &Option<Expr>| it.as_ref().map(|it| it.eval(context)).transpose();
             let error = eval(&rule.error)?.filter(|error| !error.is_undefined());
-            let refusal = eval(&rule.leader)?.map(|leader| system.refusal(&leader));
+            let refusal = eval(&rule.leader)?.map(|leader| Refusal::new(system, &leader));
             let value = rule.value.as_ref().map(|it| it.extract(context));
             let value = match value.transpose() {
                 Ok(value) => value,

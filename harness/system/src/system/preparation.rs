@@ -12,8 +12,8 @@ use ordeal_control::cluster::Kind;
 use ordeal_control::digest::sha256;
 use ordeal_control::{packages, user_state};
 
+use super::System;
 use super::definition::ExecDefinition;
-use super::{System, argument};
 use crate::shipped;
 
 /// Debian's Python, which sees the libraries of Debian's packages.
@@ -46,7 +46,7 @@ impl System {
         }
         self.prepare_clients(progress)?;
         for command in build.iter().flat_map(|build| &build.commands) {
-            let argv = argument::render(&self.engine, command, &Value::from(()));
+            let argv = self.engine.command(command, &Value::from(()));
             let argv = argv.map_err(|why| anyhow!("install: build: {why}"))?;
             let argv: Vec<&str> = argv.iter().map(String::as_str).collect();
             progress(&format!("build: {}", argv.join(" ")));

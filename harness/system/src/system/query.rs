@@ -7,8 +7,8 @@ use minijinja::value::Value;
 use ordeal_control::{Call, Control};
 
 use super::definition::{Argument, Query};
-use super::request::{CompiledRequest, address_of};
-use super::{Node, System, argument};
+use super::request::CompiledRequest;
+use super::{Node, System};
 use crate::http::{Address, ask};
 
 #[derive(Debug)]
@@ -43,7 +43,7 @@ impl CompiledQuery {
             Query::Http(request) => {
                 let mut addresses = BTreeMap::new();
                 for node in &system.nodes {
-                    addresses.insert(node.name.clone(), address_of(system, request, node)?);
+                    addresses.insert(node.name.clone(), system.address_for(request, node)?);
                 }
                 let request = CompiledRequest::compile(&system.engine, request, names)?;
                 Ok(Self::Http(request, addresses))
@@ -72,7 +72,7 @@ impl CompiledQuery {
                 })
             }
             Self::Command(command) => {
-                let argv = argument::render(&system.engine, command, context)?;
+                let argv = system.engine.command(command, context)?;
                 let session = control.get(&node.name).ok_or("its host is unreachable")?;
                 let output = session
                     .attempt(Call::new(argv).limit(timeouts.command))

@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde_json::Value as Json;
 
 use super::definition::RaftDefinition;
-use super::request::{CompiledRequest, address_of};
+use super::request::CompiledRequest;
 use super::template::{Engine, Expr, to_json};
 use super::variables::NODE;
 use super::{Node, System};
@@ -152,7 +152,7 @@ impl RaftProbe {
         };
         Ok(Some(RaftProbe {
             request: CompiledRequest::compile(&system.engine, &raft.http, &NODE)?,
-            address: address_of(system, &raft.http, node)?,
+            address: system.address_for(&raft.http, node)?,
             context: system.node_context(node),
             expressions: Expressions::compile(&system.engine, raft).map_err(|(_, why)| why)?,
             connection: Connection::default(),

@@ -8,8 +8,6 @@ use minijinja::value::Value;
 
 use super::definition::Request;
 use super::template::{Engine, Text};
-use super::variables::NODE;
-use super::{Node, System};
 use crate::http::{Address, Request as HttpRequest};
 
 #[derive(Debug)]
@@ -69,21 +67,4 @@ pub(super) fn with_headers(request: &Request, headers: &BTreeMap<String, String>
         own.or_insert_with(|| value.clone());
     }
     request
-}
-
-/// The address for a probe. The default is the client's address.
-pub(super) fn address_of(
-    system: &System,
-    request: &Request,
-    node: &Node,
-) -> Result<Address, String> {
-    let http = system.definition.client.http.as_ref();
-    let template = request
-        .address
-        .as_ref()
-        .or(http.map(|http| &http.address))
-        .ok_or("a probe needs an `address`, because the client is not HTTP")?;
-    let context = system.node_context(node);
-    let template = system.engine.text(template, &NODE)?;
-    Address::parse(&template.render(&context)?)
 }

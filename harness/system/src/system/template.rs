@@ -1,24 +1,27 @@
 //! Compiles the templates and expressions of a system file, and checks their variables.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD as BASE64;
 use minijinja::value::{Serde, Value};
-use minijinja::{Environment, Expression, Template, UndefinedBehavior};
+use minijinja::{Environment, Error, ErrorKind, Expression, Template, UndefinedBehavior};
+use ordeal_control::yaml::source::nearest;
+
+use super::definition::Argument;
 
 /// The maximum number of instructions per template or expression.
 const FUEL: u64 = 100_000;
 
 /// Compiles templates and expressions. The system's parameters are available in all of them.
 #[derive(Debug, Clone)]
-pub struct Engine {
+pub(super) struct Engine {
     environment: &'static Environment<'static>,
 }
 
 impl Engine {
     /// An engine for a running system. Fields that a response lacks are undefined, which is no error.
-    pub fn new(parameters: &BTreeMap<String, serde_json::Value>) -> Engine {
+    pub(super) fn new(parameters: &BTreeMap<String, serde_json::Value>) -> Engine {
         Engine::with(parameters, UndefinedBehavior::Chainable)
     }
 
@@ -43,14 +46,7 @@ impl Engine {
                 .map(|(at, item)| Value::from(vec![at.into(), item]))
                 .collect()
         });
-        environment.add_filter(
-            "fromjson",
-            |text: &str| -> Result<Value, minijinja::Error> {
-                serde_json::from_str(text).map_err(|error| {
-                    minijinja::Error::new(minijinja::ErrorKind::InvalidOperation, error.to_string())
-                })
-            },
-        );
+        environment.add_filter("fromjson", from_json);
         for (name, value) in parameters {
             environment.add_global(name.clone(), Value::from(Serde(value)));
         }
@@ -62,7 +58,7 @@ impl Engine {
     }
 
     /// Compiles a template. It may only use the variables in `names` and the parameters.
-    pub fn text(&self, source: &str, names: &[&str]) -> Result<Text, String> {
+    pub(super) fn text(&self, source: &str, names: &[&str]) -> Result<Text, String> {
         if !source.contains("{{") && !source.contains("{%") && !source.contains("{#") {
             return Ok(Text::Plain(source.to_owned()));
         }
@@ -71,18 +67,18 @@ impl Engine {
             .environment
             .template_from_str(source)
             .map_err(|e| describe(&e))?;
-        self.check_names(template.undeclared_variables(false), names)?;
+        self.check_names(&template.undeclared_variables(false), names)?;
         check_filters(template.render(()).map(drop))?;
         Ok(Text::Template(template))
     }
 
     /// Compiles an expression. It may only use the variables in `names` and the parameters.
-    pub fn expression(&self, source: &str, names: &[&str]) -> Result<Expr, String> {
+    pub(super) fn expression(&self, source: &str, names: &[&str]) -> Result<Expr, String> {
         let expression = self
             .environment
             .compile_expression_owned(source.to_owned())
             .map_err(|e| describe(&e))?;
-        self.check_names(expression.undeclared_variables(false), names)?;
+        self.check_names(&expression.undeclared_variables(false), names)?;
         check_filters(expression.eval(()).map(drop))?;
         Ok(Expr(expression))
     }
@@ -102,45 +98,70 @@ impl Engine {
         rendered.map_err(|error| describe(&error))
     }
 
+    /// Renders a command. It is empty if the conditions omit all of its arguments.
+    pub(super) fn command(
+        &self,
+        arguments: &[Argument],
+        context: &Value,
+    ) -> Result<Vec<String>, String> {
+        let mut argv = Vec::new();
+        for argument in arguments {
+            match argument {
+                Argument::One(text) => argv.push(self.render(text, context)?),
+                Argument::Group(group) if self.holds(group.when.as_deref(), context)? => {
+                    for item in self.items(group.each.as_deref(), context)? {
+                        let context = minijinja::context! { item, ..context.clone() };
+                        for text in &group.args {
+                            argv.push(self.render(text, &context)?);
+                        }
+                    }
+                }
+                Argument::Group(_) => {}
+            }
+        }
+        Ok(argv)
+    }
+
+    /// Evaluates a `for`. A single undefined item if there is none.
+    fn items(&self, each: Option<&str>, context: &Value) -> Result<Vec<Value>, String> {
+        let Some(each) = each else {
+            return Ok(vec![Value::UNDEFINED]);
+        };
+        let list = self.evaluate(each, context)?;
+        let items = list.try_iter().map(Iterator::collect);
+        items.map_err(|error| format!("`{each}` is not a list: {error}"))
+    }
+
     /// Evaluates a `when`. True if there is none.
     pub(super) fn holds(&self, when: Option<&str>, context: &Value) -> Result<bool, String> {
         when.map_or(Ok(true), |when| Ok(self.evaluate(when, context)?.is_true()))
     }
 
     /// Evaluates an expression that is needed only once and was checked before.
-    pub(super) fn evaluate(&self, source: &str, context: &Value) -> Result<Value, String> {
+    fn evaluate(&self, source: &str, context: &Value) -> Result<Value, String> {
         let compiled = self.environment.compile_expression(source);
         let value = compiled.and_then(|expression| expression.eval(context.clone()));
         value.map_err(|error| describe(&error))
     }
 
-    fn check_names(
-        &self,
-        used: impl IntoIterator<Item = String>,
-        names: &[&str],
-    ) -> Result<(), String> {
-        let globals: Vec<&str> = self.environment.globals().map(|(name, _)| name).collect();
-        for name in used {
-            if !names.contains(&name.as_str()) && !globals.contains(&name.as_str()) {
-                let near = ordeal_control::yaml::source::nearest(
-                    &name,
-                    names.iter().copied().chain(globals.iter().copied()),
-                );
-                let hint = near.map_or_else(
-                    || format!("expected one of {}", names.join(", ")),
-                    |near| format!("did you mean `{near}`?"),
-                );
-                return Err(format!("unknown variable `{name}`; {hint}"));
-            }
-        }
-        Ok(())
+    fn check_names(&self, used: &HashSet<String>, names: &[&str]) -> Result<(), String> {
+        let globals = self.environment.globals().map(|(name, _)| name);
+        let known: Vec<&str> = names.iter().copied().chain(globals).collect();
+        let Some(name) = used.iter().find(|name| !known.contains(&name.as_str())) else {
+            return Ok(());
+        };
+        let hint = nearest(name, known.into_iter()).map_or_else(
+            || format!("expected one of {}", names.join(", ")),
+            |near| format!("did you mean `{near}`?"),
+        );
+        Err(format!("unknown variable `{name}`; {hint}"))
     }
 }
 
 /// Unknown filters, tests and functions only fail when they are evaluated. So everything is
 /// evaluated once without variables, and all other errors are ignored.
-fn check_filters(result: Result<(), minijinja::Error>) -> Result<(), String> {
-    use minijinja::ErrorKind::{UnknownFilter, UnknownFunction, UnknownTest};
+fn check_filters(result: Result<(), Error>) -> Result<(), String> {
+    use ErrorKind::{UnknownFilter, UnknownFunction, UnknownTest};
     match result {
         Err(error) if matches!(error.kind(), UnknownFilter | UnknownFunction | UnknownTest) => {
             Err(describe(&error))
@@ -151,13 +172,13 @@ fn check_filters(result: Result<(), minijinja::Error>) -> Result<(), String> {
 
 /// A template, or text without placeholders.
 #[derive(Debug)]
-pub enum Text {
+pub(super) enum Text {
     Plain(String),
     Template(Template<'static, 'static>),
 }
 
 impl Text {
-    pub fn render(&self, context: &Value) -> Result<std::borrow::Cow<'_, str>, String> {
+    pub(super) fn render(&self, context: &Value) -> Result<std::borrow::Cow<'_, str>, String> {
         match self {
             Text::Plain(text) => Ok(text.into()),
             Text::Template(template) => template
@@ -169,10 +190,10 @@ impl Text {
 }
 
 #[derive(Debug)]
-pub struct Expr(Expression<'static, 'static>);
+pub(super) struct Expr(Expression<'static, 'static>);
 
 impl Expr {
-    pub fn eval(&self, context: &Value) -> Result<Value, String> {
+    pub(super) fn eval(&self, context: &Value) -> Result<Value, String> {
         self.0.eval(context.clone()).map_err(|e| describe(&e))
     }
 }
@@ -183,7 +204,7 @@ pub(super) fn to_json(value: &Value) -> serde_json::Value {
 }
 
 /// Formats an error on one line, with its cause.
-fn describe(error: &minijinja::Error) -> String {
+fn describe(error: &Error) -> String {
     let detail = error.detail().map(|d| format!(": {d}")).unwrap_or_default();
     let line = error.line().filter(|line| *line > 1);
     let line = line
@@ -192,8 +213,13 @@ fn describe(error: &minijinja::Error) -> String {
     format!("{}{detail}{line}", error.kind())
 }
 
-fn unbase64(text: &str) -> Result<String, minijinja::Error> {
-    let error = |what| minijinja::Error::new(minijinja::ErrorKind::InvalidOperation, what);
+fn from_json(text: &str) -> Result<Value, Error> {
+    let parsed = serde_json::from_str(text);
+    parsed.map_err(|error| Error::new(ErrorKind::InvalidOperation, error.to_string()))
+}
+
+fn unbase64(text: &str) -> Result<String, Error> {
+    let error = |what| Error::new(ErrorKind::InvalidOperation, what);
     let bytes = BASE64.decode(text).map_err(|_| error("not base64"))?;
     String::from_utf8(bytes).map_err(|_| error("not UTF-8 inside the base64"))
 }
