@@ -20,10 +20,9 @@ pub enum Argument {
 #[serde(deny_unknown_fields)]
 pub struct Group {
     /// An expression for a list. Its elements are available as `item`.
-    #[serde(default, rename = "for", skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "for")]
     pub each: Option<String>,
     /// The arguments are omitted if this expression is false.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub when: Option<String>,
     pub args: Vec<String>,
 }

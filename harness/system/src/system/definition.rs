@@ -12,7 +12,7 @@ pub(super) use super::argument::Argument;
 pub(super) use super::messages::Messages;
 
 /// The system under test.
-#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Definition {
     pub name: String,
@@ -32,7 +32,6 @@ pub struct Definition {
     pub files: BTreeMap<String, String>,
     /// The file for a random secret that all nodes of the cluster share, readable by root only. Nodes
     /// that join later get the same one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret: Option<String>,
     /// Data folders, created and emptied before the run. Templates can use the parameters.
     #[serde(default)]
@@ -50,24 +49,18 @@ pub struct Definition {
     #[serde(default)]
     pub once: Once,
     /// Asks a node for the leader, or for a list with the leader of each group.
-    #[serde(default)]
     pub leader: Option<Probe>,
     /// Asks a node for its position in the log, and for a hash of its data at that position, as a list of
     /// two. After a run, nodes at the same position must have the same hash.
-    #[serde(default)]
     pub state: Option<Probe>,
     /// Asks a node for its Raft state. The protocol's invariants are then checked during every run.
-    #[serde(default)]
     pub raft: Option<RaftDefinition>,
     /// Metrics that are read from each node once a second. `until: caught-up n2` uses `applied`,
     /// the node's position in the log.
-    #[serde(default)]
     pub gauges: Option<Gauges>,
     /// How to read and change the cluster's membership, if the system supports it.
-    #[serde(default)]
     pub members: Option<MembersDefinition>,
     /// How the nodes talk to each other, for faults and conditions on messages.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub messages: Option<Messages>,
     /// Faults of this system, by name. A playbook uses them with `command: NAME`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -126,10 +119,8 @@ pub struct Upload {
     pub to: String,
     /// A package of any Debian release, such as `etcd-server/trixie`. It is unpacked, not installed,
     /// and `from` is a path in it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub package: Option<String>,
     /// An expression. The file is left out if it is false.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub when: Option<String>,
     /// Permissions in octal.
     #[serde(default = "executable")]
@@ -156,7 +147,6 @@ pub struct DaemonDefinition {
     pub crash_log: Vec<String>,
     /// The environment variable that tells the daemon where to write its message trace. It is set
     /// for runs with the flight recorder.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trace: Option<String>,
 }
 
@@ -164,10 +154,8 @@ pub struct DaemonDefinition {
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Probe {
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<Request>,
     /// A command run over SSH. Its output is available as `text`, and as `json` if it is JSON.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub command: Option<Vec<Argument>>,
     /// An expression for the result: a boolean for `ready`, a node's name or id for `leader`, or a
     /// list of them in the same order on every node.
@@ -216,32 +204,23 @@ pub struct MembersDefinition {
     #[serde(default)]
     pub starts: Starts,
     /// Adds the target as a voter, even if it does not have the log yet.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub add: Option<Query>,
     /// Adds the target as a learner, which receives the log but does not vote.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub add_learner: Option<Query>,
     /// Turns the target from a learner into a voter.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub promote: Option<Query>,
     /// Turns the target from a voter into a learner.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub demote: Option<Query>,
     /// Removes the target.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remove: Option<Query>,
     /// Promotes the target, a learner, and removes `other` in a single step.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replace: Option<Query>,
     /// Transfers leadership to the target.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transfer: Option<Query>,
     /// Lets the target vote again after it has lost its data.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub readmit: Option<Query>,
     /// An expression over the response that is true if a rejected change may be retried. Statuses
     /// 409, 421, 429 and 5xx are always retried.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub again: Option<String>,
     /// The timeout until all nodes report the change.
     #[serde(default = "half_a_minute")]
@@ -309,33 +288,25 @@ pub enum Starts {
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ViewDefinition {
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<Request>,
     /// A command on the node, instead of `http`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub command: Option<Vec<Argument>>,
     /// The voters, as a list of names, ids, addresses or URLs.
     pub voters: String,
     /// The learners, in the same format.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub learners: Option<String>,
     /// True while a change is in progress.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub changing: Option<String>,
     /// True if the responding node has lost its data, and with it its vote.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wiped: Option<String>,
     /// Identifies the cluster that the node's data belongs to. Nodes that report a different
     /// cluster than most voters are not counted as members.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history: Option<String>,
     /// A number that grows with every change. If nodes disagree, the greatest version wins; without
     /// versions, the leader does.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
     /// The number of log entries that `target` is missing, as reported by the leader. Without it, a
     /// learner is promoted as soon as the system allows it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lag: Option<String>,
 }
 
@@ -343,20 +314,16 @@ pub struct ViewDefinition {
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ClientDefinition {
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<HttpDefinition>,
     /// An external program that exchanges JSON lines on stdin and stdout.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exec: Option<ExecDefinition>,
     /// The timeout of an operation.
     #[serde(default = "two_seconds")]
     pub timeout: Span,
     /// How often to resend an operation with an unknown outcome, byte for byte. Only for systems
     /// that deduplicate requests. A number, or an expression over the parameters.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retries: Option<Condition>,
     /// Client sessions, which let the system deduplicate requests.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session: Option<SessionDefinition>,
     /// How long a client pauses after its node was unavailable.
     #[serde(default = "short_rest")]
@@ -380,7 +347,6 @@ fn short_rest() -> Span {
 #[serde(deny_unknown_fields)]
 pub struct SessionDefinition {
     /// An expression over the parameters. Sessions are disabled if it is false.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub when: Option<Condition>,
     /// The request that opens a session.
     pub request: Request,
@@ -429,7 +395,6 @@ pub struct ExecDefinition {
 #[serde(deny_unknown_fields)]
 pub struct Operation {
     /// The request of an HTTP client. An `exec` client receives the operation itself.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request: Option<Request>,
     /// The operation is read-only, so an unknown outcome counts as `fail`.
     #[serde(default)]
@@ -444,7 +409,6 @@ pub struct Operation {
 #[serde(deny_unknown_fields)]
 pub struct Request {
     /// The address, for probes. Operations use the client's address.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
     #[serde(default = "get")]
     pub method: String,
@@ -454,7 +418,6 @@ pub struct Request {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, String>,
     /// Template of the body.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub body: Option<String>,
 }
 

@@ -13,7 +13,6 @@ pub struct Messages {
     /// The ports on which a node accepts other nodes, as templates.
     pub ports: Vec<String>,
     /// How to split a connection into messages. Without it, connections can only be held and cut.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub frame: Option<Frame>,
     /// Kinds of messages, as name → regular expression over the first 1024 bytes, including the header.
     #[serde(default)]
