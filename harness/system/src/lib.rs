@@ -10,6 +10,6 @@ pub mod workload;
 pub use system::{
     Answer, Change, ChangeStep, Client, ClientFailure, Configuration, Connection, Definition,
     Deployment, Exchange, Join, Members, Node, NodeUpload, Observation, Outcome, Probes, RaftProbe,
-    RaftState, Refusal, Session, StatusCondition, System, UNREADABLE_VALUE, check_parameters,
-    compile, find, find_program, injector, quorum,
+    RaftState, Refusal, StatusCondition, System, UNREADABLE_VALUE, check_parameters, compile, find,
+    find_program, injector, quorum,
 };

@@ -7,6 +7,7 @@ use serde_json::Value as Json;
 use super::System;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub enum Outcome {
     /// The operation took effect.
     Ok,
@@ -76,12 +77,15 @@ impl ClientFailure {
 
 impl Answer {
     pub(super) fn info(error: impl Into<String>) -> Answer {
-        Answer::of(Outcome::Info, error)
+        Answer {
+            outcome: Outcome::Info,
+            ..Answer::fail(error)
+        }
     }
 
-    pub(super) fn of(outcome: Outcome, error: impl Into<String>) -> Answer {
+    pub(super) fn fail(error: impl Into<String>) -> Answer {
         Answer {
-            outcome,
+            outcome: Outcome::Fail,
             value: None,
             error: Some(error.into()),
             revision: None,

@@ -9,10 +9,8 @@ use serde_json::Value as Json;
 use super::System;
 use super::answer::{Answer, ClientFailure, Exchange};
 use super::exec::{ExecClient, ExecConnection};
-use super::http::HttpClient;
-use super::session::Session;
+use super::http::{HttpClient, HttpConnection};
 use crate::generator::Invocation;
-use crate::http;
 
 /// Opens connections to the nodes.
 #[derive(Debug)]
@@ -23,7 +21,7 @@ pub enum Client {
 
 impl Client {
     /// Creates the client defined by the system file for a workload kind. `with` overrides the
-    /// system's parameters. `logs` is the folder for what client programs write to stderr.
+    /// system's parameters. `logs` is the folder for the stderr of client programs.
     pub fn new(
         system: &Arc<System>,
         kind: &'static str,
@@ -36,15 +34,10 @@ impl Client {
         Ok(Client::Exec(Arc::new(ExecClient::new(system, kind, logs))))
     }
 
-    /// Creates the connection of a client, which has a number. Nothing is sent yet.
+    /// Creates the connection of client `number`. Nothing is sent yet.
     pub fn connect(&self, number: usize, node: usize) -> Connection {
         match self {
-            Client::Http(http) => Connection::Http {
-                client: Arc::clone(http),
-                node,
-                http: http::Connection::default(),
-                session: None,
-            },
+            Client::Http(client) => Connection::Http(client.connect(node)),
             Client::Exec(client) => Connection::Exec(Box::new(client.connect(number, node))),
         }
     }
@@ -53,13 +46,7 @@ impl Client {
 /// The connection of one process to its node.
 #[derive(Debug)]
 pub enum Connection {
-    Http {
-        client: Arc<HttpClient>,
-        /// The index of the node.
-        node: usize,
-        http: http::Connection,
-        session: Option<Session>,
-    },
+    Http(HttpConnection),
     Exec(Box<ExecConnection>),
 }
 
@@ -72,7 +59,7 @@ impl Connection {
         first: &Invocation,
     ) -> Result<Answer, ClientFailure> {
         match self {
-            Connection::Http { .. } => Ok(self.call(process, first).await),
+            Connection::Http(_) => Ok(self.call(process, first).await),
             Connection::Exec(exec) => exec.start(process, first).await,
         }
     }
@@ -87,7 +74,7 @@ impl Connection {
         self.call_noting(process, invocation, None).await
     }
 
-    /// Like [`call`](Self::call), and notes the texts that were exchanged.
+    /// Like [`call`](Self::call), and records the request and the response.
     pub async fn call_noting(
         &mut self,
         process: u64,
@@ -95,15 +82,7 @@ impl Connection {
         exchange: Option<&mut Exchange>,
     ) -> Answer {
         match self {
-            Connection::Http {
-                client,
-                node,
-                http,
-                session,
-            } => {
-                let call = client.call(*node, process, invocation, http, session, exchange);
-                call.await
-            }
+            Connection::Http(http) => http.call(process, invocation, exchange).await,
             Connection::Exec(exec) => exec.call(process, invocation, exchange).await,
         }
     }
@@ -112,16 +91,7 @@ impl Connection {
     pub async fn move_to(&mut self, to: usize) {
         self.close().await;
         match self {
-            Connection::Http {
-                node,
-                http,
-                session,
-                ..
-            } => {
-                *node = to;
-                *http = http::Connection::default();
-                *session = None;
-            }
+            Connection::Http(http) => http.move_to(to),
             Connection::Exec(exec) => exec.node = to,
         }
     }

@@ -11,7 +11,7 @@
 //! time that interpreters take to start.
 
 use std::fs::{self, File};
-use std::io::{self, Read as _, Seek as _, SeekFrom};
+use std::io::{Read as _, Seek as _, SeekFrom};
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -106,7 +106,7 @@ struct Request<'a> {
 #[derive(Deserialize)]
 struct Response {
     #[serde(rename = "type")]
-    outcome: ResponseOutcome,
+    outcome: Outcome,
     /// Null is a value: the answer to a read of a key that was never written.
     #[serde(default, deserialize_with = "given")]
     value: Option<Json>,
@@ -119,14 +119,6 @@ struct Response {
 
 fn given<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Json>, D::Error> {
     Json::deserialize(deserializer).map(Some)
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "lowercase")]
-enum ResponseOutcome {
-    Ok,
-    Fail,
-    Info,
 }
 
 /// Why there is no answer.
@@ -200,10 +192,8 @@ impl ExecClient {
             *shared = Some(SharedProgram { child, folder });
         }
         let program = shared.as_mut().expect("it was started");
-        let (socket, deadline) = (
-            program.folder.path().join(SOCKET),
-            self.definition().within.0,
-        );
+        let socket = program.folder.path().join(SOCKET);
+        let limit = self.definition().within.0;
         let start = Instant::now();
         loop {
             if let Ok(stream) = UnixStream::connect(&socket).await {
@@ -212,10 +202,10 @@ impl ExecClient {
             if let Ok(Some(status)) = program.child.try_wait() {
                 return Err(format!("it ended ({status}){}", last_lines(log)));
             }
-            if start.elapsed() > deadline {
+            if start.elapsed() > limit {
                 let lines = last_lines(log);
                 return Err(format!(
-                    "it did not listen on ORDEAL_SOCKET within {deadline:?}{lines}"
+                    "it did not listen on ORDEAL_SOCKET within {limit:?}{lines}"
                 ));
             }
             sleep(START_POLL).await;
@@ -291,13 +281,8 @@ impl ExecConnection {
         };
         if let Some(line) = running.unread_line(limit).await {
             running.close().await;
-            let why = format!(
-                "it wrote the line `{}`, although it had answered all operations",
-                line.trim_end()
-            );
-            return Err(Failure::Client(ClientFailure::Invalid(shortened(
-                why, 1_000,
-            ))));
+            let why = "although it had answered all operations";
+            return Err(Failure::Client(invalid_line(&line, why)));
         }
         let start_limit = self.client.definition().within.0;
         let answer = running.exchange(&line, limit, start_limit).await;
@@ -455,22 +440,19 @@ async fn read_response(output: &mut (impl AsyncBufRead + Unpin)) -> Option<Strin
     }
 }
 
+fn invalid_line(line: &str, why: &str) -> ClientFailure {
+    let why = format!("it wrote the line `{}`, {why}", line.trim_end());
+    ClientFailure::Invalid(shortened(why, 1_000))
+}
+
 fn parse(system: &System, line: &str) -> Result<Answer, ClientFailure> {
     let invalid = |why: String| {
-        let why = format!(
-            "it wrote the line `{}`, which is not an answer: {why}; expected a line such as \
-             {{\"type\": \"ok\", \"value\": 7}}",
-            line.trim_end()
-        );
-        ClientFailure::Invalid(shortened(why, 1_000))
+        let expected = r#"expected a line such as {"type": "ok", "value": 7}"#;
+        invalid_line(line, &format!("which is not an answer: {why}; {expected}"))
     };
     let response: Response =
         serde_json::from_str(line).map_err(|error| invalid(error.to_string()))?;
-    let outcome = match response.outcome {
-        ResponseOutcome::Ok => Outcome::Ok,
-        ResponseOutcome::Fail => Outcome::Fail,
-        ResponseOutcome::Info => Outcome::Info,
-    };
+    let Response { outcome, error, .. } = response;
     if response.leader.is_some() && outcome != Outcome::Fail {
         return Err(invalid("only a `fail` can have a `leader`".into()));
     }
@@ -479,11 +461,8 @@ fn parse(system: &System, line: &str) -> Result<Answer, ClientFailure> {
     Ok(Answer {
         outcome,
         value: response.value,
-        unavailable: outcome != Outcome::Ok && response.error.as_deref() != Some("mismatch"),
-        error: match (response.error, refusal) {
-            (None, Some(_)) => Some(NOT_LEADER.to_owned()),
-            (error, _) => error,
-        },
+        unavailable: outcome != Outcome::Ok && error.as_deref() != Some("mismatch"),
+        error: error.or_else(|| refusal.map(|_| NOT_LEADER.to_owned())),
         refusal,
         revision: response.revision,
         client_failure: None,
@@ -499,8 +478,7 @@ fn last_lines(log: &Path) -> String {
         file.seek(SeekFrom::Start(len.saturating_sub(BYTES_MAX)))?;
         file.read_to_end(&mut end).map(|_| end)
     };
-    let text: io::Result<Vec<u8>> = read();
-    let text = text.unwrap_or_default();
+    let text = read().unwrap_or_default();
     let text = String::from_utf8_lossy(&text);
     let lines: Vec<&str> = text
         .lines()

@@ -10,13 +10,12 @@ use serde_json::Value as Json;
 
 use super::System;
 use super::answer::{Answer, ClientFailure, Exchange, Outcome};
-use super::definition::{Condition, Operation};
+use super::definition::Condition;
 use super::outcome::Rules;
 use super::request::{CompiledRequest, with_headers};
 use super::scope::Scope;
 use super::session::{Session, Sessions};
 use super::template::Engine;
-use super::variables::NODE;
 use crate::generator::Invocation;
 use crate::http::{Address, Answer as HttpAnswer, Connection, Failure, Request as HttpRequest};
 use crate::turns::next_turn;
@@ -35,8 +34,6 @@ pub struct HttpClient {
     operations: HashMap<String, CompiledOperation>,
     /// The address of each node, and the template variable `node`.
     nodes: Vec<(Address, Value)>,
-    /// Parameters overridden by the workload.
-    with: Arc<[(String, Value)]>,
     timeout: Duration,
     /// How often to resend an operation with an unknown outcome.
     retries: u64,
@@ -50,121 +47,70 @@ struct CompiledOperation {
     harmless: bool,
 }
 
+/// The connection of one process to its node.
+#[derive(Debug)]
+pub struct HttpConnection {
+    client: Arc<HttpClient>,
+    /// The index of the node.
+    node: usize,
+    http: Connection,
+    session: Option<Session>,
+}
+
 impl HttpClient {
-    /// Compiles the operations available to a kind of workload.
+    /// Compiles the operations available to a kind of workload. `with` overrides parameters.
     pub(super) fn new(
         system: &Arc<System>,
         kind: &str,
         with: &BTreeMap<String, Json>,
     ) -> Result<HttpClient, String> {
         let definition = &system.definition.client;
-        let http = definition
-            .http
-            .as_ref()
-            .ok_or("the system has no HTTP client")?;
-        let engine = &system.engine;
-        let with: Arc<[(String, Value)]> = with
-            .iter()
-            .map(|(name, value)| (name.clone(), Value::from(Serde(value))))
-            .collect();
-        let sessions = Sessions::compile(
-            engine,
-            definition.session.as_ref(),
-            &http.headers,
-            &with,
-            definition.timeout.0,
-        )?;
-        let mut headers_of_all = http.headers.clone();
+        let http = definition.http.as_ref().expect("the client is HTTP");
+        let mut parameters = system.parameters.clone();
+        parameters.extend(with.clone());
+        let engine = &Engine::new(&parameters);
+        let sessions = Sessions::compile(engine, definition)?;
+        let mut headers = http.headers.clone();
         if let (Some(_), Some(session)) = (&sessions, &definition.session) {
-            headers_of_all.extend(session.headers.clone());
+            headers.extend(session.headers.clone());
         }
         let mut operations = HashMap::new();
-        for f in system.functions(kind) {
-            let operation = system
-                .operation(kind, f)
-                .expect("functions() lists only existing operations");
-            let compiled = compile(system, operation, &headers_of_all);
-            let compiled = compiled.map_err(|why| format!("{f}: {why}"))?;
+        for (f, operation) in system.operations(kind) {
+            let request = operation.request.as_ref().expect("the file was checked");
+            let compiled = CompiledOperation {
+                request: CompiledRequest::compile(
+                    engine,
+                    &with_headers(request, &headers),
+                    &NAMES,
+                )?,
+                rules: Rules::compile(engine, operation.outcome.iter().chain(&definition.outcome))?,
+                harmless: operation.harmless,
+            };
             operations.insert(f.to_owned(), compiled);
         }
         let mut nodes = Vec::new();
         for node in &system.nodes {
             let context = system.node_context(node);
-            let address = engine.text(&http.address, &NODE)?;
-            let address = Address::parse(&address.render(&context)?)?;
+            let address = Address::parse(&system.engine.render(&http.address, &context)?)?;
             nodes.push((address, Value::from(Serde(node))));
         }
         Ok(HttpClient {
             system: Arc::clone(system),
             operations,
             nodes,
-            retries: retries(engine, definition.retries.as_ref(), &with)?,
-            with,
+            retries: retries(engine, definition.retries.as_ref())?,
             timeout: definition.timeout.0,
             sessions,
         })
     }
 
-    /// Executes an operation on a node.
-    pub(super) async fn call(
-        &self,
-        node: usize,
-        process: u64,
-        invocation: &Invocation,
-        connection: &mut Connection,
-        session: &mut Option<Session>,
-        mut exchange: Option<&mut Exchange>,
-    ) -> Answer {
-        let Some(operation) = self.operations.get(invocation.f.as_ref()) else {
-            // Unreachable: the plan checks that all operations of a workload exist.
-            return Answer::of(
-                Outcome::Fail,
-                format!("the system has no operation `{}`", invocation.f),
-            );
-        };
-        let (address, node) = &self.nodes[node];
-        let mut scope = Scope::new(&self.with);
-        scope.set("f", invocation.f.as_ref());
-        scope.set(
-            "key",
-            invocation
-                .key
-                .as_deref()
-                .map_or(Value::from(()), Value::from),
-        );
-        scope.set("value", Value::from(Serde(&invocation.value)));
-        scope.set("node", node.clone());
-        scope.set("process", process);
-        if let Some(sessions) = &self.sessions {
-            let opening = sessions.next(session, process, connection, address, &scope);
-            match opening.await {
-                Ok(session) => session.set_in(&mut scope),
-                Err(why) => {
-                    return Answer::of(Outcome::Fail, format!("cannot open a session: {why}"));
-                }
-            }
+    pub(super) fn connect(self: &Arc<Self>, node: usize) -> HttpConnection {
+        HttpConnection {
+            client: Arc::clone(self),
+            node,
+            http: Connection::default(),
+            session: None,
         }
-        let scope = Arc::new(scope);
-        let mut attempt = async || {
-            let exchange = exchange.as_deref_mut();
-            self.attempt(operation, connection, address, &scope, exchange)
-                .await
-        };
-        let mut answer = attempt().await;
-        for _ in 0..self.retries {
-            if answer.outcome != Outcome::Info {
-                break;
-            }
-            let again = attempt().await;
-            // A retry that fails does not prove that the first attempt failed.
-            if again.outcome != Outcome::Fail {
-                answer = again;
-            }
-        }
-        if operation.harmless && answer.outcome == Outcome::Info {
-            answer.outcome = Outcome::Fail;
-        }
-        answer
     }
 
     async fn attempt(
@@ -182,7 +128,7 @@ impl HttpClient {
                 let why = format!("cannot build the request: {why}");
                 return Answer {
                     client_failure: Some(ClientFailure::Invalid(why.clone())),
-                    ..Answer::of(Outcome::Fail, why)
+                    ..Answer::fail(why)
                 };
             }
         };
@@ -195,7 +141,7 @@ impl HttpClient {
         }
         let response = match response {
             Ok(response) => response,
-            Err(Failure::Unsent(why)) => return Answer::of(Outcome::Fail, why),
+            Err(Failure::Unsent(why)) => return Answer::fail(why),
             Err(failure) => return Answer::info(failure.to_string()),
         };
         let status = response.status;
@@ -207,20 +153,71 @@ impl HttpClient {
     }
 }
 
+impl HttpConnection {
+    pub(super) fn move_to(&mut self, node: usize) {
+        *self = self.client.connect(node);
+    }
+
+    pub(super) async fn call(
+        &mut self,
+        process: u64,
+        invocation: &Invocation,
+        mut exchange: Option<&mut Exchange>,
+    ) -> Answer {
+        let (client, connection) = (&*self.client, &mut self.http);
+        let Invocation { f, key, value } = invocation;
+        let Some(operation) = client.operations.get(f.as_ref()) else {
+            // Unreachable: the plan checks that all operations of a workload exist.
+            return Answer::fail(format!("the system has no operation `{f}`"));
+        };
+        let (address, node) = &client.nodes[self.node];
+        let mut scope = Scope::new();
+        scope.set("f", f.as_ref());
+        scope.set("key", key.as_deref().map_or(Value::from(()), Value::from));
+        scope.set("value", Value::from(Serde(value)));
+        scope.set("node", node.clone());
+        scope.set("process", process);
+        if let Some(sessions) = &client.sessions {
+            let next =
+                sessions.advance(&mut self.session, process, connection, address, &mut scope);
+            if let Err(why) = next.await {
+                return Answer::fail(format!("cannot open a session: {why}"));
+            }
+        }
+        let scope = Arc::new(scope);
+        let mut attempt = async || {
+            let exchange = exchange.as_deref_mut();
+            let sent = client.attempt(operation, connection, address, &scope, exchange);
+            sent.await
+        };
+        let mut answer = attempt().await;
+        for _ in 0..client.retries {
+            if answer.outcome != Outcome::Info {
+                break;
+            }
+            let again = attempt().await;
+            // A retry that fails does not prove that the first attempt failed.
+            if again.outcome != Outcome::Fail {
+                answer = again;
+            }
+        }
+        if operation.harmless && answer.outcome == Outcome::Info {
+            answer.outcome = Outcome::Fail;
+        }
+        answer
+    }
+}
+
 /// The texts of a request and its response.
 async fn describe(request: HttpRequest, response: &Result<HttpAnswer, Failure>) -> Exchange {
     let (head, body) = request.into_parts();
-    let body = body
-        .collect()
-        .await
-        .map(http_body_util::Collected::to_bytes);
-    let body = body.unwrap_or_default();
+    let Ok(body) = body.collect().await;
     let text = |first: String, body: &[u8]| {
         let text = format!("{first} {}", String::from_utf8_lossy(body).trim());
         text.trim_end().to_owned()
     };
     Exchange {
-        sent: text(format!("{} {}", head.method, head.uri), &body),
+        sent: text(format!("{} {}", head.method, head.uri), &body.to_bytes()),
         received: match response {
             Ok(response) => text(response.status.to_string(), &response.body),
             Err(failure) => failure.to_string(),
@@ -229,33 +226,11 @@ async fn describe(request: HttpRequest, response: &Result<HttpAnswer, Failure>) 
 }
 
 /// Evaluates `retries`.
-fn retries(
-    engine: &Engine,
-    given: Option<&Condition>,
-    with: &Arc<[(String, Value)]>,
-) -> Result<u64, String> {
+fn retries(engine: &Engine, given: Option<&Condition>) -> Result<u64, String> {
     let Some(given) = given else { return Ok(0) };
-    let context = Scope::new(with).value();
-    let value = engine.expression(&given.0, &[])?.eval(&context)?;
+    let value = engine.constant(&given.0)?;
     let number = value.as_i64().and_then(|number| u64::try_from(number).ok());
     number
         .filter(|number| *number <= RETRIES_MAX)
         .ok_or_else(|| format!("`retries` is {value}; expected a number from 0 to {RETRIES_MAX}"))
-}
-
-fn compile(
-    system: &System,
-    operation: &Operation,
-    headers: &BTreeMap<String, String>,
-) -> Result<CompiledOperation, String> {
-    let request = operation
-        .request
-        .as_ref()
-        .ok_or("an HTTP client needs a `request`")?;
-    let shared = &system.definition.client.outcome;
-    Ok(CompiledOperation {
-        request: CompiledRequest::compile(&system.engine, &with_headers(request, headers), &NAMES)?,
-        rules: Rules::compile(&system.engine, operation.outcome.iter().chain(shared))?,
-        harmless: operation.harmless,
-    })
 }

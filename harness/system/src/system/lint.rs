@@ -4,7 +4,6 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::Arc;
 
 use minijinja::value::Value;
 use ordeal_control::yaml::source::{Source, Step, YamlError, nearest};
@@ -397,10 +396,7 @@ impl Check<'_> {
         }
         if let Some(session) = &client.session {
             let path = [Step::from("client"), "session".into()];
-            let (headers, timeout) = (BTreeMap::new(), client.timeout.0);
-            let with: Arc<[(String, Value)]> = Arc::default();
-            Sessions::compile(&self.engine, Some(session), &headers, &with, timeout)
-                .map_err(self.at(&path))?;
+            Sessions::compile(&self.engine, client).map_err(self.at(&path))?;
             let request = Request {
                 headers: session.headers.clone(),
                 ..session.request.clone()

@@ -47,7 +47,7 @@ pub use answer::{Answer, ClientFailure, Exchange, Outcome, Refusal, UNREADABLE_V
 pub use client::{Client, Connection};
 pub use configuration::{Change, ChangeStep, Configuration, Join, quorum};
 pub use definition::Definition;
-use definition::{Messages, Request, Starts};
+use definition::{Messages, Operation, Request, Starts};
 pub use deploy::Deployment;
 pub use files::{NodeUpload, find_program};
 pub use find::find;
@@ -55,7 +55,6 @@ pub use lint::{check_parameters, compile};
 pub use members::{Members, Observation};
 pub use probe::Probes;
 pub use raft_probe::{RaftProbe, RaftState};
-pub use session::Session;
 pub use status::StatusCondition;
 use template::Engine;
 
@@ -86,7 +85,7 @@ pub struct System {
 
 impl System {
     /// Finds an operation: first `workload.operation`, then `operation`.
-    fn operation(&self, kind: &str, f: &str) -> Option<&definition::Operation> {
+    fn operation(&self, kind: &str, f: &str) -> Option<&Operation> {
         let operations = &self.definition.operations;
         operations
             .get(&format!("{kind}.{f}"))
@@ -94,11 +93,10 @@ impl System {
     }
 
     /// The operations available to a kind of workload.
-    fn functions<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = &'a str> {
-        let names = self.definition.operations.keys();
-        names.filter_map(move |name| match name.split_once('.') {
-            None => Some(name.as_str()),
-            Some((own, f)) => (own == kind).then_some(f),
+    fn operations(&self, kind: &str) -> impl Iterator<Item = (&str, &Operation)> {
+        self.definition.operations.keys().filter_map(move |name| {
+            let f = name.split_once('.').map_or(name.as_str(), |(_, f)| f);
+            Some((f, self.operation(kind, f)?))
         })
     }
 

@@ -9,14 +9,12 @@ use super::definition::Rule;
 use super::template::{Engine, Expr, Text, to_json};
 
 /// The variables available in outcome rules.
-pub(super) const NAMES: [&str; 9] = [
+const NAMES: [&str; 9] = [
     "status", "headers", "json", "text", "key", "value", "f", "node", "process",
 ];
 
 #[derive(Debug)]
-pub(super) struct Rules {
-    rules: Vec<CompiledRule>,
-}
+pub(super) struct Rules(Vec<CompiledRule>);
 
 #[derive(Debug)]
 struct CompiledRule {
@@ -34,15 +32,13 @@ impl Rules {
         engine: &Engine,
         rules: impl Iterator<Item = &'a Rule>,
     ) -> Result<Rules, String> {
-        let rules = rules
-            .map(|rule| compile(engine, rule))
-            .collect::<Result<Vec<_>, _>>()?;
-        Ok(Rules { rules })
+        let rules = rules.map(|rule| compile(engine, rule));
+        rules.collect::<Result<_, _>>().map(Rules)
     }
 
     /// True if every response matches a rule.
     pub(super) fn are_exhaustive(&self) -> bool {
-        self.rules.iter().any(|rule| rule.when.is_none())
+        self.0.iter().any(|rule| rule.when.is_none())
     }
 
     /// Determines the outcome of a response. It is `info` if no rule matches or a rule fails.
@@ -52,7 +48,7 @@ impl Rules {
     }
 
     fn try_apply(&self, system: &System, context: &Value) -> Result<Answer, String> {
-        for rule in &self.rules {
+        for rule in &self.0 {
             if let Some(when) = &rule.when
                 && !when.eval(context)?.is_true()
             {
@@ -60,6 +56,7 @@ impl Rules {
             }
             let eval = |it: &Option<Expr>| it.as_ref().map(|it| it.eval(context)).transpose();
             let error = eval(&rule.error)?.filter(|error| !error.is_undefined());
+            let error = error.map(|error| error.to_string());
             let refusal = eval(&rule.leader)?.map(|leader| Refusal::new(system, &leader));
             let value = rule.value.as_ref().map(|it| it.extract(context));
             let value = match value.transpose() {
@@ -69,10 +66,7 @@ impl Rules {
             return Ok(Answer {
                 outcome: rule.outcome,
                 value,
-                error: match (error, &refusal) {
-                    (None, Some(_)) => Some(NOT_LEADER.to_owned()),
-                    (error, _) => error.map(|error| error.to_string()),
-                },
+                error: error.or_else(|| refusal.map(|_| NOT_LEADER.to_owned())),
                 refusal,
                 revision: eval(&rule.revision)?
                     .and_then(|revision| revision.as_i64()?.try_into().ok()),

@@ -9,12 +9,8 @@ use minijinja::value::{Object, Value};
 
 use crate::http::Answer;
 
-#[derive(Debug, Clone, Default)]
-pub(super) struct Scope {
-    /// Parameters overridden by the workload.
-    with: Arc<[(String, Value)]>,
-    own: Vec<(&'static str, Value)>,
-}
+#[derive(Debug, Clone)]
+pub(super) struct Scope(Vec<(&'static str, Value)>);
 
 /// A scope with the variables of a response.
 #[derive(Debug)]
@@ -26,16 +22,12 @@ struct ResponseScope {
 }
 
 impl Scope {
-    pub(super) fn new(with: &Arc<[(String, Value)]>) -> Scope {
-        Scope {
-            with: Arc::clone(with),
-            own: Vec::with_capacity(8),
-        }
+    pub(super) fn new() -> Scope {
+        Scope(Vec::with_capacity(8))
     }
 
-    /// Sets a variable.
     pub(super) fn set(&mut self, name: &'static str, value: impl Into<Value>) {
-        self.own.push((name, value.into()));
+        self.0.push((name, value.into()));
     }
 
     /// Adds the variables of a response: `status`, `headers`, `json` and `text`.
@@ -47,45 +39,34 @@ impl Scope {
             text: OnceLock::new(),
         })
     }
-
-    pub(super) fn value(self) -> Value {
-        Value::from_object(self)
-    }
 }
 
 impl Object for Scope {
     fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
         let name = key.as_str()?;
-        let with = self.with.iter().map(|(name, value)| (name.as_str(), value));
-        let own = self.own.iter().map(|(name, value)| (*name, value));
-        let (_, value) = with.chain(own).rfind(|(known, _)| *known == name)?;
+        let (_, value) = self.0.iter().find(|(known, _)| *known == name)?;
         Some(value.clone())
     }
 }
 
 impl Object for ResponseScope {
     fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
-        let Answer {
-            status,
-            headers,
-            body,
-            ..
-        } = &self.response;
+        let response = &self.response;
         match key.as_str()? {
-            "status" => Some((*status).into()),
+            "status" => Some(response.status.into()),
             "json" => {
-                let parse = || serde_json::from_slice(body).unwrap_or(Value::UNDEFINED);
+                let parse = || serde_json::from_slice(&response.body).unwrap_or(Value::UNDEFINED);
                 Some(self.json.get_or_init(parse).clone())
             }
             "headers" => {
-                let headers = headers.iter().map(|(name, value)| {
+                let headers = response.headers.iter().map(|(name, value)| {
                     let value = String::from_utf8_lossy(value.as_bytes());
                     (name.as_str().to_owned(), Value::from(value))
                 });
                 Some(headers.collect::<BTreeMap<_, _>>().into())
             }
             "text" => {
-                let read = || Value::from(String::from_utf8_lossy(body));
+                let read = || Value::from(String::from_utf8_lossy(&response.body));
                 Some(self.text.get_or_init(read).clone())
             }
             _ => self.request.get_value(key),
@@ -99,11 +80,12 @@ mod tests {
     use http::{HeaderMap, HeaderValue};
 
     use super::*;
+    use crate::system::template::Engine;
 
     #[test]
     fn variables_of_the_operation_shadow_parameters() {
-        let with: Arc<[_]> = Arc::new([("key".into(), 1.into()), ("reads".into(), 2.into())]);
-        let mut scope = Scope::new(&with);
+        let parameters = [("key".into(), 1.into()), ("reads".into(), 2.into())];
+        let mut scope = Scope::new();
         scope.set("key", "k");
         let value = Arc::new(scope).with_response(Answer {
             status: 200,
@@ -111,9 +93,10 @@ mod tests {
             _memory: None,
             body: br#"{"value":[7]}"#.to_vec(),
         });
-        let environment = minijinja::Environment::new();
         let text = "{{ key }} {{ reads }} {{ status }} {{ json.value[0] }} {{ headers.location }} {{ other }}";
-        let rendered = environment.render_str(text, value).unwrap();
+        let rendered = Engine::new(&parameters.into())
+            .render(text, &value)
+            .unwrap();
         assert_eq!(rendered, "k 2 200 7 http://n2/ ");
     }
 }

@@ -1,12 +1,11 @@
 //! Client sessions. Requests in a session are numbered, so that the system can detect duplicates.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use minijinja::value::Value;
 
-use super::definition::SessionDefinition;
+use super::definition::ClientDefinition;
 use super::request::{CompiledRequest, with_headers};
 use super::scope::Scope;
 use super::template::{Engine, Expr};
@@ -16,22 +15,14 @@ use crate::http::{Address, Connection};
 pub(super) const NAMES: [&str; 2] = ["node", "process"];
 
 /// The variables available in the expression for the session's id.
-pub(super) const ANSWER: [&str; 3] = ["status", "json", "text"];
+const ANSWER: [&str; 3] = ["status", "json", "text"];
 
 /// The session of a process.
 #[derive(Debug, Clone)]
-pub struct Session {
+pub(super) struct Session {
     process: u64,
     id: Value,
     sequence: u64,
-}
-
-impl Session {
-    /// Sets the variables `session` and `sequence`.
-    pub(super) fn set_in(&self, scope: &mut Scope) {
-        scope.set("session", self.id.clone());
-        scope.set("sequence", self.sequence);
-    }
 }
 
 /// Opens sessions.
@@ -46,50 +37,46 @@ impl Sessions {
     /// Returns `None` if the system has no sessions or the parameters disable them.
     pub(super) fn compile(
         engine: &Engine,
-        definition: Option<&SessionDefinition>,
-        headers: &BTreeMap<String, String>,
-        with: &Arc<[(String, Value)]>,
-        timeout: Duration,
+        client: &ClientDefinition,
     ) -> Result<Option<Sessions>, String> {
-        let Some(definition) = definition else {
+        let (Some(session), Some(http)) = (&client.session, &client.http) else {
             return Ok(None);
         };
-        if let Some(when) = &definition.when {
-            let context = Scope::new(with).value();
-            let used = engine.expression(&when.0, &[])?.eval(&context)?;
-            if !used.is_true() {
-                return Ok(None);
-            }
+        if let Some(when) = &session.when
+            && !engine.constant(&when.0)?.is_true()
+        {
+            return Ok(None);
         }
+        let request = with_headers(&session.request, &http.headers);
         Ok(Some(Sessions {
-            request: CompiledRequest::compile(
-                engine,
-                &with_headers(&definition.request, headers),
-                &NAMES,
-            )?,
-            id: engine.expression(&definition.id, &ANSWER)?,
-            timeout,
+            request: CompiledRequest::compile(engine, &request, &NAMES)?,
+            id: engine.expression(&session.id, &ANSWER)?,
+            timeout: client.timeout.0,
         }))
     }
 
-    /// Advances the sequence number, or opens a session for a new process.
-    pub(super) async fn next<'a>(
+    /// Sets the variables `session` and `sequence` for the next operation. Opens a session for a
+    /// new process.
+    pub(super) async fn advance(
         &self,
-        session: &'a mut Option<Session>,
+        session: &mut Option<Session>,
         process: u64,
         connection: &mut Connection,
         address: &Address,
-        scope: &Scope,
-    ) -> Result<&'a Session, String> {
+        scope: &mut Scope,
+    ) -> Result<(), String> {
         let (id, sequence) = match session.take() {
             Some(session) if session.process == process => (session.id, session.sequence + 1),
             _ => (self.open(connection, address, scope).await?, 1),
         };
-        Ok(session.insert(Session {
+        scope.set("session", id.clone());
+        scope.set("sequence", sequence);
+        *session = Some(Session {
             process,
             id,
             sequence,
-        }))
+        });
+        Ok(())
     }
 
     async fn open(
@@ -98,14 +85,13 @@ impl Sessions {
         address: &Address,
         scope: &Scope,
     ) -> Result<Value, String> {
-        let context = scope.clone().value();
+        let context = Value::from_object(scope.clone());
         let request = self.request.render(address, &context)?;
         let response = connection.send(address, request, self.timeout).await;
         let response = response.map_err(|failure| failure.to_string())?;
         let status = response.status;
-        let id = self
-            .id
-            .eval(&Arc::new(Scope::default()).with_response(response))?;
+        let response = Arc::new(Scope::new()).with_response(response);
+        let id = self.id.eval(&response)?;
         if id.is_undefined() || id.is_none() {
             return Err(format!(
                 "the response with status {status} has no session id"

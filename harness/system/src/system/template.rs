@@ -92,6 +92,11 @@ impl Engine {
         text.map(|text| self.expression(text, names)).transpose()
     }
 
+    /// Evaluates an expression that may only use the parameters.
+    pub(super) fn constant(&self, source: &str) -> Result<Value, String> {
+        self.expression(source, &[])?.eval(&Value::from(()))
+    }
+
     /// Renders a template that is needed only once and was checked before.
     pub(super) fn render(&self, source: &str, context: &Value) -> Result<String, String> {
         let rendered = self.environment.render_str(source, context.clone());
