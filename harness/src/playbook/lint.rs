@@ -2,8 +2,9 @@
 
 use ordeal_checker::Model;
 use ordeal_checker::transactions::Level;
-use ordeal_control::yaml::source::{Source, Step, YamlError, nearest};
-use ordeal_nemesis::Fault;
+use ordeal_control::yaml::cursor::Cursor;
+use ordeal_control::yaml::source::{Source, YamlError, nearest};
+use ordeal_nemesis::{Fault, Target};
 use ordeal_system::System;
 use ordeal_system::workload::Load;
 
@@ -14,7 +15,7 @@ const NODES_MAX: usize = ordeal_control::cluster::lab::NODES_MAX as usize;
 /// Limit for one workload.
 const KEYS_MAX: usize = 1_000_000;
 
-const WORKLOADS_MAX: usize = ordeal_control::cluster::lab::NODES_MAX as usize;
+const WORKLOADS_MAX: usize = NODES_MAX;
 
 const CLIENTS_MAX: usize = 10_000;
 
@@ -33,167 +34,130 @@ pub(crate) fn is_valid_name(name: &str) -> bool {
 }
 
 pub(super) fn check(playbook: &Playbook, source: &Source) -> Result<(), YamlError> {
+    let (root, nodes) = (Cursor::root(source), playbook.nodes);
     if !is_valid_name(&playbook.name) {
-        return Err(source.error(&["name".into()], NAME_RULE));
+        return Err(root.join("name").error(NAME_RULE));
     }
-    if !(1..=NODES_MAX).contains(&playbook.nodes) {
-        return Err(source.error(
-            &["nodes".into()],
-            format!("expected 1 to {NODES_MAX} nodes"),
-        ));
+    check_count(nodes, NODES_MAX, "nodes", &root.join("nodes"))?;
+    if let Some(founders) = playbook.founders {
+        let unit = "founders, the number of nodes";
+        check_count(founders, nodes, unit, &root.join("founders"))?;
     }
-    if playbook
-        .founders
-        .is_some_and(|founders| !(1..=playbook.nodes).contains(&founders))
-    {
-        let message = format!(
-            "expected 1 to {} founders, the number of nodes",
-            playbook.nodes
-        );
-        return Err(source.error(&["founders".into()], message));
-    }
-    if playbook.workloads.is_empty() {
-        return Err(source.error(&["workloads".into()], "expected at least one workload"));
-    }
-    for (at, load) in playbook.workloads.iter().enumerate() {
-        check_load(load, source, &["workloads".into(), at.into()])?;
-    }
-    check_size(playbook, source)?;
-    for (at, entry) in playbook.faults.iter().enumerate() {
-        check_entry(entry, source, &["faults".into(), at.into()])?;
-    }
-    check_expect(playbook, source)
+    check_workloads(playbook, &root.join("workloads"))?;
+    let at_once = playbook.faults_at_once;
+    check_count(at_once, FAULTS_MAX, "faults", &root.join("faults_at_once"))?;
+    check_schedules(playbook, &root.join("faults"))?;
+    check_expect(playbook, &root.join("expect"))
 }
 
-/// Rejects playbooks that would exhaust this machine's memory or take too long to plan.
-fn check_size(playbook: &Playbook, source: &Source) -> Result<(), YamlError> {
-    let loads = &playbook.workloads;
-    if loads.len() > WORKLOADS_MAX {
-        let message = format!("{} workloads; the maximum is {WORKLOADS_MAX}", loads.len());
-        return Err(source.error(&["workloads".into()], message));
+fn check_count(count: usize, max: usize, unit: &str, at: &Cursor) -> Result<(), YamlError> {
+    if (1..=max).contains(&count) {
+        return Ok(());
     }
+    Err(at.error(format!("expected 1 to {max} {unit}")))
+}
+
+/// Also rejects workloads that would exhaust this machine's memory.
+fn check_workloads(playbook: &Playbook, at: &Cursor) -> Result<(), YamlError> {
+    check_count(playbook.workloads.len(), WORKLOADS_MAX, "workloads", at)?;
     let (mut clients, mut keys) = (0, 0);
-    for (at, load) in loads.iter().enumerate() {
+    for (index, load) in playbook.workloads.iter().enumerate() {
+        check_load(load, &at.join(index))?;
         let here = load.clients.on(playbook.nodes);
         clients += here;
         keys += here * load.keys.unwrap_or(load.kind.keys());
-        let path = ["workloads".into(), at.into(), "clients".into()];
+        let at = at.join(index).join("clients");
         if clients > CLIENTS_MAX {
-            let message = format!("{clients} clients; the maximum is {CLIENTS_MAX}");
-            return Err(source.error(&path, message));
+            return Err(at.error(format!("{clients} clients; the maximum is {CLIENTS_MAX}")));
         }
         if keys > KEYS_TOTAL_MAX {
             let message = format!("clients times keys is {keys}; the maximum is {KEYS_TOTAL_MAX}");
-            return Err(source.error(&path, message));
-        }
-    }
-    if !(1..=FAULTS_MAX).contains(&playbook.faults_at_once) {
-        let message = format!("expected 1 to {FAULTS_MAX}");
-        return Err(source.error(&["faults_at_once".into()], message));
-    }
-    let during = playbook.time.during.0.as_secs_f64();
-    let mut faults = 0.0;
-    for (at, entry) in playbook.faults.iter().enumerate() {
-        let every = entry
-            .when
-            .every
-            .map_or(f64::INFINITY, |every| every.mean.0.as_secs_f64().max(0.01));
-        let most = (during / every).min(f64::from(entry.when.times.unwrap_or(u32::MAX)));
-        faults += most + entry.when.at.len() as f64;
-        if faults > FAULTS_MAX as f64 {
-            let message = format!(
-                "up to {faults:.0} faults in {}; the maximum is {FAULTS_MAX}",
-                playbook.time.during
-            );
-            return Err(source.error(&["faults".into(), at.into()], message));
+            return Err(at.error(message));
         }
     }
     Ok(())
 }
 
-fn check_load(load: &Load, source: &Source, path: &[Step]) -> Result<(), YamlError> {
-    let at = |key: &str| [path, &[key.into()]].concat();
+fn check_load(load: &Load, at: &Cursor) -> Result<(), YamlError> {
     let kind = load.kind.name();
     let known: Vec<&str> = load.kind.functions().iter().map(|(f, _)| *f).collect();
     if let Some(f) = load.mix.keys().find(|f| !known.contains(&f.as_str())) {
         let all = list(&known);
         let message =
             format!("the workload `{kind}` has no operation `{f}`, expected one of {all}");
-        let mut error = source.error(&[&at("mix")[..], &[f.as_str().into()]].concat(), message);
+        let mut error = at.join("mix").join(f.as_str()).error(message);
         error.hint = nearest(f, known.into_iter()).map(|n| format!("did you mean `{n}`?"));
         return Err(error);
     }
     if !load.mix.is_empty() && load.mix.values().all(|weight| *weight == 0) {
-        return Err(source.error(&at("mix"), "at least one weight must be above 0"));
+        return Err(at.join("mix").error("at least one weight must be above 0"));
     }
-    let model: Model = load
-        .model()
-        .parse()
-        .map_err(|why: String| source.error(&at("check"), why))?;
+    let model: Model = at.join("check").check(load.model().parse())?;
     if let Some(f) = load.kind.needs(load).find(|f| !model.understands(f)) {
         let message = format!(
             "the model `{model}` does not know the operation `{f}` of the workload `{kind}`"
         );
-        return Err(source.error(&at("check"), message));
+        return Err(at.join("check").error(message));
     }
     if let Some(level) = &load.level {
-        let parsed = level.parse::<Level>();
-        parsed.map_err(|why| source.error(&at("level"), why))?;
+        at.join("level").check(level.parse::<Level>())?;
         if !model.has_levels() {
             let message = format!(
                 "`level` is for transactions; the model `{model}` of this workload has no levels"
             );
-            return Err(source.error(&at("level"), message));
+            return Err(at.join("level").error(message));
         }
     }
     if load.readers.is_some() && load.kind.reading().is_none() {
         let message = format!("the workload `{kind}` has no read-only operation");
-        return Err(source.error(&at("readers"), message));
+        return Err(at.join("readers").error(message));
     }
-    if load
-        .keys
-        .is_some_and(|keys| !(1..=KEYS_MAX).contains(&keys))
-    {
-        return Err(source.error(&at("keys"), format!("expected 1 to {KEYS_MAX} keys")));
+    if let Some(keys) = load.keys {
+        check_count(keys, KEYS_MAX, "keys", &at.join("keys"))?;
     }
-    if !(1..=64).contains(&load.transaction_length) {
-        return Err(source.error(&at("transaction_length"), "expected 1 to 64"));
+    let at = at.join("transaction_length");
+    check_count(load.transaction_length, 64, "micro-operations", &at)
+}
+
+/// Also rejects schedules that would take too long to plan.
+fn check_schedules(playbook: &Playbook, at: &Cursor) -> Result<(), YamlError> {
+    let during = playbook.time.during;
+    let mut faults = 0.0;
+    for (index, FaultEntry { when, .. }) in playbook.faults.iter().enumerate() {
+        let at = at.join(index);
+        if let Some(every) = when.every {
+            if every.mean.0.as_millis() < 10 {
+                let message = "expected an interval of at least 10ms";
+                return Err(at.join("every").error(message));
+            }
+            let times = f64::from(when.times.unwrap_or(u32::MAX));
+            faults += during.0.div_duration_f64(every.mean.0).min(times);
+        } else if when.at.is_empty() {
+            return Err(at.error("expected `every:` or `at:`, the schedule of the fault"));
+        }
+        faults += when.at.len() as f64;
+        if faults > FAULTS_MAX as f64 {
+            let why = format!("up to {faults:.0} faults in {during}; the maximum is {FAULTS_MAX}");
+            return Err(at.error(why));
+        }
     }
     Ok(())
 }
 
-fn check_entry(entry: &FaultEntry, source: &Source, path: &[Step]) -> Result<(), YamlError> {
-    let when = &entry.when;
-    if when.every.is_none() && when.at.is_empty() {
-        return Err(source.error(
-            path,
-            "expected `every:` or `at:`, the schedule of the fault",
-        ));
-    }
-    if when
-        .every
-        .is_some_and(|every| every.mean.0.as_millis() < 10)
-    {
-        return Err(source.error(
-            &[path, &["every".into()]].concat(),
-            "expected an interval of at least 10ms",
-        ));
-    }
-    Ok(())
+/// The operations of all workloads.
+fn operations(playbook: &Playbook) -> Vec<&'static str> {
+    let loads = playbook.workloads.iter();
+    loads.flat_map(|load| load.kind.needs(load)).collect()
 }
 
-fn check_expect(playbook: &Playbook, source: &Source) -> Result<(), YamlError> {
+fn check_expect(playbook: &Playbook, at: &Cursor) -> Result<(), YamlError> {
     let mut tolerated = playbook.expect.available.iter().flat_map(|it| &it.despite);
     if let Some(kind) = tolerated.find(|kind| !Fault::KINDS.contains(&kind.as_str())) {
-        let message = format!(
-            "unknown fault `{kind}`, expected one of {}",
-            list(Fault::KINDS)
-        );
-        let path = ["expect", "available", "despite"].map(Step::from);
-        return Err(source.error(&path, message));
+        let known = list(Fault::KINDS);
+        let message = format!("unknown fault `{kind}`, expected one of {known}");
+        return Err(at.join("available").join("despite").error(message));
     }
-    let loads = playbook.workloads.iter();
-    let known: Vec<&str> = loads.flat_map(|load| load.kind.needs(load)).collect();
+    let known = operations(playbook);
     let ok = &playbook.expect.ok;
     for (part, minimums) in [
         ("before", &ok.before),
@@ -203,48 +167,35 @@ fn check_expect(playbook: &Playbook, source: &Source) -> Result<(), YamlError> {
         if let Some(f) = minimums.keys().find(|f| !known.contains(&f.as_str())) {
             let known = list(&known);
             let message = format!("no workload has an operation `{f}`, expected one of {known}");
-            return Err(source.error(&["expect", "ok", part, f].map(Step::from), message));
+            return Err(at.join("ok").join(part).join(f.as_str()).error(message));
         }
     }
     Ok(())
 }
 
-/// Checks the conditions of a fault. The error names the key.
-fn check_conditions(
-    entry: &FaultEntry,
-    playbook: &Playbook,
+fn check_fault(
+    FaultEntry { fault, when, .. }: &FaultEntry,
+    operations: &[&str],
     system: &System,
-) -> Result<(), (&'static str, String)> {
-    let loads = playbook.workloads.iter();
-    let operations: Vec<&str> = loads.flat_map(|load| load.kind.needs(load)).collect();
-    let when = &entry.when;
+    at: &Cursor,
+) -> Result<(), YamlError> {
+    if let Some(why) = fault.obstacle(system) {
+        return Err(at.join(fault.kind()).error(why));
+    }
     for (key, condition) in when.conditions() {
-        condition
-            .check(system, &operations)
-            .map_err(|why| (key, why))?;
+        at.join(key).check(condition.check(system, operations))?;
     }
-    if entry.fault.targets_there() && !when.after.as_ref().is_some_and(Until::is_event) {
+    if fault.targets_there() && !when.after.as_ref().is_some_and(Until::is_event) {
         let message = "`there` needs an event on a node, such as `after: {log: elected}`";
-        return Err((entry.fault.kind(), message.into()));
+        return Err(at.join(fault.kind()).error(message));
     }
-    let Some(watched) = &when.watch else {
-        return Ok(());
-    };
-    if !when.conditions().any(|(_, condition)| condition.is_event()) {
-        return Err((
-            "watch",
-            "`watch` needs an event in `after` or `until`".into(),
-        ));
-    }
-    if *watched == ordeal_nemesis::Target::There {
-        return Err(("watch", "`there` is only known after the event".into()));
-    }
-    if watched.needs_leader() {
-        Until::Leader
-            .check(system, &[])
-            .map_err(|why| ("watch", why))?;
-    }
-    Ok(())
+    let has_event = when.conditions().any(|(_, condition)| condition.is_event());
+    at.join("watch").check(match &when.watch {
+        Some(_) if !has_event => Err("`watch` needs an event in `after` or `until`".into()),
+        Some(Target::There) => Err("`there` is only known after the event".into()),
+        Some(watched) if watched.needs_leader() => Until::Leader.check(system, &[]),
+        _ => Ok(()),
+    })
 }
 
 /// Checks that a system supports all faults of the playbook, and that these include the expected
@@ -254,14 +205,9 @@ pub(crate) fn check_faults(
     system: &System,
     source: &Source,
 ) -> Result<(), YamlError> {
-    for (at, entry) in playbook.faults.iter().enumerate() {
-        if let Some(why) = entry.fault.obstacle(system) {
-            let path = ["faults".into(), at.into(), entry.fault.kind().into()];
-            return Err(source.error(&path, why));
-        }
-        let checked = check_conditions(entry, playbook, system);
-        checked
-            .map_err(|(key, why)| source.error(&["faults".into(), at.into(), key.into()], why))?;
+    let (root, operations) = (Cursor::root(source), operations(playbook));
+    for (index, entry) in playbook.faults.iter().enumerate() {
+        check_fault(entry, &operations, system, &root.join("faults").join(index))?;
     }
     let kinds = playbook.faults.iter().map(|entry| entry.fault.kind());
     let kinds: Vec<&str> = kinds.collect();
@@ -269,7 +215,8 @@ pub(crate) fn check_faults(
     if let Some(kind) = expected.find(|kind| !kinds.contains(&kind.as_str())) {
         let kinds = list(&kinds);
         let message = format!("this playbook has no fault `{kind}`; its faults: {kinds}");
-        return Err(source.error(&["expect", "faults", kind].map(Step::from), message));
+        let at = root.join("expect").join("faults").join(kind.as_str());
+        return Err(at.error(message));
     }
     Ok(())
 }

@@ -6,10 +6,11 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use minijinja::value::Value;
-use ordeal_control::yaml::source::{Source, Step, YamlError, nearest};
+use ordeal_control::yaml::cursor::Cursor;
+use ordeal_control::yaml::source::{Source, YamlError, nearest};
 use ordeal_control::{memory, secrets};
 
-use super::definition::{Argument, Definition, MembersDefinition, Probe, Query, Request};
+use super::definition::{Argument, Definition, MembersDefinition, Query, Request};
 use super::outcome::Rules;
 use super::raft_probe::Expressions;
 use super::request::CompiledRequest;
@@ -49,64 +50,49 @@ pub fn compile(
     let mut definition: Definition = source.parse()?;
     let mut parameters = definition.parameters.clone();
     parameters.extend(with.clone());
-    for (at, name) in definition.secrets.iter().enumerate() {
+    let root = Cursor::root(source);
+    for (index, name) in definition.secrets.iter().enumerate() {
         let value = parameters.get(name).and_then(serde_json::Value::as_str);
-        let value = value.ok_or("no parameter with this name has a text".into());
-        value.and_then(secrets::add).map_err(|why| {
-            let path = ["secrets".into(), at.into()];
-            source.error(&path, format!("secret `{name}`: {why}"))
-        })?;
+        let value = value.ok_or("no string parameter has this name".into());
+        let at = root.join("secrets").join(index);
+        let added = value.and_then(secrets::add);
+        added.map_err(|why| at.error(format!("secret `{name}`: {why}")))?;
     }
     let strict = Engine::strict(&parameters);
-    for (at, folder) in definition.data.iter_mut().enumerate() {
-        let checked = strict.text(folder, &[]).and_then(|text| {
-            let text = text.render(&Value::from(()))?;
-            Ok(text.into_owned())
-        });
-        *folder = checked.map_err(|why| source.error(&["data".into(), at.into()], why))?;
+    for (index, folder) in definition.data.iter_mut().enumerate() {
+        let at = root.join("data").join(index);
+        let template = at.check(strict.text(folder, &[]))?;
+        *folder = at.check(template.render(&Value::from(())))?.into_owned();
+        if !is_safe_to_empty(folder) {
+            return Err(at.error(format!(
+                "invalid data folder `{folder}`; it is emptied before a run, so the path must be \
+                 absolute and at least two levels deep, and not a shared folder such as /var/lib"
+            )));
+        }
     }
-    let folder = source.file.parent().unwrap_or(Path::new("")).to_owned();
-    let folder = if folder.is_dir() {
-        folder
-    } else {
-        Path::new(".").to_owned()
-    };
+    let folder = source.file.parent().filter(|folder| folder.is_dir());
     let system = System {
         engine: Engine::new(&parameters),
         definition,
         parameters,
         nodes,
         source: source.clone(),
-        folder,
+        folder: folder.unwrap_or(Path::new(".")).to_owned(),
     };
+    let contexts = system.nodes.iter().map(|node| system.node_context(node));
     let check = Check {
-        source,
-        definition: &system.definition,
-        engine: system.engine.clone(),
-        strict,
-        contexts: system
-            .nodes
-            .iter()
-            .map(|node| system.node_context(node))
-            .collect(),
+        system: &system,
+        strict: &strict,
+        names: NODE.to_vec(),
+        contexts: contexts.collect(),
     };
     memory::guard(&source.file, || {
-        check.deployment()?;
-        if let (Some(_), Some(node)) = (&system.definition.messages, system.nodes.first()) {
-            system
-                .message_ports(node)
-                .map_err(check.at(&["messages".into(), "ports".into()]))?;
-        }
-        for (name, fault) in &system.definition.faults {
-            for (key, command) in fault.templates() {
-                check.arguments(
-                    command,
-                    &["faults".into(), name.as_str().into(), key.into()],
-                )?;
-            }
-        }
-        check.client()?;
-        check.operations()
+        check.install(&root.join("install"))?;
+        check.deployment(&root)?;
+        check.probes(&root)?;
+        check.faults(&root)?;
+        check.client(&root.join("client"))?;
+        check.operations(&root.join("operations"))
     })?;
     Ok(system)
 }
@@ -124,220 +110,176 @@ fn is_safe_to_empty(folder: &str) -> bool {
     folder.starts_with('/') && !folder.contains("..") && !is_shared
 }
 
+/// Checks templates that have the same variables.
 struct Check<'a> {
-    source: &'a Source,
-    definition: &'a Definition,
-    engine: Engine,
+    system: &'a System,
     /// Refuses undefined fields.
-    strict: Engine,
-    /// The variables about each node.
+    strict: &'a Engine,
+    names: Vec<&'static str>,
+    /// Values of the variables, usually for each node. Templates are rendered with all of them.
     contexts: Vec<Value>,
 }
 
 impl Check<'_> {
-    fn at(&self, path: &[Step]) -> impl Fn(String) -> YamlError {
-        move |why| self.source.error(path, why)
+    /// A check for templates with other variables, whose values are not known yet.
+    fn with_names(&self, names: &[&'static str]) -> Self {
+        Check {
+            names: names.to_vec(),
+            contexts: Vec::new(),
+            ..*self
+        }
     }
 
-    fn text(&self, text: &str, names: &[&str], path: &[Step]) -> Result<(), YamlError> {
-        self.engine
-            .text(text, names)
-            .map(drop)
-            .map_err(self.at(path))
+    fn expression(&self, text: &str, at: &Cursor) -> Result<(), YamlError> {
+        at.check(self.system.engine.expression(text, &self.names).map(drop))
     }
 
-    fn expression(&self, text: &str, names: &[&str], path: &[Step]) -> Result<(), YamlError> {
-        let compiled = self.engine.expression(text, names);
-        compiled.map(drop).map_err(self.at(path))
-    }
-
-    /// Checks a template about a node, and renders it for every node.
-    fn node_text(&self, text: &str, path: &[Step]) -> Result<(), YamlError> {
-        self.text(text, &NODE, path)?;
+    fn text(&self, text: &str, at: &Cursor) -> Result<(), YamlError> {
+        at.check(self.system.engine.text(text, &self.names))?;
         for context in &self.contexts {
-            let rendered = self.strict.render(text, context);
-            rendered.map_err(self.at(path))?;
+            at.check(self.strict.render(text, context))?;
         }
         Ok(())
     }
 
-    /// Checks a command, and renders it for every node.
-    fn arguments(&self, arguments: &[Argument], path: &[Step]) -> Result<(), YamlError> {
-        self.arguments_among(arguments, &NODE, &self.contexts, path)
+    fn texts(&self, texts: &BTreeMap<String, String>, at: &Cursor) -> Result<(), YamlError> {
+        let mut texts = texts.iter();
+        texts.try_for_each(|(key, text)| self.text(text, &at.join(key.as_str())))
     }
 
-    fn arguments_among(
-        &self,
-        arguments: &[Argument],
-        names: &[&str],
-        contexts: &[Value],
-        path: &[Step],
-    ) -> Result<(), YamlError> {
+    fn command(&self, arguments: &[Argument], at: &Cursor) -> Result<(), YamlError> {
         if arguments.is_empty() {
-            return Err(self.source.error(path, "empty command"));
+            return Err(at.error("empty command"));
         }
-        for (at, argument) in arguments.iter().enumerate() {
-            let path = [path, &[at.into()]].concat();
+        for (index, argument) in arguments.iter().enumerate() {
+            let at = at.join(index);
             match argument {
-                Argument::One(text) => self.text(text, names, &path)?,
+                Argument::One(text) => self.text(text, &at)?,
                 Argument::Group(group) => {
-                    let with_item = [names, &["item"]].concat();
                     for expression in group.each.iter().chain(&group.when) {
-                        self.expression(expression, names, &path)?;
+                        self.expression(expression, &at)?;
                     }
+                    let with_item = self.with_names(&[&self.names[..], &["item"]].concat());
                     for text in &group.args {
-                        self.text(text, &with_item, &path)?;
+                        with_item.text(text, &at)?;
+                    }
+                    for context in &self.contexts {
+                        at.check(self.strict.command(std::slice::from_ref(argument), context))?;
                     }
                 }
             }
-            for context in contexts {
-                let rendered = self.strict.command(std::slice::from_ref(argument), context);
-                rendered.map_err(self.at(&path))?;
-            }
         }
         Ok(())
     }
 
-    fn deployment(&self) -> Result<(), YamlError> {
-        let definition = self.definition;
-        let build = definition.install.build.iter().flat_map(|it| &it.commands);
-        for (at, command) in build.enumerate() {
-            let path = ["install", "build", "commands"].map(Step::from);
-            let path = [&path[..], &[at.into()]].concat();
-            self.arguments_among(command, &[], &[Value::from(())], &path)?;
+    fn commands(&self, commands: &[Vec<Argument>], at: &Cursor) -> Result<(), YamlError> {
+        let mut commands = commands.iter().enumerate();
+        commands.try_for_each(|(index, command)| self.command(command, &at.join(index)))
+    }
+
+    fn request(&self, request: &Request, at: &Cursor) -> Result<(), YamlError> {
+        at.check(CompiledRequest::compile(&self.system.engine, request, &self.names).map(drop))
+    }
+
+    fn install(&self, at: &Cursor) -> Result<(), YamlError> {
+        let install = &self.system.definition.install;
+        if let Some(build) = &install.build {
+            let mut local = self.with_names(&[]);
+            local.contexts.push(Value::from(()));
+            local.commands(&build.commands, &at.join("build").join("commands"))?;
         }
-        for (at, upload) in definition.install.upload.iter().enumerate() {
-            let path = [Step::from("install"), "upload".into(), at.into()];
-            self.node_text(&upload.from, &path)?;
-            self.node_text(&upload.to, &path)?;
-            if let Some(package) = &upload.package {
-                self.node_text(package, &path)?;
+        for (index, upload) in install.upload.iter().enumerate() {
+            let (at, mode) = (at.join("upload").join(index), &upload.mode);
+            let paths = [&upload.from, &upload.to];
+            for text in paths.into_iter().chain(&upload.package) {
+                self.text(text, &at)?;
             }
             if let Some(when) = &upload.when {
-                self.expression(when, &NODE, &path)?;
+                self.expression(when, &at)?;
             }
-            u32::from_str_radix(&upload.mode, 8).map_err(|_| {
-                let message = format!(
-                    "invalid mode `{}`; expected octal digits, such as `755`",
-                    upload.mode
-                );
-                self.source
-                    .error(&[&path[..], &["mode".into()]].concat(), message)
-            })?;
-        }
-        for (file, content) in &definition.files {
-            self.node_text(content, &["files".into(), file.as_str().into()])?;
-        }
-        for (at, folder) in definition.data.iter().enumerate() {
-            if !is_safe_to_empty(folder) {
-                let path = ["data".into(), at.into()];
-                let message = format!(
-                    "invalid data folder `{folder}`; it is emptied before a run, so the path must be absolute \
-                     and at least two levels deep, and not a shared folder such as /var/lib"
-                );
-                return Err(self.source.error(&path, message));
+            if u32::from_str_radix(mode, 8).is_err() {
+                let why = format!("invalid mode `{mode}`; expected octal digits, such as `755`");
+                return Err(at.join("mode").error(why));
             }
-        }
-        for (name, commands) in [
-            ("prepare", &definition.prepare),
-            ("settle", &definition.settle),
-        ] {
-            for (at, command) in commands.iter().enumerate() {
-                self.arguments(command, &[name.into(), at.into()])?;
-            }
-        }
-        self.once()?;
-        self.arguments(&definition.daemon.argv, &["daemon".into(), "argv".into()])?;
-        for (name, value) in &definition.daemon.env {
-            self.node_text(
-                value,
-                &["daemon".into(), "env".into(), name.as_str().into()],
-            )?;
-        }
-        self.probe(&definition.ready, "ready")?;
-        if let Some(members) = &definition.members {
-            self.members(members)?;
-        }
-        if let Some(leader) = &definition.leader {
-            self.probe(leader, "leader")?;
-        }
-        if let Some(state) = &definition.state {
-            self.probe(state, "state")?;
-        }
-        if let Some(raft) = &definition.raft {
-            self.probe_request(&raft.http, &["raft".into(), "http".into()])?;
-            Expressions::compile(&self.engine, raft)
-                .map_err(|(path, why)| self.source.error(&path, why))?;
-        }
-        let Some(gauges) = &definition.gauges else {
-            return Ok(());
-        };
-        self.probe_request(&gauges.http, &["gauges".into(), "http".into()])?;
-        for (name, answer) in &gauges.answers {
-            let path = ["gauges".into(), "answers".into(), name.as_str().into()];
-            self.expression(answer, &PROBE, &path)?;
         }
         Ok(())
     }
 
-    fn once(&self) -> Result<(), YamlError> {
-        let definition = self.definition;
-        let path = |name: &str, at: usize| ["once".into(), name.into(), at.into()];
-        for (at, command) in definition.once.prepare.iter().enumerate() {
-            self.arguments(command, &path("prepare", at))?;
+    fn deployment(&self, root: &Cursor) -> Result<(), YamlError> {
+        let definition = &self.system.definition;
+        self.texts(&definition.files, &root.join("files"))?;
+        self.commands(&definition.prepare, &root.join("prepare"))?;
+        self.commands(&definition.settle, &root.join("settle"))?;
+        self.commands(&definition.once.prepare, &root.join("once").join("prepare"))?;
+
+        let mut settled = self.with_names(&NODE);
+        if definition.leader.is_some() {
+            settled.names.push("leader");
         }
-        let names = match &definition.leader {
-            Some(_) => [&NODE[..], &["leader"]].concat(),
-            None => NODE.to_vec(),
-        };
         // Any node can be the leader.
-        let with_leader = |context: &Value| {
+        settled.contexts.extend(self.contexts.iter().map(|context| {
             let leader = context.get_attr("node").unwrap_or_default();
             minijinja::context! { leader, ..context.clone() }
-        };
-        let contexts: Vec<Value> = self.contexts.iter().map(with_leader).collect();
-        for (at, command) in definition.once.settle.iter().enumerate() {
-            self.arguments_among(command, &names, &contexts, &path("settle", at))?;
+        }));
+        settled.commands(&definition.once.settle, &root.join("once").join("settle"))?;
+
+        self.command(&definition.daemon.argv, &root.join("daemon").join("argv"))?;
+        self.texts(&definition.daemon.env, &root.join("daemon").join("env"))
+    }
+
+    fn probes(&self, root: &Cursor) -> Result<(), YamlError> {
+        let (definition, response) = (&self.system.definition, self.with_names(&PROBE));
+        for (name, probe) in [
+            ("ready", Some(&definition.ready)),
+            ("leader", definition.leader.as_ref()),
+            ("state", definition.state.as_ref()),
+        ] {
+            let Some(probe) = probe else { continue };
+            let query = Query::one_of(probe.http.as_ref(), probe.command.as_ref());
+            self.query(query, &root.join(name))?;
+            response.expression(&probe.answer, &root.join(name).join("answer"))?;
+        }
+        if let Some(members) = &definition.members {
+            self.members(members, &root.join("members"))?;
+        }
+        if let Some(raft) = &definition.raft {
+            self.probe_request(&raft.http, &root.join("raft").join("http"))?;
+            Expressions::compile(self.system, raft)?;
+        }
+        if let Some(gauges) = &definition.gauges {
+            let at = root.join("gauges");
+            self.probe_request(&gauges.http, &at.join("http"))?;
+            for (name, answer) in &gauges.answers {
+                response.expression(answer, &at.join("answers").join(name.as_str()))?;
+            }
         }
         Ok(())
     }
 
-    fn probe_request(&self, request: &Request, path: &[Step]) -> Result<(), YamlError> {
-        CompiledRequest::compile(&self.engine, request, &NODE).map_err(self.at(path))?;
+    fn probe_request(&self, request: &Request, at: &Cursor) -> Result<(), YamlError> {
+        self.request(request, at)?;
         let texts = [&request.path].into_iter().chain(&request.address);
         for text in texts.chain(request.headers.values()).chain(&request.body) {
-            self.node_text(text, path)?;
+            self.text(text, at)?;
         }
-        if request.address.is_none() && self.definition.client.http.is_none() {
-            return Err(self
-                .source
-                .error(path, "needs an `address`, because the client is not HTTP"));
+        if request.address.is_none() && self.system.definition.client.http.is_none() {
+            return Err(at.error("needs an `address`, because the client is not HTTP"));
         }
         Ok(())
     }
 
-    fn query(&self, query: &Query, path: &[Step]) -> Result<(), YamlError> {
-        let below = |key: &str| [path, &[key.into()]].concat();
-        match query {
-            Query::Http(request) => self.probe_request(request, &below("http")),
-            Query::Command(command) => self.arguments(command, &below("command")),
+    fn query(&self, query: Result<Query, String>, at: &Cursor) -> Result<(), YamlError> {
+        match at.check(query)? {
+            Query::Http(request) => self.probe_request(&request, &at.join("http")),
+            Query::Command(command) => self.command(&command, &at.join("command")),
         }
     }
 
-    fn probe(&self, probe: &Probe, name: &str) -> Result<(), YamlError> {
-        let path = [Step::from(name)];
-        let query = Query::one_of(probe.http.as_ref(), probe.command.as_ref());
-        self.query(&query.map_err(self.at(&path))?, &path)?;
-        let path = [name.into(), "answer".into()];
-        self.expression(&probe.answer, &PROBE, &path)
-    }
-
-    fn members(&self, members: &MembersDefinition) -> Result<(), YamlError> {
+    fn members(&self, members: &MembersDefinition, at: &Cursor) -> Result<(), YamlError> {
         let view = &members.view;
-        let path = [Step::from("members"), "view".into()];
         let query = Query::one_of(view.http.as_ref(), view.command.as_ref());
-        self.query(&query.map_err(self.at(&path))?, &path)?;
-        let with_target = [&PROBE[..], &["target"]].concat();
+        self.query(query, &at.join("view"))?;
+        let response = self.with_names(&[&PROBE[..], &["target"]].concat());
         for expression in [&view.voters]
             .into_iter()
             .chain(&view.learners)
@@ -348,89 +290,88 @@ impl Check<'_> {
             .chain(&view.lag)
             .chain(&members.again)
         {
-            self.expression(expression, &with_target, &path)?;
+            response.expression(expression, &at.join("view"))?;
         }
+        let change = self.with_names(&MEMBER);
         for (name, query) in members.changes() {
-            let path = [Step::from("members"), name.into()];
             match query {
                 Query::Http(request) => {
-                    CompiledRequest::compile(&self.engine, request, &MEMBER)
-                        .map_err(self.at(&path))?;
+                    change.request(request, &at.join(name))?;
                     if let Some(address) = &request.address {
-                        self.node_text(address, &path)?;
+                        self.text(address, &at.join(name))?;
                     }
                 }
-                Query::Command(command) => self.arguments_among(command, &MEMBER, &[], &path)?,
+                Query::Command(command) => change.command(command, &at.join(name))?,
             }
         }
         Ok(())
     }
 
-    fn client(&self) -> Result<(), YamlError> {
-        let client = &self.definition.client;
+    fn faults(&self, root: &Cursor) -> Result<(), YamlError> {
+        let definition = &self.system.definition;
+        if let (Some(_), Some(node)) = (&definition.messages, self.system.nodes.first()) {
+            let at = root.join("messages").join("ports");
+            at.check(self.system.message_ports(node))?;
+        }
+        for (name, fault) in &definition.faults {
+            for (key, command) in fault.templates() {
+                self.command(command, &root.join("faults").join(name.as_str()).join(key))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn client(&self, at: &Cursor) -> Result<(), YamlError> {
+        let (client, engine) = (&self.system.definition.client, &self.system.engine);
         match (&client.http, &client.exec) {
             (Some(http), None) => {
-                let path = [Step::from("client"), "http".into()];
-                for (name, value) in &http.headers {
-                    let path = [&path[..], &["headers".into(), name.as_str().into()]].concat();
-                    self.text(value, &session::NAMES, &path)?;
-                }
-                self.node_text(&http.address, &[&path[..], &["address".into()]].concat())
+                let any_request = self.with_names(&session::NAMES);
+                any_request.texts(&http.headers, &at.join("http").join("headers"))?;
+                self.text(&http.address, &at.join("http").join("address"))?;
             }
-            (None, Some(exec)) => {
-                let path = ["client".into(), "exec".into(), "argv".into()];
-                if exec.shared {
-                    let contexts = self.contexts.iter().take(1).map(without_node);
-                    let contexts: Vec<Value> = contexts.collect();
-                    self.arguments_among(&exec.argv, &NODE[1..], &contexts, &path)
-                } else {
-                    self.arguments(&exec.argv, &path)
-                }
+            (None, Some(exec)) if exec.shared => {
+                let mut shared = self.with_names(&NODE[1..]);
+                shared.contexts = self.contexts.iter().take(1).map(without_node).collect();
+                shared.command(&exec.argv, &at.join("exec").join("argv"))?;
             }
-            _ => Err(self
-                .source
-                .error(&["client".into()], "needs exactly one of `http` and `exec`")),
-        }?;
+            (None, Some(exec)) => self.command(&exec.argv, &at.join("exec").join("argv"))?,
+            _ => return Err(at.error("needs exactly one of `http` and `exec`")),
+        }
         if let Some(retries) = &client.retries {
-            self.expression(&retries.0, &[], &["client".into(), "retries".into()])?;
+            at.join("retries")
+                .check(engine.expression(&retries.0, &[]))?;
         }
         if let Some(session) = &client.session {
-            let path = [Step::from("client"), "session".into()];
-            Sessions::compile(&self.engine, client).map_err(self.at(&path))?;
+            let at = at.join("session");
+            at.check(Sessions::compile(engine, client))?;
             let request = Request {
                 headers: session.headers.clone(),
                 ..session.request.clone()
             };
-            CompiledRequest::compile(&self.engine, &request, &http::NAMES)
-                .map_err(self.at(&[&path[..], &["headers".into()]].concat()))?;
+            self.with_names(&http::NAMES)
+                .request(&request, &at.join("headers"))?;
         }
-        Rules::compile(&self.engine, client.outcome.iter())
-            .map(drop)
-            .map_err(self.at(&["client".into(), "outcome".into()]))
+        let rules = Rules::compile(engine, client.outcome.iter());
+        at.join("outcome").check(rules.map(drop))
     }
 
-    fn operations(&self) -> Result<(), YamlError> {
-        let definition = self.definition;
+    fn operations(&self, at: &Cursor) -> Result<(), YamlError> {
+        let (definition, check) = (&self.system.definition, self.with_names(&http::NAMES));
+        if definition.client.http.is_none() {
+            return Ok(());
+        }
         for (name, operation) in &definition.operations {
-            let path = [Step::from("operations"), name.as_str().into()];
-            if definition.client.http.is_none() {
-                continue;
-            }
+            let at = at.join(name.as_str());
             let Some(request) = &operation.request else {
-                return Err(self
-                    .source
-                    .error(&path, "needs a `request`: the client is HTTP"));
+                return Err(at.error("needs a `request`: the client is HTTP"));
             };
-            CompiledRequest::compile(&self.engine, request, &http::NAMES)
-                .map_err(self.at(&[&path[..], &["request".into()]].concat()))?;
-            let shared = &definition.client.outcome;
-            let rules = Rules::compile(&self.engine, operation.outcome.iter().chain(shared))
-                .map_err(self.at(&[&path[..], &["outcome".into()]].concat()))?;
-            if !rules.are_exhaustive() {
-                return Err(self.source.error(
-                    &path,
-                    "the outcome rules do not cover every response; end them with `info: true`, here \
-                     or under `client`",
+            check.request(request, &at.join("request"))?;
+            let rules = operation.outcome.iter().chain(&definition.client.outcome);
+            let rules = Rules::compile(&self.system.engine, rules);
+            if !at.join("outcome").check(rules)?.are_exhaustive() {
+                return Err(at.error(
+                    "the outcome rules do not cover every response; end them with `info: true`, \
+                     here or under `client`",
                 ));
             }
         }

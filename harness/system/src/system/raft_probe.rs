@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use minijinja::value::Value;
-use ordeal_control::yaml::source::Step;
+use ordeal_control::yaml::cursor::Cursor;
+use ordeal_control::yaml::source::YamlError;
 use serde::Deserialize;
 use serde_json::Value as Json;
 
 use super::definition::RaftDefinition;
 use super::request::CompiledRequest;
-use super::template::{Engine, Expr, to_json};
+use super::template::{Expr, to_json};
 use super::variables::NODE;
 use super::{Node, System};
 use crate::http::{Address, Connection};
@@ -80,29 +81,23 @@ pub(super) struct Expressions {
 }
 
 impl Expressions {
-    /// An error comes with its path in the system file.
-    pub(super) fn compile(
-        engine: &Engine,
-        raft: &RaftDefinition,
-    ) -> Result<Self, (Vec<Step>, String)> {
-        let path = |name: &str| vec!["raft".into(), "answers".into(), name.into()];
+    pub(super) fn compile(system: &System, raft: &RaftDefinition) -> Result<Self, YamlError> {
+        let (engine, at) = (&system.engine, Cursor::root(&system.source).join("raft"));
         let mut answers = Vec::new();
         for (name, source) in &raft.answers {
+            let at = at.join("answers").join(name.as_str());
             if !NAMES.contains(&name.as_str()) {
-                let why = format!(
-                    "unknown value `{name}`; expected one of {}",
-                    NAMES.join(", ")
-                );
-                return Err((path(name), why));
+                let known = NAMES.join(", ");
+                return Err(at.error(format!("unknown value `{name}`; expected one of {known}")));
             }
-            let answer = engine.expression(source, &["json", "item"]);
-            answers.push((name.clone(), answer.map_err(|why| (path(name), why))?));
+            let answer = at.check(engine.expression(source, &["json", "item"]))?;
+            answers.push((name.clone(), answer));
         }
         if !raft.answers.contains_key("term") {
-            return Err((path("term"), "missing value `term`".into()));
+            return Err(at.join("answers").error("missing value `term`"));
         }
         let groups = engine.expression(&raft.groups, &["json"]);
-        let groups = groups.map_err(|why| (vec!["raft".into(), "groups".into()], why))?;
+        let groups = at.join("groups").check(groups)?;
         Ok(Expressions { groups, answers })
     }
 
@@ -154,7 +149,7 @@ impl RaftProbe {
             request: CompiledRequest::compile(&system.engine, &raft.http, &NODE)?,
             address: system.address_for(&raft.http, node)?,
             context: system.node_context(node),
-            expressions: Expressions::compile(&system.engine, raft).map_err(|(_, why)| why)?,
+            expressions: Expressions::compile(system, raft).map_err(|error| error.message)?,
             connection: Connection::default(),
         }))
     }
