@@ -80,7 +80,7 @@ fn check_workloads(playbook: &Playbook, at: &Cursor) -> Result<(), YamlError> {
 
 fn check_load(load: &Load, at: &Cursor) -> Result<(), YamlError> {
     let kind = load.kind.name();
-    let known: Vec<&str> = load.kind.functions().iter().map(|(f, _)| *f).collect();
+    let known: Vec<&str> = load.kind.operations().collect();
     if let Some(f) = load.mix.keys().find(|f| !known.contains(&f.as_str())) {
         let all = list(&known);
         let message =

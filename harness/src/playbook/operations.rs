@@ -32,12 +32,11 @@ pub fn rows() -> Vec<Row> {
 fn of_kind(kind: Kind) -> Vec<Row> {
     let model: Model = kind.model().parse().expect("every workload has a model");
     let examples = examples(kind, model);
-    let functions = kind.functions().iter();
-    functions
-        .map(|(f, _)| Row {
+    kind.operations()
+        .map(|f| Row {
             workload: kind.name(),
             operation: f,
-            value: examples[*f].to_string(),
+            value: examples[f].to_string(),
             answer: model.operation(f).map_or_else(String::new, answer),
         })
         .collect()
@@ -60,7 +59,7 @@ fn examples(kind: Kind, model: Model) -> BTreeMap<String, Value> {
         None => true,
     };
     let mut examples = BTreeMap::new();
-    while examples.len() < kind.functions().len() {
+    while examples.len() < kind.operations().count() {
         let invocation = generator.next().expect("generators are endless");
         let operation = model.operation(&invocation.f);
         let answer = operation.map(|operation| operation.answer.example);

@@ -109,10 +109,10 @@ fn never_succeeded(loaded: &Loaded, counts: &Counts) -> Vec<Coverage> {
             }
         };
         // Under contention, every `cas` may rightly fail.
-        for (f, _) in load.kind.functions().iter().filter(|(f, _)| *f != "cas") {
+        for f in load.kind.operations().filter(|f| *f != "cas") {
             require(
                 f,
-                counts.sum(|_, workload, name| workload == at && name == *f),
+                counts.sum(|_, workload, name| workload == at && name == f),
             );
         }
         if matches!(load.kind, Kind::Append | Kind::RwTransactions) {

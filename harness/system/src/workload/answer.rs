@@ -9,22 +9,17 @@ use serde_json::Value;
 use super::Kind;
 use crate::generator::Invocation;
 
-/// The answer to each operation of a workload.
-pub(super) type Answers = &'static [(&'static str, Answer)];
-
 #[derive(Clone, Copy)]
-pub(super) enum Answer {
+pub(super) enum Format {
     /// The operation returns no value.
     Ignored,
     /// The operation returns a value. Holds a description of its format, and a check for it.
     Recorded(&'static str, fn(&Invocation, &Value) -> bool),
 }
 
-impl Answer {
-    pub(super) const NUMBER: Self = Self::Recorded("a number", |_, it| it.is_i64());
-    pub(super) const NUMBER_OR_NULL: Self =
-        Self::Recorded("a number or null", |_, it| is_number_or_null(it));
-}
+pub(super) const NUMBER: Format = Format::Recorded("a number", |_, it| it.is_i64());
+pub(super) const NUMBER_OR_NULL: Format =
+    Format::Recorded("a number or null", |_, it| is_number_or_null(it));
 
 impl Kind {
     /// The value to record for an operation that succeeded with this answer. If the operation has no
@@ -37,8 +32,9 @@ impl Kind {
         invocation: &'a Invocation,
         answer: Option<&'a Value>,
     ) -> Result<&'a Value, &'static str> {
-        let declared = self.answers().iter().find(|(f, _)| invocation.f == *f);
-        let Some(&(_, Answer::Recorded(expected, accepts))) = declared else {
+        let operations = self.workload().operations;
+        let declared = operations.iter().find(|(f, ..)| invocation.f == *f);
+        let Some(&(_, _, Format::Recorded(expected, accepts))) = declared else {
             return Ok(&invocation.value);
         };
         let answer = answer.filter(|answer| accepts(invocation, answer));
@@ -187,15 +183,5 @@ mod tests {
         let write = Invocation::new("write", 7);
         let answer = json!("OK");
         assert_eq!(Kind::Register.result(&write, Some(&answer)), Ok(&json!(7)));
-    }
-
-    #[test]
-    fn every_operation_declares_its_answer() {
-        for kind in Kind::ALL {
-            let declared: Vec<&str> = kind.answers().iter().map(|(f, _)| *f).collect();
-            for (f, _) in kind.functions() {
-                assert!(declared.contains(f), "{kind:?} lacks the answer to {f}");
-            }
-        }
     }
 }

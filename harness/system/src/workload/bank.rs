@@ -6,22 +6,24 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
-use super::GeneratorContext;
-use super::answer::{Answer, Answers};
+use super::answer::Format::{self, Ignored};
+use super::{GeneratorContext, Workload};
 use crate::generator::{Generator, Invocation, Keys, Mix};
 
 const AMOUNT_MAX: u32 = 10;
 
-pub(super) const ANSWERS: Answers = &[
-    ("transfer", Answer::Ignored),
-    (
-        "read",
-        Answer::Recorded(
-            "the balances of all accounts, as numbers: {\"k1\": -5, \"k2\": 5}",
-            |_, answer| has_balances(answer),
-        ),
-    ),
-];
+pub(super) const BANK: Workload = Workload {
+    name: "bank",
+    model: "bank",
+    keys: 8,
+    operations: &[("transfer", 5, Ignored), ("read", 5, BALANCES)],
+    generator: |context| Box::new(Bank::new(context)),
+};
+
+const BALANCES: Format = Format::Recorded(
+    "the balances of all accounts, as numbers: {\"k1\": -5, \"k2\": 5}",
+    |_, answer| has_balances(answer),
+);
 
 /// A missing account is not a matter of format: the system may have lost it.
 fn has_balances(answer: &Value) -> bool {
@@ -30,14 +32,14 @@ fn has_balances(answer: &Value) -> bool {
 }
 
 #[derive(Debug)]
-pub(super) struct Bank {
+struct Bank {
     random: ChaCha8Rng,
     mix: Mix,
     accounts: Keys,
 }
 
 impl Bank {
-    pub(super) fn new(context: GeneratorContext<'_>) -> Bank {
+    fn new(context: GeneratorContext<'_>) -> Bank {
         Bank {
             random: context.random(),
             mix: context.mix(),

@@ -4,36 +4,43 @@
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
-use super::GeneratorContext;
-use super::answer::{Answer, Answers};
+use super::answer::Format::{self, Ignored};
+use super::{GeneratorContext, Workload};
 use crate::generator::{Completion, Generator, Invocation, Keys, Mix};
 
 const TTL_MS: u64 = 2000;
 
-pub(super) const ANSWERS: Answers = &[
-    (
-        "acquire",
-        Answer::Recorded("the fencing token, a number", |_, answer| {
-            answer.get("token").unwrap_or(answer).is_i64()
-        }),
-    ),
-    ("release", Answer::Ignored),
-    ("renew", Answer::Ignored),
-];
+pub(super) const LOCK: Workload = Workload {
+    name: "lock",
+    model: "fenced-lock",
+    keys: 3,
+    operations: &[
+        ("acquire", 4, TOKEN),
+        ("release", 4, Ignored),
+        ("renew", 1, Ignored),
+    ],
+    generator: |context| Box::new(Locks::new(context)),
+};
+
+const TOKEN: Format = Format::Recorded("the fencing token, a number", |_, it| token(it).is_i64());
+
+fn token(answer: &Value) -> &Value {
+    answer.get("token").unwrap_or(answer)
+}
 
 #[derive(Debug)]
-pub(super) struct Locks {
+struct Locks {
     random: ChaCha8Rng,
     mix: Mix,
     keys: Keys,
-    /// The key of the lock that this process holds, and its token.
-    held: Option<(usize, Value)>,
-    /// The key of the last operation.
+    /// The token of the lock that this process holds.
+    held: Option<Value>,
+    /// The key of the lock that it last tried to acquire.
     at: usize,
 }
 
 impl Locks {
-    pub(super) fn new(context: GeneratorContext<'_>) -> Locks {
+    fn new(context: GeneratorContext<'_>) -> Locks {
         Locks {
             random: context.random(),
             mix: context.mix(),
@@ -57,8 +64,7 @@ impl Generator for Locks {
                 self.at = key;
                 acquire()
             }
-            Some((at, token)) => {
-                self.at = *at;
+            Some(token) => {
                 let f = if chosen == "renew" {
                     "renew"
                 } else {
@@ -72,9 +78,7 @@ impl Generator for Locks {
 
     fn completed(&mut self, invocation: &Invocation, completion: Completion<'_>) {
         self.held = match (invocation.f.as_ref(), completion) {
-            ("acquire", Completion::Ok(result)) => {
-                Some((self.at, result.get("token").unwrap_or(result).clone()))
-            }
+            ("acquire", Completion::Ok(result)) => Some(token(result).clone()),
             ("renew", Completion::Ok(_)) => self.held.take(),
             // The process can no longer assume that it holds the lock.
             _ => None,

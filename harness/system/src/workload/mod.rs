@@ -15,7 +15,7 @@ mod transaction;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::generator::{Generator, Invocation, Keys, Mix, Slot};
 pub use load::{Load, Spread};
@@ -50,17 +50,15 @@ pub enum Kind {
     Log,
 }
 
-/// The properties of a workload kind.
-#[derive(Debug, Clone, Copy)]
-struct Properties {
+/// The declaration of a [`Kind`], next to its generator.
+struct Workload {
     name: &'static str,
-    /// The operations and their default weights.
-    functions: &'static [(&'static str, u32)],
-    /// The operation used for the final reads.
-    final_read: Option<&'static str>,
     model: &'static str,
     /// The default number of keys.
     keys: usize,
+    /// Each operation with its default weight and the format of its answer.
+    operations: &'static [(&'static str, u32, answer::Format)],
+    generator: fn(GeneratorContext<'_>) -> Box<dyn Generator>,
 }
 
 /// The inputs for creating a generator.
@@ -91,144 +89,56 @@ impl Kind {
         Kind::Log,
     ];
 
-    const fn properties(self) -> Properties {
-        let (name, functions, final_read, model, keys): (_, &'static [_], _, _, _) = match self {
-            Kind::Register => (
-                "register",
-                &[("read", 5), ("write", 4), ("cas", 1)],
-                Some("read"),
-                "register",
-                20,
-            ),
-            Kind::Kv => (
-                "kv",
-                &[("read", 5), ("write", 5)],
-                Some("read"),
-                "register",
-                1000,
-            ),
-            Kind::Set => (
-                "set",
-                &[("add", 9), ("read", 1)],
-                Some("read"),
-                "set-full",
-                1,
-            ),
-            Kind::Counter => (
-                "counter",
-                &[("add", 5), ("read", 5)],
-                Some("read"),
-                "counter-bounds",
-                1,
-            ),
-            Kind::Monotonic => (
-                "monotonic",
-                &[("inc", 5), ("read", 5)],
-                Some("read"),
-                "monotonic",
-                5,
-            ),
-            Kind::Queue => (
-                "queue",
-                &[("enqueue", 5), ("dequeue", 5)],
-                Some("dequeue"),
-                "total-queue",
-                1,
-            ),
-            Kind::UniqueIds => ("unique-ids", &[("generate", 1)], None, "unique-ids", 1),
-            Kind::Lock => (
-                "lock",
-                &[("acquire", 4), ("release", 4), ("renew", 1)],
-                None,
-                "fenced-lock",
-                3,
-            ),
-            Kind::Append => ("append", &[("txn", 1)], None, "list-append", 10),
-            Kind::RwTransactions => ("rw-transactions", &[("txn", 1)], None, "rw-register", 10),
-            Kind::Bank => (
-                "bank",
-                &[("transfer", 5), ("read", 5)],
-                Some("read"),
-                "bank",
-                8,
-            ),
-            Kind::Log => ("log", &[("send", 8), ("poll", 2)], Some("poll"), "log", 4),
-        };
-        Properties {
-            name,
-            functions,
-            final_read,
-            model,
-            keys,
+    fn workload(self) -> &'static Workload {
+        match self {
+            Kind::Register => &register::REGISTER,
+            Kind::Kv => &register::KV,
+            Kind::Set => &single::SET,
+            Kind::Counter => &single::COUNTER,
+            Kind::Monotonic => &single::MONOTONIC,
+            Kind::Queue => &single::QUEUE,
+            Kind::UniqueIds => &single::UNIQUE_IDS,
+            Kind::Lock => &lock::LOCK,
+            Kind::Append => &transaction::APPEND,
+            Kind::RwTransactions => &transaction::READ_WRITE,
+            Kind::Bank => &bank::BANK,
+            Kind::Log => &single::LOG,
         }
     }
 
     /// The name used in playbooks.
     pub fn name(self) -> &'static str {
-        self.properties().name
+        self.workload().name
     }
 
-    /// The operations with their default weights.
-    pub fn functions(self) -> &'static [(&'static str, u32)] {
-        self.properties().functions
+    pub fn operations(self) -> impl Iterator<Item = &'static str> {
+        self.workload().operations.iter().map(|(f, ..)| *f)
     }
 
     /// The read-only operation, if there is one.
     pub fn reading(self) -> Option<&'static str> {
-        let functions = self.properties().functions.iter().map(|(f, _)| *f);
-        functions.into_iter().find(|f| ["read", "poll"].contains(f))
+        self.operations().find(|f| ["read", "poll"].contains(f))
     }
 
     /// The operations that a system must support: those with a weight above 0, and the final read.
     pub fn needs(self, load: &Load) -> impl Iterator<Item = &'static str> {
-        let properties = self.properties();
-        let needed = properties.functions.iter().filter(move |(f, default)| {
-            properties.final_read == Some(*f) || weight(load, f, *default) > 0
-        });
-        needed.map(|(f, _)| *f)
+        let is_final = move |f| self.reading() == Some(f) || f == "dequeue";
+        weights(load).filter_map(move |(f, weight)| (weight > 0 || is_final(f)).then_some(f))
     }
 
     /// The default number of keys.
     pub fn keys(self) -> usize {
-        self.properties().keys
+        self.workload().keys
     }
 
     /// The checker's model for this kind.
     pub fn model(self) -> &'static str {
-        self.properties().model
-    }
-
-    fn answers(self) -> answer::Answers {
-        match self {
-            Kind::Register | Kind::Kv => register::ANSWERS,
-            Kind::Set => single::SET_ANSWERS,
-            Kind::Counter => single::COUNTER_ANSWERS,
-            Kind::Monotonic => single::MONOTONIC_ANSWERS,
-            Kind::Queue => single::QUEUE_ANSWERS,
-            Kind::UniqueIds => single::ID_ANSWERS,
-            Kind::Log => single::LOG_ANSWERS,
-            Kind::Lock => lock::ANSWERS,
-            Kind::Append => transaction::LIST_ANSWERS,
-            Kind::RwTransactions => transaction::REGISTER_ANSWERS,
-            Kind::Bank => bank::ANSWERS,
-        }
+        self.workload().model
     }
 
     /// Generates the operations of a process during the run.
     pub fn generator(self, context: GeneratorContext<'_>) -> Box<dyn Generator> {
-        match self {
-            Kind::Register | Kind::Kv => Box::new(register::Registers::new(context)),
-            Kind::Set
-            | Kind::Counter
-            | Kind::Monotonic
-            | Kind::UniqueIds
-            | Kind::Queue
-            | Kind::Log => Box::new(single::Single::new(context)),
-            Kind::Lock => Box::new(lock::Locks::new(context)),
-            Kind::Append => Box::new(transaction::Transactions::new(context, "append")),
-            Kind::RwTransactions => Box::new(transaction::Transactions::new(context, "w")),
-            Kind::Bank => Box::new(bank::Bank::new(context)),
-        }
+        (self.workload().generator)(context)
     }
 
     /// An operation to try a client with before the run. It changes nothing that the workload reads.
@@ -241,11 +151,11 @@ impl Kind {
             Kind::Bank => bank::read(&context.keys()),
             Kind::Lock => lock::acquire().on(unused_key.into()),
             _ => {
-                let needed: Vec<&str> = self.needs(context.load).collect();
-                match self.reading().filter(|reading| needed.contains(reading)) {
-                    Some(f) => Invocation::new(f, Value::Null).on(context.keys().name(0)),
-                    None => Invocation::new(needed[0], 0).on(unused_key.into()),
+                if let Some(f) = self.reading() {
+                    return Invocation::new(f, ()).on(context.keys().name(0));
                 }
+                let f = self.needs(context.load).next().expect("a mix is not empty");
+                Invocation::new(f, 0).on(unused_key.into())
             }
         }
     }
@@ -261,7 +171,7 @@ impl Kind {
             return Vec::new();
         };
         let keys = context.keys();
-        let reads = final_reads::FinalReads::new(match (self, self.properties().final_read) {
+        let reads = final_reads::FinalReads::new(match (self, self.reading()) {
             (Kind::Append | Kind::RwTransactions, _) => transaction::final_reads(context, invoked),
             (Kind::Bank, _) => vec![bank::read(&keys)],
             (_, Some(f)) => (0..keys.count())
@@ -279,12 +189,13 @@ impl Kind {
     }
 }
 
-fn weight(load: &Load, f: &str, default: u32) -> u32 {
-    if load.mix.is_empty() {
-        default
-    } else {
-        load.mix.get(f).copied().unwrap_or(0)
-    }
+/// The weight of each operation. A `mix` replaces all defaults.
+fn weights(load: &Load) -> impl Iterator<Item = (&'static str, u32)> {
+    let operations = load.kind.workload().operations.iter();
+    operations.map(|&(f, default, _)| {
+        let default = if load.mix.is_empty() { default } else { 0 };
+        (f, load.mix.get(f).copied().unwrap_or(default))
+    })
 }
 
 impl GeneratorContext<'_> {
@@ -294,14 +205,10 @@ impl GeneratorContext<'_> {
     }
 
     fn mix(&self) -> Mix {
-        let all = self.load.kind.functions();
         if self.read_only {
             return Mix::new(self.load.kind.reading().map(|f| (f, 1)));
         }
-        Mix::new(
-            all.iter()
-                .map(|(f, default)| (*f, weight(self.load, f, *default))),
-        )
+        Mix::new(weights(self.load))
     }
 
     /// The prefix of all keys. It differs between the workloads of a run.
@@ -313,7 +220,7 @@ impl GeneratorContext<'_> {
     }
 
     fn key_count(&self) -> usize {
-        self.load.keys.unwrap_or(self.load.kind.properties().keys)
+        self.load.keys.unwrap_or(self.load.kind.keys())
     }
 
     fn keys(&self) -> Keys {
@@ -359,18 +266,10 @@ mod tests {
     #[test]
     fn the_operations_depend_only_on_the_seed() {
         for kind in Kind::ALL {
-            let load = load(kind);
-            assert_eq!(
-                invocations(&load, 1, 7),
-                invocations(&load, 1, 7),
-                "{kind:?}"
-            );
-            if !matches!(kind, Kind::UniqueIds) {
-                assert_ne!(
-                    invocations(&load, 1, 7),
-                    invocations(&load, 1, 8),
-                    "{kind:?}"
-                );
+            let with_seed = |seed| invocations(&load(kind), 1, seed);
+            assert_eq!(with_seed(7), with_seed(7), "{kind:?}");
+            if kind != Kind::UniqueIds {
+                assert_ne!(with_seed(7), with_seed(8), "{kind:?}");
             }
         }
     }
@@ -378,17 +277,10 @@ mod tests {
     #[test]
     fn every_kind_generates_its_own_operations_and_has_a_model() {
         for kind in Kind::ALL {
-            let load = load(kind);
-            assert!(
-                kind.model().parse::<ordeal_checker::Model>().is_ok(),
-                "{kind:?}"
-            );
-            let known: Vec<_> = kind.functions().iter().map(|(f, _)| *f).collect();
-            assert!(
-                invocations(&load, 0, 1)
-                    .iter()
-                    .all(|invocation| known.contains(&invocation.f.as_ref()))
-            );
+            kind.model().parse::<ordeal_checker::Model>().unwrap();
+            for Invocation { f, .. } in invocations(&load(kind), 0, 1) {
+                assert!(kind.operations().any(|own| own == f), "{kind:?} {f}");
+            }
         }
     }
 

@@ -5,18 +5,33 @@
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
-use super::GeneratorContext;
-use super::answer::{Answer, Answers};
+use super::answer::Format::Ignored;
+use super::answer::NUMBER_OR_NULL;
+use super::{GeneratorContext, Workload};
 use crate::generator::{Completion, Generator, Invocation, Keys, Mix, Unique};
 
-pub(super) const ANSWERS: Answers = &[
-    ("read", Answer::NUMBER_OR_NULL),
-    ("write", Answer::Ignored),
-    ("cas", Answer::Ignored),
-];
+pub(super) const REGISTER: Workload = Workload {
+    name: "register",
+    model: "register",
+    keys: 20,
+    operations: &[
+        ("read", 5, NUMBER_OR_NULL),
+        ("write", 4, Ignored),
+        ("cas", 1, Ignored),
+    ],
+    generator: |context| Box::new(Registers::new(context)),
+};
+
+pub(super) const KV: Workload = Workload {
+    name: "kv",
+    model: "register",
+    keys: 1000,
+    operations: &[("read", 5, NUMBER_OR_NULL), ("write", 5, Ignored)],
+    generator: |context| Box::new(Registers::new(context)),
+};
 
 #[derive(Debug)]
-pub(super) struct Registers {
+struct Registers {
     random: ChaCha8Rng,
     mix: Mix,
     keys: Keys,
@@ -28,7 +43,7 @@ pub(super) struct Registers {
 }
 
 impl Registers {
-    pub(super) fn new(context: GeneratorContext<'_>) -> Registers {
+    fn new(context: GeneratorContext<'_>) -> Registers {
         let keys = context.keys();
         let has_cas = context.load.kind.needs(context.load).any(|f| f == "cas");
         Registers {

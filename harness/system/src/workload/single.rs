@@ -4,46 +4,68 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
 
-use super::answer::{Answer, Answers, is_list, is_list_of};
-use super::{GeneratorContext, Kind};
+use super::answer::Format::{self, Ignored};
+use super::answer::{NUMBER, NUMBER_OR_NULL, is_list, is_list_of};
+use super::{GeneratorContext, Kind, Workload};
 use crate::generator::{Generator, Invocation, Keys, Mix, Unique};
 
 /// The largest increment of a counter.
 const ADD_MAX: i64 = 5;
 
-pub(super) const SET_ANSWERS: Answers = &[
-    ("add", Answer::Ignored),
-    (
-        "read",
-        Answer::Recorded("a list of numbers: [1, 7, 4]", |_, it| is_list(it)),
-    ),
-];
+pub(super) const SET: Workload = Workload {
+    name: "set",
+    model: "set-full",
+    keys: 1,
+    operations: &[("add", 9, Ignored), ("read", 1, ELEMENTS)],
+    generator,
+};
 
-pub(super) const COUNTER_ANSWERS: Answers = &[("add", Answer::Ignored), ("read", Answer::NUMBER)];
+pub(super) const COUNTER: Workload = Workload {
+    name: "counter",
+    model: "counter-bounds",
+    keys: 1,
+    operations: &[("add", 5, Ignored), ("read", 5, NUMBER)],
+    generator,
+};
 
-pub(super) const MONOTONIC_ANSWERS: Answers =
-    &[("inc", Answer::NUMBER), ("read", Answer::NUMBER_OR_NULL)];
+pub(super) const MONOTONIC: Workload = Workload {
+    name: "monotonic",
+    model: "monotonic",
+    keys: 5,
+    operations: &[("inc", 5, NUMBER), ("read", 5, NUMBER_OR_NULL)],
+    generator,
+};
 
-pub(super) const QUEUE_ANSWERS: Answers = &[
-    ("enqueue", Answer::Ignored),
-    ("dequeue", Answer::NUMBER_OR_NULL),
-];
+pub(super) const QUEUE: Workload = Workload {
+    name: "queue",
+    model: "total-queue",
+    keys: 1,
+    operations: &[("enqueue", 5, Ignored), ("dequeue", 5, NUMBER_OR_NULL)],
+    generator,
+};
 
-pub(super) const ID_ANSWERS: Answers =
-    &[("generate", Answer::Recorded("an id", |_, it| !it.is_null()))];
+pub(super) const UNIQUE_IDS: Workload = Workload {
+    name: "unique-ids",
+    model: "unique-ids",
+    keys: 1,
+    operations: &[("generate", 1, ID)],
+    generator,
+};
 
-pub(super) const LOG_ANSWERS: Answers = &[
-    (
-        "send",
-        Answer::Recorded("the offset, a number", |_, it| it.is_i64()),
-    ),
-    (
-        "poll",
-        Answer::Recorded("a list of [offset, value]: [[0, 7], [1, 4]]", |_, it| {
-            is_list_of(it, is_record)
-        }),
-    ),
-];
+pub(super) const LOG: Workload = Workload {
+    name: "log",
+    model: "log",
+    keys: 4,
+    operations: &[("send", 8, OFFSET), ("poll", 2, RECORDS)],
+    generator,
+};
+
+const ELEMENTS: Format = Format::Recorded("a list of numbers: [1, 7, 4]", |_, it| is_list(it));
+const ID: Format = Format::Recorded("an id", |_, it| !it.is_null());
+const OFFSET: Format = Format::Recorded("the offset, a number", |_, it| it.is_i64());
+const RECORDS: Format = Format::Recorded("a list of [offset, value]: [[0, 7], [1, 4]]", |_, it| {
+    is_list_of(it, is_record)
+});
 
 /// True for `[offset, value]`.
 fn is_record(value: &Value) -> bool {
@@ -51,7 +73,7 @@ fn is_record(value: &Value) -> bool {
 }
 
 #[derive(Debug)]
-pub(super) struct Single {
+struct Single {
     kind: Kind,
     random: ChaCha8Rng,
     mix: Mix,
@@ -59,16 +81,14 @@ pub(super) struct Single {
     elements: Unique,
 }
 
-impl Single {
-    pub(super) fn new(context: GeneratorContext<'_>) -> Single {
-        Single {
-            kind: context.load.kind,
-            random: context.random(),
-            mix: context.mix(),
-            keys: context.keys(),
-            elements: Unique::new(context.slot),
-        }
-    }
+fn generator(context: GeneratorContext<'_>) -> Box<dyn Generator> {
+    Box::new(Single {
+        kind: context.load.kind,
+        random: context.random(),
+        mix: context.mix(),
+        keys: context.keys(),
+        elements: Unique::new(context.slot),
+    })
 }
 
 impl Generator for Single {

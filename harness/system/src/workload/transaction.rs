@@ -10,30 +10,40 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
-use super::GeneratorContext;
-use super::answer::{Answer, Answers, is_list, is_number_or_null};
+use super::answer::{Format, is_list, is_number_or_null};
+use super::{GeneratorContext, Workload};
 use crate::generator::{Generator, Invocation, Unique};
 
 /// The number of transactions, over all processes, after which a key is replaced.
 const TRANSACTIONS_PER_KEY: u64 = 100;
 
-pub(super) const LIST_ANSWERS: Answers = &[(
-    "txn",
-    Answer::Recorded(
-        "the transaction that was sent, with a list in each read: \
-         [[\"append\", \"k1\", 7], [\"r\", \"k2\", [4, 9]]]",
-        |sent, answer| is_transaction(sent, answer, is_list),
-    ),
-)];
+pub(super) const APPEND: Workload = Workload {
+    name: "append",
+    model: "list-append",
+    keys: 10,
+    operations: &[("txn", 1, LISTS)],
+    generator: |context| Box::new(Transactions::new(context, "append")),
+};
 
-pub(super) const REGISTER_ANSWERS: Answers = &[(
-    "txn",
-    Answer::Recorded(
-        "the transaction that was sent, with a number or null in each read: \
-         [[\"w\", \"k1\", 7], [\"r\", \"k2\", 9]]",
-        |sent, answer| is_transaction(sent, answer, is_number_or_null),
-    ),
-)];
+pub(super) const READ_WRITE: Workload = Workload {
+    name: "rw-transactions",
+    model: "rw-register",
+    keys: 10,
+    operations: &[("txn", 1, REGISTERS)],
+    generator: |context| Box::new(Transactions::new(context, "w")),
+};
+
+const LISTS: Format = Format::Recorded(
+    "the transaction that was sent, with a list in each read: \
+     [[\"append\", \"k1\", 7], [\"r\", \"k2\", [4, 9]]]",
+    |sent, answer| is_transaction(sent, answer, is_list),
+);
+
+const REGISTERS: Format = Format::Recorded(
+    "the transaction that was sent, with a number or null in each read: \
+     [[\"w\", \"k1\", 7], [\"r\", \"k2\", 9]]",
+    |sent, answer| is_transaction(sent, answer, is_number_or_null),
+);
 
 /// True if the answer has the steps of the transaction that was sent, with results in its reads.
 fn is_transaction(sent: &Invocation, answer: &Value, is_result: fn(&Value) -> bool) -> bool {
@@ -48,7 +58,7 @@ fn is_transaction(sent: &Invocation, answer: &Value, is_result: fn(&Value) -> bo
 }
 
 #[derive(Debug)]
-pub(super) struct Transactions {
+struct Transactions {
     write: &'static str,
     random: ChaCha8Rng,
     values: Unique,
@@ -61,7 +71,7 @@ pub(super) struct Transactions {
 }
 
 impl Transactions {
-    pub(super) fn new(context: GeneratorContext<'_>, write: &'static str) -> Transactions {
+    fn new(context: GeneratorContext<'_>, write: &'static str) -> Transactions {
         Transactions {
             write,
             random: context.random(),
