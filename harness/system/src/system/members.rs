@@ -65,18 +65,18 @@ pub struct Members {
     deployment: Option<Arc<Deployment>>,
     definition: MembersDefinition,
     view: CompiledView,
-    again: Option<Expr>,
+    again: Expr,
 }
 
 #[derive(Debug)]
 struct CompiledView {
     query: CompiledQuery,
     voters: Expr,
-    learners: Option<Expr>,
-    changing: Option<Expr>,
-    wiped: Option<Expr>,
-    history: Option<Expr>,
-    version: Option<Expr>,
+    learners: Expr,
+    changing: Expr,
+    wiped: Expr,
+    history: Expr,
+    version: Expr,
     lag: Option<Expr>,
 }
 
@@ -95,19 +95,21 @@ impl Members {
         let query = Query::one_of(view.http.as_ref(), view.command.as_ref())?;
         let engine = &system.engine;
         let names = [&PROBE[..], &["target"]].concat();
-        let optional = |text: &Option<String>| engine.optional(text.as_deref(), &names);
+        let or_default = |text: &Option<String>, default| {
+            engine.expression(text.as_deref().unwrap_or(default), &names)
+        };
         Ok(Some(Members {
             view: CompiledView {
                 query: CompiledQuery::new(&system, &query, &NODE)?,
                 voters: engine.expression(&view.voters, &names)?,
-                version: optional(&view.version)?,
-                learners: optional(&view.learners)?,
-                changing: optional(&view.changing)?,
-                wiped: optional(&view.wiped)?,
-                history: optional(&view.history)?,
-                lag: optional(&view.lag)?,
+                version: or_default(&view.version, "0")?,
+                learners: or_default(&view.learners, "[]")?,
+                changing: or_default(&view.changing, "false")?,
+                wiped: or_default(&view.wiped, "false")?,
+                history: or_default(&view.history, "none")?,
+                lag: engine.optional(view.lag.as_deref(), &names)?,
             },
-            again: optional(&definition.again)?,
+            again: or_default(&definition.again, "false")?,
             probes,
             deployment,
             definition,
@@ -117,68 +119,42 @@ impl Members {
 
     /// Each node's view of the members, or why there is none.
     pub async fn views(&self) -> Vec<(String, Result<Configuration, String>)> {
-        let views = self.system.nodes.iter().map(|node| async move {
-            let answer = self.answer(node).await;
-            let view = answer.and_then(|answer| self.read(node, &answer));
-            (node.name.clone(), view)
-        });
-        join_all(views).await
+        let names = self.system.nodes.iter().map(|node| node.name.clone());
+        let reports = self.reports().await.into_iter();
+        names.zip(reports.map(|report| Ok(report?.view))).collect()
+    }
+
+    async fn reports(&self) -> Vec<Result<NodeReport, String>> {
+        join_all(self.system.nodes.iter().map(|node| self.report(node))).await
     }
 
     /// Asks all nodes for their members and their leader.
     pub async fn observe(&self) -> Observation {
-        let asked = self.system.nodes.iter().map(|node| self.answer(node));
-        let (answers, mut groups) = tokio::join!(join_all(asked), self.probes.votes());
-        let answers = self.system.nodes.iter().zip(answers);
-        let mut answers: BTreeMap<&str, NodeReport> = answers
-            .filter_map(|(node, answer)| {
-                let answer = answer.ok()?;
-                let view = self.read(node, &answer).ok()?;
-                let history = self.view.history.as_ref();
-                let history = history.and_then(|history| history.eval(&answer).ok());
-                // A node without data has no history yet.
-                let history = history
-                    .filter(Value::is_true)
-                    .map(|history| history.to_string());
-                let report = NodeReport {
-                    answer,
-                    view,
-                    history,
-                };
-                Some((node.name.as_str(), report))
-            })
+        let (reports, mut groups) = tokio::join!(self.reports(), self.probes.votes());
+        let reports = self.system.nodes.iter().zip(reports);
+        let mut reports: BTreeMap<&str, NodeReport> = reports
+            .filter_map(|(node, report)| Some((node.name.as_str(), report.ok()?)))
             .collect();
-        let responding = answers.keys().map(ToString::to_string).collect();
-        let foreign_nodes = foreign_nodes(&answers);
-        answers.retain(|node, _| !foreign_nodes.contains(*node));
+        let responding = reports.keys().map(ToString::to_string).collect();
+        let foreign_nodes = foreign_nodes(&reports);
+        reports.retain(|node, _| !foreign_nodes.contains(*node));
         for votes in &mut groups {
             votes.retain(|(node, _)| !foreign_nodes.contains(node));
         }
-        let configuration = self.latest(
-            &answers,
-            groups.first().and_then(|votes| likeliest_leader(votes)),
-        );
-        let configuration = configuration.map(|configuration| Configuration {
-            foreign_nodes,
-            ..configuration
-        });
-        let member = |node: &str| {
-            let known = configuration.as_ref();
-            known.is_none_or(|configuration| configuration.contains(node))
-        };
-        // A node that was removed may still report an old leader.
-        for votes in &mut groups {
-            votes.retain(|(node, _)| member(node));
+        let leader = groups.first().and_then(|votes| likeliest_leader(votes));
+        let mut configuration = self.latest(&reports, leader);
+        if let Some(configuration) = &mut configuration {
+            configuration.foreign_nodes = foreign_nodes;
+            // A node that was removed may still report an old leader.
+            for votes in &mut groups {
+                votes.retain(|(node, _)| configuration.contains(node));
+            }
         }
         let leaders = leaders(&groups);
         let leader = leaders.first().cloned();
-        let lags = leader
-            .as_ref()
-            .and_then(|leader| answers.get(leader.as_str()));
+        let of_leader = leader.as_deref().and_then(|leader| reports.get(leader));
         Observation {
-            lags: lags
-                .map(|leads| self.lags_in(&leads.answer))
-                .unwrap_or_default(),
+            lags: of_leader.map_or_else(BTreeMap::new, |it| self.lags_in(&it.answer)),
             responding,
             groups: groups.len(),
             configuration,
@@ -191,10 +167,10 @@ impl Members {
     /// else the one that most nodes report.
     fn latest(
         &self,
-        answers: &BTreeMap<&str, NodeReport>,
+        reports: &BTreeMap<&str, NodeReport>,
         leader: Option<&str>,
     ) -> Option<Configuration> {
-        let views = || answers.iter().map(|(node, report)| (*node, &report.view));
+        let views = || reports.iter().map(|(node, report)| (*node, &report.view));
         // A node that waits to be added knows no members.
         let candidates = views().filter(|(_, view)| !view.voters.is_empty());
         let (_, latest) = candidates.max_by_key(|(node, view)| {
@@ -206,14 +182,14 @@ impl Members {
                 view.voters.len(),
             )
         })?;
-        let mut reachable: BTreeSet<String> = answers.keys().map(ToString::to_string).collect();
+        let mut reachable: BTreeSet<String> = reports.keys().map(ToString::to_string).collect();
         if self.system.starts_when_added() {
             // Other nodes respond once they have been added.
             let names = self.system.nodes.iter().map(|node| node.name.clone());
             reachable.extend(names.filter(|name| !latest.contains(name)));
         }
         // Only the node itself knows that it lost its data.
-        let wiped = answers.values().flat_map(|report| &report.view.wiped);
+        let wiped = reports.values().flat_map(|report| &report.view.wiped);
         Some(Configuration {
             wiped: wiped
                 .filter(|node| latest.voters.contains(*node))
@@ -325,14 +301,24 @@ impl Members {
         let (mut tried, mut accepted) = (false, false);
         let mut problem = "there is no leader".to_owned();
         while Instant::now() < deadline {
-            if self.is_done(change, target, other).await {
+            let now = self.observe().await;
+            let is_done = match (change, &now.configuration) {
+                (Change::Transfer, _) => now.leader.as_deref() == Some(target),
+                (_, Some(members)) => members.shows(change, target, other),
+                (_, None) => false,
+            };
+            if is_done {
                 if tried && !accepted {
                     // It was accepted, and the response was lost.
                     self.start_added(change, target).await?;
                 }
-                return self.stop_removed(change, target, other).await;
+                return match (change, other) {
+                    (Change::Remove, _) => self.stop_removed(target).await,
+                    (Change::Replace, Some(other)) => self.stop_removed(other).await,
+                    _ => Ok(()),
+                };
             }
-            if !accepted && let Some(leader) = self.coordinator(target).await {
+            if !accepted && let Some(leader) = self.coordinator(now, target) {
                 tried = true;
                 match self.ask(&request, leader, target, other).await {
                     Ok(()) => {
@@ -369,35 +355,14 @@ impl Members {
     }
 
     /// Stops a node that has been removed, in systems where only members run.
-    async fn stop_removed(
-        &self,
-        change: Change,
-        target: &str,
-        other: Option<&str>,
-    ) -> Result<(), String> {
-        let gone = match change {
-            Change::Remove => self.system.node(target),
-            Change::Replace => other.and_then(|other| self.system.node(other)),
-            _ => None,
-        };
-        match (gone, &self.deployment) {
+    async fn stop_removed(&self, name: &str) -> Result<(), String> {
+        match (self.system.node(name), &self.deployment) {
             (Some(node), Some(deployment)) if self.system.starts_when_added() => {
                 let ended = deployment.stop_removed(node).await;
-                ended.map_err(|error| {
-                    format!("{} was removed but is still running: {error:#}", node.name)
-                })
+                ended.map_err(|error| format!("{name} was removed but is still running: {error:#}"))
             }
             _ => Ok(()),
         }
-    }
-
-    async fn is_done(&self, change: Change, target: &str, other: Option<&str>) -> bool {
-        let now = self.observe().await;
-        if change == Change::Transfer {
-            return now.leader.as_deref() == Some(target);
-        }
-        let known = now.configuration;
-        known.is_some_and(|known| known.shows(change, target, other))
     }
 
     /// Compiles a change. A request without an address of its own goes to that of the view.
@@ -412,8 +377,7 @@ impl Members {
     }
 
     /// The node that gets a change: the leader, or in systems without one, a voter other than the target.
-    async fn coordinator(&self, target: &str) -> Option<&Node> {
-        let seen = self.observe().await;
+    fn coordinator(&self, seen: Observation, target: &str) -> Option<&Node> {
         if self.system.definition.leader.is_some() {
             return self.system.node(&seen.leader?);
         }
@@ -437,13 +401,8 @@ impl Members {
             http: CHANGE_TIMEOUT,
             command: self.definition.within.0,
         };
-        let sent = request.send(
-            &self.system,
-            &self.probes.control,
-            leader,
-            &context,
-            timeouts,
-        );
+        let control = &self.probes.control;
+        let sent = request.send(&self.system, control, leader, &context, timeouts);
         let response = sent.await.map_err(Refusal::Temporary)?;
         if response.is_success {
             return Ok(());
@@ -451,20 +410,12 @@ impl Members {
         let why = format!("{} responded with {}", leader.name, response.summary());
         // Another node leads now, or another change is in progress.
         let is_busy = matches!(response.status, 409 | 421 | 429 | 500..);
-        if is_busy || self.may_retry(&response.variables(&context)) {
+        let again = self.again.eval(&response.variables(&context));
+        if is_busy || again.is_ok_and(|again| again.is_true()) {
             Err(Refusal::Temporary(why))
         } else {
             Err(Refusal::Final(why))
         }
-    }
-
-    /// True if the system file says that a refused request may be repeated.
-    fn may_retry(&self, response: &Value) -> bool {
-        let again = self
-            .again
-            .as_ref()
-            .and_then(|again| again.eval(response).ok());
-        again.is_some_and(|again| again.is_true())
     }
 
     /// A node's response to the view's query, as expressions see it.
@@ -477,35 +428,28 @@ impl Members {
         Ok(variables)
     }
 
-    fn read(&self, node: &Node, answer: &Value) -> Result<Configuration, String> {
-        let view = &self.view;
-        let names = |expression: Option<&Expr>| -> Result<BTreeSet<String>, String> {
-            let Some(expression) = expression else {
-                return Ok(BTreeSet::new());
-            };
-            let list = expression.eval(answer)?;
-            let list = list
-                .try_iter()
-                .map_err(|_| "the response has no list of members".to_owned())?;
-            Ok(list
-                .filter_map(|one| Some(self.system.find_node(&one)?.name.clone()))
-                .collect())
+    async fn report(&self, node: &Node) -> Result<NodeReport, String> {
+        let (view, answer) = (&self.view, self.answer(node).await?);
+        let names = |list: Value| -> Result<BTreeSet<String>, String> {
+            let list = list.try_iter();
+            let list = list.map_err(|_| "the response has no list of members")?;
+            let nodes = list.filter_map(|one| self.system.find_node(&one));
+            Ok(nodes.map(|node| node.name.clone()).collect())
         };
-        let is_true = |expression: Option<&Expr>| match expression {
-            Some(expression) => expression.eval(answer).map(|value| value.is_true()),
-            None => Ok(false),
-        };
-        let wiped = is_true(view.wiped.as_ref())?.then(|| node.name.clone());
-        Ok(Configuration {
-            voters: names(Some(&view.voters))?,
-            learners: names(view.learners.as_ref())?,
-            changing: is_true(view.changing.as_ref())?,
-            wiped: wiped.into_iter().collect(),
-            version: match &view.version {
-                Some(version) => u64::try_from(version.eval(answer)?).unwrap_or(0),
-                None => 0,
+        let wiped = view.wiped.eval(&answer)?.is_true();
+        // A node without data has no history yet.
+        let history = view.history.eval(&answer).ok().filter(Value::is_true);
+        Ok(NodeReport {
+            view: Configuration {
+                voters: names(view.voters.eval(&answer)?)?,
+                learners: names(view.learners.eval(&answer)?)?,
+                changing: view.changing.eval(&answer)?.is_true(),
+                wiped: wiped.then(|| node.name.clone()).into_iter().collect(),
+                version: u64::try_from(view.version.eval(&answer)?).unwrap_or(0),
+                ..Configuration::default()
             },
-            ..Configuration::default()
+            history: history.map(|history| history.to_string()),
+            answer,
         })
     }
 }
@@ -537,9 +481,9 @@ struct NodeReport {
 }
 
 /// The nodes whose data does not belong to the cluster of most voters.
-fn foreign_nodes(answers: &BTreeMap<&str, NodeReport>) -> BTreeSet<String> {
+fn foreign_nodes(reports: &BTreeMap<&str, NodeReport>) -> BTreeSet<String> {
     let mut voters: BTreeMap<&str, (usize, u64)> = BTreeMap::new();
-    for (node, report) in answers {
+    for (node, report) in reports {
         if let Some(history) = &report.history {
             let (count, version) = voters.entry(history).or_default();
             *count += usize::from(report.view.voters.contains(*node));
@@ -549,7 +493,7 @@ fn foreign_nodes(answers: &BTreeMap<&str, NodeReport>) -> BTreeSet<String> {
     let ours = voters.into_iter().max_by_key(|(_, voters)| *voters);
     let ours = ours.map(|(history, _)| history.to_owned());
     let differs = |report: &NodeReport| report.history.is_some() && report.history != ours;
-    let foreign_nodes = answers.iter().filter(|(_, report)| differs(report));
+    let foreign_nodes = reports.iter().filter(|(_, report)| differs(report));
     foreign_nodes.map(|(node, _)| (*node).to_owned()).collect()
 }
 

@@ -1,9 +1,10 @@
-//! Probes: ask nodes if they are ready, who the leader is, and for metrics.
+//! Probes: ask nodes for their readiness, their leader and their metrics.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures::future::join_all;
 use minijinja::value::{Value, ValueKind};
 use ordeal_control::Control;
 
@@ -35,9 +36,8 @@ pub struct Probes {
 
 #[derive(Debug)]
 struct CompiledProbe {
-    check: CompiledQuery,
+    query: CompiledQuery,
     answer: Expr,
-    within: Duration,
 }
 
 impl Probes {
@@ -47,15 +47,12 @@ impl Probes {
             let compiled = probe.as_ref().map(|probe| compile(&system, probe));
             compiled.transpose()
         };
+        let gauges = definition.gauges.as_ref();
         Ok(Probes {
             ready: compile(&system, &definition.ready)?,
             leader: optional(&definition.leader)?,
             state: optional(&definition.state)?,
-            gauges: definition
-                .gauges
-                .as_ref()
-                .map(|it| compile_gauges(&system, it))
-                .transpose()?,
+            gauges: gauges.map(|it| compile_gauges(&system, it)).transpose()?,
             control,
             system,
         })
@@ -63,18 +60,11 @@ impl Probes {
 
     /// Waits until a node is ready. On a timeout, the error includes the last result.
     pub async fn wait_ready(&self, node: &Node) -> Result<(), String> {
-        let within = self.ready.within;
+        let within = self.system.definition.ready.within.0;
         let start = Instant::now();
         loop {
-            let last = match self.ask_with_response(&self.ready, node).await {
-                Ok((answer, _)) if answer.is_true() => return Ok(()),
-                Ok((_, response)) => {
-                    format!(
-                        "its last response, {}, does not count as ready",
-                        response.summary()
-                    )
-                }
-                Err(why) => why,
+            let Err(last) = self.check_ready(node).await else {
+                return Ok(());
             };
             if start.elapsed() >= within {
                 let within = within.as_secs_f64();
@@ -89,18 +79,24 @@ impl Probes {
         }
     }
 
+    async fn check_ready(&self, node: &Node) -> Result<(), String> {
+        let (response, variables) = self.send(&self.ready.query, node).await?;
+        if self.ready.answer.eval(&variables)?.is_true() {
+            return Ok(());
+        }
+        let text = response.summary();
+        Err(format!(
+            "its last response, {text}, does not count as ready"
+        ))
+    }
+
     pub async fn is_ready(&self, node: &Node) -> bool {
-        self.ask(&self.ready, node)
-            .await
-            .is_ok_and(|answer| answer.is_true())
+        self.check_ready(node).await.is_ok()
     }
 
     pub async fn all_ready(&self) -> bool {
         let asked = self.system.nodes.iter().map(|node| self.is_ready(node));
-        futures::future::join_all(asked)
-            .await
-            .into_iter()
-            .all(|ready| ready)
+        join_all(asked).await.into_iter().all(|ready| ready)
     }
 
     /// The leader according to one node. With several groups, that of the first one. None if the node
@@ -130,7 +126,7 @@ impl Probes {
             return Vec::new();
         };
         let asked = self.system.nodes.iter().map(|node| self.ask(leader, node));
-        let answers = futures::future::join_all(asked).await;
+        let answers = join_all(asked).await;
         let mut groups: Vec<Votes> = Vec::new();
         for (node, answer) in self.system.nodes.iter().zip(answers) {
             let leaders = answer.map_or_else(|_| Vec::new(), in_groups);
@@ -145,14 +141,15 @@ impl Probes {
 
     /// Waits for a leader, as long as a node may take to become ready.
     pub(super) async fn wait_leader(&self) -> Result<&Node, String> {
-        let deadline = Instant::now() + self.ready.within;
+        let within = self.system.definition.ready.within.0;
+        let deadline = Instant::now() + within;
         loop {
             let leader = self.leader().await;
             if let Some(node) = leader.and_then(|leader| self.system.node(&leader)) {
                 return Ok(node);
             }
             if Instant::now() >= deadline {
-                let within = self.ready.within.as_secs_f64();
+                let within = within.as_secs_f64();
                 return Err(format!("timed out after {within} s waiting for a leader"));
             }
             tokio::time::sleep(PROBE_INTERVAL).await;
@@ -174,10 +171,10 @@ impl Probes {
         &self,
         node: &Node,
     ) -> Result<(BTreeMap<String, f64>, Value), String> {
-        let Some((check, answers)) = &self.gauges else {
+        let Some((query, answers)) = &self.gauges else {
             return Ok(Default::default());
         };
-        let (_, context) = self.send(check, node).await?;
+        let (_, context) = self.send(query, node).await?;
         let numbers = answers.iter().filter_map(|(name, answer)| {
             let number = f64::try_from(answer.eval(&context).ok()?).ok()?;
             Some((name.clone(), number))
@@ -202,18 +199,9 @@ impl Probes {
         }))
     }
 
-    async fn ask(&self, compiled: &CompiledProbe, node: &Node) -> Result<Value, String> {
-        Ok(self.ask_with_response(compiled, node).await?.0)
-    }
-
-    /// A node's answer, and its whole response.
-    async fn ask_with_response(
-        &self,
-        compiled: &CompiledProbe,
-        node: &Node,
-    ) -> Result<(Value, Response), String> {
-        let (response, variables) = self.send(&compiled.check, node).await?;
-        Ok((compiled.answer.eval(&variables)?, response))
+    async fn ask(&self, probe: &CompiledProbe, node: &Node) -> Result<Value, String> {
+        let (_, variables) = self.send(&probe.query, node).await?;
+        probe.answer.eval(&variables)
     }
 
     /// Sends a probe. Returns the response, and the variables for expressions over it.
@@ -265,9 +253,8 @@ fn in_groups(answer: Value) -> Vec<Value> {
 fn compile(system: &System, probe: &Probe) -> Result<CompiledProbe, String> {
     let query = Query::one_of(probe.http.as_ref(), probe.command.as_ref())?;
     Ok(CompiledProbe {
-        check: CompiledQuery::new(system, &query, &NODE)?,
+        query: CompiledQuery::new(system, &query, &NODE)?,
         answer: system.engine.expression(&probe.answer, &PROBE)?,
-        within: probe.within.0,
     })
 }
 
@@ -291,12 +278,6 @@ mod tests {
 
     #[test]
     fn a_live_leader_takes_precedence_over_stale_reports() {
-        let votes = |votes: &[(&str, &str)]| -> Vec<(String, String)> {
-            let votes = votes.iter();
-            votes
-                .map(|(node, leader)| (node.to_string(), leader.to_string()))
-                .collect()
-        };
         let cases = [
             (&[("n2", "n1"), ("n3", "n1"), ("n4", "n4")][..], Some("n4")),
             (&[("n1", "n1"), ("n2", "n2"), ("n3", "n2")], Some("n2")),
@@ -304,7 +285,8 @@ mod tests {
             (&[], None),
         ];
         for (named, leader) in cases {
-            assert_eq!(likeliest_leader(&votes(named)), leader, "{named:?}");
+            let votes: Votes = named.iter().map(|&(a, b)| (a.into(), b.into())).collect();
+            assert_eq!(likeliest_leader(&votes), leader, "{named:?}");
         }
     }
 }
