@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
@@ -36,7 +36,7 @@ pub struct Deployment {
     /// The parts of the injector that the run needs.
     layers: BTreeSet<injector::Layer>,
     /// The nodes on which the injector was started.
-    injected: OnceLock<Vec<String>>,
+    injected: Mutex<BTreeSet<String>>,
     /// The secret that the nodes share. Read or generated on first use.
     secret: OnceCell<String>,
     /// The nodes that were upgraded, and the system with their parameters.
@@ -59,7 +59,7 @@ impl Deployment {
             control,
             daemons,
             layers: BTreeSet::new(),
-            injected: OnceLock::new(),
+            injected: Mutex::default(),
             secret: OnceCell::new(),
             upgraded: Mutex::default(),
             digests,
@@ -77,27 +77,21 @@ impl Deployment {
         let starting = self.system.nodes.iter().map(|node| async move {
             let (session, kind) = (self.session(&node.name), self.control.kind());
             let started = injector::start(session, kind, &self.system, node, &self.layers).await;
-            let started =
-                started.with_context(|| format!("cannot start the injector on {}", node.name));
-            anyhow::Ok(started?.then(|| node.name.clone()))
+            if started.with_context(|| format!("cannot start the injector on {}", node.name))? {
+                self.injected.lock().await.insert(node.name.clone());
+            }
+            Ok(())
         });
         // All attempts must have ended before `down` cleans up after an error.
-        let started: Vec<_> = join_all(starting)
-            .await
-            .into_iter()
-            .collect::<Result<_>>()?;
-        self.injected
-            .get_or_init(|| started.into_iter().flatten().collect());
-        Ok(())
+        join_all(starting).await.into_iter().collect()
     }
 
     /// Fails if an injector has died or has not worked correctly. The system is not to blame for
     /// anything that it did then.
     pub async fn check_injectors(&self) -> Result<()> {
-        let nodes = self.injected.get().into_iter().flatten();
-        try_join_all(nodes.map(|node| injector::check(self.session(node))))
-            .await
-            .map(drop)
+        let nodes = self.injected.lock().await.clone();
+        try_join_all(nodes.iter().map(|node| injector::check(self.session(node)))).await?;
+        Ok(())
     }
 
     /// The daemons by node.
@@ -108,10 +102,6 @@ impl Deployment {
     /// The versions of the system's packages, where available.
     pub async fn package_versions(&self) -> BTreeMap<String, String> {
         let definition = &self.system.definition;
-        let exec = definition.client.exec.as_ref();
-        let python = exec.into_iter().flat_map(|exec| &exec.python);
-        let python = python.filter_map(|package| package.split_once("=="));
-        let mut versions: BTreeMap<String, String> = python.map(owned).collect();
         let build = definition.install.build.iter();
         let mut here: Vec<&String> = build.flat_map(|build| build.packages.keys()).collect();
         let mut there: Vec<&String> = definition.install.packages.keys().collect();
@@ -124,18 +114,16 @@ impl Deployment {
         }
         if !there.is_empty() {
             let query = Call::new(packages::version_query(there.into_iter()));
-            let asked = self
-                .session(&self.system.nodes[0].name)
-                .attempt(query)
-                .await;
+            let first = self.session(&self.system.nodes[0].name);
+            let asked = first.attempt(query).await;
             lines += &asked.map(|output| output.stdout).unwrap_or_default();
         }
-        versions.extend(
-            lines
-                .lines()
-                .filter_map(|line| line.split_once(' '))
-                .map(owned),
-        );
+        let exec = definition.client.exec.as_ref();
+        let python = exec.into_iter().flat_map(|exec| &exec.python);
+        let python = python.filter_map(|package| package.split_once("=="));
+        let all = python.chain(lines.lines().filter_map(|line| line.split_once(' ')));
+        let all = all.map(|(name, version)| (name.to_owned(), version.to_owned()));
+        let mut versions: BTreeMap<String, String> = all.collect();
         let uploads = self.system.all_uploads().unwrap_or_default();
         for package in uploads.into_iter().filter_map(|upload| upload.package) {
             versions.extend(package.version().map(|version| (package.name, version)));
@@ -362,11 +350,7 @@ impl Deployment {
             done";
         let call = Call::script(script, paths);
         self.session(&node.name).run_with(call).await?;
-        if self
-            .injected
-            .get()
-            .is_some_and(|nodes| nodes.contains(&node.name))
-        {
+        if self.injected.lock().await.contains(&node.name) {
             injector::sync(self.session(&node.name)).await?;
         }
         Ok(())
@@ -395,7 +379,11 @@ impl Deployment {
         };
         tokio::select! {
             ready = probes.wait_ready(node) => if let Err(why) = ready {
-                let log = self.log_tail(node).await;
+                let call = Call::new(["tail", "-n", "20", "--", &daemon.log]);
+                let log = match self.session(name).attempt(call).await {
+                    Ok(output) => output.stdout,
+                    Err(error) => format!("(cannot read the log: {error})"),
+                };
                 bail!("{why}\nlast lines of its log:\n{log}");
             },
             Exit { code, log } = ended => {
@@ -414,26 +402,14 @@ impl Deployment {
         context: &Value,
     ) -> Result<()> {
         for command in commands {
-            let argv = self
-                .system
-                .engine
-                .command(command, context)
-                .map_err(|why| anyhow!(why))?;
+            let argv = self.system.engine.command(command, context);
+            let argv = argv.map_err(anyhow::Error::msg)?;
             // The command's conditions can omit all of its arguments.
             if !argv.is_empty() {
                 self.session(&node.name).run(argv).await?;
             }
         }
         Ok(())
-    }
-
-    async fn log_tail(&self, node: &Node) -> String {
-        let log = &self.daemons[&node.name].log;
-        let call = Call::new(["tail", "-n", "20", "--", log]);
-        match self.session(&node.name).attempt(call).await {
-            Ok(output) => output.stdout,
-            Err(error) => format!("(cannot read the log: {error})"),
-        }
     }
 
     /// Finds the first lines in each node's log that match one of these extended regular expressions,
@@ -477,11 +453,8 @@ impl Deployment {
         let mut found = BTreeMap::new();
         // The nodes of a lab share a kernel.
         let is_lab = self.control.kind() == Kind::Lab;
-        for session in self
-            .control
-            .sessions()
-            .take(if is_lab { 1 } else { usize::MAX })
-        {
+        let kernels = if is_lab { 1 } else { usize::MAX };
+        for session in self.control.sessions().take(kernels) {
             let call = Call::script(script, [format!("{}", since.as_secs())]);
             let lines = session.attempt(call).await.map(|output| output.stdout);
             let lines = lines.unwrap_or_default();
@@ -564,10 +537,6 @@ fn files(system: &System, context: &Value) -> Result<BTreeMap<String, String>> {
         files.insert(file.clone(), text.map_err(|why| anyhow!("{file}: {why}"))?);
     }
     Ok(files)
-}
-
-fn owned((name, version): (&str, &str)) -> (String, String) {
-    (name.to_owned(), version.to_owned())
 }
 
 /// Installs the packages that a host lacks. The nodes of a lab have those of this machine.

@@ -173,31 +173,24 @@ pub fn find_program(name: &str, folder: &Path, kind: Kind) -> Result<PathBuf> {
     // Tests run one folder below the programs.
     let own_folders = here.ancestors().skip(1).take(2).map(Path::to_owned);
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let preferred = if kind == Kind::Lab {
-        Vec::new()
-    } else {
-        static_builds(&here)
-    };
-    let folders: Vec<PathBuf> = preferred
+    let preferred = static_builds(&here)
         .into_iter()
+        .filter(|_| kind != Kind::Lab);
+    let folders = preferred
         .chain(own_folders)
-        .chain(std::env::split_paths(&path))
-        .collect();
-    folders
-        .iter()
-        .map(|folder| folder.join(name))
-        .find(|file| file.is_file())
-        .with_context(|| {
-            let package = match name {
-                "ordeal-node-bugs" => {
-                    "; it is in the package ordeal-canaries; from source, build it with \
-                     `cargo build --release --bin ordeal-node-bugs --features ordeal-node/bugs`"
-                }
-                _ => "; build or install it first",
-            };
-            let here = here.display();
-            format!("{name} not found next to {here} or in the PATH{package}")
-        })
+        .chain(std::env::split_paths(&path));
+    if let Some(file) = folders.map(|it| it.join(name)).find(|it| it.is_file()) {
+        return Ok(file);
+    }
+    let hint = match name {
+        "ordeal-node-bugs" => {
+            "it is in the package ordeal-canaries; from source, build it with \
+             `cargo build --release --bin ordeal-node-bugs --features ordeal-node/bugs`"
+        }
+        _ => "build or install it first",
+    };
+    let here = here.display();
+    bail!("{name} not found next to {here} or in the PATH; {hint}")
 }
 
 /// The folders of builds with an explicit `--target`: `target/TARGET/release`. musl builds are

@@ -9,18 +9,18 @@ use crate::shipped;
 /// Finds the system file for a playbook in `folder`. `name` is a path, a file in the nearest
 /// `systems` folder at or above `folder`, or a system that is part of this program.
 pub fn find(name: &str, folder: &Path) -> Result<Source, String> {
-    if Path::new(name)
-        .extension()
-        .is_some_and(|extension| extension == "yaml" || extension == "yml")
-    {
-        return Source::read(&folder.join(name)).map_err(|error| error.to_string());
+    Source::read(&locate(name, folder)?).map_err(|error| error.to_string())
+}
+
+fn locate(name: &str, folder: &Path) -> Result<PathBuf, String> {
+    let extension = Path::new(name).extension();
+    if extension.is_some_and(|it| it == "yaml" || it == "yml") {
+        return Ok(folder.join(name));
     }
+    let file_in = |folder: &Path| folder.join("systems").join(format!("{name}.yaml"));
     let here = folder.canonicalize().unwrap_or_else(|_| PathBuf::from("."));
-    for above in here.ancestors() {
-        let file = above.join("systems").join(format!("{name}.yaml"));
-        if file.is_file() {
-            return Source::read(&file).map_err(|error| error.to_string());
-        }
+    if let Some(file) = here.ancestors().map(file_in).find(|file| file.is_file()) {
+        return Ok(file);
     }
     if !shipped_systems().any(|shipped| shipped == name) {
         let near = nearest(name, shipped_systems());
@@ -33,8 +33,7 @@ pub fn find(name: &str, folder: &Path) -> Result<Source, String> {
     }
     let folder = shipped::folder();
     let folder = folder.map_err(|error| format!("cannot write the system `{name}`: {error}"))?;
-    let file = folder.join("systems").join(format!("{name}.yaml"));
-    Source::read(&file).map_err(|error| error.to_string())
+    Ok(file_in(&folder))
 }
 
 /// The names of the systems that are part of this program.
