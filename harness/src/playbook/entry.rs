@@ -249,20 +249,10 @@ impl JsonSchema for FaultEntry {
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
         let mut schema = When::json_schema(generator);
         let fault = Fault::json_schema(generator);
-        let mut kinds = serde_json::Map::new();
-        for variant in fault
-            .get("oneOf")
-            .and_then(|v| v.as_array())
-            .into_iter()
-            .flatten()
-        {
-            if let Some(properties) = variant.get("properties").and_then(|p| p.as_object()) {
-                kinds.extend(properties.clone());
+        for variant in fault.as_value()["oneOf"].as_array().into_iter().flatten() {
+            for (kind, options) in variant["properties"].as_object().into_iter().flatten() {
+                schema.ensure_object()["properties"][kind] = options.clone();
             }
-        }
-        let properties = schema.ensure_object().get_mut("properties");
-        if let Some(properties) = properties.and_then(|p| p.as_object_mut()) {
-            properties.extend(kinds);
         }
         schema
     }

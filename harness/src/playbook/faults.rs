@@ -63,10 +63,7 @@ impl Faults {
             let fault = entry.fault.fit(system)?;
             Some(FaultEntry { fault, ..entry })
         };
-        self.0 = std::mem::take(&mut self.0)
-            .into_iter()
-            .filter_map(fit)
-            .collect();
+        self.0 = self.0.drain(..).filter_map(fit).collect();
     }
 }
 
@@ -209,10 +206,7 @@ impl JsonSchema for Faults {
         let entry = generator.subschema_for::<FaultEntry>();
         let group = generator.subschema_for::<Group>();
         let mut when = When::json_schema(generator);
-        let when = when.ensure_object();
-        if let Some(properties) = when.get_mut("properties").and_then(|it| it.as_object_mut()) {
-            properties.insert("use".into(), group.clone().into());
-        }
+        when.ensure_object()["properties"]["use"] = group.clone().into();
         json_schema!({"anyOf": [{"type": "array", "items": entry}, group, when]})
     }
 }

@@ -77,8 +77,7 @@ pub fn load(file: &Path, set: &BTreeMap<String, String>) -> Result<Loaded, YamlE
         .into_iter()
         .partition(|(name, _)| name.starts_with(OF_SYSTEM) && !defaults.contains_key(name));
     let mut parameters = parameters::values(&source, defaults, &own)?;
-    let source = parameters::substitute(&source, &parameters)?;
-    let source = include(&source, &parameters, 0)?;
+    let source = resolve(&source, &parameters, 0)?;
     let mut loaded = parse(source)?;
     for (name, value) in &of_system {
         // As in YAML: `9000` is a number, `lease` a string.
@@ -107,13 +106,15 @@ pub fn parse(source: Source) -> Result<Loaded, YamlError> {
 }
 
 /// The keys of a playbook that are read before all others.
-#[derive(serde::Deserialize)]
+#[derive(Default, serde::Deserialize)]
+#[serde(default)]
 struct Head {
-    #[serde(default)]
     include: Vec<String>,
-    #[serde(default)]
     parameters: BTreeMap<String, Scalar>,
+    secrets: Vec<String>,
 }
+
+const HEAD_KEYS: [&str; 3] = ["include", "parameters", "secrets"];
 
 /// Adds the parameters of a playbook and of those that it includes. The first default counts. Also
 /// adds the included files.
@@ -152,23 +153,31 @@ fn included(source: &Source, at: usize, name: &str, depth: usize) -> Result<Sour
     Source::read(&file).map_err(|error| source.error(&here, error.to_string()))
 }
 
-/// Appends the keys of included playbooks that the including one lacks. Appending text preserves
-/// the line numbers of the including file.
-fn include(
+/// Masks the secrets, substitutes the parameters, and appends the keys of included playbooks that
+/// the including one lacks. Appending text preserves the line numbers of the including file.
+fn resolve(
     source: &Source,
     parameters: &BTreeMap<String, String>,
     depth: usize,
 ) -> Result<Source, YamlError> {
-    const NOT_INHERITED: [&str; 4] = ["name", "include", "parameters", "secrets"];
+    for (at, name) in source.parse::<Head>()?.secrets.iter().enumerate() {
+        let value = parameters
+            .get(name)
+            .ok_or("no parameter has this name".into());
+        let added = value.and_then(|value| secrets::add(value));
+        let path = ["secrets".into(), at.into()];
+        added.map_err(|why| source.error(&path, format!("secret `{name}`: {why}")))?;
+    }
+    let source = &parameters::substitute(source, parameters)?;
+    let is_inherited = |key: &str| key != "name" && !HEAD_KEYS.contains(&key);
     let head: Head = source.parse()?;
     let mut merged = source.clone();
     for (at, name) in head.include.iter().enumerate() {
         let other = included(source, at, name, depth)?;
-        let other = parameters::substitute(&other, parameters)?;
-        let other = include(&other, parameters, depth + 1)?;
+        let other = resolve(&other, parameters, depth + 1)?;
         let have: BTreeMap<String, serde_yaml::Value> = merged.parse()?;
         for (key, text) in top_level(&other.text) {
-            if !have.contains_key(key) && !NOT_INHERITED.contains(&key) {
+            if !have.contains_key(key) && is_inherited(key) {
                 if !merged.text.ends_with('\n') {
                     merged.text.push('\n');
                 }
@@ -177,8 +186,7 @@ fn include(
         }
         let wanted: BTreeMap<String, serde_yaml::Value> = other.parse()?;
         let have: BTreeMap<String, serde_yaml::Value> = merged.parse()?;
-        let is_lost =
-            |key: &&String| !have.contains_key(*key) && !NOT_INHERITED.contains(&key.as_str());
+        let is_lost = |key: &&String| !have.contains_key(*key) && is_inherited(key);
         if let Some(key) = wanted.keys().find(is_lost) {
             let message = format!(
                 "cannot include `{key}`; write it at the start of a line in {name}, without quotes"
@@ -194,7 +202,7 @@ fn include(
 fn without_head(text: &str) -> String {
     let mut rest = text.to_owned();
     for (key, block) in top_level(text) {
-        if ["include", "parameters", "secrets"].contains(&key) {
+        if HEAD_KEYS.contains(&key) {
             let lines = block.split_inclusive('\n');
             // Comments before the next key belong to it.
             let lines: Vec<&str> = lines.collect();

@@ -22,6 +22,7 @@ use std::fmt;
 use std::path::Path;
 
 use ordeal_checker::Verdict;
+use ordeal_control::yaml::cursor::Cursor;
 use ordeal_control::yaml::source::{Source, Step, YamlError};
 use ordeal_control::yaml::units::Span;
 use ordeal_system::workload::Load;
@@ -29,6 +30,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, de};
 
 use super::faults::Faults;
+use super::lint::{NAME_RULE, is_valid_name};
 use super::named::find;
 use super::{Crashes, Expect, Loaded, Playbook, Scalar, SystemRef, Time, load};
 
@@ -133,7 +135,7 @@ pub struct Variant {
 pub enum Seeds {
     /// This many seeds, counted up from the first.
     Count(u64),
-    These(Vec<u64>),
+    List(Vec<u64>),
 }
 
 impl Default for Seeds {
@@ -143,10 +145,10 @@ impl Default for Seeds {
 }
 
 impl Seeds {
-    fn from(&self, first: u64) -> Vec<u64> {
+    fn starting_at(&self, first: u64) -> Vec<u64> {
         match self {
             Seeds::Count(count) => (0..*count).map(|at| first.wrapping_add(at)).collect(),
-            Seeds::These(seeds) => seeds.clone(),
+            Seeds::List(seeds) => seeds.clone(),
         }
     }
 }
@@ -176,7 +178,7 @@ impl<'de> Deserialize<'de> for Seeds {
                 if seeds.is_empty() {
                     return Err(de::Error::custom("expected at least one seed"));
                 }
-                Ok(Seeds::These(seeds))
+                Ok(Seeds::List(seeds))
             }
         }
         deserializer.deserialize_any(CountOrList)
@@ -205,27 +207,26 @@ pub struct LoadedMatrix {
 pub fn read(file: &Path) -> Result<LoadedMatrix, YamlError> {
     let source = Source::read(&find(file)?)?;
     let matrix: Matrix = source.parse()?;
-    if !super::lint::is_valid_name(&matrix.name) {
-        return Err(source.error(&["name".into()], super::lint::NAME_RULE));
+    let root = Cursor::root(&source);
+    if !is_valid_name(&matrix.name) {
+        return Err(root.join("name").error(NAME_RULE));
     }
     if matrix.playbooks.is_empty() && matrix.runs.is_empty() {
-        return Err(source.error(&["playbooks".into()], "expected at least one playbook"));
+        let message = "expected at least one playbook";
+        return Err(root.join("playbooks").error(message));
     }
-    let unknown = |verdict: Verdict, path: &[Step]| match verdict {
-        Verdict::Unknown => Err(source.error(path, "expected `valid` or `invalid`")),
+    let check_verdict = |verdict: Verdict, at: &Cursor| match verdict {
+        Verdict::Unknown => Err(at.join("verdict").error("expected `valid` or `invalid`")),
         _ => Ok(()),
     };
-    unknown(matrix.verdict, &["verdict".into()])?;
-    for (at, single) in matrix.runs.iter().enumerate() {
-        unknown(
-            single.verdict,
-            &["runs".into(), at.into(), "verdict".into()],
-        )?;
+    check_verdict(matrix.verdict, &root)?;
+    for (index, single) in matrix.runs.iter().enumerate() {
+        check_verdict(single.verdict, &root.join("runs").join(index))?;
     }
     for (axis, variants) in &matrix.axes {
         for (label, variant) in variants {
-            let path = ["axes", axis, label, "verdict"].map(Step::from);
-            unknown(variant.verdict.unwrap_or(matrix.verdict), &path)?;
+            let at = root.join("axes").join(axis.as_str()).join(label.as_str());
+            check_verdict(variant.verdict.unwrap_or(matrix.verdict), &at)?;
         }
     }
     Ok(LoadedMatrix { matrix, source })
@@ -239,18 +240,16 @@ pub fn repeated(loaded: Vec<Loaded>, first_seed: u64, times: u64) -> Vec<Cell> {
         let labels = several.then(|| ("playbook".to_owned(), name));
         (labels.into_iter().collect(), loaded, Verdict::Valid)
     });
-    numbered(
-        &combinations.collect::<Vec<_>>(),
-        &Seeds::Count(times).from(first_seed),
-    )
+    let seeds = Seeds::Count(times).starting_at(first_seed);
+    numbered(combinations.collect(), &seeds)
 }
 
 /// The labels of a combination, its playbook, and the expected verdict.
 type Combination = (BTreeMap<String, String>, Loaded, Verdict);
 
-fn numbered(combinations: &[Combination], seeds: &[u64]) -> Vec<Cell> {
+fn numbered(mut combinations: Vec<Combination>, seeds: &[u64]) -> Vec<Cell> {
     // Runs with the same labels and seed count as one, but different playbooks can have the same name.
-    let (mut combinations, mut seen) = (combinations.to_vec(), BTreeMap::new());
+    let mut seen = BTreeMap::new();
     for (labels, ..) in &mut combinations {
         let count = seen.entry(labels.clone()).or_insert(0);
         *count += 1;
@@ -286,7 +285,7 @@ struct Choice<'a> {
 impl LoadedMatrix {
     /// True if the matrix lists its seeds.
     pub fn fixes_seeds(&self) -> bool {
-        matches!(self.matrix.seeds, Seeds::These(_))
+        matches!(self.matrix.seeds, Seeds::List(_))
     }
 
     /// All runs of the matrix, in order. `set` applies to each of them.
@@ -296,7 +295,7 @@ impl LoadedMatrix {
         first_seed: u64,
     ) -> Result<Vec<Cell>, YamlError> {
         let choices = self.choices(set)?;
-        let seeds = self.matrix.seeds.from(first_seed);
+        let seeds = self.matrix.seeds.starting_at(first_seed);
         let combinations = choices.len() * self.matrix.playbooks.len() + self.matrix.runs.len();
         if combinations > COMBINATIONS_MAX || combinations * seeds.len() > CELLS_MAX {
             let message = format!(
@@ -315,11 +314,7 @@ impl LoadedMatrix {
                 if self.matrix.playbooks.len() > 1 {
                     labels.insert("playbook".into(), loaded.playbook.name.clone());
                 }
-                let own = choice
-                    .variants
-                    .iter()
-                    .rev()
-                    .find_map(|(_, variant)| variant.verdict);
+                let own = choice.variants.iter().rev().find_map(|(_, it)| it.verdict);
                 all.push((labels, loaded, own.unwrap_or(self.matrix.verdict)));
             }
         }
@@ -332,7 +327,7 @@ impl LoadedMatrix {
             let loaded = self.apply(&here, &single.playbook, &choice)?;
             all.push((single.labels.clone(), loaded, single.verdict));
         }
-        Ok(numbered(&all, &seeds))
+        Ok(numbered(all, &seeds))
     }
 
     /// All combinations of the axes and parameters.

@@ -7,7 +7,6 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use ordeal_control::secrets;
 use ordeal_control::yaml::source::{Place, Source, YamlError, nearest};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -65,32 +64,11 @@ pub(super) fn values(
     Ok(values)
 }
 
-/// Replaces every `${name}` by its value. From now on, the values of the playbook's secrets are masked.
+/// Replaces every `${name}` by its value.
 pub(super) fn substitute(
     source: &Source,
     values: &BTreeMap<String, String>,
 ) -> Result<Source, YamlError> {
-    #[derive(Deserialize)]
-    struct Head {
-        #[serde(default)]
-        secrets: Vec<String>,
-    }
-    let head: Head = source.parse()?;
-    for (at, name) in head.secrets.iter().enumerate() {
-        let value = values.get(name).ok_or("no parameter has this name".into());
-        let added = value.and_then(|value| secrets::add(value));
-        added.map_err(|why| {
-            let path = ["secrets".into(), at.into()];
-            source.error(&path, format!("secret `{name}`: {why}"))
-        })?;
-    }
-    Ok(Source {
-        file: source.file.clone(),
-        text: replace(source, values)?,
-    })
-}
-
-fn replace(source: &Source, values: &BTreeMap<String, String>) -> Result<String, YamlError> {
     let mut text = String::with_capacity(source.text.len());
     for (number, line) in source.text.split_inclusive('\n').enumerate() {
         let mut rest = line;
@@ -120,7 +98,8 @@ fn replace(source: &Source, values: &BTreeMap<String, String>) -> Result<String,
         }
         text.push_str(rest);
     }
-    Ok(text)
+    let file = source.file.clone();
+    Ok(Source { file, text })
 }
 
 #[cfg(test)]
