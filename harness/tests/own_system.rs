@@ -2,18 +2,20 @@
 
 mod lab;
 
-use std::path::Path;
-use std::process::{Command, Output};
+use std::fs;
+use std::process::Command;
 
 use lab::{Lab, assert_contains, text_of};
 use serde_json::Value;
+use tempfile::TempDir;
 
-/// Runs `ordeal` in a folder.
-fn ordeal(folder: &Path, arguments: &[&str]) -> Output {
-    lab::command(arguments)
-        .current_dir(folder)
-        .output()
-        .expect("ordeal runs")
+/// Runs `ordeal new system` in a new folder. Returns the folder and the text of the system file.
+fn new_system(name: &str, options: &[&str]) -> (TempDir, String) {
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut new = lab::command(&["new", "system", name]);
+    lab::exits_with(0, new.args(options).current_dir(&folder));
+    let text = fs::read_to_string(folder.path().join(format!("{name}.yaml")));
+    (folder, text.expect("it was written"))
 }
 
 #[test]
@@ -21,7 +23,6 @@ fn a_new_system_works_at_once_in_every_language() {
     let Some(lab) = Lab::up("new", 1) else {
         return;
     };
-    let top = tempfile::tempdir().expect("a folder");
     // The tools that each client needs.
     let languages = [
         (None, "python3"),
@@ -39,30 +40,20 @@ fn a_new_system_works_at_once_in_every_language() {
             );
             continue;
         }
-        let folder = top.path().join(name);
-        std::fs::create_dir(&folder).expect("the folder is ours");
         let exec = language.map_or(vec![], |language| vec!["--exec", language]);
-        let new = ordeal(&folder, &[&["new", "system", "my-db"][..], &exec].concat());
-        assert!(new.status.success(), "{name}: {}", text_of(&new));
+        let (folder, _) = new_system("my-db", &exec);
         let lint = ["playbook", "lint", "my-db-test.yaml", "my-db.yaml"];
         lab::exits_with(0, lab::command(&lint).current_dir(&folder));
-        let tried = ordeal(
-            &folder,
-            &["try", "my-db.yaml", "--json", "--on", &lab.selector()],
-        );
+        let mut trial = lab.command(&["try", "my-db.yaml", "--json"]);
+        let tried = trial.current_dir(&folder).output().expect("ordeal runs");
         assert_eq!(tried.status.code(), Some(0), "{name}: {}", text_of(&tried));
         let tried: Vec<Value> = serde_json::from_slice(&tried.stdout).expect("JSON");
         let read = tried
             .iter()
             .find(|one| one["operation"].as_str().expect("text").starts_with("read"));
         let read = read.unwrap_or_else(|| panic!("{name}: no read in {tried:?}"));
-        assert!(
-            read["exchange"]["received"]
-                .as_str()
-                .expect("text")
-                .contains("value"),
-            "{read}"
-        );
+        let received = read["exchange"]["received"].as_str().expect("text");
+        assert_contains(received, &["value"]);
     }
 }
 
@@ -71,31 +62,21 @@ fn an_answer_in_the_wrong_format_is_named_before_any_run() {
     let Some(lab) = Lab::up("wrong", 1) else {
         return;
     };
-    let top = tempfile::tempdir().expect("a folder");
-    let new = ordeal(top.path(), &["new", "system", "my-db"]);
-    assert!(new.status.success(), "{}", text_of(&new));
-    let file = top.path().join("my-db.yaml");
-    let text = std::fs::read_to_string(&file).expect("it was written");
-    std::fs::write(
-        &file,
-        text.replace("value: json.value", "value: json.value | string"),
-    )
-    .expect("ours");
-    let said = lab.run(top.path(), "try my-db.yaml", 3);
-    assert_contains(&said, &["expected a number or null"]);
+    let (folder, text) = new_system("my-db", &[]);
+    let file = folder.path().join("my-db.yaml");
+    let as_string = text.replace("value: json.value", "value: json.value | string");
+    fs::write(&file, as_string).expect("written");
+    let output = lab.run(folder.path(), "try my-db.yaml", 3);
+    assert_contains(&output, &["expected a number or null"]);
 
-    std::fs::write(&file, text.replace("json.value", "json.renamed")).expect("ours");
-    lab.run(top.path(), "try my-db.yaml", 3);
+    fs::write(&file, text.replace("json.value", "json.renamed")).expect("written");
+    lab.run(folder.path(), "try my-db.yaml", 3);
 }
 
 #[test]
 fn a_name_may_contain_a_placeholder_of_the_templates() {
-    let top = tempfile::tempdir().expect("a folder");
     for name in ["my-server", "minerva"] {
-        let new = ordeal(top.path(), &["new", "system", name, "--http"]);
-        assert!(new.status.success(), "{}", text_of(&new));
-        let file = top.path().join(format!("{name}.yaml"));
-        let text = std::fs::read_to_string(file).expect("it was written");
+        let (_, text) = new_system(name, &["--http"]);
         assert!(text.starts_with(&format!("name: {name}\n")), "{text}");
     }
 }
@@ -105,14 +86,11 @@ fn a_cluster_that_does_not_settle_is_redeployed_as_often_as_its_file_allows() {
     let Some(lab) = Lab::up("redeploy", 1) else {
         return;
     };
-    let top = tempfile::tempdir().expect("a folder");
-    ordeal(top.path(), &["new", "system", "my-db"]);
-    let file = top.path().join("my-db.yaml");
-    let text = std::fs::read_to_string(&file).expect("it was written");
+    let (folder, text) = new_system("my-db", &[]);
     let fails_three_times = "echo >>/tmp/tries; test $(wc -l </tmp/tries) = 4";
     let once = format!("once: {{redeploy: 1, settle: [[sh, -c, '{fails_three_times}']]}}");
-    std::fs::write(&file, text + &once).expect("ours");
+    fs::write(folder.path().join("my-db.yaml"), text + &once).expect("written");
     for code in [3, 0] {
-        lab.run(top.path(), "try my-db.yaml", code);
+        lab.run(folder.path(), "try my-db.yaml", code);
     }
 }

@@ -1,9 +1,10 @@
 //! The JSON Schemas accept every shipped file and reject common mistakes.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use boon::{Compiler, SchemaIndex, Schemas};
 use ordeal::playbook::schema;
+use ordeal_system::shipped;
 use serde_json::Value;
 
 struct Schema {
@@ -26,52 +27,28 @@ impl Schema {
         let result = self.schemas.validate(&value, self.index);
         result.map_err(|error| format!("{error:#}"))
     }
-
-    fn assert_accepts_all(&self, folder: &str) {
-        let files = files(folder);
-        assert!(!files.is_empty(), "{folder} has no files");
-        let rejected: Vec<String> = files
-            .iter()
-            .filter_map(|file| {
-                let text = std::fs::read_to_string(file).expect("readable");
-                let why = self.validate(&text).err()?;
-                Some(format!("{}: {why}", file.display()))
-            })
-            .collect();
-        assert!(rejected.is_empty(), "{}", rejected.join("\n\n"));
-    }
-}
-
-/// The YAML files in a folder of `playbooks/`. For `.`, those of all folders that contain
-/// playbooks.
-fn files(folder: &str) -> Vec<PathBuf> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../playbooks");
-    let read = |folder: PathBuf| {
-        let entries = std::fs::read_dir(folder).expect("readable");
-        entries.map(|entry| entry.expect("readable").path())
-    };
-    let others = ["systems", "campaigns", "new"];
-    let has_no_playbooks = |path: &PathBuf| others.iter().any(|folder| path.ends_with(folder));
-    let mut found: Vec<PathBuf> = read(root.join(folder)).collect();
-    if folder == "." {
-        let (folders, files): (Vec<_>, Vec<_>) = found.into_iter().partition(|it| it.is_dir());
-        found = files;
-        found.extend(
-            folders
-                .into_iter()
-                .filter(|it| !has_no_playbooks(it))
-                .flat_map(read),
-        );
-    }
-    found.retain(|path| path.extension().is_some_and(|it| it == "yaml"));
-    found
 }
 
 #[test]
 fn the_schemas_accept_every_shipped_file() {
-    Schema::new(schema::playbook()).assert_accepts_all(".");
-    Schema::new(schema::system()).assert_accepts_all("systems");
-    Schema::new(schema::matrix()).assert_accepts_all("campaigns");
+    let [playbook, system, matrix] =
+        [schema::playbook(), schema::system(), schema::matrix()].map(Schema::new);
+    let mut rejected = Vec::new();
+    for (file, text) in shipped::FILES {
+        let Some(name) = file.strip_suffix(".yaml") else {
+            continue;
+        };
+        let schema = match name.split('/').next() {
+            Some("new") => continue,
+            Some("systems") => &system,
+            Some("campaigns") => &matrix,
+            _ => &playbook,
+        };
+        if let Err(why) = schema.validate(text) {
+            rejected.push(format!("{file}: {why}"));
+        }
+    }
+    assert!(rejected.is_empty(), "{}", rejected.join("\n\n"));
 }
 
 #[test]

@@ -1,8 +1,8 @@
 //! Runs `ordeal playbook` as a user would, in a folder without the repository.
 
-use std::path::Path;
-use std::process::Command;
+mod lab;
 
+use lab::assert_contains;
 use tempfile::TempDir;
 
 /// A folder of a user who has installed the Raft node.
@@ -21,21 +21,21 @@ impl User {
         std::fs::write(file, text).unwrap();
     }
 
-    /// Runs `ordeal` and returns its exit code and output.
-    fn ordeal(&self, line: &str) -> (i32, String) {
+    fn command(&self, line: &str) -> std::process::Command {
         let path = std::env::var("PATH").unwrap();
-        let output = Command::new(env!("CARGO_BIN_EXE_ordeal"))
+        let mut command = lab::command(&[]);
+        command
             .args(line.split(' '))
             .current_dir(self.0.path())
             .env("XDG_CACHE_HOME", self.0.path().join("cache"))
-            .env("PATH", format!("{}/bin:{path}", self.0.path().display()))
-            .output()
-            .unwrap();
-        let said = [output.stdout, output.stderr].concat();
-        (
-            output.status.code().unwrap(),
-            String::from_utf8(said).unwrap(),
-        )
+            .env("PATH", format!("{}/bin:{path}", self.0.path().display()));
+        command
+    }
+
+    /// Runs `ordeal`, asserts its exit code, and returns its output.
+    #[track_caller]
+    fn ordeal(&self, line: &str, code: i32) -> String {
+        lab::exits_with(code, &mut self.command(line))
     }
 
     fn has(&self, name: &str) -> bool {
@@ -46,64 +46,52 @@ impl User {
 #[test]
 fn shipped_playbooks_are_found_by_name() {
     let user = User::new();
-    let (code, said) = user.ordeal("playbook list");
-    assert_eq!(code, 0, "{said}");
-    let line = said.lines().find(|line| line.contains("raft/leader-crash"));
-    assert!(line.unwrap().contains("raft-node"), "{said}");
+    let text = user.ordeal("playbook list", 0);
+    let line = text.lines().find(|line| line.contains("raft/leader-crash"));
+    assert!(line.unwrap().contains("raft-node"), "{text}");
     for name in [
         "quickstart",
         "raft/leader-crash",
         "leader-crash",
         "campaigns/smoke",
     ] {
-        let (code, said) = user.ordeal(&format!("playbook lint {name}"));
-        assert_eq!(code, 0, "{said}");
+        user.ordeal(&format!("playbook lint {name}"), 0);
     }
 }
 
 #[test]
 fn a_file_wins_over_a_name_and_an_ambiguous_name_is_explained() {
     let user = User::new();
-    let (code, said) = user.ordeal("playbook explain append");
-    assert_eq!(code, 64);
-    assert!(
-        said.contains("use one of etcd/append, workloads/append"),
-        "{said}"
-    );
+    let text = user.ordeal("playbook explain append", 64);
+    assert_contains(&text, &["use one of etcd/append, workloads/append"]);
     user.write(
         "append",
         "name: mine\nsystem: {use: raft-node}\nworkloads: [{kind: append}]\n",
     );
-    let (code, said) = user.ordeal("playbook explain append");
-    assert!(code == 0 && said.starts_with("mine:"), "{said}");
-    let (code, said) = user.ordeal("playbook explain playbooks/quickstart.yaml");
-    assert!(
-        code == 64 && said.contains("the playbook `quickstart` comes with ordeal"),
-        "{said}"
-    );
+    let text = user.ordeal("playbook explain append", 0);
+    assert!(text.starts_with("mine:"), "{text}");
+    let text = user.ordeal("playbook explain playbooks/quickstart.yaml", 64);
+    assert_contains(&text, &["the playbook `quickstart` comes with ordeal"]);
 }
 
 #[test]
 fn a_copied_playbook_brings_its_system_and_client() {
     let user = User::new();
-    let (code, said) = user.ordeal("playbook copy canary/redis-lost-writes mine");
-    assert_eq!(code, 0, "{said}");
+    let text = user.ordeal("playbook copy canary/redis-lost-writes mine", 0);
     for file in [
         "canary/redis-lost-writes.yaml",
         "systems/redis-sentinel.yaml",
         "systems/redis-client.py",
     ] {
-        assert!(user.has(&format!("mine/{file}")), "{file}: {said}");
+        assert!(user.has(&format!("mine/{file}")), "{file}: {text}");
     }
     std::fs::remove_dir_all(user.0.path().join("cache")).unwrap();
-    assert_eq!(
-        user.ordeal("playbook lint mine/canary/redis-lost-writes.yaml")
-            .0,
-        0
-    );
+    user.ordeal("playbook lint mine/canary/redis-lost-writes.yaml", 0);
     user.write("mine/systems/redis-sentinel.yaml", "changed");
-    let (code, said) = user.ordeal("playbook copy canary/redis-lost-writes mine");
-    assert!(code != 0 && said.contains("exists and differs"), "{said}");
+    let mut copy = user.command("playbook copy canary/redis-lost-writes mine");
+    let output = copy.output().unwrap();
+    assert!(!output.status.success());
+    assert_contains(&lab::text_of(&output), &["exists and differs"]);
 }
 
 const SYSTEM: &str = r#"
@@ -136,17 +124,12 @@ fn lint_finds_what_run_refuses() {
         {
             user.write(file, "");
         }
-        let linted = user.ordeal("playbook lint p.yaml");
+        let output = user.command("playbook lint p.yaml").output().unwrap();
         // `run` refuses the playbook before it starts a lab.
-        if linted.0 != 0 {
-            assert_eq!(
-                user.ordeal("run p.yaml --on lab:never").0,
-                64,
-                "{}",
-                linted.1
-            );
+        if !output.status.success() {
+            user.ordeal("run p.yaml --on lab:never", 64);
         }
-        linted
+        (output.status.code().unwrap(), lab::text_of(&output))
     };
     assert_eq!(lint(("", ""), ""), (0, "p.yaml: ok\n".to_owned()));
     for (change, missing, expected) in [
@@ -165,45 +148,36 @@ fn lint_finds_what_run_refuses() {
             "does not define its members",
         ),
     ] {
-        let (code, said) = lint(change, missing);
-        assert!(said.contains(expected), "{change:?} {missing}: {said}");
+        let (code, text) = lint(change, missing);
+        assert!(text.contains(expected), "{change:?} {missing}: {text}");
         // A name may be that of another host.
-        assert!(code == 64 || change.1.contains("db1"), "{said}");
+        assert!(code == 64 || change.1.contains("db1"), "{text}");
     }
 }
 
 #[test]
 fn the_parameters_of_an_included_playbook_and_of_the_system_can_be_set() {
     let user = User::new();
-    user.write(
-        "base.yaml",
-        &format!(
-            "parameters: {{nodes: 3}}\n{}",
-            PLAYBOOK
-                .replace("nodes: 3", "nodes: ${nodes}")
-                .replace("./system.yaml", "raft-node")
-        ),
-    );
+    let base = PLAYBOOK.replace("nodes: 3", "parameters: {nodes: 3}\nnodes: ${nodes}");
+    user.write("base.yaml", &base.replace("./system.yaml", "raft-node"));
     user.write("p.yaml", "name: q\ninclude: [base.yaml]\n");
-    let explain = |set: &str| user.ordeal(&format!("playbook explain p.yaml{set}"));
-    assert!(explain("").1.contains("on 3 nodes"), "{}", explain("").1);
-    let (_, said) = explain(" --set nodes=7 --set system.reads=lease");
-    assert!(said.contains("on 7 nodes"), "{said}");
-    let (code, said) = explain(" --set system.read=lease");
-    assert!(
-        code == 64 && said.contains("did you mean `reads`?"),
-        "{said}"
-    );
+    for (set, code, expected) in [
+        ("", 0, "on 3 nodes"),
+        (" --set nodes=7 --set system.reads=lease", 0, "on 7 nodes"),
+        (" --set system.read=lease", 64, "did you mean `reads`?"),
+    ] {
+        let text = user.ordeal(&format!("playbook explain p.yaml{set}"), code);
+        assert_contains(&text, &[expected]);
+    }
 }
 
 #[test]
 fn the_standard_faults_fit_any_number_of_nodes() {
     let user = User::new();
     for nodes in 1..=7 {
-        let (code, said) = user.ordeal(&format!("playbook explain standard --set nodes={nodes}"));
-        assert_eq!(code, 0, "{said}");
-        assert!(said.contains("kill"), "{nodes} nodes: {said}");
-        assert_eq!(said.contains("ring"), nodes >= 4, "{nodes} nodes: {said}");
+        let text = user.ordeal(&format!("playbook explain standard --set nodes={nodes}"), 0);
+        assert!(text.contains("kill"), "{nodes} nodes: {text}");
+        assert_eq!(text.contains("ring"), nodes >= 4, "{nodes} nodes: {text}");
     }
-    assert!(!Path::new("standard").exists());
+    assert!(!user.has("standard"));
 }

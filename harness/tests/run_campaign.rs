@@ -19,8 +19,8 @@ fn ordeal(arguments: &[&str], store: &Path) -> Value {
         .arg(store)
         .output()
         .expect("ordeal runs");
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{arguments:?}: {said}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{arguments:?}: {stderr}");
     serde_json::from_slice(&output.stdout).expect("JSON")
 }
 

@@ -91,8 +91,8 @@ fn read_as_anything(text: &str, folder: &Path) {
         let again = plan.loaded.written_again();
         assert!(again.is_ok(), "{}\n{text}", again.unwrap_err());
     }
-    if let Ok(sheet) = matrix::read(&file) {
-        let _ = sheet.cells(&BTreeMap::new(), 1);
+    if let Ok(campaign) = matrix::read(&file) {
+        let _ = campaign.cells(&BTreeMap::new(), 1);
     }
     let _ = Plan::check_system(&file);
     let _ = playbook::load(&file, &BTreeMap::from([("bug".into(), "${".into())]));
@@ -169,8 +169,8 @@ fn files_that_ask_for_too_much_are_refused() {
         let began = Instant::now();
         let read = Plan::read(&file, &BTreeMap::new(), Some(1));
         assert!(read.is_err(), "{}", &text[..text.len().min(300)]);
-        let said = read.unwrap_err().to_string();
-        assert!(said.len() < 4_096, "{}", &said[..200]);
+        let error = read.unwrap_err().to_string();
+        assert!(error.len() < 4_096, "{}", &error[..200]);
         assert!(began.elapsed() < TIMEOUT);
     }
 }

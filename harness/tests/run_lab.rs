@@ -14,8 +14,8 @@ mod lab;
 mod leader;
 
 use std::io::{BufRead, BufReader};
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
 use std::sync::{Mutex, MutexGuard};
 
 use lab::{Lab, assert_contains};
@@ -58,13 +58,16 @@ impl Scene {
         command
     }
 
-    fn run(&self, playbook: &Path, more: &[&str]) -> Output {
-        let playbook = playbook.to_str().expect("a path that is text");
-        let output = self.command(&[&["run", playbook], more].concat()).output();
-        let output = output.expect("ordeal runs");
-        eprintln!("{}", String::from_utf8_lossy(&output.stdout));
-        eprintln!("{}", String::from_utf8_lossy(&output.stderr));
-        output
+    /// Runs a playbook, asserts the exit code, and returns all output.
+    #[track_caller]
+    fn run(&self, playbook: &str, options: &[&str], code: i32) -> String {
+        lab::exits_with(code, self.run_command(playbook).args(options))
+    }
+
+    fn run_command(&self, playbook: &str) -> Command {
+        let mut command = self.command(&["run"]);
+        command.arg(self.write("test.yaml", playbook));
+        command
     }
 
     /// Starts a long run and waits for its partition.
@@ -73,8 +76,7 @@ impl Scene {
     }
 
     fn partitioned_with(&self, stderr: Stdio) -> Child {
-        let playbook = self.write("long.yaml", LONG);
-        let mut run = self.command(&["run", playbook.to_str().expect("text")]);
+        let mut run = self.run_command(LONG);
         let run = run.stdout(Stdio::null()).stderr(stderr);
         let mut run = run.spawn().expect("ordeal runs");
         self.wait_until_cut(&mut run);
@@ -125,24 +127,16 @@ faults:
     for: 10m
 ";
 
-fn playbook(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../playbooks")
-        .join(name)
-}
-
 #[test]
 fn a_correct_cluster_is_valid() {
     let Some(scene) = Scene::new("sound", 5) else {
         return;
     };
     // A slow test machine needs longer to recover.
-    let text = std::fs::read_to_string(playbook("quickstart.yaml")).expect("it is shipped");
-    let file = scene.write("short.yaml", &text.replace("recovery: 5s", "recovery: 30s"));
-    let short = ["--set", "during=12s", "--set", "after=3s"];
-    let output = scene.run(&file, &short);
+    let text = include_str!("../../playbooks/quickstart.yaml");
+    let text = text.replace("recovery: 5s", "recovery: 30s");
+    scene.run(&text, &["--set", "during=12s", "--set", "after=3s"], 0);
     let results = scene.results();
-    assert_eq!(output.status.code(), Some(0), "{}", results["harness"]);
     assert_eq!(results["verdict"], "valid");
     // A pause is not installed if its node was just killed.
     let faults = results["faults"].as_array().expect("faults");
@@ -169,8 +163,7 @@ fn a_run_with_a_kill_and_a_partition_works_on_a_hundred_nodes() {
     let Some(scene) = Scene::new("hundred", 100) else {
         return;
     };
-    let file = scene.write("hundred.yaml", HUNDRED);
-    assert_eq!(scene.run(&file, &[]).status.code(), Some(0));
+    scene.run(HUNDRED, &[], 0);
 }
 
 #[test]
@@ -188,8 +181,7 @@ time: {before: 1s, during: 3s, after: 1s}
 workloads: [{kind: register, clients: 1n}]
 faults: [{partition: leader, at: 0s, for: 2s}]
 ";
-    let playbook = scene.write("part.yaml", text);
-    assert_eq!(scene.run(&playbook, &[]).status.code(), Some(0));
+    scene.run(text, &[], 0);
     let left = scene.lab.exec("n5", &["pgrep", "ordeal-node"]);
     assert!(!left.status.success(), "it was stopped");
 }
@@ -200,10 +192,9 @@ fn a_stale_read_ends_the_run_early() {
         return;
     };
     // Would take ten minutes without a violation.
-    let text = std::fs::read_to_string(playbook("canary/stale-reads.yaml")).expect("it is shipped");
-    let file = scene.write("long.yaml", &text.replace("during: 20s", "during: 10m"));
-    let output = scene.run(&file, &["--stop-on-violation"]);
-    assert_eq!(output.status.code(), Some(1));
+    let text = include_str!("../../playbooks/canary/stale-reads.yaml");
+    let text = text.replace("during: 20s", "during: 10m");
+    scene.run(&text, &["--stop-on-violation"], 1);
     let results = scene.results();
     assert_eq!(results["harness"]["ok"], true, "{}", results["harness"]);
     let report = &results["properties"][0]["report"];
@@ -211,14 +202,9 @@ fn a_stale_read_ends_the_run_early() {
     let run: Value = serde_json::from_str(&scene.read("run.json")).expect("JSON");
     assert!(run["ended_early"].is_string(), "{run}");
     let phases = run["phases"].as_array().expect("phases");
-    let worked = phases
-        .iter()
-        .find(|phase| phase["name"] == "faults")
-        .expect("faults");
-    assert!(
-        worked["end_ns"].as_u64() < Some(300_000_000_000),
-        "{worked}"
-    );
+    let faults = phases.iter().find(|phase| phase["name"] == "faults");
+    let end_ns = faults.expect("faults")["end_ns"].as_u64();
+    assert!(end_ns < Some(300_000_000_000), "{run}");
 }
 
 #[test]
@@ -272,8 +258,8 @@ fn a_full_store_fails_the_run_and_its_faults_are_healed() {
     let history = std::fs::read_to_string(scene.store.path().join("latest/history.jsonl"));
     mount("umount", &["-l"]);
     let run = run.expect("it ends");
-    let said = String::from_utf8_lossy(&run.stderr);
-    assert_eq!(run.status.code(), Some(3), "{said}");
+    let stderr = String::from_utf8_lossy(&run.stderr);
+    assert_eq!(run.status.code(), Some(3), "{stderr}");
     assert!(!cut);
     assert!(history.expect("it was begun").contains("start-partition"));
 }
@@ -284,18 +270,12 @@ fn only_operators_may_use_the_cluster_of_a_run() {
         return;
     };
     let mut run = scene.partitioned();
-    let file = scene.store.path().join("long.yaml");
-    let second = scene.run(&file, &[]);
-    let deploy = scene.command(&["cluster", "deploy"]).output();
-    let heal = scene.command(&["heal"]).output();
-    for (refused, code) in [
-        (second, 3),
-        (deploy.expect("it runs"), 1),
-        (heal.expect("it runs"), 1),
+    for refusal in [
+        scene.run(LONG, &[], 3),
+        lab::exits_with(1, &mut scene.command(&["cluster", "deploy"])),
+        lab::exits_with(1, &mut scene.command(&["heal"])),
     ] {
-        let said = String::from_utf8_lossy(&refused.stderr);
-        assert_eq!(refused.status.code(), Some(code), "{said}");
-        assert_contains(&said, &["in use by `ordeal run"]);
+        assert_contains(&refusal, &["in use by `ordeal run"]);
     }
     assert!(scene.is_cut());
     // With another node cut off, the pause costs the quorum and must be confirmed.
@@ -321,7 +301,7 @@ fn an_invalid_playbook_does_not_start_a_lab() {
     let on = format!("lab:{lab}");
     let output = lab::ordeal(&["run", file.to_str().expect("text"), "--on", &on]);
     assert_eq!(output.status.code(), Some(64));
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert_contains(&said, &["p.yaml:7:5", "did you mean `partition`?"]);
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert_contains(&stderr, &["p.yaml:7:5", "did you mean `partition`?"]);
     assert!(!lab::succeed(&["lab", "status"]).contains(&lab));
 }

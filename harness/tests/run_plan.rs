@@ -7,34 +7,22 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use lab::assert_contains;
-use ordeal::playbook::matrix;
+use ordeal::playbook::{matrix, named};
 use ordeal::runner::Plan;
 
 fn playbooks() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../playbooks")
 }
 
-/// Finds all playbooks in a folder, without system files and campaigns.
-fn all(folder: &Path, found: &mut Vec<PathBuf>) {
-    for entry in std::fs::read_dir(folder).unwrap() {
-        let path = entry.unwrap().path();
-        let apart =
-            |name: &std::ffi::OsStr| ["systems", "campaigns", "new"].iter().any(|it| name == *it);
-        if path.is_dir() && !path.file_name().is_some_and(apart) {
-            all(&path, found);
-        } else if path
-            .extension()
-            .is_some_and(|extension| extension == "yaml")
-        {
-            found.push(path);
-        }
-    }
+/// The files of all campaigns, and those of all playbooks.
+fn shipped() -> (Vec<PathBuf>, Vec<PathBuf>) {
+    let files = named::names().map(|name| playbooks().join(format!("{name}.yaml")));
+    files.partition(|file| file.starts_with(playbooks().join("campaigns")))
 }
 
 #[test]
 fn every_playbook_is_valid_and_makes_the_same_plan_when_written_back() {
-    let mut found = Vec::new();
-    all(&playbooks(), &mut found);
+    let (_, found) = shipped();
     assert!(found.len() > 1);
     for file in found {
         let plan = Plan::read(&file, &BTreeMap::new(), Some(7));
@@ -50,13 +38,10 @@ fn every_playbook_is_valid_and_makes_the_same_plan_when_written_back() {
 
 #[test]
 fn every_campaign_of_this_repository_is_valid() {
-    for entry in std::fs::read_dir(playbooks().join("campaigns")).unwrap() {
-        let file = entry.unwrap().path();
-        if file.extension().is_none_or(|extension| extension != "yaml") {
-            continue;
-        }
-        let sheet = matrix::read(&file).unwrap_or_else(|mistake| panic!("{mistake}"));
-        let cells = sheet.cells(&BTreeMap::new(), 1);
+    let (campaigns, _) = shipped();
+    for file in campaigns {
+        let campaign = matrix::read(&file).unwrap_or_else(|mistake| panic!("{mistake}"));
+        let cells = campaign.cells(&BTreeMap::new(), 1);
         let cells = cells.unwrap_or_else(|mistake| panic!("{mistake}"));
         assert!(cells.len() > 1);
         let mut seen = std::collections::BTreeSet::new();
@@ -84,10 +69,10 @@ fn mistake(text: &str) -> String {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("p.yaml");
     std::fs::write(&file, text).unwrap();
-    let said = Plan::read(&file, &BTreeMap::new(), Some(1))
+    let error = Plan::read(&file, &BTreeMap::new(), Some(1))
         .unwrap_err()
         .to_string();
-    said.replace(&folder.path().display().to_string(), ".")
+    error.replace(&folder.path().display().to_string(), ".")
 }
 
 const HEAD: &str = "name: x\nsystem: {use: raft-node}\nworkloads: [{kind: register}]\n";
@@ -105,11 +90,11 @@ fn an_unknown_key_is_an_error() {
 
 #[test]
 fn a_misspelt_fault_is_an_error() {
-    let said = mistake(&format!(
+    let error = mistake(&format!(
         "{HEAD}faults:\n  - partitoin: one\n    every: 5s\n"
     ));
     // Without the list of all faults, which grows.
-    let (what, rest) = said.split_once(", expected one of `kill`").unwrap();
+    let (what, rest) = error.split_once(", expected one of `kill`").unwrap();
     let (_, shown) = rest.split_once('\n').unwrap();
     insta::assert_snapshot!(format!("{what}\n{shown}"), @r"
     ./p.yaml:5:5: faults[0]: unknown fault `partitoin`
@@ -144,8 +129,8 @@ fn an_unknown_target_is_an_error() {
         "kill: n9, every: 5s",
         "kill: one, at: 1s, after: {caught-up: n9}",
     ] {
-        let said = mistake(&format!("{HEAD}faults: [{{{wrong}}}]\n"));
-        assert_contains(&said, &["unknown node `n9`"]);
+        let error = mistake(&format!("{HEAD}faults: [{{{wrong}}}]\n"));
+        assert_contains(&error, &["unknown node `n9`"]);
     }
 }
 
@@ -213,9 +198,9 @@ fn a_coverage_goal_without_its_fault_is_an_error() {
 
 #[test]
 fn a_missing_file_is_an_error() {
-    let said = Plan::read(Path::new("nowhere.yaml"), &BTreeMap::new(), None).unwrap_err();
+    let error = Plan::read(Path::new("nowhere.yaml"), &BTreeMap::new(), None).unwrap_err();
     assert_eq!(
-        said.to_string(),
+        error.to_string(),
         "nowhere.yaml: no such file\n  = `ordeal playbook list` shows the playbooks that come with ordeal"
     );
 }

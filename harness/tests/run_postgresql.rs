@@ -34,11 +34,11 @@ fn repeatable_read_is_snapshot_isolation_and_no_more() {
     let folder = tempfile::tempdir().expect("a folder");
     let ordeal = |line, code| lab.run(folder.path(), line, code);
     ordeal("run postgresql/snapshot-isolation --set during=10s", 0);
-    let said = ordeal("check latest", 0);
-    assert_contains(&said, &["list-append (snapshot-isolation)"]);
+    let output = ordeal("check latest", 0);
+    assert_contains(&output, &["list-append (snapshot-isolation)"]);
 
-    let said = ordeal("recheck latest --level serializable", 1);
-    assert_contains(&said, &["not serializable", "G2-item"]);
+    let output = ordeal("recheck latest --level serializable", 1);
+    assert_contains(&output, &["not serializable", "G2-item"]);
     // It also names the level that still holds.
-    assert_contains(&said, &["snapshot-isolation"]);
+    assert_contains(&output, &["snapshot-isolation"]);
 }

@@ -1,13 +1,10 @@
 //! Clients on other hosts: one history, the same verdicts, and no blame for a host that is lost.
 
-use std::path::PathBuf;
-
 use serde_json::Value;
 
 use super::Scene;
 
-fn playbook(scene: &Scene) -> PathBuf {
-    let text = "\
+const PLAYBOOK: &str = "\
 name: remote
 parameters: {reads: index, during: 2s}
 system: {use: raft-node, with: {reads: '${reads}'}}
@@ -18,16 +15,13 @@ workloads: [{kind: register, clients: 12, readers: 6, keys: 3, rate: 600/s}]
 faults: [{partition: one, at: 0s, for: '${during}'}]
 expect: {clock_uncertainty: 1s}
 ";
-    scene.write("remote.yaml", text)
-}
 
 #[test]
 fn clients_on_several_hosts_pass_a_sound_cluster_and_catch_a_broken_one() {
     let Some(scene) = Scene::new("client-hosts", 5) else {
         return;
     };
-    let file = playbook(&scene);
-    assert_eq!(scene.run(&file, &[]).status.code(), Some(0));
+    scene.run(PLAYBOOK, &[], 0);
     let history = scene.read("history.jsonl");
     let ops = history
         .lines()
@@ -38,13 +32,11 @@ fn clients_on_several_hosts_pass_a_sound_cluster_and_catch_a_broken_one() {
     assert!((0..12).all(|client| ops.iter().any(|op| op["process"] == client)));
 
     let stale = [
-        "--set",
-        "reads=stale",
-        "--set",
-        "during=60s",
+        "--set=reads=stale",
+        "--set=during=60s",
         "--stop-on-violation",
     ];
-    assert_eq!(scene.run(&file, &stale).status.code(), Some(1));
+    scene.run(PLAYBOOK, &stale, 1);
 }
 
 #[test]
@@ -52,11 +44,8 @@ fn without_a_tolerance_only_several_hosts_can_leave_the_verdict_open() {
     let Some(scene) = Scene::new("narrowed", 5) else {
         return;
     };
-    let file = playbook(&scene);
-    let text = std::fs::read_to_string(&file).expect("read");
-    let text = text.replace("expect: {clock_uncertainty: 1s}\n", "");
-    std::fs::write(&file, &text).expect("written");
-    let code = scene.run(&file, &[]).status.code();
+    let text = PLAYBOOK.replace("expect: {clock_uncertainty: 1s}\n", "");
+    let code = scene.run_command(&text).status().expect("it runs").code();
     let reason = scene.results()["properties"][0]["reason"].to_string();
     let is_open = reason.contains("expect.clock_uncertainty");
     assert_eq!(code, Some(if is_open { 2 } else { 0 }), "{reason}");
@@ -69,8 +58,7 @@ fn without_a_tolerance_only_several_hosts_can_leave_the_verdict_open() {
         assert_eq!(again.status.code(), code, "{verb}");
     }
 
-    std::fs::write(&file, text.replace("[c1, c2]", "[c1]")).expect("written");
-    assert_eq!(scene.run(&file, &[]).status.code(), Some(0));
+    scene.run(&text.replace("[c1, c2]", "[c1]"), &[], 0);
 }
 
 #[test]
@@ -78,8 +66,8 @@ fn a_lost_client_host_leaves_a_consistent_history() {
     let Some(scene) = Scene::new("lost-client-host", 5) else {
         return;
     };
-    let mut run = scene.command(&["run", "--set", "during=10m"]);
-    let mut run = run.arg(playbook(&scene)).spawn().expect("ordeal runs");
+    let mut run = scene.run_command(PLAYBOOK);
+    let mut run = run.arg("--set=during=10m").spawn().expect("ordeal runs");
     scene.wait_until_cut(&mut run);
     scene
         .lab

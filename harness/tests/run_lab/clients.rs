@@ -1,8 +1,6 @@
 //! Client programs that are broken: never the system's fault, and never valid.
 
-use std::process::Output;
-
-use super::Scene;
+use super::{Scene, assert_contains};
 
 const SYSTEM: &str = "\
 name: idle
@@ -20,12 +18,11 @@ time: {before: 3s, during: 0s, after: 0s}
 workloads: [{kind: WORKLOAD, clients: 1}]
 ";
 
-/// Runs a workload with a client program.
-fn run(scene: &Scene, workload: &str, client: &[&str]) -> Output {
-    let client = serde_json::to_string(client).expect("JSON");
+/// Runs a workload with a shell script as its client, and asserts the exit code.
+fn run(scene: &Scene, workload: &str, script: &str, code: i32) -> String {
+    let client = serde_json::to_string(&["sh", "-c", script]).expect("JSON");
     scene.write("system.yaml", &SYSTEM.replace("CLIENT", &client));
-    let playbook = scene.write("clients.yaml", &PLAYBOOK.replace("WORKLOAD", workload));
-    scene.run(&playbook, &[])
+    scene.run(&PLAYBOOK.replace("WORKLOAD", workload), &[], code)
 }
 
 /// A shell script that gives the same answer to every operation.
@@ -60,9 +57,7 @@ fn a_client_program_that_does_not_work_is_a_failure_of_the_harness() {
         ),
     ];
     for (workload, script, expected) in table {
-        let output = run(&scene, workload, &["sh", "-c", script]);
-        let text = String::from_utf8_lossy(&output.stdout);
-        assert_eq!(output.status.code(), Some(3), "{script}");
+        let text = run(&scene, workload, script, 3);
         assert!(text.contains(expected), "{script}: {text}");
     }
 }
@@ -78,12 +73,10 @@ fn a_client_program_that_ends_now_and_then_is_restarted() {
             [ $n -lt 200 ] || { echo "that is enough" >&2; exit 7; }
             echo "{\"type\":\"ok\",\"value\":\"$$-$n\"}"
         done"#;
-    let output = run(&scene, "unique-ids", &["sh", "-c", script]);
-    assert_eq!(output.status.code(), Some(0));
+    let text = run(&scene, "unique-ids", script, 0);
     let restarts = &scene.results()["figures"]["client_restarts"];
     assert!(restarts.as_u64() > Some(1), "{restarts}");
-    let text = String::from_utf8_lossy(&output.stdout);
-    assert!(text.contains("Client restarts"), "{text}");
+    assert_contains(&text, &["Client restarts"]);
     let log = scene.read("logs/client-0.log");
     assert!(log.starts_with("that is enough"), "{log}");
 }
@@ -113,8 +106,7 @@ fn an_answer_that_is_wrong_only_during_the_run_ends_it() {
                 [ $n -lt 100 ] && echo '{right}' || echo '{wrong}'
             done"
         );
-        let output = run(&scene, "register", &["sh", "-c", &script]);
-        assert_eq!(output.status.code(), Some(3));
+        run(&scene, "register", &script, 3);
         let results = scene.results();
         assert!(results["figures"]["ops"].as_u64() < Some(200));
         let error = results["harness"]["errors"][0].as_str().expect("an error");
@@ -135,12 +127,7 @@ fn a_system_that_refuses_all_writes_or_never_comes_back_is_not_valid() {
             case $operation in *'"read"'*) n=$((n + 1)) ;; *) echo '{"type":"fail"}'; continue ;; esac
             [ $n -lt 3 ] && echo '{"type":"ok","value":null}' || echo '{"type":"fail"}'
         done"#;
-    let output = run(&scene, "register, keys: 1", &["sh", "-c", script]);
-    assert_eq!(output.status.code(), Some(2));
-    let text = String::from_utf8_lossy(&output.stdout);
-    assert!(text.contains("ok write of the workload register"), "{text}");
-    assert!(
-        text.contains("ok final reads of the workload register"),
-        "{text}"
-    );
+    let text = run(&scene, "register, keys: 1", script, 2);
+    assert_contains(&text, &["ok write of the workload register"]);
+    assert_contains(&text, &["ok final reads of the workload register"]);
 }

@@ -26,26 +26,18 @@ fn a_node_that_crashes_makes_the_run_invalid_unless_that_is_allowed() {
     };
     let panic = "echo thread \\'main\\' panicked at src/main.rs:1:2: oh no; exec sleep 1000";
     let table = [
-        ("sleep 2; kill -ABRT $$", "none", Some(1)),
-        ("sleep 2; kill -ABRT $$", "allowed", Some(0)),
-        (panic, "none", Some(1)),
+        ("sleep 2; kill -ABRT $$", "none", 1),
+        ("sleep 2; kill -ABRT $$", "allowed", 0),
+        (panic, "none", 1),
         // A deliberate exit does not prove a bug.
-        ("sleep 2; echo giving up; exit 1", "none", Some(2)),
-        ("exec sleep 1000", "none", Some(0)),
+        ("sleep 2; echo giving up; exit 1", "none", 2),
+        ("exec sleep 1000", "none", 0),
     ];
     for (script, crashes, expected) in table {
         let system = SYSTEM.replace("SCRIPT", &script.replace('\\', "\\\\"));
         scene.write("system.yaml", &system);
-        let text = PLAYBOOK.replace("CRASHES", crashes);
-        let playbook = scene.write("crashing.yaml", &text);
-        let output = scene.run(&playbook, &[]);
-        let results = scene.results();
-        assert_eq!(
-            output.status.code(),
-            expected,
-            "{script}: {}",
-            results["properties"]
-        );
+        println!("{script}, crashes: {crashes}");
+        scene.run(&PLAYBOOK.replace("CRASHES", crashes), &[], expected);
         let is_recorded = scene.read("history.jsonl").contains("daemon-ended");
         assert_eq!(is_recorded, script.starts_with("sleep 2"), "{script}");
     }

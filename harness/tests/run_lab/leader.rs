@@ -45,11 +45,8 @@ fn run(scene: &Scene, follow: bool) -> [f64; 2] {
     let server = Path::new(env!("CARGO_MANIFEST_DIR")).join("../playbooks/new/my-server.py");
     let system = SYSTEM.replace("SERVER", &server.display().to_string());
     scene.write("system.yaml", &system);
-    let text = PLAYBOOK.replace("FOLLOW", &follow.to_string());
-    let playbook = scene.write("refusing.yaml", &text);
-    let output = scene.run(&playbook, &[]);
+    scene.run(&PLAYBOOK.replace("FOLLOW", &follow.to_string()), &[], 0);
     let results = scene.results();
-    assert_eq!(output.status.code(), Some(0), "{}", results["coverage"]);
     ["ops", "ok"].map(|count| Value::as_f64(&results["figures"][count]).expect("a number"))
 }
 
