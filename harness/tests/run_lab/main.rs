@@ -1,16 +1,12 @@
 //! Complete runs in labs: a correct cluster is valid, a broken one is invalid, and an aborted run
 //! leaves nothing behind.
 
-#[path = "run_lab/client_hosts.rs"]
 mod client_hosts;
-#[path = "run_lab/clients.rs"]
 mod clients;
-#[path = "run_lab/crashes.rs"]
 mod crashes;
-#[path = "run_lab/hunt.rs"]
 mod hunt;
+#[path = "../lab/mod.rs"]
 mod lab;
-#[path = "run_lab/leader.rs"]
 mod leader;
 
 use std::io::{BufRead, BufReader};
@@ -133,7 +129,7 @@ fn a_correct_cluster_is_valid() {
         return;
     };
     // A slow test machine needs longer to recover.
-    let text = include_str!("../../playbooks/quickstart.yaml");
+    let text = include_str!("../../../playbooks/quickstart.yaml");
     let text = text.replace("recovery: 5s", "recovery: 30s");
     scene.run(&text, &["--set", "during=12s", "--set", "after=3s"], 0);
     let results = scene.results();
@@ -192,7 +188,7 @@ fn a_stale_read_ends_the_run_early() {
         return;
     };
     // Would take ten minutes without a violation.
-    let text = include_str!("../../playbooks/canary/stale-reads.yaml");
+    let text = include_str!("../../../playbooks/canary/stale-reads.yaml");
     let text = text.replace("during: 20s", "during: 10m");
     scene.run(&text, &["--stop-on-violation"], 1);
     let results = scene.results();
