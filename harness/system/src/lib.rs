@@ -1,15 +1,35 @@
 //! Systems under test, their clients, and the workloads that run against them.
+//!
+//! The harness has no code for a particular system. A YAML file says how to install and start it,
+//! how to check that it is ready, how to find the leader, and how to translate operations into
+//! requests and responses into outcomes. [`Definition`] is the parsed file, and [`System`] is the
+//! file compiled for a cluster. [`Deployment`] starts it, [`Probes`] observe it, [`Members`]
+//! changes its membership, and [`Client`] sends the operations.
 
+mod client;
+mod compile;
+mod definition;
+mod deploy;
 pub mod generator;
 pub mod http;
+mod members;
+mod probe;
 pub mod shipped;
 mod system;
+mod template;
 pub mod turns;
 pub mod workload;
 
-pub use system::{
-    Answer, Change, ChangeStep, Client, ClientFailure, Configuration, Connection, Definition,
-    Deployment, Exchange, Join, Members, Node, NodeUpload, Observation, Outcome, Probes, RaftProbe,
-    RaftState, Refusal, StatusCondition, System, UNREADABLE_VALUE, check_parameters, compile, find,
-    find_program, injector, quorum,
-};
+pub use client::answer::{Answer, ClientFailure, Exchange, Outcome, Refusal, UNREADABLE_VALUE};
+pub use client::{Client, Connection};
+pub use compile::{check_parameters, compile};
+pub use definition::Definition;
+pub use definition::find::find;
+pub use deploy::files::{NodeUpload, find_program};
+pub use deploy::{Deployment, injector};
+pub use members::configuration::{Change, ChangeStep, Configuration, Join, quorum};
+pub use members::{Members, Observation};
+pub use probe::Probes;
+pub use probe::raft::{RaftProbe, RaftState};
+pub use probe::status::StatusCondition;
+pub use system::{Node, System};

@@ -8,20 +8,20 @@ use http_body_util::BodyExt;
 use minijinja::value::{Serde, Value};
 use serde_json::Value as Json;
 
-use super::System;
 use super::answer::{Answer, ClientFailure, Exchange, Outcome};
-use super::definition::Condition;
 use super::outcome::Rules;
-use super::request::{CompiledRequest, with_headers};
 use super::scope::Scope;
 use super::session::{Session, Sessions};
-use super::template::Engine;
+use crate::System;
+use crate::definition::Condition;
 use crate::generator::Invocation;
 use crate::http::{Address, Answer as HttpAnswer, Connection, Failure, Request as HttpRequest};
+use crate::template::Engine;
+use crate::template::request::{CompiledRequest, with_headers};
 use crate::turns::next_turn;
 
 /// The variables available in request templates.
-pub(super) const NAMES: [&str; 7] = [
+pub(crate) const NAMES: [&str; 7] = [
     "key", "value", "f", "node", "process", "session", "sequence",
 ];
 

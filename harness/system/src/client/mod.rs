@@ -1,15 +1,22 @@
 //! Clients of the system under test. Each logical process has its own connection.
 
+pub(crate) mod answer;
+mod exec;
+pub(crate) mod http;
+pub(crate) mod outcome;
+mod scope;
+pub(crate) mod session;
+
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
 use serde_json::Value as Json;
 
-use super::System;
-use super::answer::{Answer, ClientFailure, Exchange};
-use super::exec::{ExecClient, ExecConnection};
-use super::http::{HttpClient, HttpConnection};
+use self::answer::{Answer, ClientFailure, Exchange};
+use self::exec::{ExecClient, ExecConnection};
+use self::http::{HttpClient, HttpConnection};
+use crate::System;
 use crate::generator::Invocation;
 
 /// Opens connections to the nodes.

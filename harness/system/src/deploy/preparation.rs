@@ -12,8 +12,8 @@ use ordeal_control::cluster::Kind;
 use ordeal_control::digest::sha256;
 use ordeal_control::{packages, user_state};
 
-use super::System;
-use super::definition::ExecDefinition;
+use crate::System;
+use crate::definition::ExecDefinition;
 use crate::shipped;
 
 /// Debian's Python, which sees the libraries of Debian's packages.
@@ -78,7 +78,7 @@ fn install_missing(needed: &BTreeMap<String, String>, progress: &dyn Fn(&str)) -
 }
 
 /// Additional environment variables for a client program.
-pub(super) fn client_environment(
+pub(crate) fn client_environment(
     exec: &ExecDefinition,
 ) -> Result<Vec<(&'static str, OsString)>, String> {
     let modules = shipped::folder().map_err(|error| format!("cannot write its module: {error}"))?;

@@ -1,5 +1,10 @@
 //! The format of a system file.
 
+mod argument;
+mod faults;
+pub(crate) mod find;
+mod messages;
+
 use std::collections::BTreeMap;
 
 use ordeal_control::yaml::units::Span;
@@ -8,8 +13,8 @@ use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
 use serde::de::{MapAccess, SeqAccess};
 use serde::{Deserialize, Serialize};
 
-pub(super) use super::argument::Argument;
-pub(super) use super::messages::Messages;
+pub(crate) use self::argument::Argument;
+pub(crate) use self::messages::Messages;
 
 /// The system under test.
 #[derive(Debug, Clone, Deserialize, JsonSchema)]
@@ -64,7 +69,7 @@ pub struct Definition {
     pub messages: Option<Messages>,
     /// Faults of this system, by name. A playbook uses them with `command: NAME`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub faults: BTreeMap<String, super::faults::FaultDefinition>,
+    pub faults: BTreeMap<String, faults::FaultDefinition>,
     pub client: ClientDefinition,
     /// The request and the outcome rules of each operation. `workload.operation` overrides
     /// `operation` for one workload.
@@ -236,7 +241,7 @@ pub enum Query {
 }
 
 impl Query {
-    pub(super) fn one_of(
+    pub(crate) fn one_of(
         http: Option<&Request>,
         command: Option<&Vec<Argument>>,
     ) -> Result<Query, String> {

@@ -9,7 +9,8 @@ use ordeal_control::daemon::{self, Daemon};
 use ordeal_control::{Call, Session};
 use ordeal_injector::Setup;
 
-use super::{Node, System, find_program};
+use super::files::find_program;
+use crate::{Node, System};
 
 // The agent of the nemesis knows these paths, too. The program is not in `/var/lib`, which a power cut
 // may unmount.

@@ -1,5 +1,8 @@
 //! Compiles the templates and expressions of a system file, and checks their variables.
 
+pub(crate) mod request;
+pub(crate) mod variables;
+
 use std::collections::{BTreeMap, HashSet};
 
 use base64::Engine as _;
@@ -8,25 +11,25 @@ use minijinja::value::{Serde, Value};
 use minijinja::{Environment, Error, ErrorKind, Expression, Template, UndefinedBehavior};
 use ordeal_control::yaml::source::nearest;
 
-use super::definition::Argument;
+use crate::definition::Argument;
 
 /// The maximum number of instructions per template or expression.
 const FUEL: u64 = 100_000;
 
 /// Compiles templates and expressions. The system's parameters are available in all of them.
 #[derive(Debug, Clone)]
-pub(super) struct Engine {
+pub(crate) struct Engine {
     environment: &'static Environment<'static>,
 }
 
 impl Engine {
     /// An engine for a running system. Fields that a response lacks are undefined, which is no error.
-    pub(super) fn new(parameters: &BTreeMap<String, serde_json::Value>) -> Engine {
+    pub(crate) fn new(parameters: &BTreeMap<String, serde_json::Value>) -> Engine {
         Engine::with(parameters, UndefinedBehavior::Chainable)
     }
 
     /// An engine that refuses undefined fields, to find mistakes such as `node.adress`.
-    pub(super) fn strict(parameters: &BTreeMap<String, serde_json::Value>) -> Engine {
+    pub(crate) fn strict(parameters: &BTreeMap<String, serde_json::Value>) -> Engine {
         Engine::with(parameters, UndefinedBehavior::SemiStrict)
     }
 
@@ -58,7 +61,7 @@ impl Engine {
     }
 
     /// Compiles a template. It may only use the variables in `names` and the parameters.
-    pub(super) fn text(&self, source: &str, names: &[&str]) -> Result<Text, String> {
+    pub(crate) fn text(&self, source: &str, names: &[&str]) -> Result<Text, String> {
         if !source.contains("{{") && !source.contains("{%") && !source.contains("{#") {
             return Ok(Text::Plain(source.to_owned()));
         }
@@ -73,7 +76,7 @@ impl Engine {
     }
 
     /// Compiles an expression. It may only use the variables in `names` and the parameters.
-    pub(super) fn expression(&self, source: &str, names: &[&str]) -> Result<Expr, String> {
+    pub(crate) fn expression(&self, source: &str, names: &[&str]) -> Result<Expr, String> {
         let expression = self
             .environment
             .compile_expression_owned(source.to_owned())
@@ -84,7 +87,7 @@ impl Engine {
     }
 
     /// Compiles an expression if there is one.
-    pub(super) fn optional(
+    pub(crate) fn optional(
         &self,
         text: Option<&str>,
         names: &[&str],
@@ -93,18 +96,18 @@ impl Engine {
     }
 
     /// Evaluates an expression that may only use the parameters.
-    pub(super) fn constant(&self, source: &str) -> Result<Value, String> {
+    pub(crate) fn constant(&self, source: &str) -> Result<Value, String> {
         self.expression(source, &[])?.eval(&Value::from(()))
     }
 
     /// Renders a template that is needed only once and was checked before.
-    pub(super) fn render(&self, source: &str, context: &Value) -> Result<String, String> {
+    pub(crate) fn render(&self, source: &str, context: &Value) -> Result<String, String> {
         let rendered = self.environment.render_str(source, context.clone());
         rendered.map_err(|error| describe(&error))
     }
 
     /// Renders a command. It is empty if the conditions omit all of its arguments.
-    pub(super) fn command(
+    pub(crate) fn command(
         &self,
         arguments: &[Argument],
         context: &Value,
@@ -138,7 +141,7 @@ impl Engine {
     }
 
     /// Evaluates a `when`. True if there is none.
-    pub(super) fn holds(&self, when: Option<&str>, context: &Value) -> Result<bool, String> {
+    pub(crate) fn holds(&self, when: Option<&str>, context: &Value) -> Result<bool, String> {
         when.map_or(Ok(true), |when| Ok(self.evaluate(when, context)?.is_true()))
     }
 
@@ -177,13 +180,13 @@ fn check_filters(result: Result<(), Error>) -> Result<(), String> {
 
 /// A template, or text without placeholders.
 #[derive(Debug)]
-pub(super) enum Text {
+pub(crate) enum Text {
     Plain(String),
     Template(Template<'static, 'static>),
 }
 
 impl Text {
-    pub(super) fn render(&self, context: &Value) -> Result<std::borrow::Cow<'_, str>, String> {
+    pub(crate) fn render(&self, context: &Value) -> Result<std::borrow::Cow<'_, str>, String> {
         match self {
             Text::Plain(text) => Ok(text.into()),
             Text::Template(template) => template
@@ -195,16 +198,16 @@ impl Text {
 }
 
 #[derive(Debug)]
-pub(super) struct Expr(Expression<'static, 'static>);
+pub(crate) struct Expr(Expression<'static, 'static>);
 
 impl Expr {
-    pub(super) fn eval(&self, context: &Value) -> Result<Value, String> {
+    pub(crate) fn eval(&self, context: &Value) -> Result<Value, String> {
         self.0.eval(context.clone()).map_err(|e| describe(&e))
     }
 }
 
 /// Converts a value to JSON. An undefined value becomes null.
-pub(super) fn to_json(value: &Value) -> serde_json::Value {
+pub(crate) fn to_json(value: &Value) -> serde_json::Value {
     serde_json::to_value(value).unwrap_or(serde_json::Value::Null)
 }
 

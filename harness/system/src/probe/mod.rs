@@ -1,5 +1,9 @@
 //! Probes: ask nodes for their readiness, their leader and their metrics.
 
+pub(crate) mod query;
+pub(crate) mod raft;
+pub(crate) mod status;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -8,11 +12,11 @@ use futures::future::join_all;
 use minijinja::value::{Value, ValueKind};
 use ordeal_control::Control;
 
-use super::definition::{Gauges, Probe, Query};
-use super::query::{CompiledQuery, Response, Timeouts};
-use super::template::Expr;
-use super::variables::{NODE, PROBE};
-use super::{Node, System};
+use self::query::{CompiledQuery, Response, Timeouts};
+use crate::definition::{Gauges, Probe, Query};
+use crate::template::Expr;
+use crate::template::variables::{NODE, PROBE};
+use crate::{Node, System};
 
 const TIMEOUTS: Timeouts = Timeouts {
     http: Duration::from_secs(1),
@@ -27,7 +31,7 @@ const PROBE_INTERVAL_MAX: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 pub struct Probes {
     system: Arc<System>,
-    pub(super) control: Arc<Control>,
+    pub(crate) control: Arc<Control>,
     ready: CompiledProbe,
     leader: Option<CompiledProbe>,
     state: Option<CompiledProbe>,
@@ -121,7 +125,7 @@ impl Probes {
     }
 
     /// For each group, the leader that each node reports.
-    pub(super) async fn votes(&self) -> Vec<Votes> {
+    pub(crate) async fn votes(&self) -> Vec<Votes> {
         let Some(leader) = &self.leader else {
             return Vec::new();
         };
@@ -140,7 +144,7 @@ impl Probes {
     }
 
     /// Waits for a leader, as long as a node may take to become ready.
-    pub(super) async fn wait_leader(&self) -> Result<&Node, String> {
+    pub(crate) async fn wait_leader(&self) -> Result<&Node, String> {
         let within = self.system.definition.ready.within.0;
         let deadline = Instant::now() + within;
         loop {
@@ -167,7 +171,7 @@ impl Probes {
     }
 
     /// The metrics of a node, and the variables of the response that they were read from.
-    pub(super) async fn status(
+    pub(crate) async fn status(
         &self,
         node: &Node,
     ) -> Result<(BTreeMap<String, f64>, Value), String> {
@@ -205,7 +209,7 @@ impl Probes {
     }
 
     /// Sends a probe. Returns the response, and the variables for expressions over it.
-    pub(super) async fn send(
+    pub(crate) async fn send(
         &self,
         query: &CompiledQuery,
         node: &Node,
@@ -219,10 +223,10 @@ impl Probes {
 }
 
 /// Pairs of a node and the leader that it reports.
-pub(super) type Votes = Vec<(String, String)>;
+pub(crate) type Votes = Vec<(String, String)>;
 
 /// The nodes that lead a group, in the order of the groups.
-pub(super) fn leaders(groups: &[Votes]) -> Vec<String> {
+pub(crate) fn leaders(groups: &[Votes]) -> Vec<String> {
     let mut seen = BTreeSet::new();
     let leaders = groups.iter().filter_map(|votes| likeliest_leader(votes));
     let leaders = leaders.filter(|leader| seen.insert(*leader));
@@ -231,7 +235,7 @@ pub(super) fn leaders(groups: &[Votes]) -> Vec<String> {
 
 /// The leader that most nodes name. A node that names itself takes precedence over one that only
 /// others name.
-pub(super) fn likeliest_leader(votes: &[(String, String)]) -> Option<&str> {
+pub(crate) fn likeliest_leader(votes: &[(String, String)]) -> Option<&str> {
     let mut counts: BTreeMap<&str, (bool, usize)> = BTreeMap::new();
     for (node, leader) in votes {
         let (leads, count) = counts.entry(leader).or_default();

@@ -80,7 +80,7 @@ mod tests {
     use http::{HeaderMap, HeaderValue};
 
     use super::*;
-    use crate::system::template::Engine;
+    use crate::template::Engine;
 
     #[test]
     fn variables_of_the_operation_shadow_parameters() {

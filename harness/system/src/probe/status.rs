@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use minijinja::value::{Serde, Value};
 
-use super::template::Expr;
-use super::variables::PROBE;
-use super::{Node, Probes, System};
+use crate::template::Expr;
+use crate::template::variables::PROBE;
+use crate::{Node, Probes, System};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 

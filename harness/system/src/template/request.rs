@@ -6,12 +6,12 @@ use http::Method;
 use http::header::{HeaderName, HeaderValue};
 use minijinja::value::Value;
 
-use super::definition::Request;
-use super::template::{Engine, Text};
+use super::{Engine, Text};
+use crate::definition::Request;
 use crate::http::{Address, Request as HttpRequest};
 
 #[derive(Debug)]
-pub(super) struct CompiledRequest {
+pub(crate) struct CompiledRequest {
     method: Method,
     path: Text,
     headers: Vec<(HeaderName, Text)>,
@@ -19,7 +19,7 @@ pub(super) struct CompiledRequest {
 }
 
 impl CompiledRequest {
-    pub(super) fn compile(
+    pub(crate) fn compile(
         engine: &Engine,
         request: &Request,
         names: &[&str],
@@ -44,7 +44,7 @@ impl CompiledRequest {
         })
     }
 
-    pub(super) fn render(&self, address: &Address, context: &Value) -> Result<HttpRequest, String> {
+    pub(crate) fn render(&self, address: &Address, context: &Value) -> Result<HttpRequest, String> {
         let mut request = address.request(&self.path.render(context)?)?;
         *request.method_mut() = self.method.clone();
         for (name, value) in &self.headers {
@@ -60,7 +60,7 @@ impl CompiledRequest {
 }
 
 /// Adds default headers to a request.
-pub(super) fn with_headers(request: &Request, headers: &BTreeMap<String, String>) -> Request {
+pub(crate) fn with_headers(request: &Request, headers: &BTreeMap<String, String>) -> Request {
     let mut request = request.clone();
     for (name, value) in headers {
         let own = request.headers.entry(name.clone());

@@ -3,10 +3,10 @@
 use minijinja::value::Value;
 use serde_json::Value as Json;
 
-use super::System;
 use super::answer::{Answer, NOT_LEADER, Outcome, Refusal, UNREADABLE_VALUE};
-use super::definition::Rule;
-use super::template::{Engine, Expr, Text, to_json};
+use crate::System;
+use crate::definition::Rule;
+use crate::template::{Engine, Expr, Text, to_json};
 
 /// The variables available in outcome rules.
 const NAMES: [&str; 9] = [
@@ -14,7 +14,7 @@ const NAMES: [&str; 9] = [
 ];
 
 #[derive(Debug)]
-pub(super) struct Rules(Vec<CompiledRule>);
+pub(crate) struct Rules(Vec<CompiledRule>);
 
 #[derive(Debug)]
 struct CompiledRule {
@@ -28,7 +28,7 @@ struct CompiledRule {
 }
 
 impl Rules {
-    pub(super) fn compile<'a>(
+    pub(crate) fn compile<'a>(
         engine: &Engine,
         rules: impl Iterator<Item = &'a Rule>,
     ) -> Result<Rules, String> {
@@ -37,12 +37,12 @@ impl Rules {
     }
 
     /// True if every response matches a rule.
-    pub(super) fn are_exhaustive(&self) -> bool {
+    pub(crate) fn are_exhaustive(&self) -> bool {
         self.0.iter().any(|rule| rule.when.is_none())
     }
 
     /// Determines the outcome of a response. It is `info` if no rule matches or a rule fails.
-    pub(super) fn apply(&self, system: &System, context: &Value) -> Answer {
+    pub(crate) fn apply(&self, system: &System, context: &Value) -> Answer {
         self.try_apply(system, context)
             .unwrap_or_else(|why| Answer::info(format!("outcome rule failed: {why}")))
     }

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use minijinja::value::Value;
 
-use super::definition::ClientDefinition;
-use super::request::{CompiledRequest, with_headers};
 use super::scope::Scope;
-use super::template::{Engine, Expr};
+use crate::definition::ClientDefinition;
 use crate::http::{Address, Connection};
+use crate::template::request::{CompiledRequest, with_headers};
+use crate::template::{Engine, Expr};
 
 /// The variables available in the request that opens a session.
-pub(super) const NAMES: [&str; 2] = ["node", "process"];
+pub(crate) const NAMES: [&str; 2] = ["node", "process"];
 
 /// The variables available in the expression for the session's id.
 const ANSWER: [&str; 3] = ["status", "json", "text"];
@@ -27,7 +27,7 @@ pub(super) struct Session {
 
 /// Opens sessions.
 #[derive(Debug)]
-pub(super) struct Sessions {
+pub(crate) struct Sessions {
     request: CompiledRequest,
     id: Expr,
     timeout: Duration,
@@ -35,7 +35,7 @@ pub(super) struct Sessions {
 
 impl Sessions {
     /// Returns `None` if the system has no sessions or the parameters disable them.
-    pub(super) fn compile(
+    pub(crate) fn compile(
         engine: &Engine,
         client: &ClientDefinition,
     ) -> Result<Option<Sessions>, String> {

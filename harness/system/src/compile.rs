@@ -10,14 +10,15 @@ use ordeal_control::yaml::cursor::Cursor;
 use ordeal_control::yaml::source::{Source, YamlError, nearest};
 use ordeal_control::{memory, secrets};
 
-use super::definition::{Argument, Definition, MembersDefinition, Query, Request};
-use super::outcome::Rules;
-use super::raft_probe::Expressions;
-use super::request::CompiledRequest;
-use super::session::{self, Sessions};
-use super::template::Engine;
-use super::variables::{MEMBER, NODE, PROBE, without_node};
-use super::{Node, System, http};
+use crate::client::http;
+use crate::client::outcome::Rules;
+use crate::client::session::{self, Sessions};
+use crate::definition::{Argument, Definition, MembersDefinition, Query, Request};
+use crate::probe::raft::Expressions;
+use crate::template::Engine;
+use crate::template::request::CompiledRequest;
+use crate::template::variables::{MEMBER, NODE, PROBE, without_node};
+use crate::{Node, System};
 
 /// Checks that the system has these parameters. Returns the name of the first unknown one and an
 /// error message.

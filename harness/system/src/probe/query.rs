@@ -6,13 +6,13 @@ use std::time::Duration;
 use minijinja::value::Value;
 use ordeal_control::{Call, Control};
 
-use super::definition::{Argument, Query};
-use super::request::CompiledRequest;
-use super::{Node, System};
+use crate::definition::{Argument, Query};
 use crate::http::{Address, ask};
+use crate::template::request::CompiledRequest;
+use crate::{Node, System};
 
 #[derive(Debug)]
-pub(super) enum CompiledQuery {
+pub(crate) enum CompiledQuery {
     /// The request, and the addresses by node.
     Http(CompiledRequest, BTreeMap<String, Address>),
     Command(Vec<Argument>),
@@ -20,24 +20,24 @@ pub(super) enum CompiledQuery {
 
 /// The timeouts of a query. Commands need more time, because a program has to start.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Timeouts {
-    pub(super) http: Duration,
-    pub(super) command: Duration,
+pub(crate) struct Timeouts {
+    pub(crate) http: Duration,
+    pub(crate) command: Duration,
 }
 
 #[derive(Debug)]
-pub(super) struct Response {
+pub(crate) struct Response {
     /// The HTTP status, or the exit code.
-    pub(super) status: u16,
+    pub(crate) status: u16,
     /// True for a status of 2xx, or the exit code 0.
-    pub(super) is_success: bool,
+    pub(crate) is_success: bool,
     text: String,
     stderr: String,
 }
 
 impl CompiledQuery {
     /// Compiles a query whose templates may use these variables.
-    pub(super) fn new(system: &System, query: &Query, names: &[&str]) -> Result<Self, String> {
+    pub(crate) fn new(system: &System, query: &Query, names: &[&str]) -> Result<Self, String> {
         match query {
             Query::Command(command) => Ok(Self::Command(command.clone())),
             Query::Http(request) => {
@@ -51,7 +51,7 @@ impl CompiledQuery {
         }
     }
 
-    pub(super) async fn send(
+    pub(crate) async fn send(
         &self,
         system: &System,
         control: &Control,
@@ -91,14 +91,14 @@ impl CompiledQuery {
 
 impl Response {
     /// Adds `status`, `json` and `text` to the variables of the query.
-    pub(super) fn variables(&self, context: &Value) -> Value {
+    pub(crate) fn variables(&self, context: &Value) -> Value {
         let json: Value = serde_json::from_str(&self.text).unwrap_or(Value::UNDEFINED);
         let (status, text) = (self.status, self.text.as_str());
         minijinja::context! { status, json, text, ..context.clone() }
     }
 
     /// The status and the start of the text, escaped for messages.
-    pub(super) fn summary(&self) -> String {
+    pub(crate) fn summary(&self) -> String {
         let text = if self.stderr.trim().is_empty() {
             &self.text
         } else {

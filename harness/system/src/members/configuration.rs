@@ -1,7 +1,7 @@
 //! The members of a cluster, and the effect of membership changes on its quorum.
 //!
 //! This is the only place that knows when a change is safe. The operator's commands, the nemesis and
-//! the conditions of playbooks use it. It is pure: [`Members`](super::Members) talks to the nodes.
+//! the conditions of playbooks use it. It is pure: [`Members`](crate::Members) talks to the nodes.
 
 use std::collections::BTreeSet;
 use std::fmt;

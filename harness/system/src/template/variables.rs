@@ -3,19 +3,19 @@
 use minijinja::value::Value;
 
 /// The variables available in templates about a node.
-pub(super) const NODE: [&str; 4] = ["node", "nodes", "founders", "members"];
+pub(crate) const NODE: [&str; 4] = ["node", "nodes", "founders", "members"];
 
 /// The variables available in membership changes.
-pub(super) const MEMBER: [&str; 7] = [
+pub(crate) const MEMBER: [&str; 7] = [
     "node", "nodes", "founders", "members", "target", "other", "json",
 ];
 
 /// The variables available for the response to a probe.
-pub(super) const PROBE: [&str; 7] = [
+pub(crate) const PROBE: [&str; 7] = [
     "node", "nodes", "founders", "members", "status", "json", "text",
 ];
 
 /// The variables for a program that serves the clients of all nodes.
-pub(super) fn without_node(context: &Value) -> Value {
+pub(crate) fn without_node(context: &Value) -> Value {
     minijinja::context! { node => Value::UNDEFINED, ..context.clone() }
 }

@@ -1,5 +1,7 @@
 //! Reads the members of a system from its nodes, and changes them.
 
+pub(crate) mod configuration;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -7,13 +9,13 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use minijinja::value::{Serde, Value};
 
-use super::configuration::{Change, ChangeStep, Configuration, Join};
-use super::definition::{MembersDefinition, Query};
-use super::probe::{leaders, likeliest_leader};
-use super::query::{CompiledQuery, Timeouts};
-use super::template::Expr;
-use super::variables::{MEMBER, NODE, PROBE};
-use super::{Deployment, Node, Probes, System};
+use self::configuration::{Change, ChangeStep, Configuration, Join};
+use crate::definition::{MembersDefinition, Query};
+use crate::probe::query::{CompiledQuery, Timeouts};
+use crate::probe::{leaders, likeliest_leader};
+use crate::template::Expr;
+use crate::template::variables::{MEMBER, NODE, PROBE};
+use crate::{Deployment, Node, Probes, System};
 
 /// Timeout of a request that changes the members.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -26,7 +28,7 @@ const CAUGHT_UP_LAG_MAX: u64 = 64;
 
 impl MembersDefinition {
     /// The changes that the system supports, by name.
-    pub(super) fn changes(&self) -> impl Iterator<Item = (&'static str, &Query)> {
+    pub(crate) fn changes(&self) -> impl Iterator<Item = (&'static str, &Query)> {
         let all = [
             (Change::Add, &self.add),
             (Change::AddLearner, &self.add_learner),

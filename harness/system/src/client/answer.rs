@@ -4,7 +4,7 @@ use minijinja::value::Value;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use super::System;
+use crate::System;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

@@ -31,11 +31,12 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::answer::{Answer, ClientFailure, Exchange, NOT_LEADER, Outcome, Refusal};
-use super::definition::ExecDefinition;
-use super::variables::without_node;
-use super::{Node, System, preparation};
+use crate::definition::ExecDefinition;
+use crate::deploy::preparation;
 use crate::generator::Invocation;
 use crate::http::BODY_MEBIBYTES_MAX;
+use crate::template::variables::without_node;
+use crate::{Node, System};
 
 /// How often to check whether a program has started.
 const START_POLL: Duration = Duration::from_millis(5);

@@ -8,12 +8,12 @@ use ordeal_control::yaml::source::YamlError;
 use serde::Deserialize;
 use serde_json::Value as Json;
 
-use super::definition::RaftDefinition;
-use super::request::CompiledRequest;
-use super::template::{Expr, to_json};
-use super::variables::NODE;
-use super::{Node, System};
+use crate::definition::RaftDefinition;
 use crate::http::{Address, Connection};
+use crate::template::request::CompiledRequest;
+use crate::template::variables::NODE;
+use crate::template::{Expr, to_json};
+use crate::{Node, System};
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -75,13 +75,13 @@ impl RaftState {
 }
 
 #[derive(Debug)]
-pub(super) struct Expressions {
+pub(crate) struct Expressions {
     groups: Expr,
     answers: Vec<(String, Expr)>,
 }
 
 impl Expressions {
-    pub(super) fn compile(system: &System, raft: &RaftDefinition) -> Result<Self, YamlError> {
+    pub(crate) fn compile(system: &System, raft: &RaftDefinition) -> Result<Self, YamlError> {
         let (engine, at) = (&system.engine, Cursor::root(&system.source).join("raft"));
         let mut answers = Vec::new();
         for (name, source) in &raft.answers {

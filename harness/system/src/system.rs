@@ -1,36 +1,4 @@
-//! The system under test, described by a YAML file.
-//!
-//! The harness has no code for a particular system. The file says how to install and start it, how
-//! to check that it is ready, how to find the leader, and how to translate operations into requests
-//! and responses into outcomes. [`Definition`] is the parsed file, [`System`] is the file compiled
-//! for a cluster, and [`Client`] sends the operations.
-
-mod answer;
-mod argument;
-mod client;
-mod configuration;
-mod definition;
-mod deploy;
-mod exec;
-mod faults;
-mod files;
-mod find;
-mod http;
-pub mod injector;
-mod lint;
-mod members;
-mod messages;
-mod outcome;
-mod preparation;
-mod probe;
-mod query;
-mod raft_probe;
-mod request;
-mod scope;
-mod session;
-mod status;
-mod template;
-mod variables;
+//! A system file compiled for a cluster.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -41,22 +9,9 @@ use ordeal_control::yaml::source::Source;
 use ordeal_injector::Pattern;
 use serde::{Deserialize, Serialize};
 
+use crate::definition::{Definition, Messages, Operation, Request, Starts};
 use crate::http::Address;
-
-pub use answer::{Answer, ClientFailure, Exchange, Outcome, Refusal, UNREADABLE_VALUE};
-pub use client::{Client, Connection};
-pub use configuration::{Change, ChangeStep, Configuration, Join, quorum};
-pub use definition::Definition;
-use definition::{Messages, Operation, Request, Starts};
-pub use deploy::Deployment;
-pub use files::{NodeUpload, find_program};
-pub use find::find;
-pub use lint::{check_parameters, compile};
-pub use members::{Members, Observation};
-pub use probe::Probes;
-pub use raft_probe::{RaftProbe, RaftState};
-pub use status::StatusCondition;
-use template::Engine;
+use crate::template::Engine;
 
 /// A node of the cluster, as available in templates.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -80,12 +35,12 @@ pub struct System {
     pub source: Source,
     /// The base of relative paths in the definition.
     pub folder: PathBuf,
-    engine: Engine,
+    pub(crate) engine: Engine,
 }
 
 impl System {
     /// Finds an operation: first `workload.operation`, then `operation`.
-    fn operation(&self, kind: &str, f: &str) -> Option<&Operation> {
+    pub(crate) fn operation(&self, kind: &str, f: &str) -> Option<&Operation> {
         let operations = &self.definition.operations;
         operations
             .get(&format!("{kind}.{f}"))
@@ -93,7 +48,7 @@ impl System {
     }
 
     /// The operations available to a kind of workload.
-    fn operations(&self, kind: &str) -> impl Iterator<Item = (&str, &Operation)> {
+    pub(crate) fn operations(&self, kind: &str) -> impl Iterator<Item = (&str, &Operation)> {
         self.definition.operations.keys().filter_map(move |name| {
             let f = name.split_once('.').map_or(name.as_str(), |(_, f)| f);
             Some((f, self.operation(kind, f)?))
@@ -121,13 +76,13 @@ impl System {
 
     /// The template variables for a node: `node`, `nodes`, `founders` and `members`. The members
     /// are the founders.
-    fn node_context(&self, node: &Node) -> Value {
+    pub(crate) fn node_context(&self, node: &Node) -> Value {
         let founders = self.nodes.iter().filter(|node| !node.joins);
         self.context_among(node, &founders.collect::<Vec<_>>())
     }
 
     /// Like [`node_context`](Self::node_context), with the current members.
-    fn context_among(&self, node: &Node, members: &[&Node]) -> Value {
+    pub(crate) fn context_among(&self, node: &Node, members: &[&Node]) -> Value {
         let (node, nodes) = (Value::from(Serde(node)), Value::from(Serde(&self.nodes)));
         let founders: Vec<&Node> = self.nodes.iter().filter(|node| !node.joins).collect();
         let (founders, members) = (Value::from(Serde(&founders)), Value::from(Serde(&members)));
@@ -146,7 +101,7 @@ impl System {
 
     /// Finds a node by its name, id or address. The address can have a port, and can be part of a
     /// URL.
-    fn find_node(&self, answer: &Value) -> Option<&Node> {
+    pub(crate) fn find_node(&self, answer: &Value) -> Option<&Node> {
         let text = answer.to_string();
         let url = Address::parse(&text).or_else(|_| Address::parse(&format!("http://{text}")));
         let host = url.as_ref().map_or(text.as_str(), Address::host);
@@ -156,7 +111,7 @@ impl System {
     }
 
     /// The address for a probe. The default is the client's address.
-    fn address_for(&self, request: &Request, node: &Node) -> Result<Address, String> {
+    pub(crate) fn address_for(&self, request: &Request, node: &Node) -> Result<Address, String> {
         let http = self.definition.client.http.as_ref();
         let template = request.address.as_ref().or(http.map(|http| &http.address));
         let template = template.ok_or("needs an `address`, because the client is not HTTP")?;
@@ -213,7 +168,7 @@ impl System {
     }
 
     /// The ports on which a node accepts other nodes.
-    fn message_ports(&self, node: &Node) -> Result<Vec<u16>, String> {
+    pub(crate) fn message_ports(&self, node: &Node) -> Result<Vec<u16>, String> {
         let ports = &self.messages()?.ports;
         if ports.is_empty() {
             return Err("expected at least one port".into());
@@ -229,6 +184,7 @@ impl System {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::compile;
 
     fn etcd() -> System {
         let file = std::path::Path::new(env!("CARGO_MANIFEST_DIR"));

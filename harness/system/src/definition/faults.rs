@@ -21,7 +21,7 @@ pub struct FaultDefinition {
 }
 
 impl FaultDefinition {
-    pub(super) fn templates(&self) -> [(&'static str, &[Argument]); 3] {
+    pub(crate) fn templates(&self) -> [(&'static str, &[Argument]); 3] {
         [
             ("install", self.install.as_slice()),
             ("verify", self.verify.as_slice()),

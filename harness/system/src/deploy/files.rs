@@ -9,7 +9,7 @@ use ordeal_control::cluster::Kind;
 use ordeal_control::digest::sha256;
 use ordeal_control::packages::ReleasePackage;
 
-use super::{Node, System};
+use crate::{Node, System};
 
 /// Extensions that identify an argument of the client's command as a script file.
 const SCRIPTS: [&str; 9] = ["py", "sh", "rb", "js", "mjs", "pl", "lua", "php", "jar"];

@@ -1,5 +1,9 @@
 //! Installs, starts and stops a system on its hosts.
 
+pub(crate) mod files;
+pub mod injector;
+pub(crate) mod preparation;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
@@ -15,9 +19,9 @@ use ordeal_control::packages::{self, INSTALL};
 use ordeal_control::{Call, Control, Session};
 use tokio::sync::{Mutex, OnceCell};
 
-use super::definition::Argument;
-use super::probe::Probes;
-use super::{Node, System, injector};
+use crate::definition::Argument;
+use crate::probe::Probes;
+use crate::{Node, System};
 
 /// A daemon is killed if it does not exit within this time.
 const STOP_GRACE: Duration = Duration::from_secs(5);
