@@ -1,0 +1,262 @@
+//! Requests membership changes, and waits until they have taken effect.
+
+use std::time::{Duration, Instant};
+
+use minijinja::value::{Serde, Value};
+
+use super::configuration::{Change, ChangeStep, Join};
+use super::{Members, Observation};
+use crate::Node;
+use crate::definition::{MembersDefinition, Query};
+use crate::probe::query::{CompiledQuery, Timeouts};
+use crate::template::variables::MEMBER;
+
+/// Timeout of a request that changes the members.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Interval between checks whether a change has taken effect.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// A learner this close to the end of the log has caught up: a growing log is never fully reached.
+const CAUGHT_UP_LAG_MAX: u64 = 64;
+
+impl MembersDefinition {
+    /// The changes that the system supports, by name.
+    pub(crate) fn changes(&self) -> impl Iterator<Item = (&'static str, &Query)> {
+        let all = [
+            (Change::Add, &self.add),
+            (Change::AddLearner, &self.add_learner),
+            (Change::Promote, &self.promote),
+            (Change::Demote, &self.demote),
+            (Change::Remove, &self.remove),
+            (Change::Replace, &self.replace),
+            (Change::Transfer, &self.transfer),
+            (Change::Readmit, &self.readmit),
+        ];
+        let known = all.into_iter();
+        known.filter_map(|(change, request)| Some((change.name(), request.as_ref()?)))
+    }
+
+    /// The default way for a new voter to join: as a learner, if the system has learners.
+    pub fn usual_join(&self) -> Join {
+        if self.add.is_some() && self.add_learner.is_none() {
+            Join::VoteAtOnce
+        } else {
+            Join::SyncFirst
+        }
+    }
+
+    /// True if the system supports a change.
+    pub fn can(&self, change: Change) -> bool {
+        self.changes().any(|(name, _)| name == change.name())
+    }
+}
+
+/// Why a system did not accept a change.
+enum Refusal {
+    /// Repeating the request is pointless.
+    Final(String),
+    /// It may have been accepted, or may be accepted later.
+    Temporary(String),
+}
+
+impl Members {
+    /// True if a member has the log, according to the leader.
+    pub async fn has_caught_up(&self, node: &str) -> bool {
+        let lag = self.observe().await.lags.remove(node);
+        lag.is_some_and(|lag| lag <= CAUGHT_UP_LAG_MAX)
+    }
+
+    /// Takes one step of a change and waits until it has taken effect.
+    ///
+    /// Learners get the time `catch_up` to receive the log, or else the system's usual limit.
+    /// `progress` receives the number of missing entries.
+    pub async fn take(
+        &self,
+        step: &ChangeStep,
+        catch_up: Option<Duration>,
+        progress: impl FnMut(u64),
+    ) -> Result<(), String> {
+        let usual = self.definition.within.0;
+        let catch_up = catch_up.unwrap_or(usual);
+        match step {
+            ChangeStep::CatchUp(node) => self.caught_up(node, catch_up, progress).await,
+            ChangeStep::Request {
+                change,
+                target,
+                other,
+            } => {
+                // A system that reports no lag refuses to promote a learner that lacks the log.
+                let waits =
+                    self.view.lag.is_none() && matches!(change, Change::Promote | Change::Replace);
+                let within = if waits { catch_up } else { usual };
+                self.change(*change, target, other.as_deref(), within).await
+            }
+        }
+    }
+
+    async fn caught_up(
+        &self,
+        node: &str,
+        within: Duration,
+        mut progress: impl FnMut(u64),
+    ) -> Result<(), String> {
+        if self.view.lag.is_none() {
+            return Ok(());
+        }
+        let deadline = Instant::now() + within;
+        loop {
+            let lag = self.observe().await.lags.remove(node);
+            if let Some(lag) = lag {
+                progress(lag);
+                if lag <= CAUGHT_UP_LAG_MAX {
+                    return Ok(());
+                }
+            }
+            if Instant::now() >= deadline {
+                let lag = lag.map_or("an unknown number of".into(), |lag| lag.to_string());
+                return Err(format!(
+                    "{node} timed out after {within:?} catching up: it lacks {lag} entries"
+                ));
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Requests a change and waits until it has taken effect. If the leader fails meanwhile, the
+    /// next one is asked.
+    async fn change(
+        &self,
+        change: Change,
+        target: &str,
+        other: Option<&str>,
+        within: Duration,
+    ) -> Result<(), String> {
+        let mut requests = self.definition.changes();
+        let request = requests.find(|(name, _)| *name == change.name());
+        let (name, request) = request.ok_or_else(|| {
+            let system = &self.system.definition.name;
+            format!("the system `{system}` does not support `{}`", change.name())
+        })?;
+        let request = self.compile_change(request)?;
+        let deadline = Instant::now() + within;
+        let (mut tried, mut accepted) = (false, false);
+        let mut problem = "there is no leader".to_owned();
+        while Instant::now() < deadline {
+            let now = self.observe().await;
+            let is_done = match (change, &now.configuration) {
+                (Change::Transfer, _) => now.leader.as_deref() == Some(target),
+                (_, Some(members)) => members.shows(change, target, other),
+                (_, None) => false,
+            };
+            if is_done {
+                if tried && !accepted {
+                    // It was accepted, and the response was lost.
+                    self.start_added(change, target).await?;
+                }
+                return match (change, other) {
+                    (Change::Remove, _) => self.stop_removed(target).await,
+                    (Change::Replace, Some(other)) => self.stop_removed(other).await,
+                    _ => Ok(()),
+                };
+            }
+            if !accepted && let Some(leader) = self.coordinator(now, target) {
+                tried = true;
+                match self.ask(&request, leader, target, other).await {
+                    Ok(()) => {
+                        accepted = true;
+                        self.start_added(change, target).await?;
+                    }
+                    Err(Refusal::Final(why)) => return Err(format!("{name} {target}: {why}")),
+                    Err(Refusal::Temporary(why)) => problem = why,
+                }
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        if accepted {
+            problem = "the change was accepted but has not taken effect".into();
+        }
+        Err(format!(
+            "{name} {target}: timed out after {within:?}: {problem}"
+        ))
+    }
+
+    /// Starts a node that has been added, if it did not run before.
+    async fn start_added(&self, change: Change, target: &str) -> Result<(), String> {
+        if !matches!(change, Change::Add | Change::AddLearner) || !self.system.starts_when_added() {
+            return Ok(());
+        }
+        let deployment = self.deployment.as_ref();
+        let deployment = deployment.ok_or("nodes that are added cannot be started from here")?;
+        let known = self.configuration().await.unwrap_or_default();
+        let is_member = |node: &&Node| node.name == target || known.contains(&node.name);
+        let members: Vec<&Node> = self.system.nodes.iter().filter(is_member).collect();
+        let node = self.system.node(target).ok_or("no such node")?;
+        let started = deployment.start_added(node, &members).await;
+        started.map_err(|error| format!("{target} was added but does not start: {error:#}"))
+    }
+
+    /// Stops a node that has been removed, in systems where only members run.
+    async fn stop_removed(&self, name: &str) -> Result<(), String> {
+        match (self.system.node(name), &self.deployment) {
+            (Some(node), Some(deployment)) if self.system.starts_when_added() => {
+                let ended = deployment.stop_removed(node).await;
+                ended.map_err(|error| format!("{name} was removed but is still running: {error:#}"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Compiles a change. A request without an address of its own goes to that of the view.
+    fn compile_change(&self, query: &Query) -> Result<CompiledQuery, String> {
+        let mut query = query.clone();
+        if let (Query::Http(request), Some(view)) = (&mut query, &self.definition.view.http)
+            && request.address.is_none()
+        {
+            request.address.clone_from(&view.address);
+        }
+        CompiledQuery::new(&self.system, &query, &MEMBER)
+    }
+
+    /// The node that gets a change: the leader, or in systems without one, a voter other than the target.
+    fn coordinator(&self, seen: Observation, target: &str) -> Option<&Node> {
+        if self.system.definition.leader.is_some() {
+            return self.system.node(&seen.leader?);
+        }
+        let now = seen.configuration?;
+        let mut voters = now.voters.intersection(&now.reachable);
+        self.system.node(voters.find(|voter| *voter != target)?)
+    }
+
+    async fn ask(
+        &self,
+        request: &CompiledQuery,
+        leader: &Node,
+        target: &str,
+        other: Option<&str>,
+    ) -> Result<(), Refusal> {
+        let as_value = |name: &str| Value::from(Serde(self.system.node(name)));
+        let view = self.answer(leader).await.map_err(Refusal::Temporary)?;
+        let (target, other) = (as_value(target), other.map(as_value));
+        let context = minijinja::context! { target, other, ..view };
+        let timeouts = Timeouts {
+            http: CHANGE_TIMEOUT,
+            command: self.definition.within.0,
+        };
+        let control = &self.probes.control;
+        let sent = request.send(&self.system, control, leader, &context, timeouts);
+        let response = sent.await.map_err(Refusal::Temporary)?;
+        if response.is_success {
+            return Ok(());
+        }
+        let why = format!("{} responded with {}", leader.name, response.summary());
+        // Another node leads now, or another change is in progress.
+        let is_busy = matches!(response.status, 409 | 421 | 429 | 500..);
+        let again = self.again.eval(&response.variables(&context));
+        if is_busy || again.is_ok_and(|again| again.is_true()) {
+            Err(Refusal::Temporary(why))
+        } else {
+            Err(Refusal::Final(why))
+        }
+    }
+}
