@@ -107,7 +107,7 @@ impl Address {
 
 /// A response with any status.
 #[derive(Debug)]
-pub struct Answer {
+pub struct Response {
     pub status: u16,
     pub headers: HeaderMap,
     pub body: Vec<u8>,
@@ -157,7 +157,7 @@ impl Connection {
         address: &Address,
         mut request: Request,
         limit: Duration,
-    ) -> Result<Answer, Failure> {
+    ) -> Result<Response, Failure> {
         let deadline = Instant::now() + limit;
         loop {
             let (mut open, is_new) = match self.open.take() {
@@ -180,7 +180,11 @@ impl Connection {
 }
 
 /// Sends a request over a new connection.
-pub async fn ask(address: &Address, request: Request, limit: Duration) -> Result<Answer, Failure> {
+pub async fn ask(
+    address: &Address,
+    request: Request,
+    limit: Duration,
+) -> Result<Response, Failure> {
     // A proxy from the environment would not reach the nodes.
     static CLIENT: LazyLock<reqwest::Client> = LazyLock::new(|| {
         let client = reqwest::Client::builder()
@@ -209,7 +213,7 @@ pub async fn ask(address: &Address, request: Request, limit: Duration) -> Result
     answer.unwrap_or(Err(Failure::Timeout))
 }
 
-async fn read<B>(response: http::Response<B>) -> Result<Answer, BoxError>
+async fn read<B>(response: http::Response<B>) -> Result<Response, BoxError>
 where
     B: Body<Error: Into<BoxError>>,
 {
@@ -230,7 +234,7 @@ where
         }
         body.put(data);
     }
-    Ok(Answer {
+    Ok(Response {
         status: head.status.as_u16(),
         headers: head.headers,
         body,
@@ -289,7 +293,7 @@ impl Open {
     async fn exchange(
         &mut self,
         request: Request,
-    ) -> Result<Answer, (BoxError, Option<Box<Request>>)> {
+    ) -> Result<Response, (BoxError, Option<Box<Request>>)> {
         let Open { requests, socket } = self;
         if let Err(error) = drive(socket, requests.ready()).await {
             return Err((error.into(), Some(Box::new(request))));
@@ -356,7 +360,7 @@ mod tests {
         (address.unwrap(), connections)
     }
 
-    async fn get(connection: &mut Connection, address: &Address) -> Result<Answer, Failure> {
+    async fn get(connection: &mut Connection, address: &Address) -> Result<Response, Failure> {
         connection
             .send(address, address.request("/x").unwrap(), LIMIT)
             .await

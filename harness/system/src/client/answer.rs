@@ -96,7 +96,7 @@ impl Answer {
     }
 }
 
-/// What was sent for an operation, and what came back.
+/// The request and the response of an operation, as text.
 #[derive(Debug, Clone, Default, Serialize)]
 pub struct Exchange {
     pub sent: String,

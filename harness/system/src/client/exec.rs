@@ -5,7 +5,7 @@
 //! and responds with one line, `{"type":"ok","value":5}`, `{"type":"fail","error":"refused"}` or
 //! `{"type":"info","error":"timeout"}`. Its stderr is appended to a log file.
 //!
-//! Usually one instance runs for each logical process, and speaks on stdin and stdout. If it exits or
+//! Usually one instance runs for each logical process, and uses stdin and stdout. If it exits or
 //! times out, the outcome is `info`, and the next operation starts a new instance. With `shared: true`,
 //! one instance serves all processes, each over its own connection to a Unix socket. This saves the
 //! time that interpreters take to start.
@@ -64,7 +64,7 @@ pub struct ExecClient {
 #[derive(Debug)]
 struct SharedProgram {
     child: Child,
-    /// Has the socket on which the program listens.
+    /// Contains the socket on which the program listens.
     folder: TempDir,
 }
 
@@ -109,16 +109,16 @@ struct Response {
     #[serde(rename = "type")]
     outcome: Outcome,
     /// Null is a value: the answer to a read of a key that was never written.
-    #[serde(default, deserialize_with = "given")]
+    #[serde(default, deserialize_with = "present")]
     value: Option<Json>,
     error: Option<String>,
     revision: Option<u64>,
-    /// The leader, or null if the node does not know it. Only the other nodes answer with it.
-    #[serde(default, deserialize_with = "given")]
+    /// The leader, or null if the node does not know it. Only followers send it.
+    #[serde(default, deserialize_with = "present")]
     leader: Option<Json>,
 }
 
-fn given<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Json>, D::Error> {
+fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Json>, D::Error> {
     Json::deserialize(deserializer).map(Some)
 }
 
@@ -176,7 +176,7 @@ impl ExecClient {
         Ok(command)
     }
 
-    /// Connects to the shared program. Starts it if it does not run.
+    /// Connects to the shared program. Starts it if it is not running.
     async fn connect_shared(&self, log: &Path) -> Result<UnixStream, String> {
         let mut shared = self.shared.lock().await;
         let is_running = |it: &mut SharedProgram| matches!(it.child.try_wait(), Ok(None));

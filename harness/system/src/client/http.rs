@@ -15,7 +15,7 @@ use super::session::{Session, Sessions};
 use crate::System;
 use crate::definition::Condition;
 use crate::generator::Invocation;
-use crate::http::{Address, Answer as HttpAnswer, Connection, Failure, Request as HttpRequest};
+use crate::http::{Address, Connection, Failure, Request, Response};
 use crate::template::Engine;
 use crate::template::request::{CompiledRequest, with_headers};
 use crate::turns::next_turn;
@@ -209,7 +209,7 @@ impl HttpConnection {
 }
 
 /// The texts of a request and its response.
-async fn describe(request: HttpRequest, response: &Result<HttpAnswer, Failure>) -> Exchange {
+async fn describe(request: Request, response: &Result<Response, Failure>) -> Exchange {
     let (head, body) = request.into_parts();
     let Ok(body) = body.collect().await;
     let text = |first: String, body: &[u8]| {

@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 
 use minijinja::value::{Object, Value};
 
-use crate::http::Answer;
+use crate::http::Response;
 
 #[derive(Debug, Clone)]
 pub(super) struct Scope(Vec<(&'static str, Value)>);
@@ -16,7 +16,7 @@ pub(super) struct Scope(Vec<(&'static str, Value)>);
 #[derive(Debug)]
 struct ResponseScope {
     request: Arc<Scope>,
-    response: Answer,
+    response: Response,
     json: OnceLock<Value>,
     text: OnceLock<Value>,
 }
@@ -31,7 +31,7 @@ impl Scope {
     }
 
     /// Adds the variables of a response: `status`, `headers`, `json` and `text`.
-    pub(super) fn with_response(self: Arc<Self>, response: Answer) -> Value {
+    pub(super) fn with_response(self: Arc<Self>, response: Response) -> Value {
         Value::from_object(ResponseScope {
             request: self,
             response,
@@ -87,7 +87,7 @@ mod tests {
         let parameters = [("key".into(), 1.into()), ("reads".into(), 2.into())];
         let mut scope = Scope::new();
         scope.set("key", "k");
-        let value = Arc::new(scope).with_response(Answer {
+        let value = Arc::new(scope).with_response(Response {
             status: 200,
             headers: HeaderMap::from_iter([(LOCATION, HeaderValue::from_static("http://n2/"))]),
             _memory: None,

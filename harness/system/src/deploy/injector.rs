@@ -129,7 +129,7 @@ pub(super) async fn check(session: &Session) -> Result<()> {
     checked.with_context(|| format!("the injector failed on {}", session.name()))
 }
 
-/// Removes the injector, also one that a killed run has left behind.
+/// Removes the injector, including one that a killed run has left behind.
 pub(super) async fn stop(session: &Session) -> Result<()> {
     let call = Call::script("[ ! -e \"$1\" ] || sh \"$1\" stop", [SCRIPT_PATH]);
     session.run_with(call).await?;

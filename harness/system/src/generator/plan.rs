@@ -193,11 +193,11 @@ mod tests {
             let schedules = [every(3, 4), every(2, 3), every(5, 5)];
             let plan = plan(&schedules, seconds(60), 2, seed);
             for due in &plan {
-                let held = plan
+                let active = plan
                     .iter()
                     .filter(|p| p.at <= due.at && due.at < p.until)
                     .count();
-                assert!(held <= 2, "seed {seed}: {plan:?}");
+                assert!(active <= 2, "seed {seed}: {plan:?}");
                 assert!(due.until <= seconds(60));
             }
         }

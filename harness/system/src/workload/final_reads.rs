@@ -78,8 +78,8 @@ impl Generator for Reader {
         let mut reads = self.reads.lock();
         if self.attempts == ATTEMPTS_MAX {
             // If another process has succeeded, this one's node is unavailable.
-            let hopeless = self.current.take().filter(|it| reads.open.contains(it))?;
-            self.given_up.insert(hopeless);
+            let exhausted = self.current.take().filter(|it| reads.open.contains(it))?;
+            self.given_up.insert(exhausted);
         }
         if self.current.is_none() {
             self.attempts = 0;
