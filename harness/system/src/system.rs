@@ -253,6 +253,14 @@ mod tests {
     }
 
     #[test]
+    fn a_system_that_starts_slowly_gets_more_time_for_its_setup() {
+        for (within, seconds) in [("within: 5m", 300), ("within: 1s", 30)] {
+            let system = etcd_with("within: 30s", within).unwrap();
+            assert_eq!(system.definition.setup_timeout().as_secs(), seconds);
+        }
+    }
+
+    #[test]
     fn an_address_can_use_the_founders() {
         let system = etcd_with("node.address", "founders[0].address").unwrap();
         let ready = system.definition.ready.http.as_ref().unwrap();

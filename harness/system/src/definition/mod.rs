@@ -6,6 +6,7 @@ pub(crate) mod find;
 mod messages;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use ordeal_control::yaml::units::Span;
 use schemars::JsonSchema;
@@ -74,6 +75,13 @@ pub struct Definition {
     /// The request and the outcome rules of each operation. `workload.operation` overrides
     /// `operation` for one workload.
     pub operations: BTreeMap<String, Operation>,
+}
+
+impl Definition {
+    /// The timeout of each `prepare` and `settle` command.
+    pub(crate) fn setup_timeout(&self) -> Duration {
+        self.ready.within.0.max(half_a_minute().0)
+    }
 }
 
 /// Commands that run on the first node only.
@@ -165,7 +173,8 @@ pub struct Probe {
     /// An expression for the result: a boolean for `ready`, a node's name or id for `leader`, or a
     /// list of them in the same order on every node.
     pub answer: String,
-    /// The total timeout.
+    /// For `ready`: how long a node may take. Each `prepare` and `settle` command gets the same
+    /// time, and at least 30 s.
     #[serde(default = "half_a_minute")]
     pub within: Span,
 }

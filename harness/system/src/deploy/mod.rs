@@ -410,7 +410,8 @@ impl Deployment {
             let argv = argv.map_err(anyhow::Error::msg)?;
             // The command's conditions can omit all of its arguments.
             if !argv.is_empty() {
-                self.session(&node.name).run(argv).await?;
+                let call = Call::new(argv).limit(self.system.definition.setup_timeout());
+                self.session(&node.name).run_with(call).await?;
             }
         }
         Ok(())
