@@ -1,4 +1,5 @@
 """RabbitMQ client for Ordeal. Usage: rabbitmq-client.py PORT QUEUE"""
+import contextlib
 import json
 import sys
 import uuid
@@ -13,16 +14,19 @@ arguments = {"x-queue-type": "quorum" if kind == "quorum" else "classic"}
 properties = pika.BasicProperties(delivery_mode=2 if durable else 1)
 
 
+def connect(node):
+    return pika.BlockingConnection(pika.ConnectionParameters(
+        node["address"], port, socket_timeout=1, stack_timeout=1.5))
+
+
 class Client(ordeal_client.Client):
     errors = AMQPError, OSError
 
     def __init__(self, node):
-        self.connection = pika.BlockingConnection(pika.ConnectionParameters(
-            node["address"], port, socket_timeout=1, stack_timeout=1.5))
+        self.connection = connect(node)
         self.channel = self.connection.channel()
         self.channel.confirm_delivery()
         self.queues = set()
-        self.received = {}                        # the messages of each stream, on this connection
 
     def close(self):
         self.connection.close()
@@ -66,23 +70,30 @@ class Client(ordeal_client.Client):
         self.enqueue(op | {"key": self.stream(op["key"])})
 
     def set_read(self, op):
-        """A consumer cannot tell where a stream ends, so this publishes a marker and reads up to it."""
+        """A consumer cannot tell where a stream ends, so this publishes a marker and reads up to it.
+        Each read starts from the beginning, because earlier messages may have been lost since."""
         stream, marker = self.stream(op["key"]), uuid.uuid4().hex
         self.enqueue({"key": stream, "value": marker})
-        if stream not in self.received:
-            self.subscribe(stream)
-        while marker not in self.received[stream]:
-            self.connection.process_data_events(time_limit=1)
-        return sorted(value for value in self.received[stream] if isinstance(value, int))
+        received = set()
 
-    def subscribe(self, stream):
         def receive(channel, message, _, body):
-            self.received[stream].add(json.loads(body))
-            channel.basic_ack(message.delivery_tag)
+            received.add(json.loads(body))
+            if message.delivery_tag % 100 == 0:
+                channel.basic_ack(message.delivery_tag, multiple=True)
 
-        self.received[stream] = set()
-        self.channel.basic_qos(prefetch_count=1000)
-        self.channel.basic_consume(stream, receive, arguments={"x-stream-offset": "first"})
+        # A separate connection: pika ends a consumer by rejecting its pending messages, and streams
+        # treat that as a connection error.
+        reader = connect(op["node"])
+        try:
+            channel = reader.channel()
+            channel.basic_qos(prefetch_count=1000)
+            channel.basic_consume(stream, receive, arguments={"x-stream-offset": "first"})
+            while marker not in received:
+                reader.process_data_events(time_limit=1)
+        finally:
+            with contextlib.suppress(*self.errors):
+                reader.close()
+        return sorted(value for value in received if isinstance(value, int))
 
 
 ordeal_client.serve(Client)
