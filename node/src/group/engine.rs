@@ -119,6 +119,9 @@ impl Engine {
                 Ticks::for_round_trip(Duration::ZERO, &parts.config.times),
             )
         });
+        // Sends the messages that the callbacks of writes have queued.
+        let transport = Arc::clone(&parts.transport);
+        parts.wal.after_each_batch(move || transport.flush());
         let now = Instant::now();
         let mut engine = Engine {
             config: parts.config,
@@ -416,15 +419,12 @@ impl Engine {
             let (tag, messages) = (write.tag, write.messages);
             let (completions, transport) =
                 (Arc::clone(&self.completions), Arc::clone(&self.transport));
-            self.wal.append_in_batch(group, append, move |last| {
+            self.wal.append(group, append, move || {
                 if let Some(index) = last_index {
                     synced_index.store(index, Ordering::Release);
                 }
                 // Sent from the log's thread, since the engine's next iteration would be later.
                 transport.queue(group, &messages);
-                if last {
-                    transport.flush();
-                }
                 completions.add(group, tag);
             });
             if has_configuration {

@@ -15,8 +15,8 @@ use metrics::{Counter, Gauge, Histogram};
 use parking_lot::{Condvar, Mutex};
 use raft::{Entry, HardState, Index, SnapshotMeta};
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -77,7 +77,7 @@ impl Append {
     }
 }
 
-type Callback = Box<dyn FnOnce(bool) + Send>;
+type Callback = Box<dyn FnOnce() + Send>;
 
 #[derive(Default)]
 struct Queue {
@@ -88,6 +88,7 @@ struct Queue {
 struct Shared {
     queue: Mutex<Queue>,
     wake: Condvar,
+    after_batch: OnceLock<Box<dyn Fn() + Send + Sync>>,
     started: Instant,
     /// Microseconds from `started` to the start of the write in progress, plus one; 0 if idle.
     busy_since_us: AtomicU64,
@@ -175,6 +176,7 @@ impl Wal {
         let shared = Arc::new(Shared {
             queue: Mutex::default(),
             wake: Condvar::new(),
+            after_batch: OnceLock::new(),
             started: Instant::now(),
             busy_since_us: AtomicU64::new(0),
             full: AtomicBool::new(false),
@@ -205,17 +207,6 @@ impl Wal {
         append: Append,
         done: impl FnOnce() + Send + 'static,
     ) {
-        self.append_in_batch(group, append, move |_| done());
-    }
-
-    /// Like [`append`](Self::append), but tells `done` whether it is the last callback of its
-    /// batch, so that work can be combined.
-    pub(crate) fn append_in_batch(
-        &self,
-        group: GroupId,
-        append: Append,
-        done: impl FnOnce(bool) + Send + 'static,
-    ) {
         let mut queue = self.shared.queue.lock();
         let idle = queue.appends.is_empty();
         queue.appends.push((group, append, Box::new(done)));
@@ -223,6 +214,12 @@ impl Wal {
         if idle {
             self.shared.wake.notify_one();
         }
+    }
+
+    /// Sets a function that runs after the callbacks of each batch, for work that they share.
+    pub(crate) fn after_each_batch(&self, hook: impl Fn() + Send + Sync + 'static) {
+        let is_first = self.shared.after_batch.set(Box::new(hook)).is_ok();
+        assert!(is_first, "the log has only one hook");
     }
 
     /// Maximum length of a command in an entry, in bytes.
@@ -306,9 +303,11 @@ fn serve(shared: &Shared, writer: &mut Writer) -> Result<(), WriteError> {
         let len_max = writer.record_len_max();
         writer.write(writer::split(records.drain(..), len_max), shared)?;
         shared.busy_since_us.store(0, Ordering::Relaxed);
-        let last = callbacks.len().saturating_sub(1);
-        for (at, callback) in callbacks.into_iter().enumerate() {
-            callback(at == last);
+        for callback in callbacks {
+            callback();
+        }
+        if let Some(hook) = shared.after_batch.get() {
+            hook();
         }
         more_cleaning = writer.clean(shared)?;
         shared.meters.segments.set(writer.segments() as f64);

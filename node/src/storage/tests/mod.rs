@@ -157,6 +157,23 @@ fn concurrent_writes_complete_in_order_within_each_group() {
 }
 
 #[test]
+fn the_hook_runs_after_the_last_callback_of_a_batch() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let wal = open(dir.path()).expect("opens").wal;
+    let (called, calls) = mpsc::channel();
+    let callback = |name| {
+        let called = called.clone();
+        move || called.send(name).expect("the test waits")
+    };
+    wal.after_each_batch(callback("hook"));
+    wal.append(0, entries(vec![entry(1, 1, 10)]), callback("entry"));
+    wal.append(0, Append::compacted(meta(1, 1)), callback("snapshot"));
+    wal.close();
+    let calls: Vec<_> = calls.try_iter().collect();
+    assert!(calls.ends_with(&["snapshot", "hook"]), "{calls:?}");
+}
+
+#[test]
 fn a_directory_belongs_to_one_process_and_one_node() {
     let dir = tempfile::tempdir().expect("a folder");
     let storage = open(dir.path()).expect("opens");
