@@ -260,7 +260,7 @@ impl Writer {
             if let Some(file) = self.preparer.ready.take() {
                 break file;
             }
-            if observer.stopping() {
+            if self.preparer.full_since.is_some() && observer.stopping() {
                 return Err(WriteError::Cancelled);
             }
             self.poll_preparer(FULL_RETRY, observer)?;

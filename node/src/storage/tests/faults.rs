@@ -160,15 +160,17 @@ fn compaction_frees_space_on_a_full_disk() {
 }
 
 #[test]
-fn closing_does_not_wait_for_space() {
-    let dir = tempfile::tempdir().expect("a folder");
-    let disk = Arc::new(Faulty::default());
-    let wal = start(dir.path(), &disk, options(16 << 10));
-    disk.full.store(true, Ordering::Relaxed);
-    for index in 1..=1000 {
-        wal.append(1, entries(vec![entry(index, 1, 100)]), || {});
+fn closing_waits_for_the_next_segment_unless_the_disk_is_full() {
+    for full in [false, true] {
+        let dir = tempfile::tempdir().expect("a folder");
+        let disk = Arc::new(Faulty::default());
+        let wal = start(dir.path(), &disk, options(16 << 10));
+        disk.full.store(full, Ordering::Relaxed);
+        for index in 1..=1000 {
+            wal.append(1, entries(vec![entry(index, 1, 100)]), || {});
+        }
+        wal.close();
+        let restored = recover(dir.path()).expect("valid").restored;
+        assert_eq!(restored[&1].entries.len() < 1000, full);
     }
-    wal.close();
-    let restored = recover(dir.path()).expect("valid").restored;
-    assert!(restored[&1].entries.len() < 1000);
 }
