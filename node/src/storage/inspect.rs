@@ -62,14 +62,18 @@ pub(crate) fn inspect(
     } else {
         Vec::new()
     };
+    let files = Snapshots::at(&snapshots_dir(dir));
     let log = if segments.is_empty() {
         Ok((BTreeMap::new(), RecoveryReport::default()))
     } else {
-        recovery::recover(&log_dir, visit).map(|recovered| (recovered.restored, recovered.report))
+        recovery::recover(&log_dir, visit).and_then(|recovered| {
+            files.require(&recovered.restored)?;
+            Ok((recovered.restored, recovered.report))
+        })
     };
     let mut snapshots = Vec::new();
     if snapshots_dir(dir).exists() {
-        for path in Snapshots::at(&snapshots_dir(dir)).paths()? {
+        for path in files.paths()? {
             let verified = Snapshot::open(&path).and_then(|snapshot| {
                 snapshot.verify()?;
                 Ok((snapshot.group, snapshot.meta))

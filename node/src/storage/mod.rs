@@ -96,11 +96,7 @@ impl Storage {
         let snapshots = Snapshots::open(&snapshots_dir(dir))?;
         segment::sync_dir(dir)?;
         let recovered = recovery::recover(&log_dir, |_, _, _| {})?;
-        for (&group, restored) in &recovered.restored {
-            if let Some(meta) = &restored.snapshot {
-                snapshots.require(group, meta)?;
-            }
-        }
+        snapshots.require(&recovered.restored)?;
         let wal = Wal::start(&log_dir, disk, &recovered.end, recovered.records, options)?;
         Ok(Storage {
             identity,

@@ -14,7 +14,8 @@ use super::error::StorageError;
 use super::segment::{file_len, sync_dir};
 use crate::encoding::{self, GroupId, Reader};
 use bytes::Bytes;
-use raft::{Index, SnapshotMeta, Term};
+use raft::{Index, Restored, SnapshotMeta, Term};
+use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, Write};
 use std::os::unix::fs::FileExt;
@@ -81,14 +82,18 @@ impl Snapshots {
         }
     }
 
-    /// Fails if the snapshot that the log starts after is missing.
-    pub(crate) fn require(&self, group: GroupId, meta: &SnapshotMeta) -> Result<(), StorageError> {
-        if self.find(group, meta.index, meta.term)?.is_some() {
-            return Ok(());
+    /// Fails if the log of a group starts after a snapshot that is missing.
+    pub(crate) fn require(&self, groups: &BTreeMap<GroupId, Restored>) -> Result<(), StorageError> {
+        for (&group, restored) in groups {
+            if let Some(meta) = &restored.snapshot
+                && self.find(group, meta.index, meta.term)?.is_none()
+            {
+                let path = self.path(group, meta.index, meta.term);
+                let what = "the log starts after this snapshot, but it is missing";
+                return Err(StorageError::damaged(&path, 0, what));
+            }
         }
-        let path = self.path(group, meta.index, meta.term);
-        let what = "the log starts after this snapshot, but it is missing";
-        Err(StorageError::damaged(&path, 0, what))
+        Ok(())
     }
 
     /// The latest complete snapshot of a group. After a crash it may be newer than the log records.

@@ -150,6 +150,8 @@ fn a_log_without_its_snapshot_is_rejected() {
     storage.wal.close();
     drop(storage);
     fs::remove_file(&snapshot.path).expect("deletable");
+    let inspection = inspect(dir.path(), |_, _, _| {}).expect("readable");
+    assert!(!inspection.is_valid());
     let error = open(dir.path()).expect_err("rejected");
     assert!(matches!(error, StorageError::Damaged(_)), "{error}");
 }
