@@ -316,6 +316,9 @@ impl Config {
                 self.peer
             );
         }
+        if self.limits.queue_max == 0 || self.limits.connections_max == 0 {
+            bail!("--queue-max and --connections-max must be at least 1");
+        }
         if self.times.heartbeat_ticks * 2 > self.times.election_ticks {
             bail!(
                 "--election-ticks {} must be at least twice --heartbeat-ticks {}",
@@ -398,6 +401,8 @@ mod tests {
             ("--member 0=a:1,a:2", "expected ID=PEER_ADDR,HTTP_ADDR"),
             ("--member 1=a:1,a:x", "expected ID=PEER_ADDR,HTTP_ADDR"),
             ("--heartbeat-ticks 30", "at least twice"),
+            ("--queue-max 0", "at least 1"),
+            ("--connections-max 0", "at least 1"),
             ("--reads soon", "index, lease, follower, stale"),
             ("--priority high", "normal, low, never"),
             ("--tls-cert c.pem", "--tls-key"),
