@@ -201,6 +201,8 @@ impl State {
         Outcome::Committed(results)
     }
 
+    /// Reports the stored value, also in a transaction that wrote the key: that write is discarded,
+    /// and a client needs the stored value and revision to retry.
     fn mismatch(&self, key: Bytes) -> Outcome {
         let found = self.get(&key);
         let actual = found.map(|record| &record.value);
