@@ -40,11 +40,7 @@ pub(crate) fn run(dir: &Path, member: Option<&Member>, yes: bool) -> anyhow::Res
         println!("Nothing was changed. Use --yes to proceed.");
         return Ok(ExitCode::FAILURE);
     }
-    let options = WalOptions {
-        segment_len: WalOptions::SEGMENT_LEN,
-        on_failure: Box::new(|_| {}),
-    };
-    let storage = Storage::open(dir, &identity.cluster, node, options)?;
+    let storage = Storage::open(dir, &identity.cluster, node, WalOptions::default())?;
     // Changed first: if this is interrupted, the node has no quorum and can be recovered again.
     let identity = Identity {
         lineage: Some(Lineage::random()),

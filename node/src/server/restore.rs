@@ -22,10 +22,6 @@ pub(super) fn open(
     bugs: &Bugs,
     on_failure: impl FnOnce() + Send + 'static,
 ) -> anyhow::Result<Storage> {
-    let options = WalOptions {
-        segment_len: WalOptions::SEGMENT_LEN,
-        on_failure: Box::new(move |_| on_failure()),
-    };
     let disk: Arc<dyn Disk> = if bugs.has(Bug::SyncSkipped) {
         Arc::new(SkipSync)
     } else if bugs.has(Bug::SyncErrorIgnored) {
@@ -36,7 +32,12 @@ pub(super) fn open(
     if bugs.has(Bug::PartialSnapshotFatal) && Storage::has_partial_snapshot(&config.data) {
         bail!("cannot read a snapshot: the file is incomplete");
     }
-    let storage = Storage::open_on(disk, &config.data, &config.cluster, config.id, options)?;
+    let options = WalOptions {
+        disk,
+        on_failure: Box::new(move |_| on_failure()),
+        ..WalOptions::default()
+    };
+    let storage = Storage::open(&config.data, &config.cluster, config.id, options)?;
     let report = &storage.report;
     tracing::info!(
         segments = report.segments,

@@ -62,6 +62,8 @@ pub(crate) enum StorageError {
     Missing { path: PathBuf },
     #[error("a log record of {len} bytes exceeds the maximum of {max} bytes")]
     TooLarge { len: usize, max: usize },
+    #[error("log closed while the disk was full")]
+    ClosedWhileFull,
 }
 
 impl StorageError {

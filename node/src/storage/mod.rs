@@ -44,7 +44,6 @@ use recovery::RecoveryReport;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 /// An open data directory.
 #[derive(Debug)]
@@ -74,16 +73,6 @@ impl Storage {
         node: u64,
         options: WalOptions,
     ) -> Result<Storage, StorageError> {
-        Storage::open_on(Arc::new(RealDisk), dir, cluster, node, options)
-    }
-
-    pub(crate) fn open_on(
-        disk: Arc<dyn Disk>,
-        dir: &Path,
-        cluster: &str,
-        node: u64,
-        options: WalOptions,
-    ) -> Result<Storage, StorageError> {
         let log_dir = log_dir(dir);
         fs::create_dir_all(&log_dir).map_err(|e| StorageError::io("create", &log_dir, e))?;
         let lock = DirectoryLock::acquire(dir)?;
@@ -97,7 +86,7 @@ impl Storage {
         segment::sync_dir(dir)?;
         let recovered = recovery::recover(&log_dir, |_, _, _| {})?;
         snapshots.require(&recovered.restored)?;
-        let wal = Wal::start(&log_dir, disk, &recovered.end, recovered.records, options)?;
+        let wal = Wal::start(&log_dir, &recovered.end, recovered.records, options)?;
         Ok(Storage {
             identity,
             is_rebuilding: rebuilding::is_marked(dir),

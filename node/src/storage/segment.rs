@@ -54,6 +54,12 @@ pub(crate) fn list(dir: &Path) -> Result<(Vec<u64>, Vec<PathBuf>), StorageError>
     Ok((segments, spares))
 }
 
+/// Opens an existing segment for writing.
+pub(super) fn open(path: &Path) -> Result<File, StorageError> {
+    let open = OpenOptions::new().read(true).write(true).open(path);
+    open.map_err(|e| StorageError::io("open", path, e))
+}
+
 pub(super) fn file_len(file: &File, path: &Path) -> Result<u64, StorageError> {
     let len = file.metadata().map(|metadata| metadata.len());
     len.map_err(|e| StorageError::io("read the length of", path, e))

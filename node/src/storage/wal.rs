@@ -4,23 +4,23 @@
 //! them as one batch, and then calls their callbacks in order. So the number of syncs does not grow
 //! with the load. Votes, entries and snapshot markers share one file and therefore have one order.
 
-use super::disk::Disk;
+use super::disk::{Disk, RealDisk};
 use super::error::StorageError;
 use super::live_records::LiveRecords;
 use super::record::Record;
 use super::recovery::LogEnd;
-use super::writer::{self, Observer, WriteError, Writer};
+use super::writer::{self, Flags, Writer};
 use crate::encoding::GroupId;
-use metrics::{Counter, Gauge, Histogram};
 use parking_lot::{Condvar, Mutex};
 use raft::{Entry, HardState, Index, SnapshotMeta};
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 pub(crate) struct WalOptions {
+    pub(crate) disk: Arc<dyn Disk>,
     /// Length of a segment in bytes, which limits the size of an entry.
     pub(crate) segment_len: u64,
     /// Called by the log's thread when a write failed. No callback of a write runs after that. The
@@ -29,9 +29,14 @@ pub(crate) struct WalOptions {
     pub(crate) on_failure: Box<dyn FnOnce(&StorageError) + Send>,
 }
 
-impl WalOptions {
-    /// The default segment length.
-    pub(crate) const SEGMENT_LEN: u64 = 16 << 20;
+impl Default for WalOptions {
+    fn default() -> WalOptions {
+        WalOptions {
+            disk: Arc::new(RealDisk),
+            segment_len: 16 << 20,
+            on_failure: Box::new(|_| {}),
+        }
+    }
 }
 
 /// A write of one group. Its parts are written together, in this order.
@@ -79,11 +84,7 @@ impl Append {
 
 type Callback = Box<dyn FnOnce() + Send>;
 
-#[derive(Default)]
-struct Queue {
-    appends: Vec<(GroupId, Append, Callback)>,
-    stopping: bool,
-}
+type Queue = Vec<(GroupId, Append, Callback)>;
 
 struct Shared {
     queue: Mutex<Queue>,
@@ -92,65 +93,8 @@ struct Shared {
     started: Instant,
     /// Microseconds from `started` to the start of the write in progress, plus one; 0 if idle.
     busy_since_us: AtomicU64,
-    full: AtomicBool,
+    flags: Arc<Flags>,
     command_len_max: usize,
-    meters: Meters,
-}
-
-struct Meters {
-    sync_seconds: Histogram,
-    batch_bytes: Histogram,
-    bytes: Counter,
-    segments: Gauge,
-}
-
-impl Meters {
-    fn new() -> Meters {
-        metrics::describe_histogram!(
-            "ordeal_wal_sync_seconds",
-            metrics::Unit::Seconds,
-            "duration of a write and sync of the log"
-        );
-        metrics::describe_histogram!(
-            "ordeal_wal_batch_bytes",
-            metrics::Unit::Bytes,
-            "size of the batches written to the log"
-        );
-        metrics::describe_counter!(
-            "ordeal_wal_bytes_total",
-            metrics::Unit::Bytes,
-            "bytes written to the log"
-        );
-        metrics::describe_gauge!("ordeal_wal_segments", "log segments in use");
-        Meters {
-            sync_seconds: metrics::histogram!("ordeal_wal_sync_seconds"),
-            batch_bytes: metrics::histogram!("ordeal_wal_batch_bytes"),
-            bytes: metrics::counter!("ordeal_wal_bytes_total"),
-            segments: metrics::gauge!("ordeal_wal_segments"),
-        }
-    }
-}
-
-impl Observer for Shared {
-    fn synced(&self, took: Duration, len: usize) {
-        self.meters.sync_seconds.record(took);
-        self.meters.batch_bytes.record(len as f64);
-        self.meters.bytes.increment(len as u64);
-    }
-
-    fn full(&self, full: bool) {
-        if self.full.swap(full, Ordering::Relaxed) != full {
-            if full {
-                tracing::error!("the disk is full: writes are rejected until there is space");
-            } else {
-                tracing::info!("the disk has space again");
-            }
-        }
-    }
-
-    fn stopping(&self) -> bool {
-        self.queue.lock().stopping
-    }
 }
 
 /// A handle to the log. Clones refer to the same log.
@@ -164,34 +108,24 @@ impl Wal {
     /// Starts the log's thread, which continues at the end that recovery found.
     pub(crate) fn start(
         dir: &Path,
-        disk: Arc<dyn Disk>,
         end: &LogEnd,
         records: LiveRecords,
         options: WalOptions,
     ) -> Result<Wal, StorageError> {
-        let WalOptions {
-            segment_len,
-            on_failure,
-        } = options;
+        let writer = Writer::open(dir, options.disk, options.segment_len, end, records)?;
         let shared = Arc::new(Shared {
             queue: Mutex::default(),
             wake: Condvar::new(),
             after_batch: OnceLock::new(),
             started: Instant::now(),
             busy_since_us: AtomicU64::new(0),
-            full: AtomicBool::new(false),
-            command_len_max: writer::record_len_max(segment_len) / 2,
-            meters: Meters::new(),
+            flags: Arc::clone(&writer.flags),
+            command_len_max: writer.record_len_max() / 2,
         });
-        let writer = Writer::open(dir, disk, segment_len, end, records, &*shared);
-        let writer = writer.map_err(|error| match error {
-            WriteError::Disk(error) => error,
-            WriteError::Cancelled => unreachable!("the log is not being closed"),
-        })?;
         let (thread_shared, span) = (Arc::clone(&shared), tracing::Span::current());
         let thread = std::thread::Builder::new()
             .name("log-sync".into())
-            .spawn(move || span.in_scope(|| run(&thread_shared, writer, on_failure)))
+            .spawn(move || span.in_scope(|| run(&thread_shared, writer, options.on_failure)))
             .map_err(|e| StorageError::io("start a thread for", dir, e))?;
         Ok(Wal {
             shared,
@@ -208,8 +142,8 @@ impl Wal {
         done: impl FnOnce() + Send + 'static,
     ) {
         let mut queue = self.shared.queue.lock();
-        let idle = queue.appends.is_empty();
-        queue.appends.push((group, append, Box::new(done)));
+        let idle = queue.is_empty();
+        queue.push((group, append, Box::new(done)));
         drop(queue);
         if idle {
             self.shared.wake.notify_one();
@@ -230,7 +164,7 @@ impl Wal {
     /// True if there is no space for another segment. New commands should be rejected then, to
     /// leave the remaining space to Raft itself.
     pub(crate) fn is_full(&self) -> bool {
-        self.shared.full.load(Ordering::Relaxed)
+        self.shared.flags.full.load(Ordering::Relaxed)
     }
 
     /// Duration of the write in progress.
@@ -248,7 +182,10 @@ impl Wal {
     /// Completes the waiting writes, marks the log as closed, and ends the thread. If the disk is
     /// full, the waiting writes are dropped.
     pub(crate) fn close(&self) {
-        self.shared.queue.lock().stopping = true;
+        // Set under the lock, so that the thread cannot miss it on its way to sleep.
+        let queue = self.shared.queue.lock();
+        self.shared.flags.closing.store(true, Ordering::Relaxed);
+        drop(queue);
         self.shared.wake.notify_one();
         let thread = self.thread.lock().take();
         if let Some(thread) = thread {
@@ -269,8 +206,8 @@ impl std::fmt::Debug for Wal {
 fn run(shared: &Shared, mut writer: Writer, on_failure: Box<dyn FnOnce(&StorageError) + Send>) {
     match serve(shared, &mut writer) {
         Ok(()) => tracing::debug!("log closed"),
-        Err(WriteError::Cancelled) => tracing::warn!("log closed while the disk was full"),
-        Err(WriteError::Disk(error)) => {
+        Err(error @ StorageError::ClosedWhileFull) => tracing::warn!("{error}"),
+        Err(error) => {
             let causes: Vec<_> = anyhow::Chain::new(&error)
                 .map(ToString::to_string)
                 .collect();
@@ -280,14 +217,14 @@ fn run(shared: &Shared, mut writer: Writer, on_failure: Box<dyn FnOnce(&StorageE
     }
 }
 
-fn serve(shared: &Shared, writer: &mut Writer) -> Result<(), WriteError> {
+fn serve(shared: &Shared, writer: &mut Writer) -> Result<(), StorageError> {
     let mut records = Vec::new();
     let mut appends = Vec::new();
     let mut more_cleaning = false;
     loop {
         let stopping = wait(shared, more_cleaning, writer, &mut appends);
         if appends.is_empty() && stopping {
-            writer.write([(0, Record::Closed)], shared)?;
+            writer.write([(0, Record::Closed)])?;
             return writer.sync_mark();
         }
         if appends.is_empty() && !more_cleaning {
@@ -301,7 +238,7 @@ fn serve(shared: &Shared, writer: &mut Writer) -> Result<(), WriteError> {
             callbacks.push(callback);
         }
         let len_max = writer.record_len_max();
-        writer.write(writer::split(records.drain(..), len_max), shared)?;
+        writer.write(writer::split(records.drain(..), len_max))?;
         shared.busy_since_us.store(0, Ordering::Relaxed);
         for callback in callbacks {
             callback();
@@ -309,26 +246,21 @@ fn serve(shared: &Shared, writer: &mut Writer) -> Result<(), WriteError> {
         if let Some(hook) = shared.after_batch.get() {
             hook();
         }
-        more_cleaning = writer.clean(shared)?;
-        shared.meters.segments.set(writer.segments() as f64);
+        more_cleaning = writer.clean()?;
+        writer.meters.segments.set(writer.segments() as f64);
     }
 }
 
 /// Waits for writes, unless there is other work, and takes them. Returns true if the log is
 /// closing.
-fn wait(
-    shared: &Shared,
-    other_work: bool,
-    writer: &Writer,
-    appends: &mut Vec<(GroupId, Append, Callback)>,
-) -> bool {
+fn wait(shared: &Shared, other_work: bool, writer: &Writer, appends: &mut Queue) -> bool {
     /// How often to check whether a full disk has space again.
     const FULL_CHECK_INTERVAL: Duration = Duration::from_millis(250);
     /// The log is idle after this time without writes.
     const IDLE_AFTER: Duration = Duration::from_secs(1);
     let mut queue = shared.queue.lock();
-    if queue.appends.is_empty() && !queue.stopping && !other_work {
-        if shared.full.load(Ordering::Relaxed) {
+    if queue.is_empty() && !shared.flags.closing.load(Ordering::Relaxed) && !other_work {
+        if shared.flags.full.load(Ordering::Relaxed) {
             shared.wake.wait_for(&mut queue, FULL_CHECK_INTERVAL);
         } else if writer.has_unsynced_mark() {
             shared.wake.wait_for(&mut queue, IDLE_AFTER);
@@ -336,6 +268,6 @@ fn wait(
             shared.wake.wait(&mut queue);
         }
     }
-    std::mem::swap(&mut queue.appends, appends);
-    queue.stopping
+    std::mem::swap(&mut *queue, appends);
+    shared.flags.closing.load(Ordering::Relaxed)
 }

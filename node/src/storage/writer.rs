@@ -12,11 +12,13 @@ use super::segment;
 use super::synced::SyncedMark;
 use crate::encoding::{self, GroupId};
 use crate::failpoint::Failpoint;
+use metrics::{Counter, Gauge, Histogram};
 use raft::Entry;
 use std::collections::VecDeque;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -36,28 +38,13 @@ const FULL_RETRY: Duration = Duration::from_millis(100);
 /// Larger buffers are freed after use.
 const BUFFER_LEN_MAX: usize = 4 << 20;
 
-#[derive(Debug)]
-pub(crate) enum WriteError {
-    /// The disk failed. Its contents are unknown, so nothing may be written any more.
-    Disk(StorageError),
-    /// The log was closed while it waited for space on a full disk.
-    Cancelled,
-}
-
-impl From<StorageError> for WriteError {
-    fn from(error: StorageError) -> WriteError {
-        WriteError::Disk(error)
-    }
-}
-
-/// Receives notifications from the writer.
-pub(crate) trait Observer {
-    /// A batch of `len` bytes was synced.
-    fn synced(&self, took: Duration, len: usize);
-    /// Reports whether the disk is too full for another segment.
-    fn full(&self, full: bool);
-    /// Returns true if the log is closing.
-    fn stopping(&self) -> bool;
+/// State that the writer shares with other threads.
+#[derive(Default)]
+pub(crate) struct Flags {
+    /// Set by the writer while there is no space for another segment.
+    pub(super) full: AtomicBool,
+    /// The log is closing, so the writer must not wait for space.
+    pub(super) closing: AtomicBool,
 }
 
 /// The segment being written.
@@ -82,6 +69,8 @@ pub(crate) struct Writer {
     buffer: Vec<u8>,
     /// Live records up to this segment are being copied, so that their segments can be recycled.
     cleaning: Option<u64>,
+    pub(super) flags: Arc<Flags>,
+    pub(super) meters: Meters,
 }
 
 impl Writer {
@@ -95,8 +84,7 @@ impl Writer {
         segment_len: u64,
         end: &LogEnd,
         records: LiveRecords,
-        observer: &impl Observer,
-    ) -> Result<Writer, WriteError> {
+    ) -> Result<Writer, StorageError> {
         let (existing, mut spares) = segment::list(dir)?;
         if let Some(&sealed) = end.sealed.last() {
             // The process may have died between writing and syncing the seal. A power failure
@@ -107,8 +95,7 @@ impl Writer {
         }
         let path = segment::path(dir, end.active);
         let file = if existing.contains(&end.active) {
-            let open = OpenOptions::new().read(true).write(true).open(&path);
-            open.map_err(|e| StorageError::io("open", &path, e))?
+            segment::open(&path)?
         } else {
             disk.prepare(dir, end.active, segment_len, spares.pop().as_deref())?
         };
@@ -119,7 +106,7 @@ impl Writer {
         }
         let mut preparer = Preparer::start(dir.to_owned(), Arc::clone(&disk), segment_len);
         match end.prepared.first() {
-            Some(&next) => preparer.adopt(&segment::path(dir, next))?,
+            Some(&next) => preparer.ready = Some(segment::open(&segment::path(dir, next))?),
             None => preparer.request(end.active + 1, spares.pop()),
         }
         let mut writer = Writer {
@@ -140,33 +127,35 @@ impl Writer {
             records,
             buffer: Vec::new(),
             cleaning: None,
+            flags: Arc::default(),
+            meters: Meters::new(),
         };
         let opened = Record::Opened(env!("CARGO_PKG_VERSION").into());
-        writer.write([(0, opened)], observer)?;
+        writer.write([(0, opened)])?;
         Ok(writer)
     }
 
     /// Maximum size of a record.
     pub(crate) fn record_len_max(&self) -> usize {
-        record_len_max(self.segment_len)
+        (self.segment_len - segment::HEADER_LEN - RESERVE_LEN) as usize
     }
 
-    /// Writes and syncs records.
+    /// Writes and syncs records. After an error the contents of the disk are unknown, so nothing
+    /// more may be written.
     pub(crate) fn write(
         &mut self,
         records: impl IntoIterator<Item = (GroupId, Record)>,
-        observer: &impl Observer,
-    ) -> Result<(), WriteError> {
+    ) -> Result<(), StorageError> {
         let mut encoder = self.encoder();
         for (group, record) in records {
             let (len, max) = (record.len_max(), self.record_len_max());
             if len > max {
-                return Err(StorageError::TooLarge { len, max }.into());
+                return Err(StorageError::TooLarge { len, max });
             }
             if self.active.offset + (encoder.len() + len) as u64 + RESERVE_LEN > self.active.len {
                 encoder.push(0, &Record::Sealed);
-                self.flush(encoder, observer)?;
-                self.next_segment(observer)?;
+                self.flush(encoder)?;
+                self.next_segment()?;
                 encoder = self.encoder();
             }
             encoder.push(group, &record);
@@ -175,7 +164,7 @@ impl Writer {
         if encoder.is_empty() {
             return Ok(());
         }
-        self.flush(encoder, observer)
+        self.flush(encoder)
     }
 
     /// Updates the live records. If a snapshot replaces many segments, starts to clean them: one
@@ -193,8 +182,8 @@ impl Writer {
 
     /// Does some of the work that keeps the log short: copies live records from the oldest segment
     /// to the end of the log. Returns true if there is more to do.
-    pub(crate) fn clean(&mut self, observer: &impl Observer) -> Result<bool, WriteError> {
-        self.poll_preparer(Duration::ZERO, observer)?;
+    pub(crate) fn clean(&mut self) -> Result<bool, StorageError> {
+        self.poll_preparer(Duration::ZERO)?;
         let Some(last) = self.cleaning else {
             return Ok(false);
         };
@@ -205,7 +194,7 @@ impl Writer {
             self.cleaning = more.then_some(last);
             return Ok(more);
         }
-        self.write(split(records, self.record_len_max()), observer)?;
+        self.write(split(records, self.record_len_max()))?;
         Ok(true)
     }
 
@@ -215,8 +204,8 @@ impl Writer {
     }
 
     /// Syncs the record of how far the log was synced.
-    pub(crate) fn sync_mark(&mut self) -> Result<(), WriteError> {
-        Ok(self.synced.sync(&*self.disk)?)
+    pub(crate) fn sync_mark(&mut self) -> Result<(), StorageError> {
+        self.synced.sync(&*self.disk)
     }
 
     /// Number of segments in use.
@@ -232,7 +221,7 @@ impl Writer {
         )
     }
 
-    fn flush(&mut self, encoder: BatchEncoder, observer: &impl Observer) -> Result<(), WriteError> {
+    fn flush(&mut self, encoder: BatchEncoder) -> Result<(), StorageError> {
         let (bytes, len) = encoder.finish();
         let started = Instant::now();
         Failpoint::LogWrite.pass_blocking();
@@ -243,7 +232,9 @@ impl Writer {
         let synced = self.disk.sync(&active.file);
         synced.map_err(|e| StorageError::io("sync", &path(), e))?;
         self.synced.set(&*self.disk, self.batch)?;
-        observer.synced(started.elapsed(), len);
+        self.meters.sync_seconds.record(started.elapsed());
+        self.meters.batch_bytes.record(len as f64);
+        self.meters.bytes.increment(len as u64);
         self.active.offset += len as u64;
         self.batch += 1;
         if bytes.capacity() <= BUFFER_LEN_MAX {
@@ -253,17 +244,17 @@ impl Writer {
     }
 
     /// Switches to the next segment, waiting until it is prepared.
-    fn next_segment(&mut self, observer: &impl Observer) -> Result<(), WriteError> {
+    fn next_segment(&mut self) -> Result<(), StorageError> {
         self.sealed.push_back(self.active.sequence);
         self.recycle()?;
         let file = loop {
             if let Some(file) = self.preparer.ready.take() {
                 break file;
             }
-            if self.preparer.full_since.is_some() && observer.stopping() {
-                return Err(WriteError::Cancelled);
+            if self.preparer.full_since.is_some() && self.flags.closing.load(Ordering::Relaxed) {
+                return Err(StorageError::ClosedWhileFull);
             }
-            self.poll_preparer(FULL_RETRY, observer)?;
+            self.poll_preparer(FULL_RETRY)?;
         };
         let sequence = self.active.sequence + 1;
         let path = segment::path(&self.dir, sequence);
@@ -280,29 +271,27 @@ impl Writer {
     }
 
     /// Checks whether the next segment is prepared, and tries again if the disk was full.
-    fn poll_preparer(
-        &mut self,
-        wait: Duration,
-        observer: &impl Observer,
-    ) -> Result<(), WriteError> {
-        match self.preparer.poll(wait) {
-            Next::Ready => observer.full(false),
-            Next::Pending => {}
-            Next::Full => {
-                observer.full(true);
-                self.recycle()?;
-                if !self.spares.is_empty() || self.preparer.retry_due() {
-                    self.preparer
-                        .request(self.active.sequence + 1, self.spares.pop());
-                }
+    fn poll_preparer(&mut self, wait: Duration) -> Result<(), StorageError> {
+        self.preparer.poll(wait)?;
+        let full = &self.flags.full;
+        if let Some(since) = self.preparer.full_since {
+            if !full.swap(true, Ordering::Relaxed) {
+                tracing::error!("the disk is full: writes are rejected until there is space");
             }
-            Next::Failed(error) => return Err(error.into()),
+            self.recycle()?;
+            if !self.spares.is_empty() || since.elapsed() >= FULL_RETRY {
+                self.preparer
+                    .request(self.active.sequence + 1, self.spares.pop());
+            }
+        } else if self.preparer.ready.is_some() && full.load(Ordering::Relaxed) {
+            full.store(false, Ordering::Relaxed);
+            tracing::info!("the disk has space again");
         }
         Ok(())
     }
 
     /// Removes a few of the oldest segments from the log, if they contain no live records.
-    fn recycle(&mut self) -> Result<(), WriteError> {
+    fn recycle(&mut self) -> Result<(), StorageError> {
         // The usual case needs no pass over all entries.
         let first = self.sealed.front();
         if first.is_none_or(|&first| self.records.uses(first)) {
@@ -312,8 +301,10 @@ impl Writer {
             .records
             .oldest_segment()
             .unwrap_or(self.active.sequence);
+        if oldest <= self.sealed[0] {
+            return Ok(());
+        }
         let end = oldest.min(self.sealed[0] + RECYCLE_SEGMENTS_MAX);
-        let mut changed = false;
         while let Some(&sequence) = self.sealed.front().filter(|&&sequence| sequence < end) {
             let path = segment::path(&self.dir, sequence);
             if self.spares.len() < SPARES_MAX {
@@ -324,12 +315,8 @@ impl Writer {
                 fs::remove_file(&path).map_err(|e| StorageError::io("delete", &path, e))?;
             }
             self.sealed.pop_front();
-            changed = true;
         }
-        if changed {
-            segment::sync_dir(&self.dir)?;
-        }
-        Ok(())
+        segment::sync_dir(&self.dir)
     }
 
     /// Starts to clean the oldest segment if less than half of the log is live. Since this happens
@@ -344,29 +331,20 @@ impl Writer {
     }
 }
 
-/// Maximum size of a record in a segment of this length.
-pub(crate) fn record_len_max(segment_len: u64) -> usize {
-    (segment_len - segment::HEADER_LEN - RESERVE_LEN) as usize
-}
-
 /// Splits records with many entries so that each fits into a segment.
 pub(crate) fn split(
     records: impl IntoIterator<Item = (GroupId, Record)>,
     len_max: usize,
 ) -> impl Iterator<Item = (GroupId, Record)> {
     records.into_iter().flat_map(move |(group, record)| {
-        let parts = if record.len_max() <= len_max {
-            vec![record]
-        } else {
-            match record {
-                Record::Entries(entries) => split_entries(entries, len_max / 2)
-                    .map(Record::Entries)
-                    .collect(),
-                Record::CopiedEntries(entries) => split_entries(entries, len_max / 2)
-                    .map(Record::CopiedEntries)
-                    .collect(),
-                other => vec![other],
+        let is_too_long = record.len_max() > len_max;
+        let runs = |entries| split_entries(entries, len_max / 2);
+        let parts = match record {
+            Record::Entries(all) if is_too_long => runs(all).map(Record::Entries).collect(),
+            Record::CopiedEntries(all) if is_too_long => {
+                runs(all).map(Record::CopiedEntries).collect()
             }
+            other => vec![other],
         };
         parts.into_iter().map(move |part| (group, part))
     })
@@ -391,14 +369,6 @@ fn clear(disk: &dyn Disk, file: &File, from: u64, to: u64) -> std::io::Result<()
     let zeros = vec![0; (to - from) as usize];
     disk.write(file, &zeros, from)?;
     disk.sync(file)
-}
-
-/// State of the next segment.
-enum Next {
-    Ready,
-    Pending,
-    Full,
-    Failed(StorageError),
 }
 
 /// Prepares segments in a thread of its own, one at a time.
@@ -442,34 +412,14 @@ impl Preparer {
         sent.expect("the thread lives as long as the sender");
     }
 
-    /// Uses a segment that was prepared before a restart.
-    fn adopt(&mut self, path: &Path) -> Result<(), StorageError> {
-        let open = OpenOptions::new().read(true).write(true).open(path);
-        self.ready = Some(open.map_err(|e| StorageError::io("open", path, e))?);
-        Ok(())
-    }
-
     /// Waits for the thread for at most `wait`.
-    fn poll(&mut self, wait: Duration) -> Next {
-        match self.results.recv_timeout(wait) {
-            Ok(Ok(file)) => {
-                self.ready = Some(file);
-                self.full_since = None;
-                Next::Ready
-            }
-            Ok(Err(error)) if error.is_full() => {
-                self.full_since = Some(Instant::now());
-                Next::Full
-            }
-            Ok(Err(error)) => Next::Failed(error),
-            Err(_) if self.full_since.is_some() => Next::Full,
-            Err(_) => Next::Pending,
+    fn poll(&mut self, wait: Duration) -> Result<(), StorageError> {
+        match self.results.recv_timeout(wait).ok() {
+            Some(Err(error)) if error.is_full() => self.full_since = Some(Instant::now()),
+            Some(result) => self.ready = Some(result?),
+            None => {}
         }
-    }
-
-    fn retry_due(&self) -> bool {
-        self.full_since
-            .is_some_and(|since| since.elapsed() >= FULL_RETRY)
+        Ok(())
     }
 }
 
@@ -480,6 +430,40 @@ impl Drop for Preparer {
         if let Some(thread) = self.thread.take() {
             // A panic of the thread has already been printed.
             let _ = thread.join();
+        }
+    }
+}
+
+pub(super) struct Meters {
+    sync_seconds: Histogram,
+    batch_bytes: Histogram,
+    bytes: Counter,
+    pub(super) segments: Gauge,
+}
+
+impl Meters {
+    fn new() -> Meters {
+        metrics::describe_histogram!(
+            "ordeal_wal_sync_seconds",
+            metrics::Unit::Seconds,
+            "duration of a write and sync of the log"
+        );
+        metrics::describe_histogram!(
+            "ordeal_wal_batch_bytes",
+            metrics::Unit::Bytes,
+            "size of the batches written to the log"
+        );
+        metrics::describe_counter!(
+            "ordeal_wal_bytes_total",
+            metrics::Unit::Bytes,
+            "bytes written to the log"
+        );
+        metrics::describe_gauge!("ordeal_wal_segments", "log segments in use");
+        Meters {
+            sync_seconds: metrics::histogram!("ordeal_wal_sync_seconds"),
+            batch_bytes: metrics::histogram!("ordeal_wal_batch_bytes"),
+            bytes: metrics::counter!("ordeal_wal_bytes_total"),
+            segments: metrics::gauge!("ordeal_wal_segments"),
         }
     }
 }

@@ -139,7 +139,6 @@ fn crash_and_recover_repeatedly(random: &mut StdRng) {
             SEGMENT_LEN,
             &recovered.end,
             recovered.records,
-            &NoObserver,
         );
         // After a failed write, any prefix of its records may have been written.
         let mut possible = vec![synced.clone()];
@@ -155,12 +154,12 @@ fn crash_and_recover_repeatedly(random: &mut StdRng) {
                     possible.push(after.clone());
                     records.push((group as GroupId, record));
                 }
-                if writer.write(records, &NoObserver).is_err() {
+                if writer.write(records).is_err() {
                     break;
                 }
                 synced = after;
                 possible = vec![synced.clone()];
-                if writer.clean(&NoObserver).is_err() {
+                if writer.clean().is_err() {
                     break;
                 }
             }

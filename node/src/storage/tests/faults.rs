@@ -43,7 +43,8 @@ impl Disk for Faulty {
 fn start(dir: &Path, disk: &Arc<impl Disk>, options: WalOptions) -> Wal {
     let recovered = recover(dir).expect("valid");
     let disk: Arc<dyn Disk> = disk.clone();
-    Wal::start(dir, disk, &recovered.end, recovered.records, options).expect("starts")
+    let options = WalOptions { disk, ..options };
+    Wal::start(dir, &recovered.end, recovered.records, options).expect("starts")
 }
 
 #[test]
@@ -55,8 +56,8 @@ fn nothing_is_written_or_acknowledged_after_a_failed_fsync() {
         failed.send(error.to_string()).expect("the test waits");
     });
     let options = WalOptions {
-        segment_len: 64 << 10,
         on_failure,
+        ..options(64 << 10)
     };
     let wal = start(dir.path(), &disk, options);
     append(&wal, 1, entries(vec![entry(1, 1, 10)]));
@@ -87,8 +88,8 @@ fn ignoring_a_failed_fsync_acknowledges_a_write_that_is_not_stable() {
     let disk = Arc::new(IgnoreSyncErrors(faulty));
     let (failed, failure) = mpsc::channel();
     let options = WalOptions {
-        segment_len: 64 << 10,
         on_failure: Box::new(move |_| failed.send(()).expect("the test waits")),
+        ..options(64 << 10)
     };
     let wal = start(dir.path(), &disk, options);
     append(&wal, 1, entries(vec![entry(1, 1, 10)]));

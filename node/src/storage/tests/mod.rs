@@ -12,14 +12,13 @@ use super::error::StorageError;
 use super::live_records::LiveRecords;
 use super::record::Record;
 use super::recovery::{self, Recovered};
-use super::writer::{Observer, Writer};
+use super::writer::Writer;
 use super::*;
 use bytes::Bytes;
 use raft::{Configuration, Entry, HardState, Payload, SnapshotMeta};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
-use std::sync::mpsc;
-use std::time::Duration;
+use std::sync::{Arc, mpsc};
 
 /// A random generator whose seed is printed, and can be set with `ORDEAL_SEED`.
 fn seeded() -> StdRng {
@@ -34,6 +33,7 @@ fn seeded() -> StdRng {
 fn options(segment_len: u64) -> WalOptions {
     let on_failure = Box::new(|error: &StorageError| panic!("the disk failed: {error}"));
     WalOptions {
+        disk: Arc::new(RealDisk),
         segment_len,
         on_failure,
     }
@@ -87,16 +87,6 @@ fn append(wal: &Wal, group: GroupId, append: Append) {
     stable.recv().expect("the write becomes stable");
 }
 
-struct NoObserver;
-
-impl Observer for NoObserver {
-    fn synced(&self, _: Duration, _: usize) {}
-    fn full(&self, _: bool) {}
-    fn stopping(&self) -> bool {
-        false
-    }
-}
-
 fn recover(dir: &Path) -> Result<Recovered, StorageError> {
     recovery::recover(dir, |_, _, _| {})
 }
@@ -104,7 +94,7 @@ fn recover(dir: &Path) -> Result<Recovered, StorageError> {
 fn writer(dir: &Path, segment_len: u64, disk: Arc<dyn Disk>) -> Writer {
     let recovered = recover(dir).expect("valid");
     let (end, records) = (recovered.end, recovered.records);
-    Writer::open(dir, disk, segment_len, &end, records, &NoObserver).expect("opens")
+    Writer::open(dir, disk, segment_len, &end, records).expect("opens")
 }
 
 #[test]

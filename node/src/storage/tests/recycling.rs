@@ -16,12 +16,12 @@ fn a_compacted_log_stays_short_and_reuses_its_files() {
     let mut writer = writer(dir.path(), SEGMENT_LEN, Arc::new(SkipSync));
     for index in 1..=1000 {
         let record = Record::Entries(vec![entry(index, 1, 200)]);
-        writer.write([(1, record)], &NoObserver).expect("written");
+        writer.write([(1, record)]).expect("written");
         if index % 20 == 0 {
             let marker = Record::Snapshot(meta(index, 1));
-            writer.write([(1, marker)], &NoObserver).expect("written");
+            writer.write([(1, marker)]).expect("written");
         }
-        writer.clean(&NoObserver).expect("cleaned");
+        writer.clean().expect("cleaned");
         assert!(writer.segments() <= 4);
     }
     drop(writer);
@@ -61,7 +61,7 @@ fn a_thousand_idle_groups_do_not_prevent_recycling() {
         if wiped {
             records.push((group, Record::Wiped(true)));
         }
-        log.write(records, &NoObserver).expect("written");
+        log.write(records).expect("written");
     }
     let mut segments_max = 0;
     for index in 1..=4000 {
@@ -69,8 +69,8 @@ fn a_thousand_idle_groups_do_not_prevent_recycling() {
             (0, Record::Entries(vec![entry(index, 1, 200)])),
             (0, Record::Snapshot(meta(index, 1))),
         ];
-        log.write(records, &NoObserver).expect("written");
-        while log.clean(&NoObserver).expect("cleaned") {}
+        log.write(records).expect("written");
+        while log.clean().expect("cleaned") {}
         segments_max = segments_max.max(log.segments());
         if index % 1000 == 0 {
             // A restart finds all records, wherever they were copied to.
@@ -94,9 +94,9 @@ fn the_segments_that_a_snapshot_replaces_are_removed_in_steps_without_further_wr
     // Each entry needs a segment of its own.
     records.extend((1..=50).map(|index| (0, Record::Entries(vec![entry(index, 1, 11_000)]))));
     records.push((0, Record::Snapshot(meta(20, 1))));
-    log.write(records, &NoObserver).expect("written");
+    log.write(records).expect("written");
     let mut segments = Vec::new();
-    while log.clean(&NoObserver).expect("cleaned") {
+    while log.clean().expect("cleaned") {
         segments.push(log.segments());
     }
     assert_eq!(segments, [50, 42, 34]);

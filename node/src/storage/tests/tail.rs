@@ -17,7 +17,7 @@ fn six_batches(dir: &Path) -> (Vec<u8>, Vec<usize>, Vec<BTreeMap<GroupId, raft::
     for index in 1..=5 {
         let entries = Record::Entries(vec![entry(index, 1, 20 + index as usize)]);
         let records = [(1, entries), (2, Record::HardState(voted(index, 1)))];
-        writer.write(records, &NoObserver).expect("written");
+        writer.write(records).expect("written");
         let recovered = recover(dir).expect("valid");
         ends.push(recovered.end.offset as usize);
         states.push(recovered.restored);
@@ -127,7 +127,7 @@ fn a_damaged_or_missing_segment_in_the_middle_is_reported() {
     let mut writer = writer(dir.path(), SEGMENT_LEN, Arc::new(RealDisk));
     for index in 1..=40 {
         let record = Record::Entries(vec![entry(index, 1, 500)]);
-        writer.write([(1, record)], &NoObserver).expect("written");
+        writer.write([(1, record)]).expect("written");
     }
     drop(writer);
     let path = segment::path(dir.path(), 2);
@@ -221,7 +221,7 @@ fn write_fixture() {
         Record::Closed,
     ];
     for record in records {
-        writer.write([(9, record)], &NoObserver).expect("written");
+        writer.write([(9, record)]).expect("written");
     }
     let end = recover(dir.path()).expect("valid").end.offset as usize;
     let bytes = fs::read(segment::path(dir.path(), 1)).expect("readable");
