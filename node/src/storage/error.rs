@@ -3,14 +3,6 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The place and the kind of a corruption.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Damage {
-    pub(crate) path: PathBuf,
-    pub(crate) offset: u64,
-    pub(crate) what: &'static str,
-}
-
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum StorageError {
     #[error("cannot {action} {}", path.display())]
@@ -48,12 +40,16 @@ pub(crate) enum StorageError {
     },
     /// Removing the damaged data would forget votes or entries that the cluster relies on.
     #[error(
-        "{} is damaged at offset {}: {}. The damaged data was acknowledged, so it cannot be \
-         removed; run `ordeal-node rebuild` on the data directory to rebuild this node from the \
+        "{} is damaged at offset {offset}: {what}. The damaged data was acknowledged, so it cannot \
+         be removed; run `ordeal-node rebuild` on the data directory to rebuild this node from the \
          others",
-        .0.path.display(), .0.offset, .0.what
+        path.display()
     )]
-    Damaged(Damage),
+    Damaged {
+        path: PathBuf,
+        offset: u64,
+        what: &'static str,
+    },
     #[error(
         "{} is missing, although it contained acknowledged data; run `ordeal-node rebuild` on the \
          data directory to rebuild this node from the others",
@@ -76,10 +72,19 @@ impl StorageError {
     }
 
     pub(crate) fn damaged(path: &Path, offset: u64, what: &'static str) -> StorageError {
-        StorageError::Damaged(Damage {
+        let path = path.to_owned();
+        StorageError::Damaged { path, offset, what }
+    }
+
+    /// Fails if a file has a newer format than this program can read.
+    pub(crate) fn check_version(path: &Path, found: u32, supported: u32) -> Result<(), Self> {
+        if found <= supported {
+            return Ok(());
+        }
+        Err(StorageError::Newer {
             path: path.to_owned(),
-            offset,
-            what,
+            found,
+            supported,
         })
     }
 

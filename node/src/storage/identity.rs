@@ -1,11 +1,11 @@
 //! The identity of a data directory, and the lock that reserves it for one process.
 
 use super::error::StorageError;
-use super::segment::sync_dir;
+use super::file::{open_or_create, sync_dir};
 use crate::lineage::Lineage;
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
@@ -54,14 +54,7 @@ impl Identity {
         };
         let invalid = |_| StorageError::damaged(&path, 0, "not an identity");
         let Version { version } = serde_json::from_slice(&text).map_err(invalid)?;
-        if version > DIRECTORY_VERSION {
-            let supported = DIRECTORY_VERSION;
-            return Err(StorageError::Newer {
-                path,
-                found: version,
-                supported,
-            });
-        }
+        StorageError::check_version(&path, version, DIRECTORY_VERSION)?;
         let Versioned {
             mut identity,
             checksum,
@@ -153,12 +146,7 @@ pub(crate) struct DirectoryLock {
 impl DirectoryLock {
     pub(crate) fn acquire(dir: &Path) -> Result<DirectoryLock, StorageError> {
         let path = dir.join("lock");
-        let open = OpenOptions::new()
-            .write(true)
-            .create(true)
-            .truncate(false)
-            .open(&path);
-        let file = open.map_err(|e| StorageError::io("open", &path, e))?;
+        let file = open_or_create(&path).map_err(|e| StorageError::io("open", &path, e))?;
         match flock(&file, FlockOperation::NonBlockingLockExclusive) {
             Ok(()) => Ok(DirectoryLock { _file: file }),
             Err(rustix::io::Errno::WOULDBLOCK) => Err(StorageError::Locked { path }),

@@ -15,6 +15,7 @@
 
 mod disk;
 mod error;
+mod file;
 mod identity;
 mod inspect;
 mod live_records;
@@ -62,7 +63,7 @@ pub(crate) struct Storage {
 impl Storage {
     /// For the bug `partial-snapshot-fatal`.
     pub(crate) fn has_partial_snapshot(dir: &Path) -> bool {
-        let partial = Snapshots::at(&snapshots_dir(dir)).files("new");
+        let partial = file::list_files(&snapshots_dir(dir), "new");
         partial.is_ok_and(|files| !files.is_empty())
     }
 
@@ -83,7 +84,7 @@ impl Storage {
             identity.write(dir)?;
         }
         let snapshots = Snapshots::open(&snapshots_dir(dir))?;
-        segment::sync_dir(dir)?;
+        file::sync_dir(dir)?;
         let recovered = recovery::recover(&log_dir, |_, _, _| {})?;
         snapshots.require(&recovered.restored)?;
         let wal = Wal::start(&log_dir, &recovered.end, recovered.records, options)?;

@@ -1,8 +1,8 @@
 //! Sets the contents of a data directory aside, so that the node can be rebuilt from the others.
 
 use super::error::StorageError;
+use super::file::sync_dir;
 use super::identity::DirectoryLock;
-use super::segment::sync_dir;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 

@@ -104,7 +104,6 @@ pub(crate) fn recover(
         if scan.sealed {
             recovered.end.sealed.push(sequence);
             recovered.end.active = sequence + 1;
-            recovered.end.offset = segment::HEADER_LEN;
             continue;
         }
         let later = &sequences[position + 1..];
@@ -133,14 +132,11 @@ fn read_segment(path: &Path, sequence: u64) -> Result<Bytes, StorageError> {
 struct Scan {
     /// End of the last complete batch.
     end: usize,
-    /// Offset of the first record that is not intact, and what is wrong with it.
-    stopped: (usize, &'static str),
+    /// Offset of the first record that is not intact, and its defect; `None` for unused space.
+    stopped: (usize, Option<&'static str>),
     next_batch: Option<u64>,
     sealed: bool,
 }
-
-const UNUSED: &str = "unused space";
-const MISSING: &str = "a synced write is missing";
 
 /// Reads the complete batches of a segment.
 fn scan(
@@ -157,11 +153,11 @@ fn scan(
     let what = loop {
         let mut found = match record::read(bytes, segment, offset) {
             ReadResult::Record(found) => found,
-            ReadResult::Unused => break UNUSED,
-            ReadResult::Damaged(what) => break what,
+            ReadResult::Unused => break None,
+            ReadResult::Damaged(what) => break Some(what),
         };
         if next_batch.is_some_and(|next| found.batch != next) {
-            break "a record of another batch";
+            break Some("a record of another batch");
         }
         next_batch = Some(found.batch);
         if let Record::Entries(entries) | Record::CopiedEntries(entries) = &mut found.record {
@@ -192,7 +188,7 @@ fn scan(
         end = offset;
         next_batch = next_batch.map(|batch| batch + 1);
         if sealed {
-            break "";
+            break None;
         }
     };
     Scan {
@@ -216,7 +212,7 @@ fn find_end(
     let path = segment::path(dir, sequence);
     let (stopped, what) = scan.stopped;
     let damaged = || {
-        let what = if what == UNUSED { MISSING } else { what };
+        let what = what.unwrap_or("a synced write is missing");
         Err(StorageError::damaged(&path, stopped as u64, what))
     };
     // If not even the first batch of the log is intact, any later record proves damage.
@@ -238,7 +234,7 @@ fn find_end(
         recovered.end.prepared.push(sequence);
     }
     let offset = scan.end as u64;
-    if stopped != scan.end || recovered.end.has_torn_records || what != UNUSED {
+    if stopped != scan.end || recovered.end.has_torn_records || what.is_some() {
         recovered.report.torn = Some(TornBatch { path, offset });
     }
     recovered.end.active = sequence;

@@ -5,6 +5,7 @@
 //! journal commit: it took about two thirds of the time on the disks measured.
 
 use super::error::StorageError;
+use super::file::{list_files, open_or_create, sync_dir};
 use super::record;
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -30,45 +31,21 @@ pub(crate) fn spare_path(dir: &Path, sequence: u64) -> PathBuf {
 
 /// Lists the segments and the spare segments in ascending order.
 pub(crate) fn list(dir: &Path) -> Result<(Vec<u64>, Vec<PathBuf>), StorageError> {
-    let (mut segments, mut spares) = (Vec::new(), Vec::new());
-    let entries = fs::read_dir(dir).map_err(|e| StorageError::io("list", dir, e))?;
-    for entry in entries {
-        let path = entry.map_err(|e| StorageError::io("list", dir, e))?.path();
-        match path.extension().and_then(|extension| extension.to_str()) {
-            Some("wal") => {
-                let stem = path
-                    .file_stem()
-                    .and_then(|stem| stem.to_str())
-                    .unwrap_or_default();
-                let sequence = u64::from_str_radix(stem, 16).map_err(|_| {
-                    StorageError::io("parse the name of", &path, io::Error::other("not a number"))
-                })?;
-                segments.push(sequence);
-            }
-            Some("spare") => spares.push(path),
-            _ => {}
-        }
+    let mut segments = Vec::new();
+    for path in list_files(dir, "wal")? {
+        let stem = path.file_stem().unwrap_or_default().to_string_lossy();
+        segments.push(u64::from_str_radix(&stem, 16).map_err(|_| {
+            StorageError::io("parse the name of", &path, io::Error::other("not a number"))
+        })?);
     }
     segments.sort_unstable();
-    spares.sort_unstable();
-    Ok((segments, spares))
+    Ok((segments, list_files(dir, "spare")?))
 }
 
 /// Opens an existing segment for writing.
 pub(super) fn open(path: &Path) -> Result<File, StorageError> {
     let open = OpenOptions::new().read(true).write(true).open(path);
     open.map_err(|e| StorageError::io("open", path, e))
-}
-
-pub(super) fn file_len(file: &File, path: &Path) -> Result<u64, StorageError> {
-    let len = file.metadata().map(|metadata| metadata.len());
-    len.map_err(|e| StorageError::io("read the length of", path, e))
-}
-
-/// Syncs a directory, so that created, renamed and deleted files survive a crash.
-pub(crate) fn sync_dir(dir: &Path) -> Result<(), StorageError> {
-    let sync = || File::open(dir)?.sync_all();
-    sync().map_err(|e| StorageError::io("sync", dir, e))
 }
 
 /// Prepares a segment for writing: allocates, initializes and syncs it.
@@ -87,12 +64,7 @@ pub(crate) fn prepare(
         None => dir.join(format!("{sequence:016x}.new")),
     };
     let make = || -> io::Result<File> {
-        let file = OpenOptions::new()
-            .read(true)
-            .write(true)
-            .create(true)
-            .truncate(false)
-            .open(&temporary)?;
+        let file = open_or_create(&temporary)?;
         // A spare segment may have another length.
         let allocated = file.metadata()?.len();
         fill(&file, allocated.min(len), len)?;
@@ -149,14 +121,7 @@ pub(crate) fn check_header(path: &Path, sequence: u64, bytes: &[u8]) -> Result<(
     }
     let word = |at: usize| u32::from_le_bytes(header[at..at + 4].try_into().expect("four bytes"));
     // Checked before the checksum, which a newer format may compute differently.
-    let version = version(bytes);
-    if version > FORMAT_VERSION {
-        return Err(StorageError::Newer {
-            path: path.to_owned(),
-            found: version,
-            supported: FORMAT_VERSION,
-        });
-    }
+    StorageError::check_version(path, version(bytes), FORMAT_VERSION)?;
     if crc32c::crc32c(&header[..20]) != word(20) {
         return Err(damaged(8, "wrong header checksum"));
     }

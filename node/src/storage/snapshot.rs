@@ -11,7 +11,7 @@
 //! with the same file. A received file is verified completely before it is renamed.
 
 use super::error::StorageError;
-use super::segment::{file_len, sync_dir};
+use super::file::{file_len, list_files, sync_dir};
 use crate::encoding::{self, GroupId, Reader};
 use bytes::Bytes;
 use raft::{Index, Restored, SnapshotMeta, Term};
@@ -53,11 +53,10 @@ impl Snapshots {
     /// Opens the directory, and deletes incomplete snapshots that a crash left behind.
     pub(crate) fn open(dir: &Path) -> Result<Snapshots, StorageError> {
         fs::create_dir_all(dir).map_err(|e| StorageError::io("create", dir, e))?;
-        let snapshots = Snapshots::at(dir);
-        for path in snapshots.files("new")? {
+        for path in list_files(dir, "new")? {
             fs::remove_file(&path).map_err(|e| StorageError::io("delete", &path, e))?;
         }
-        Ok(snapshots)
+        Ok(Snapshots::at(dir))
     }
 
     /// Opens the directory without changing it.
@@ -75,11 +74,7 @@ impl Snapshots {
         term: Term,
     ) -> Result<Option<Snapshot>, StorageError> {
         let path = self.path(group, index, term);
-        if path.exists() {
-            Snapshot::open(&path).map(Some)
-        } else {
-            Ok(None)
-        }
+        path.exists().then(|| Snapshot::open(&path)).transpose()
     }
 
     /// Fails if the log of a group starts after a snapshot that is missing.
@@ -98,17 +93,14 @@ impl Snapshots {
 
     /// The latest complete snapshot of a group. After a crash it may be newer than the log records.
     pub(crate) fn newest(&self, group: GroupId) -> Result<Option<Snapshot>, StorageError> {
-        let files = self.files("snap")?;
-        let newest = files
-            .iter()
-            .rev()
-            .find(|path| group_of(path) == Some(group));
-        newest.map(|path| Snapshot::open(path)).transpose()
+        let mut paths = self.paths()?.into_iter();
+        let newest = paths.rfind(|path| group_of(path) == Some(group));
+        newest.as_deref().map(Snapshot::open).transpose()
     }
 
     /// All complete snapshots, sorted by group and index.
     pub(crate) fn paths(&self) -> Result<Vec<PathBuf>, StorageError> {
-        self.files("snap")
+        list_files(&self.dir, "snap")
     }
 
     pub(crate) fn create(
@@ -154,8 +146,8 @@ impl Snapshots {
 
     /// Deletes the group's snapshots and incomplete transfers below an index.
     pub(crate) fn prune(&self, group: GroupId, keep_from: Index) -> Result<(), StorageError> {
-        let mut paths = self.files("snap")?;
-        paths.extend(self.files("part")?);
+        let mut paths = list_files(&self.dir, "snap")?;
+        paths.extend(list_files(&self.dir, "part")?);
         for path in paths {
             if group_of(&path) == Some(group) && index_of(&path) < Some(keep_from) {
                 fs::remove_file(&path).map_err(|e| StorageError::io("delete", &path, e))?;
@@ -167,17 +159,6 @@ impl Snapshots {
     fn path(&self, group: GroupId, index: Index, term: Term) -> PathBuf {
         self.dir
             .join(format!("{group:08x}-{index:016x}-{term:016x}.snap"))
-    }
-
-    pub(super) fn files(&self, extension: &str) -> Result<Vec<PathBuf>, StorageError> {
-        let read = || -> io::Result<Vec<PathBuf>> {
-            let paths = fs::read_dir(&self.dir)?.map(|entry| Ok(entry?.path()));
-            paths.collect()
-        };
-        let mut paths = read().map_err(|e| StorageError::io("list", &self.dir, e))?;
-        paths.retain(|path| path.extension().is_some_and(|found| found == extension));
-        paths.sort_unstable();
-        Ok(paths)
     }
 }
 
@@ -210,14 +191,7 @@ impl Snapshot {
             return damaged(0, "not a snapshot");
         }
         let (found, header_len) = (word(&head[8..12]), word(&head[12..16]));
-        if found > FORMAT_VERSION {
-            let path = path.to_owned();
-            return Err(StorageError::Newer {
-                path,
-                found,
-                supported: FORMAT_VERSION,
-            });
-        }
+        StorageError::check_version(path, found, FORMAT_VERSION)?;
         if header_len > HEADER_LEN_MAX || 20 + u64::from(header_len) + END_LEN > len {
             return damaged(12, "invalid header length");
         }
@@ -238,16 +212,14 @@ impl Snapshot {
             return damaged(len - END_LEN, "the end marker is missing");
         }
         let digest = word(&end[4..8]);
-        Ok((
-            Snapshot {
-                path: path.to_owned(),
-                group,
-                meta,
-                len,
-                digest,
-            },
-            file,
-        ))
+        let snapshot = Snapshot {
+            path: path.to_owned(),
+            group,
+            meta,
+            len,
+            digest,
+        };
+        Ok((snapshot, file))
     }
 
     /// Opens the contents for reading. They are verified while they are read: damage is reported as
@@ -327,24 +299,18 @@ impl SnapshotWriter {
         header.extend_from_slice(&body);
         let sum = crc32c::crc32c(&header);
         header.extend_from_slice(&sum.to_le_bytes());
-        let begin = || -> io::Result<File> {
-            let mut file = File::create(&temporary)?;
-            file.write_all(&header)?;
-            Ok(file)
-        };
-        let file = begin().map_err(|e| {
-            let _ = fs::remove_file(&temporary);
-            StorageError::io("write", &temporary, e)
-        })?;
-        Ok(SnapshotWriter {
-            temporary: Some(temporary),
+        let io = |e| StorageError::io("write", &temporary, e);
+        let mut writer = SnapshotWriter {
+            temporary: Some(temporary.clone()),
             target,
-            file,
+            file: File::create(&temporary).map_err(io)?,
             at: header.len() as u64,
             chunk: Vec::with_capacity(CHUNK_LEN),
             digest: 0,
             total: 0,
-        })
+        };
+        writer.file.write_all(&header).map_err(io)?;
+        Ok(writer)
     }
 
     /// Syncs the snapshot and renames it to its final name.
@@ -522,11 +488,8 @@ impl IncomingSnapshot {
         if !matches!(verified, Ok(true)) {
             let _ = fs::remove_file(&self.path);
             verified?;
-            return Err(StorageError::damaged(
-                &self.path,
-                16,
-                "it belongs to another group",
-            ));
+            let what = "it belongs to another group";
+            return Err(StorageError::damaged(&self.path, 16, what));
         }
         fs::rename(&self.path, &self.target).map_err(io)?;
         sync_dir(self.target.parent().expect("a file has a directory"))?;

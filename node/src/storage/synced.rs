@@ -10,7 +10,8 @@
 
 use super::disk::Disk;
 use super::error::StorageError;
-use std::fs::{self, File, OpenOptions};
+use super::file::open_or_create;
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
 /// `batch u64 | crc32c of that u32`. Written within one disk sector, so it cannot be torn.
@@ -42,13 +43,8 @@ pub(super) fn read(log_dir: &Path) -> u64 {
 impl SyncedMark {
     pub(super) fn open(log_dir: &Path) -> Result<SyncedMark, StorageError> {
         let path = path(log_dir);
-        let open = OpenOptions::new()
-            .write(true)
-            .create(true)
-            .truncate(false)
-            .open(&path);
         Ok(SyncedMark {
-            file: open.map_err(|e| StorageError::io("open", &path, e))?,
+            file: open_or_create(&path).map_err(|e| StorageError::io("open", &path, e))?,
             path,
             is_unsynced: false,
         })

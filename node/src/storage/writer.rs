@@ -5,6 +5,7 @@
 
 use super::disk::Disk;
 use super::error::StorageError;
+use super::file::{file_len, sync_dir};
 use super::live_records::LiveRecords;
 use super::record::{BatchEncoder, HEADER_LEN as RECORD_HEADER_LEN, Record};
 use super::recovery::LogEnd;
@@ -99,7 +100,7 @@ impl Writer {
         } else {
             disk.prepare(dir, end.active, segment_len, spares.pop().as_deref())?
         };
-        let len = segment::file_len(&file, &path)?;
+        let len = file_len(&file, &path)?;
         if end.has_torn_records {
             clear(&*disk, &file, end.offset, len)
                 .map_err(|e| StorageError::io("clear the end of", &path, e))?;
@@ -258,7 +259,7 @@ impl Writer {
         };
         let sequence = self.active.sequence + 1;
         let path = segment::path(&self.dir, sequence);
-        let len = segment::file_len(&file, &path)?;
+        let len = file_len(&file, &path)?;
         self.active = Active {
             file,
             sequence,
@@ -316,7 +317,7 @@ impl Writer {
             }
             self.sealed.pop_front();
         }
-        segment::sync_dir(&self.dir)
+        sync_dir(&self.dir)
     }
 
     /// Starts to clean the oldest segment if less than half of the log is live. Since this happens

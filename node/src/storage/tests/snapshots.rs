@@ -153,5 +153,5 @@ fn a_log_without_its_snapshot_is_rejected() {
     let inspection = inspect(dir.path(), |_, _, _| {}).expect("readable");
     assert!(!inspection.is_valid());
     let error = open(dir.path()).expect_err("rejected");
-    assert!(matches!(error, StorageError::Damaged(_)), "{error}");
+    assert!(matches!(error, StorageError::Damaged { .. }), "{error}");
 }

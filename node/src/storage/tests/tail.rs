@@ -71,9 +71,13 @@ fn after_a_power_failure_a_flipped_bit_is_reported_except_in_the_last_batch() {
                     assert_eq!(recovered.restored, states[5]);
                     assert!(recovered.report.torn.is_some());
                 }
-                Err(StorageError::Damaged(damage)) => {
+                Err(StorageError::Damaged {
+                    path: named,
+                    offset,
+                    ..
+                }) => {
                     assert!(at < ends[5], "a torn write at {at} was reported as damage");
-                    assert!((damage.offset as usize) <= at && damage.path == path);
+                    assert!((offset as usize) <= at && named == path);
                 }
                 Err(other) => panic!("flip at {at}: {other}"),
             }
@@ -91,7 +95,7 @@ fn after_a_crash_of_the_process_a_flipped_bit_is_always_reported() {
         flipped[at] ^= 0x10;
         fs::write(&path, &flipped).expect("writable");
         let error = recover(dir.path()).expect_err("damaged");
-        assert!(matches!(error, StorageError::Damaged(_)), "{error}");
+        assert!(matches!(error, StorageError::Damaged { .. }), "{error}");
     }
     // The whole batch is gone, as if the disk had never written it.
     let mut lost = bytes.clone();
@@ -144,7 +148,7 @@ fn a_damaged_or_missing_segment_in_the_middle_is_reported() {
         flipped[at] ^= 1;
         fs::write(&path, &flipped).expect("writable");
         let error = recover(dir.path()).expect_err("damaged");
-        let named = matches!(&error, StorageError::Damaged(damage) if damage.path == path);
+        let named = matches!(&error, StorageError::Damaged { path: named, .. } if *named == path);
         assert!(
             named || matches!(error, StorageError::Newer { .. }),
             "{at}: {error}"
