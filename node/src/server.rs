@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use anyhow::{Context, anyhow, bail};
+use raft::{Configuration, Restored};
 use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
@@ -20,7 +21,6 @@ use crate::router::Router;
 use crate::storage::{DirectoryLock, Wal};
 use crate::tls;
 use crate::transport::{Secrets, Transport, TransportOptions};
-use restore::RestoredGroup;
 
 /// A running node.
 #[derive(Debug)]
@@ -57,7 +57,6 @@ impl Server {
         let wal = storage.wal;
         let (identity, is_rebuilding) = (storage.identity, storage.is_rebuilding);
         let incarnation = identity.incarnation;
-        let is_new = storage.restored.values().all(raft::Restored::is_fresh);
         let (restored, groups) =
             restore::restore(config, &bugs, &storage.snapshots, storage.restored)?;
 
@@ -95,7 +94,6 @@ impl Server {
             config: config.clone(),
             bugs,
             identity,
-            rafts: Vec::new(),
             groups,
             wal: wal.clone(),
             snapshots: storage.snapshots,
@@ -105,12 +103,7 @@ impl Server {
             addresses,
         };
         let (stop_engine, engine_stopped) = watch::channel(false);
-        let start = Start {
-            restored,
-            is_new,
-            is_rebuilding,
-        };
-        let engine = tokio::spawn(run_engine(parts, start, engine_stopped));
+        let engine = tokio::spawn(run_engine(parts, restored, is_rebuilding, engine_stopped));
         let rebuilding = is_rebuilding.then(|| config.data.clone());
         let registration = disk_loss::register(Arc::clone(&router), rebuilding);
         let registration = tokio::spawn(registration);
@@ -203,22 +196,17 @@ async fn bind(address: SocketAddr, flag: &str) -> anyhow::Result<TcpListener> {
         .with_context(|| format!("cannot listen on {flag} {address}"))
 }
 
-/// The state of the data directory at startup.
-struct Start {
-    restored: Vec<RestoredGroup>,
-    is_new: bool,
-    is_rebuilding: bool,
-}
-
 /// Runs the engine until `stopped` turns true. If the data directory is new, first finds out from
 /// the peers whether the node lost an earlier one.
 async fn run_engine(
     mut parts: EngineParts,
-    start: Start,
+    restored: Vec<Restored>,
+    is_rebuilding: bool,
     mut stopped: watch::Receiver<bool>,
 ) -> anyhow::Result<()> {
-    let wiped = start.is_new
-        && (start.is_rebuilding || {
+    let is_new = restored.iter().all(Restored::is_fresh);
+    let wiped = is_new
+        && (is_rebuilding || {
             let incarnation = parts.identity.incarnation;
             let check = disk_loss::is_wiped(&parts.transport, &parts.config, incarnation);
             tokio::select! {
@@ -226,8 +214,8 @@ async fn run_engine(
                 wiped = check => wiped,
             }
         });
-    let mut restored = start.restored;
-    if start.is_new && !wiped && parts.identity.lineage.is_none() && parts.config.is_founder() {
+    let mut configuration = restore::initial_configuration(&parts.config);
+    if is_new && !wiped && parts.identity.lineage.is_none() && parts.config.is_founder() {
         let peers = parts.config.members.iter().map(|member| member.id);
         let mut lineages = peers.filter_map(|peer| parts.transport.lineage(peer));
         if lineages.any(|lineage| lineage != Lineage::FIRST) {
@@ -235,17 +223,15 @@ async fn run_engine(
                 "the cluster was restored or recovered and does not know this node; add it with \
                  POST /members"
             );
-            restored
-                .iter_mut()
-                .for_each(RestoredGroup::wait_to_be_added);
+            configuration = Configuration::default();
         } else {
             parts.identity.lineage = Some(Lineage::FIRST);
             parts.identity.write(&parts.config.data)?;
             parts.transport.set_lineage(Lineage::FIRST);
         }
     }
-    parts.rafts = restore::start_groups(&parts.wal, restored, wiped).await?;
-    Engine::new(parts).run(stopped).await;
+    let rafts = restore::start_groups(&parts, &configuration, restored, wiped).await?;
+    Engine::new(parts, rafts).run(stopped).await;
     Ok(())
 }
 

@@ -4,12 +4,10 @@
 //! clients whose proposals it applied. While it has no work for a group, the engine may call
 //! [`perform`] itself.
 
-use std::sync::Arc;
-
 use raft::{Entry, Payload};
 use tokio::sync::mpsc;
 
-use super::event::Event;
+use super::event::{Event, EventSender};
 use super::peer_request::Waiter;
 use super::{Failure, GroupId, Groups, SharedGroup};
 use crate::failpoint::Failpoint;
@@ -19,38 +17,33 @@ use crate::state_machine::{Answer, State};
 pub(super) enum Work {
     /// Apply entries, each with the client that waits for it.
     Entries {
-        group: GroupId,
         entries: Vec<Entry>,
         waiters: Vec<Option<Waiter<Answer>>>,
     },
     /// Replace the state by that of a snapshot.
-    Install { group: GroupId, state: Box<State> },
+    Install(Box<State>),
 }
 
 /// Runs until the engine stops.
 pub(super) async fn run(
-    mut work: mpsc::UnboundedReceiver<Work>,
+    mut work: mpsc::UnboundedReceiver<(GroupId, Work)>,
     groups: Groups,
-    events: mpsc::UnboundedSender<Event>,
+    events: EventSender,
 ) {
-    while let Some(work) = work.recv().await {
+    while let Some((group, work)) = work.recv().await {
         Failpoint::Apply.pass().await;
-        let event = perform(work, &groups);
-        if events.send(event).is_err() {
+        let event = perform(work, group, &groups[group as usize]);
+        if events.send((group, event)).is_err() {
             return;
         }
     }
 }
 
-pub(super) fn perform(work: Work, groups: &[Arc<SharedGroup>]) -> Event {
+pub(super) fn perform(work: Work, group: GroupId, shared: &SharedGroup) -> Event {
     match work {
-        Work::Entries {
-            group,
-            entries,
-            waiters,
-        } => {
+        Work::Entries { entries, waiters } => {
             let mut answers = Vec::with_capacity(entries.len());
-            let mut state = groups[group as usize].state.write();
+            let mut state = shared.state.write();
             for entry in &entries {
                 answers.push(apply(&mut state, entry, group));
             }
@@ -61,22 +54,14 @@ pub(super) fn perform(work: Work, groups: &[Arc<SharedGroup>]) -> Event {
                     waiter.answer(answer);
                 }
             }
-            Event::Applied {
-                group,
-                index,
-                clock_ms,
-            }
+            Event::Applied { index, clock_ms }
         }
-        Work::Install { group, state } => {
+        Work::Install(state) => {
             let (index, clock_ms) = (state.applied(), state.clock_ms());
             // Dropped after the lock is released, as that can be slow.
-            let previous = groups[group as usize].state.write().install(*state);
+            let previous = shared.state.write().install(*state);
             drop(previous);
-            Event::Installed {
-                group,
-                index,
-                clock_ms,
-            }
+            Event::Installed { index, clock_ms }
         }
     }
 }

@@ -26,15 +26,10 @@ impl Clock {
         self.base_ms + self.since.elapsed().as_millis() as u64
     }
 
-    /// Continues from the time of the last applied entry, on becoming leader.
-    pub(super) fn restart(&mut self, applied_ms: u64) {
-        *self = Clock::new(applied_ms);
-    }
-
     /// Advances to the time of an applied entry if that is later.
     pub(super) fn observe(&mut self, applied_ms: u64) {
         if applied_ms > self.now_ms() {
-            self.restart(applied_ms);
+            *self = Clock::new(applied_ms);
         }
     }
 }

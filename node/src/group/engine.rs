@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use raft::{Message, NodeId, Payload, Raft, Ready};
+use raft::{Body, Message, NodeId, Payload, Raft, Ready};
 use tokio::sync::{mpsc, watch};
 use tokio::time::MissedTickBehavior;
 
@@ -44,8 +44,6 @@ pub(crate) struct EngineParts {
     pub(crate) config: Config,
     pub(crate) bugs: Bugs,
     pub(crate) identity: Identity,
-    /// The Raft state machines by group, each with the replicated time of its restored state.
-    pub(crate) rafts: Vec<(Raft, u64)>,
     pub(crate) groups: Groups,
     pub(crate) wal: Wal,
     pub(crate) snapshots: Snapshots,
@@ -64,7 +62,6 @@ pub(crate) struct Engine {
     replicas: Vec<Replica>,
     /// Groups whose Raft state machine may have output.
     dirty: Vec<GroupId>,
-    groups: Groups,
     wal: Wal,
     transport: Arc<Transport>,
     inbound: mpsc::Receiver<Inbound>,
@@ -72,8 +69,8 @@ pub(crate) struct Engine {
     completions: Arc<Completions>,
     /// Groups in which something waits for a write to complete.
     waiting_for_disk: BTreeSet<GroupId>,
-    events: mpsc::UnboundedReceiver<Event>,
-    work: mpsc::UnboundedSender<Work>,
+    events: mpsc::UnboundedReceiver<(GroupId, Event)>,
+    work: mpsc::UnboundedSender<(GroupId, Work)>,
     snapshots: Snapshotter,
     addresses: Arc<AddressBook>,
     /// Known nodes that are members of no group, and for how many consecutive checks.
@@ -91,7 +88,7 @@ pub(crate) struct Engine {
 
 impl Engine {
     /// Creates the engine and spawns the task that applies committed entries.
-    pub(crate) fn new(parts: EngineParts) -> Engine {
+    pub(crate) fn new(parts: EngineParts, rafts: Vec<Raft>) -> Engine {
         let (event_sender, events) = mpsc::unbounded_channel();
         let (work, work_receiver) = mpsc::unbounded_channel();
         tokio::spawn(apply::run(
@@ -99,15 +96,14 @@ impl Engine {
             parts.groups.clone(),
             event_sender.clone(),
         ));
-        let replicas: Vec<Replica> = parts
-            .rafts
-            .into_iter()
-            .enumerate()
-            .map(|(id, (raft, clock_ms))| Replica::new(id as GroupId, raft, clock_ms))
+        let replicas: Vec<Replica> = (0..)
+            .zip(rafts)
+            .map(|(id, raft)| Replica::new(id, raft, Arc::clone(&parts.groups[id as usize])))
             .collect();
         let snapshots = Snapshotter::new(
             parts.snapshots,
             parts.transport.clone(),
+            parts.wal.clone(),
             event_sender,
             &parts.config,
             &replicas,
@@ -129,7 +125,6 @@ impl Engine {
             identity: parts.identity,
             dirty: (0..replicas.len() as GroupId).collect(),
             replicas,
-            groups: parts.groups,
             wal: parts.wal,
             transport: parts.transport,
             inbound: parts.inbound,
@@ -195,7 +190,9 @@ impl Engine {
                 .for_each(|(group, tag)| self.touch(group).raft.persisted(tag));
             self.tick();
             inbound.drain(..).for_each(|message| self.receive(message));
-            events.drain(..).for_each(|event| self.handle_event(event));
+            events
+                .drain(..)
+                .for_each(|(group, event)| self.handle_event(group, event));
             requests.drain(..).for_each(|request| self.request(request));
             self.flush();
             if let Some(deadline) = deadline
@@ -329,37 +326,32 @@ impl Engine {
         self.transport.set_lineage(lineage);
     }
 
-    fn handle_event(&mut self, event: Event) {
+    fn handle_event(&mut self, group: GroupId, event: Event) {
+        let at = group as usize;
+        let replica = self.touch(group);
         match event {
-            Event::Applied {
-                group,
-                index,
-                clock_ms,
-            } => {
-                self.touch(group).applied(index, clock_ms);
+            Event::Applied { index, clock_ms } => {
+                replica.applied(index, clock_ms);
                 self.restore_vote(group);
-                let replica = &self.replicas[group as usize];
-                self.snapshots
-                    .applied(replica, index, &self.groups[group as usize]);
+                self.snapshots.applied(&self.replicas[at], index);
             }
-            Event::Installed {
-                group,
-                index,
-                clock_ms,
-            } => {
-                let replica = self.touch(group);
+            Event::Installed { index, clock_ms } => {
                 tracing::info!(parent: &replica.span(), index, "snapshot installed");
                 replica.raft.snapshot_installed();
                 replica.applied(index, clock_ms);
                 self.restore_vote(group);
-                self.update_addresses(group as usize);
+                self.update_addresses(at);
             }
-            Event::Snapshot(event) => {
-                let (replicas, wal, work) = (&mut self.replicas, &self.wal, &self.work);
-                if let Some(group) = self.snapshots.handle_event(event, replicas, wal, work) {
-                    self.touch(group);
+            Event::SnapshotWritten(meta) => self.snapshots.written(&mut self.replicas[at], meta),
+            Event::SnapshotRecorded(index) => self.snapshots.prune(group, index),
+            Event::SnapshotSent(to, meta) => replica.raft.snapshot_sent(to, meta.as_ref()),
+            Event::SnapshotReceived { from, term, meta } => {
+                let body = Body::Snapshot { meta: meta.into() };
+                if let Err(error) = replica.raft.step(from, Message { term, body }) {
+                    tracing::warn!(peer = from, group, "cannot install a snapshot: {error}");
                 }
             }
+            Event::SnapshotLoaded(state) => drop(self.work.send((group, Work::Install(state)))),
         }
     }
 
@@ -395,12 +387,11 @@ impl Engine {
             let span = self.replicas[at].span();
             tracing::info!(parent: &span, role = %change.role, leader = change.leader, "role changed");
             trace::role_changed(group, change);
-            self.groups[at].leader.send_replace(change.leader);
             self.replicas[at].role_changed(change);
         }
         if let Some(meta) = ready.install_snapshot {
             self.replicas[at].abandon_up_to(meta.index);
-            self.snapshots.install(group, meta, &self.wal);
+            self.snapshots.install(group, meta);
         }
         self.transport.queue(group, &ready.messages);
         if let Some(write) = ready.write {
@@ -442,8 +433,7 @@ impl Engine {
             self.replicas[at].fail_read(id, refused);
         }
         for request in ready.send_snapshots {
-            self.snapshots
-                .send(request, &self.replicas[at], &self.groups[at]);
+            self.snapshots.send(request, &self.replicas[at]);
         }
     }
 
@@ -454,16 +444,12 @@ impl Engine {
             replica.answer_changes(entry);
         }
         let is_immediate = self.applies_at_once(group, &entries);
-        let work = Work::Entries {
-            group,
-            entries,
-            waiters,
-        };
+        let work = Work::Entries { entries, waiters };
         if is_immediate {
-            let event = apply::perform(work, &self.groups);
-            self.handle_event(event);
+            let event = apply::perform(work, group, &self.replicas[group as usize].shared);
+            self.handle_event(group, event);
         } else {
-            let _ = self.work.send(work);
+            let _ = self.work.send((group, work));
         }
     }
 

@@ -12,7 +12,7 @@ use tracing::Span;
 
 use super::clock::Clock;
 use super::peer_request::Waiter;
-use super::{Failure, GroupId, Reply, group_span};
+use super::{Failure, GroupId, Reply, SharedGroup, group_span};
 use crate::state_machine::{Answer, set_time};
 
 /// A proposal whose entry is in the log but not yet applied.
@@ -35,6 +35,7 @@ enum CatchUp {
 pub(super) struct Replica {
     pub(super) id: GroupId,
     pub(super) raft: Raft,
+    pub(super) shared: Arc<SharedGroup>,
     /// The last entry that the log's thread has synced. It acknowledges entries before `raft`
     /// knows.
     pub(super) synced_index: Arc<AtomicU64>,
@@ -61,11 +62,13 @@ pub(super) struct Replica {
 }
 
 impl Replica {
-    pub(super) fn new(id: GroupId, raft: Raft, applied_ms: u64) -> Replica {
+    pub(super) fn new(id: GroupId, raft: Raft, shared: Arc<SharedGroup>) -> Replica {
+        let applied_ms = shared.state.read().clock_ms();
         let wiped = raft.status().wiped;
         Replica {
             id,
             raft,
+            shared,
             synced_index: Arc::default(),
             clock: Clock::new(applied_ms),
             applied_ms,
@@ -111,10 +114,7 @@ impl Replica {
 
     /// Starts the queued reads: one read of the Raft state machine for each mode.
     pub(super) fn start_reads(&mut self) {
-        for (at, mode) in [raft::ReadMode::Index, raft::ReadMode::Lease]
-            .into_iter()
-            .enumerate()
-        {
+        for (at, mode) in [(0, raft::ReadMode::Index), (1, raft::ReadMode::Lease)] {
             if self.queued_reads[at].is_empty() {
                 continue;
             }
@@ -232,17 +232,17 @@ impl Replica {
         self.applied_ms = clock_ms;
         self.clock.observe(clock_ms);
         self.raft.applied(index);
-        self.dirty = true;
     }
 
     /// Records a change of role, term or leader, which may complete a leadership transfer.
     pub(super) fn role_changed(&mut self, change: RoleChange) {
         let leads = change.role == RoleName::Leader;
         if leads && !self.leads {
-            self.clock.restart(self.applied_ms);
+            self.clock = Clock::new(self.applied_ms);
         }
         self.leads = leads;
         self.leader = change.leader;
+        self.shared.leader.send_replace(change.leader);
         self.start_catch_up();
         let complete = |transfer: &mut (NodeId, _)| change.leader == Some(transfer.0);
         if let Some((_, waiter)) = self.transfer.take_if(complete) {
@@ -288,9 +288,9 @@ mod tests {
 
     use super::*;
 
-    fn replica() -> Replica {
+    fn replica(restored: Restored) -> Replica {
         let config = Config::new(1, Configuration::default());
-        Replica::new(0, Raft::new(config, Restored::default()).unwrap(), 0)
+        Replica::new(0, Raft::new(config, restored).unwrap(), Arc::default())
     }
 
     /// Processes the output like the engine. Returns the ID of a read request to the leader.
@@ -329,8 +329,7 @@ mod tests {
             entries: entries.collect(),
             ..Restored::default()
         };
-        let config = Config::new(1, Configuration::default());
-        let mut replica = Replica::new(0, Raft::new(config, restored).unwrap(), 0);
+        let mut replica = replica(restored);
         let body = Body::Heartbeat {
             commit: 0,
             round: 1,
@@ -360,7 +359,7 @@ mod tests {
     #[test]
     fn a_membership_change_succeeds_only_if_its_own_entry_is_committed() {
         for (term, expected) in [(2, Ok(5)), (3, Err(Failure::Superseded))] {
-            let mut replica = replica();
+            let mut replica = replica(Restored::default());
             let (reply, mut answer) = oneshot::channel();
             let first = Position { index: 5, term: 2 };
             replica.changes.push((first, Waiter::Local(reply)));
@@ -375,7 +374,7 @@ mod tests {
 
     #[test]
     fn a_snapshot_covers_proposals_queued_behind_those_of_an_older_term() {
-        let mut replica = replica();
+        let mut replica = replica(Restored::default());
         for (index, term) in [(20, 2), (12, 4)] {
             let waiter = Waiter::Local(oneshot::channel().0);
             replica.proposals.push_back(Proposal {

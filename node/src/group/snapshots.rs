@@ -9,16 +9,15 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use raft::{Body, Index, Message, SnapshotMeta, SnapshotRequest};
-use tokio::sync::{Semaphore, mpsc};
+use raft::{Index, SnapshotMeta, SnapshotRequest};
+use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 use tracing::Instrument;
 
-use super::apply::Work;
-use super::event::{Event, SnapshotEvent};
+use super::event::{Event, EventSender};
 use super::peer_request::Waiter;
 use super::replica::Replica;
-use super::{Failure, GroupId, SharedGroup, group_span};
+use super::{Failure, GroupId, group_span};
 use crate::config::Config;
 use crate::failpoint::Failpoint;
 use crate::state_machine::State;
@@ -52,7 +51,8 @@ struct GroupSnapshots {
 pub(super) struct Snapshotter {
     files: Snapshots,
     transport: Arc<Transport>,
-    events: mpsc::UnboundedSender<Event>,
+    wal: Wal,
+    events: EventSender,
     /// Applied entries between two snapshots.
     interval: u64,
     /// Entries kept in the log after a snapshot.
@@ -69,7 +69,8 @@ impl Snapshotter {
     pub(super) fn new(
         files: Snapshots,
         transport: Arc<Transport>,
-        events: mpsc::UnboundedSender<Event>,
+        wal: Wal,
+        events: EventSender,
         config: &Config,
         replicas: &[Replica],
     ) -> Snapshotter {
@@ -81,6 +82,7 @@ impl Snapshotter {
         Snapshotter {
             files,
             transport,
+            wal,
             events,
             interval: config.limits.snapshot_entries,
             keep: config.limits.keep_entries,
@@ -95,37 +97,39 @@ impl Snapshotter {
     // --- writing ----------------------------------------------------------------------------
 
     /// Writes a snapshot if one is due now that the group has applied `index`.
-    pub(super) fn applied(&mut self, replica: &Replica, index: Index, shared: &SharedGroup) {
+    pub(super) fn applied(&mut self, replica: &Replica, index: Index) {
         let group = &self.groups[replica.id as usize];
         if group.writing || index <= group.index.max(group.postponed_to) {
             return;
         }
         let log_bytes = replica.raft.log_bytes();
-        let state_bytes = shared.state.read().size_bytes() as usize;
+        let state_bytes = replica.shared.state.read().size_bytes() as usize;
         let has_many_entries = index >= group.index.saturating_add(self.interval);
         let is_too_long = log_bytes > self.log_bytes_max.max(state_bytes);
         // Writing a large, growing state at fixed intervals would take quadratic time.
         let is_worthwhile = state_bytes <= self.log_bytes_max || log_bytes >= state_bytes / 2;
         if is_too_long || (has_many_entries && is_worthwhile) {
-            self.write(replica, shared);
+            self.write(replica);
         }
     }
 
     /// Writes a snapshot at a client's request, unless the latest one is up to date.
-    pub(super) fn request(&mut self, replica: &Replica, waiter: Waiter<u64>, shared: &SharedGroup) {
+    pub(super) fn request(&mut self, replica: &Replica, waiter: Waiter<u64>) {
         let group = &mut self.groups[replica.id as usize];
-        if shared.state.read().applied() <= group.index && !group.writing {
+        if replica.shared.state.read().applied() <= group.index && !group.writing {
             return waiter.answer(Ok(group.index));
         }
         group.waiters.push(waiter);
-        if !group.writing {
-            self.write(replica, shared);
-        }
+        self.write(replica);
     }
 
-    fn write(&mut self, replica: &Replica, shared: &SharedGroup) {
+    /// Starts to write a snapshot, unless one is being written.
+    fn write(&mut self, replica: &Replica) {
         let group = replica.id;
-        let state = shared.state.read().clone();
+        if self.groups[group as usize].writing {
+            return;
+        }
+        let state = replica.shared.state.read().clone();
         let Some(meta) = replica.raft.snapshot_meta(state.applied()) else {
             return;
         };
@@ -150,12 +154,12 @@ impl Snapshotter {
                 }
                 Err(_) => None,
             };
-            let _ = events.send(Event::Snapshot(SnapshotEvent::Written { group, meta }));
+            let _ = events.send((group, Event::SnapshotWritten(meta)));
         };
         tokio::spawn(writing.instrument(replica.span()));
     }
 
-    fn written(&mut self, replica: &mut Replica, meta: Option<SnapshotMeta>, wal: &Wal) {
+    pub(super) fn written(&mut self, replica: &mut Replica, meta: Option<SnapshotMeta>) {
         let id = replica.id;
         let group = &mut self.groups[id as usize];
         group.writing = false;
@@ -185,7 +189,7 @@ impl Snapshotter {
             let keep_from = replica.raft.tail_start(meta.index, self.keep, keep_bytes);
             replica.raft.compact(meta.clone(), keep_from);
             tracing::info!(parent: &replica.span(), index = meta.index, "snapshot written");
-            self.record(id, meta.index, Append::compacted(meta), wal);
+            self.record(id, meta.index, Append::compacted(meta));
         }
         for request in requests {
             self.start_transfer(id, request);
@@ -193,30 +197,23 @@ impl Snapshotter {
     }
 
     /// Records a snapshot in the log.
-    fn record(&self, group: GroupId, index: Index, append: Append, wal: &Wal) {
+    fn record(&self, group: GroupId, index: Index, append: Append) {
         let events = self.events.clone();
-        wal.append(group, append, move || {
-            let _ = events.send(Event::Snapshot(SnapshotEvent::Recorded { group, index }));
+        self.wal.append(group, append, move || {
+            let _ = events.send((group, Event::SnapshotRecorded(index)));
         });
     }
 
     // --- sending ----------------------------------------------------------------------------
 
     /// Sends a snapshot to a follower, after writing a newer one if necessary.
-    pub(super) fn send(
-        &mut self,
-        request: SnapshotRequest,
-        replica: &Replica,
-        shared: &SharedGroup,
-    ) {
+    pub(super) fn send(&mut self, request: SnapshotRequest, replica: &Replica) {
         let group = &mut self.groups[replica.id as usize];
         if group.index >= request.min_index {
             return self.start_transfer(replica.id, request);
         }
         group.requests.push(request);
-        if !group.writing {
-            self.write(replica, shared);
-        }
+        self.write(replica);
     }
 
     fn start_transfer(&self, group: GroupId, request: SnapshotRequest) {
@@ -227,17 +224,12 @@ impl Snapshotter {
         let sending = async move {
             let _permit = transfers.acquire_owned().await;
             let to = request.to;
-            let meta = match transfer(&files, &transport, group, request).await {
-                Ok(meta) => {
-                    tracing::info!(to, index = meta.index, "snapshot sent");
-                    Some(meta)
-                }
-                Err(error) => {
-                    tracing::warn!(to, "cannot send a snapshot: {error:#}");
-                    None
-                }
-            };
-            let _ = events.send(Event::Snapshot(SnapshotEvent::Sent { group, to, meta }));
+            let meta = transfer(&files, &transport, group, request)
+                .await
+                .inspect(|meta| tracing::info!(to, index = meta.index, "snapshot sent"))
+                .inspect_err(|error| tracing::warn!(to, "cannot send a snapshot: {error:#}"))
+                .ok();
+            let _ = events.send((group, Event::SnapshotSent(to, meta)));
         };
         tokio::spawn(sending.instrument(span));
     }
@@ -262,12 +254,7 @@ impl Snapshotter {
                 Ok(Received::Partly(offset)) => reply.send(&Response::SnapshotWanted(offset)),
                 Ok(Received::Completely(meta)) => {
                     reply.send(&Response::SnapshotComplete);
-                    let _ = events.send(Event::Snapshot(SnapshotEvent::Received {
-                        group,
-                        from,
-                        term,
-                        meta,
-                    }));
+                    let _ = events.send((group, Event::SnapshotReceived { from, term, meta }));
                 }
                 Err(error) => {
                     let span = group_span(group, term);
@@ -279,10 +266,10 @@ impl Snapshotter {
     }
 
     /// Replaces the group's log by a received snapshot, and loads its state.
-    pub(super) fn install(&mut self, group: GroupId, meta: SnapshotMeta, wal: &Wal) {
+    pub(super) fn install(&mut self, group: GroupId, meta: SnapshotMeta) {
         let latest = &mut self.groups[group as usize].index;
         *latest = meta.index.max(*latest);
-        self.record(group, meta.index, Append::installed(meta.clone()), wal);
+        self.record(group, meta.index, Append::installed(meta.clone()));
         let (files, events) = (self.files.clone(), self.events.clone());
         spawn_blocking(move || {
             // The snapshot was just verified, so the disk is unreliable. The group cannot go on.
@@ -290,59 +277,18 @@ impl Snapshotter {
                 tracing::error!("stopping: cannot load a snapshot: {error:#}");
                 std::process::exit(1)
             });
-            let state = Box::new(state);
-            let _ = events.send(Event::Snapshot(SnapshotEvent::Loaded { group, state }));
+            let _ = events.send((group, Event::SnapshotLoaded(Box::new(state))));
         });
     }
 
-    /// Handles an event. Returns the group if its Raft state machine may have output.
-    pub(super) fn handle_event(
-        &mut self,
-        event: SnapshotEvent,
-        replicas: &mut [Replica],
-        wal: &Wal,
-        work: &mpsc::UnboundedSender<Work>,
-    ) -> Option<GroupId> {
-        match event {
-            SnapshotEvent::Written { group, meta } => {
-                self.written(&mut replicas[group as usize], meta, wal);
-                Some(group)
+    /// Deletes the snapshots before `index` in the background.
+    pub(super) fn prune(&self, group: GroupId, index: Index) {
+        let files = self.files.clone();
+        spawn_blocking(move || {
+            if let Err(error) = files.prune(group, index) {
+                tracing::warn!(group, %error, "cannot delete old snapshots");
             }
-            SnapshotEvent::Recorded { group, index } => {
-                let files = self.files.clone();
-                spawn_blocking(move || {
-                    if let Err(error) = files.prune(group, index) {
-                        tracing::warn!(group, %error, "cannot delete old snapshots");
-                    }
-                });
-                None
-            }
-            SnapshotEvent::Sent { group, to, meta } => {
-                replicas[group as usize]
-                    .raft
-                    .snapshot_sent(to, meta.as_ref());
-                Some(group)
-            }
-            SnapshotEvent::Received {
-                group,
-                from,
-                term,
-                meta,
-            } => {
-                let body = Body::Snapshot {
-                    meta: Box::new(meta),
-                };
-                let raft = &mut replicas[group as usize].raft;
-                if let Err(error) = raft.step(from, Message { term, body }) {
-                    tracing::warn!(peer = from, group, "cannot install a snapshot: {error}");
-                }
-                Some(group)
-            }
-            SnapshotEvent::Loaded { group, state } => {
-                let _ = work.send(Work::Install { group, state });
-                None
-            }
-        }
+        });
     }
 }
 

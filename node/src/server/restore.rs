@@ -10,10 +10,10 @@ use tokio::sync::oneshot;
 
 use crate::bug::{Bug, Bugs};
 use crate::config::Config;
-use crate::group::{GroupId, Groups, SharedGroup, load_snapshot};
+use crate::group::{EngineParts, GroupId, Groups, SharedGroup, load_snapshot};
 use crate::state_machine::{Command, State};
 use crate::storage::{
-    Append, Disk, IgnoreSyncErrors, RealDisk, SkipSync, Snapshots, Storage, Wal, WalOptions,
+    Append, Disk, IgnoreSyncErrors, RealDisk, SkipSync, Snapshots, Storage, WalOptions,
     claim_groups,
 };
 
@@ -56,28 +56,13 @@ pub(super) fn open(
     Ok(storage)
 }
 
-/// The configuration and restored state of a group's Raft state machine.
-pub(super) struct RestoredGroup {
-    config: raft::Config,
-    restored: Restored,
-    /// Replicated time of the group's state.
-    clock_ms: u64,
-}
-
-impl RestoredGroup {
-    /// Skips the bootstrap, although the node was started as an initial member.
-    pub(super) fn wait_to_be_added(&mut self) {
-        self.config.configuration = Configuration::default();
-    }
-}
-
 /// Loads each group's latest snapshot. The entries after it are applied once the engine runs.
 pub(super) fn restore(
     config: &Config,
     bugs: &Bugs,
     snapshots: &Snapshots,
     mut restored: BTreeMap<GroupId, Restored>,
-) -> anyhow::Result<(Vec<RestoredGroup>, Groups)> {
+) -> anyhow::Result<(Vec<Restored>, Groups)> {
     let in_log = restored.keys().next_back().map_or(0, |last| last + 1);
     let is_new = restored.values().all(Restored::is_fresh);
     let likely = if is_new { config.groups } else { in_log };
@@ -89,7 +74,6 @@ pub(super) fn restore(
             config.groups
         );
     }
-    let configuration = initial_configuration(config);
     let (mut restored_groups, mut groups) = (Vec::new(), Groups::new());
     for group in 0..config.groups {
         let mut restored = restored.remove(&group).unwrap_or_default();
@@ -121,11 +105,7 @@ pub(super) fn restore(
             Some((entry.index, node, incarnation))
         });
         let registrations = registrations.collect();
-        restored_groups.push(RestoredGroup {
-            config: raft_config(config, bugs, configuration.clone()),
-            restored,
-            clock_ms: state.clock_ms(),
-        });
+        restored_groups.push(restored);
         groups.push(Arc::new(SharedGroup {
             state: RwLock::new(state),
             registrations,
@@ -137,10 +117,11 @@ pub(super) fn restore(
 
 /// Creates the groups' Raft state machines. If the node lost its disk, records that first.
 pub(super) async fn start_groups(
-    wal: &Wal,
-    groups: Vec<RestoredGroup>,
+    parts: &EngineParts,
+    configuration: &Configuration,
+    groups: Vec<Restored>,
     wiped: bool,
-) -> anyhow::Result<Vec<(Raft, u64)>> {
+) -> anyhow::Result<Vec<Raft>> {
     if wiped {
         tracing::warn!(
             "the cluster knows this node by another data directory, so it must have lost its disk; \
@@ -152,26 +133,22 @@ pub(super) async fn start_groups(
                 wiped: Some(true),
                 ..Append::default()
             };
-            wal.append(group, append, move || {
+            parts.wal.append(group, append, move || {
                 let _ = synced.send(());
             });
             completion.await.context("cannot write to the log")?;
         }
     }
-    let start = |(id, group): (usize, RestoredGroup)| {
-        let restored = Restored {
-            wiped: group.restored.wiped || wiped,
-            ..group.restored
-        };
-        let raft = Raft::new(group.config, restored)
-            .with_context(|| format!("cannot start group {id}"))?;
-        anyhow::Ok((raft, group.clock_ms))
+    let start = |(id, mut restored): (usize, Restored)| {
+        restored.wiped |= wiped;
+        let config = raft_config(&parts.config, &parts.bugs, configuration.clone());
+        Raft::new(config, restored).with_context(|| format!("cannot start group {id}"))
     };
     groups.into_iter().enumerate().map(start).collect()
 }
 
 /// The configuration that a new cluster starts with; empty if the node joins an existing one.
-fn initial_configuration(config: &Config) -> Configuration {
+pub(super) fn initial_configuration(config: &Config) -> Configuration {
     if config.join {
         return Configuration::default();
     }

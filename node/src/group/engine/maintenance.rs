@@ -50,10 +50,7 @@ impl Engine {
     /// readmits it: by then it also has every entry that was committed before.
     pub(super) fn restore_vote(&mut self, group: GroupId) {
         let replica = &mut self.replicas[group as usize];
-        let registered = || {
-            let state = self.groups[group as usize].state.read();
-            state.incarnation(self.config.id)
-        };
+        let registered = || replica.shared.state.read().incarnation(self.config.id);
         if replica.wiped && registered() == Some(self.identity.incarnation) {
             tracing::info!(parent: &replica.span(), "readmitted: this node votes again");
             replica.wiped = false;

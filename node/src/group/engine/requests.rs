@@ -107,8 +107,7 @@ impl Engine {
             }
             AdminCommand::Snapshot => {
                 let at = group as usize;
-                self.snapshots
-                    .request(&self.replicas[at], waiter, &self.groups[at]);
+                self.snapshots.request(&self.replicas[at], waiter);
             }
         }
     }
