@@ -218,10 +218,11 @@ pub(crate) struct Timeouts {
     pub(crate) former_leader_grace: Duration,
 }
 
-/// A `--member` flag.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// A member of the cluster, as in a `--member` flag.
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 pub(crate) struct Member {
     pub(crate) id: NodeId,
+    #[serde(flatten)]
     pub(crate) addresses: Addresses,
 }
 

@@ -72,13 +72,9 @@ impl Server {
             queue_len_max: TransportOptions::QUEUE_LEN_MAX,
         };
         let transport = Arc::new(Transport::start(options, peer_listener, Arc::new(inbox)));
-        let members = config.initial_members();
-        let peers = members
-            .iter()
-            .map(|(id, member)| (*id, member.peer.clone()));
-        transport.set_peers(&peers.collect());
+        let addresses = Arc::new(AddressBook::new(config.initial_members()));
+        transport.set_peers(&addresses.peers());
 
-        let addresses = Arc::new(AddressBook::new(members));
         let (request_sender, requests) = mpsc::channel(config.limits.queue_max);
         let router = Arc::new(Router {
             id: config.id,

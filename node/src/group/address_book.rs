@@ -40,6 +40,12 @@ impl AddressBook {
             .map(|member| member.http.clone())
     }
 
+    /// The addresses for the transport.
+    pub(crate) fn peers(&self) -> BTreeMap<NodeId, String> {
+        let members = self.all().into_iter();
+        members.map(|(id, member)| (id, member.peer)).collect()
+    }
+
     pub(crate) fn all(&self) -> BTreeMap<NodeId, Addresses> {
         self.members.read().clone()
     }

@@ -18,7 +18,7 @@ use super::event::Event;
 use super::inbox::Inbound;
 use super::replica::Replica;
 use super::snapshots::Snapshotter;
-use super::timeouts::{RoundTrips, Ticks};
+use super::timeouts::{Ticks, measure_round_trips};
 use super::{AddressBook, ClientRequest, GroupId, Groups};
 use crate::bug::{Bug, Bugs};
 use crate::config::{Config, TimeoutMode};
@@ -75,8 +75,8 @@ pub(crate) struct Engine {
     addresses: Arc<AddressBook>,
     /// Known nodes that are members of no group, and for how many consecutive checks.
     non_members: BTreeMap<NodeId, u32>,
-    /// Measured round trips and the timeouts derived from them, with `--timeouts auto`.
-    round_trips: Option<(RoundTrips, Ticks)>,
+    /// The slowest round trip and the timeouts derived from it, with `--timeouts auto`.
+    round_trips: Option<(watch::Receiver<Duration>, Ticks)>,
     warnings: Warnings,
     disk_stalled: bool,
     /// Size of the data directory, measured in the background.
@@ -110,10 +110,10 @@ impl Engine {
         );
         let round_trips = (parts.config.times.timeouts == TimeoutMode::Auto).then(|| {
             let (transport, addresses) = (parts.transport.clone(), parts.addresses.clone());
-            (
-                RoundTrips::measure(parts.config.id, transport, addresses),
-                Ticks::for_round_trip(Duration::ZERO, &parts.config.times),
-            )
+            let (own, times) = (parts.config.id, &parts.config.times);
+            let (sender, slowest) = watch::channel(Duration::ZERO);
+            tokio::spawn(measure_round_trips(own, transport, addresses, sender));
+            (slowest, Ticks::for_round_trip(Duration::ZERO, times))
         });
         // Sends the messages that the callbacks of writes have queued.
         let transport = Arc::clone(&parts.transport);
@@ -468,16 +468,7 @@ impl Engine {
     fn update_addresses(&mut self, at: usize) {
         self.addresses
             .update(self.replicas[at].raft.configuration());
-        self.update_peers();
-    }
-
-    fn update_peers(&self) {
-        let peers = self.addresses.all();
-        let peers = peers
-            .into_iter()
-            .map(|(id, addresses)| (id, addresses.peer))
-            .collect();
-        self.transport.set_peers(&peers);
+        self.transport.set_peers(&self.addresses.peers());
     }
 }
 

@@ -1,11 +1,14 @@
 //! The node's status as `GET /status` returns it.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 
-use raft::{Index, NodeId, Status, Term};
+use raft::{Index, NodeId, Term};
 use serde::Serialize;
 
 use super::GroupId;
+use super::replica::Replica;
+use crate::config::Member;
 
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct NodeStatus {
@@ -26,7 +29,7 @@ pub(crate) struct NodeStatus {
     pub(crate) commit: Index,
     pub(crate) applied: Index,
     pub(crate) groups: Vec<GroupStatus>,
-    pub(crate) members: Vec<MemberAddress>,
+    pub(crate) members: Vec<Member>,
     pub(crate) uptime_ms: u64,
     /// Size of the data directory.
     pub(crate) disk_bytes: u64,
@@ -36,13 +39,6 @@ pub(crate) struct NodeStatus {
 pub(crate) struct RefusedPeer {
     pub(crate) id: NodeId,
     pub(crate) lineage: String,
-}
-
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct MemberAddress {
-    pub(crate) id: NodeId,
-    pub(crate) peer: String,
-    pub(crate) http: String,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -111,12 +107,9 @@ pub(crate) struct PeerProgress {
 }
 
 impl GroupStatus {
-    pub(super) fn new(
-        group: GroupId,
-        status: Status,
-        synced_index: Index,
-        caught_up: bool,
-    ) -> GroupStatus {
+    pub(super) fn of(replica: &Replica) -> GroupStatus {
+        let synced_index = replica.synced_index.load(Ordering::Acquire);
+        let status = replica.raft.status();
         let configuration = ConfigurationStatus {
             voters: status.configuration.voters,
             outgoing: status.configuration.outgoing,
@@ -137,7 +130,7 @@ impl GroupStatus {
             })
             .collect();
         GroupStatus {
-            group,
+            group: replica.id,
             role: status.role.to_string(),
             term: status.term,
             leader: status.leader,
@@ -161,7 +154,7 @@ impl GroupStatus {
             snapshot_index: status.snapshot,
             asleep: status.asleep,
             wiped: status.wiped,
-            ready: caught_up && status.applied + 1 >= status.first,
+            ready: replica.has_caught_up() && status.applied + 1 >= status.first,
         }
     }
 }

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use raft::NodeId;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::{AddressBook, PeerRequest};
@@ -47,43 +47,15 @@ impl Ticks {
     }
 }
 
-/// Measures the round trips to all peers until it is dropped.
-#[derive(Debug)]
-pub(super) struct RoundTrips {
-    slowest_us: Arc<AtomicU64>,
-    /// Aborts the task when dropped.
-    _task: JoinSet<()>,
-}
-
-impl RoundTrips {
-    pub(super) fn measure(
-        own: NodeId,
-        transport: Arc<Transport>,
-        addresses: Arc<AddressBook>,
-    ) -> RoundTrips {
-        let slowest_us = Arc::new(AtomicU64::new(0));
-        let mut task = JoinSet::new();
-        task.spawn(run(own, transport, addresses, Arc::clone(&slowest_us)));
-        RoundTrips {
-            slowest_us,
-            _task: task,
-        }
-    }
-
-    /// Average round trip to the slowest peer.
-    pub(super) fn slowest(&self) -> Duration {
-        Duration::from_micros(self.slowest_us.load(Ordering::Relaxed))
-    }
-}
-
-async fn run(
+/// Publishes the average round trip to the slowest peer, until the receiver is dropped.
+pub(super) async fn measure_round_trips(
     own: NodeId,
     transport: Arc<Transport>,
     addresses: Arc<AddressBook>,
-    slowest_us: Arc<AtomicU64>,
+    slowest: watch::Sender<Duration>,
 ) {
     let mut averages: BTreeMap<NodeId, Duration> = BTreeMap::new();
-    loop {
+    while !slowest.is_closed() {
         let peers = addresses.all();
         averages.retain(|peer, _| peers.contains_key(peer));
         let mut measurements = JoinSet::new();
@@ -95,8 +67,7 @@ async fn run(
             let average = averages.entry(peer).or_insert(measured);
             *average = (*average * (SMOOTHING - 1) + measured) / SMOOTHING;
         }
-        let slowest = averages.values().max().copied().unwrap_or_default();
-        slowest_us.store(slowest.as_micros() as u64, Ordering::Relaxed);
+        slowest.send_replace(averages.values().max().copied().unwrap_or_default());
         tokio::time::sleep(MEASURE_INTERVAL).await;
     }
 }

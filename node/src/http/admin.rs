@@ -176,8 +176,9 @@ impl Api {
                     _ => "learner",
                 };
                 let progress = first.progress.iter().find(|peer| peer.id == member.id);
+                let Addresses { peer, http } = &member.addresses;
                 json!({
-                    "id": member.id, "peer": member.peer, "http": member.http, "kind": kind,
+                    "id": member.id, "peer": peer, "http": http, "kind": kind,
                     "leader": first.leader == Some(member.id), "progress": progress,
                 })
             })

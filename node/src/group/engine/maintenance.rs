@@ -10,8 +10,9 @@ use std::sync::atomic::Ordering;
 use raft::{NodeId, Priority};
 
 use super::Engine;
+use crate::config::Member;
 use crate::group::GroupId;
-use crate::group::status::{GroupStatus, MemberAddress, NodeStatus, RefusedPeer};
+use crate::group::status::{GroupStatus, NodeStatus, RefusedPeer};
 use crate::group::timeouts::Ticks;
 use crate::storage::Append;
 
@@ -42,7 +43,7 @@ impl Engine {
         let expired = |id: &NodeId| self.non_members.get(id) >= Some(&NON_MEMBER_CHECKS);
         if self.non_members.keys().any(expired) {
             self.addresses.retain(|id| !expired(&id));
-            self.update_peers();
+            self.transport.set_peers(&self.addresses.peers());
         }
     }
 
@@ -123,7 +124,7 @@ impl Engine {
         let Some((round_trips, current)) = &mut self.round_trips else {
             return;
         };
-        let slowest = round_trips.slowest();
+        let slowest = *round_trips.borrow();
         let ticks = Ticks::for_round_trip(slowest, &self.config.times);
         if std::mem::replace(current, ticks) == ticks {
             return;
@@ -196,19 +197,9 @@ impl Engine {
     }
 
     pub(super) fn status(&self) -> NodeStatus {
-        let groups: Vec<GroupStatus> = self
-            .replicas
-            .iter()
-            .map(|replica| {
-                let synced_index = replica.synced_index.load(Ordering::Acquire);
-                GroupStatus::new(
-                    replica.id,
-                    replica.raft.status(),
-                    synced_index,
-                    replica.has_caught_up(),
-                )
-            })
-            .collect();
+        let groups: Vec<GroupStatus> = self.replicas.iter().map(GroupStatus::of).collect();
+        let members = self.addresses.all().into_iter();
+        let members = members.map(|(id, addresses)| Member { id, addresses });
         let first = &groups[0];
         let refused = self.transport.refused().into_iter();
         let refused = refused.map(|(id, lineage)| RefusedPeer {
@@ -227,16 +218,7 @@ impl Engine {
             leader: first.leader,
             commit: first.commit,
             applied: first.applied,
-            members: self
-                .addresses
-                .all()
-                .into_iter()
-                .map(|(id, member)| MemberAddress {
-                    id,
-                    peer: member.peer,
-                    http: member.http,
-                })
-                .collect(),
+            members: members.collect(),
             uptime_ms: self.started.elapsed().as_millis() as u64,
             disk_bytes: self.disk_bytes.load(Ordering::Relaxed),
             groups,
