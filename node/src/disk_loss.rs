@@ -21,9 +21,9 @@ use raft::NodeId;
 use tokio::task::JoinSet;
 
 use crate::config::Config;
-use crate::group::{Failure, Forward, GroupId, PeerRequest, decode_response};
+use crate::group::{GroupId, PeerRequest, decode_response};
 use crate::router::Router;
-use crate::state_machine::{Command, Operation, Outcome, Refusal};
+use crate::state_machine::{Outcome, Refusal};
 use crate::storage::finish_rebuilding;
 use crate::transport::Transport;
 
@@ -88,9 +88,9 @@ pub(crate) async fn register(router: Arc<Router>, mut rebuilding: Option<PathBuf
             .filter(|(_, state)| state.read().incarnation(id) != Some(incarnation))
             .map(|(group, _)| group)
             .collect();
-        let command = registration(id, incarnation, rebuilding.is_some());
+        let readmit = rebuilding.is_some();
         for group in &missing {
-            let answer = router.write(*group, &command, Forward::ToLeader).await;
+            let answer = router.register(*group, id, incarnation, readmit).await;
             let wiped =
                 answer.is_ok_and(|answer| answer.outcome == Outcome::Refused(Refusal::Wiped));
             if wiped && !std::mem::replace(&mut warned, true) {
@@ -112,30 +112,5 @@ pub(crate) async fn register(router: Arc<Router>, mut rebuilding: Option<PathBuf
             REGISTRATION_PAUSE
         };
         tokio::time::sleep(pause).await;
-    }
-}
-
-/// Readmits a member that lost its disk. It votes again once it has applied this.
-pub(crate) async fn readmit(router: &Router, node: NodeId) -> Result<u64, Failure> {
-    let incarnation = router.incarnation_of(node).await?;
-    let command = registration(node, incarnation, true);
-    let mut index = 0;
-    for group in router.groups() {
-        index = router
-            .write(group, &command, Forward::ToLeader)
-            .await?
-            .index;
-    }
-    Ok(index)
-}
-
-fn registration(node: NodeId, incarnation: u64, readmit: bool) -> Command {
-    Command {
-        request_id: None,
-        operation: Operation::Register {
-            node,
-            incarnation,
-            readmit,
-        },
     }
 }

@@ -15,7 +15,7 @@ use crate::group::{
     AddressBook, AdminCommand, ClientRequest, Failure, Forward, GroupId, Groups, NodeStatus,
     PeerRequest, Reply, decode_response,
 };
-use crate::state_machine::{Answer, Command, State};
+use crate::state_machine::{Answer, Command, Operation, State};
 use crate::transport::{RequestError, Transport};
 
 #[derive(Debug)]
@@ -179,8 +179,37 @@ impl Router {
         self.submit(group, forward, request, forwarded).await
     }
 
+    /// Registers the incarnation of a member's data directory. `readmit` replaces another one.
+    pub(crate) async fn register(
+        &self,
+        group: GroupId,
+        node: NodeId,
+        incarnation: u64,
+        readmit: bool,
+    ) -> Result<Answer, Failure> {
+        let command = Command {
+            request_id: None,
+            operation: Operation::Register {
+                node,
+                incarnation,
+                readmit,
+            },
+        };
+        self.write(group, &command, Forward::ToLeader).await
+    }
+
+    /// Readmits a member that lost its disk. It votes again once it has applied this.
+    pub(crate) async fn readmit(&self, node: NodeId) -> Result<u64, Failure> {
+        let incarnation = self.incarnation_of(node).await?;
+        let mut index = 0;
+        for group in self.groups() {
+            index = self.register(group, node, incarnation, true).await?.index;
+        }
+        Ok(index)
+    }
+
     /// Asks a member for the incarnation of its data directory.
-    pub(crate) async fn incarnation_of(&self, node: NodeId) -> Result<u64, Failure> {
+    async fn incarnation_of(&self, node: NodeId) -> Result<u64, Failure> {
         if node == self.id {
             return Ok(self.incarnation);
         }

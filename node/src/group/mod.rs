@@ -79,9 +79,10 @@ impl SharedGroup {
 pub(crate) type Groups = Vec<Arc<SharedGroup>>;
 
 /// Whether a node that is not the leader may forward a request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Forward {
     /// To the leader, once.
+    #[default]
     ToLeader,
     /// No: reject the request and name the leader.
     No,

@@ -8,7 +8,6 @@ use super::error::Error;
 use super::request::Request;
 use super::{Api, Response, index_response, json_response};
 use crate::config::{Addresses, is_address};
-use crate::disk_loss;
 use crate::group::{AdminCommand, Forward, GroupId};
 use raft::{Change, MembershipChange, NodeId, Transition};
 
@@ -139,15 +138,15 @@ impl Api {
         let memory = self
             .reserve(request, GROUP_LEN * self.router.groups().len())
             .await?;
-        let status = self.node_status().await?;
+        let status = self.router.status().await?;
         let text = serde_json::to_string(&status).expect("a status has a JSON form");
-        Ok(json_response(StatusCode::OK, memory.hold(text.into())))
+        Ok(json_response(memory.hold(text.into())))
     }
 
     pub(super) async fn ready(&self) -> Result<Response, Error> {
-        let status = self.node_status().await?;
+        let status = self.router.status().await?;
         match status.groups.iter().find(|group| !group.ready) {
-            None => Ok(json_response(StatusCode::OK, "{\"ready\":true}")),
+            None => Ok(json_response("{\"ready\":true}")),
             Some(group) => Err(Error::new(
                 StatusCode::SERVICE_UNAVAILABLE,
                 "not_ready",
@@ -163,7 +162,7 @@ impl Api {
     }
 
     pub(super) async fn members(&self) -> Result<Response, Error> {
-        let status = self.node_status().await?;
+        let status = self.router.status().await?;
         let first = &status.groups[0];
         let members: Vec<Json> = status
             .members
@@ -185,7 +184,7 @@ impl Api {
             .collect();
         let text =
             json!({"members": members, "leader": first.leader, "index": first.configuration.index});
-        Ok(json_response(StatusCode::OK, text.to_string()))
+        Ok(json_response(text.to_string()))
     }
 
     pub(super) async fn change_members(&self, request: Request) -> Result<Response, Error> {
@@ -200,9 +199,7 @@ impl Api {
             return Err(Error::bad_request("changes must not be empty"));
         }
         if let [ChangeBody::Readmit(node)] = changes[..] {
-            let readmitted = disk_loss::readmit(&self.router, node).await;
-            let index = readmitted.map_err(|failure| self.error(&failure))?;
-            return Ok(index_response(index));
+            return Ok(index_response(self.router.readmit(node).await?));
         }
         let changes = changes
             .into_iter()
@@ -254,21 +251,16 @@ impl Api {
         let (first, several) = (groups.start, groups.len() > 1);
         let mut index = 0;
         for group in groups {
-            index = self
-                .router
-                .admin(group, command.clone(), forward)
-                .await
-                .map_err(|failure| {
-                    let error = self.error(&failure);
-                    if group > first {
-                        // The earlier groups have executed the command.
-                        error.indefinite().with("group", group)
-                    } else if several {
-                        error.with("group", group)
-                    } else {
-                        error
-                    }
-                })?;
+            index = match self.router.admin(group, command.clone(), forward).await {
+                Ok(index) => index,
+                Err(failure) if several => {
+                    let mut error = Error::from(failure).with("group", group);
+                    // The earlier groups have executed the command.
+                    error.definite &= group == first;
+                    return Err(error);
+                }
+                Err(failure) => return Err(failure.into()),
+            };
         }
         Ok(index_response(index))
     }

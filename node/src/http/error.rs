@@ -5,7 +5,7 @@ use hyper::StatusCode;
 use serde_json::{Value as Json, json};
 
 use super::{Response, json_response};
-use crate::group::Failure;
+use crate::group::{AddressBook, Failure};
 use crate::state_machine::{ANSWER_LEN_MAX, APPEND_LEN_MAX, Kind, LIST_LEN_MAX, Refusal, Value};
 
 /// Longer values are not quoted in errors, whose memory is not counted.
@@ -21,6 +21,8 @@ pub(crate) struct Error {
     pub(crate) definite: bool,
     /// Additional fields of the error object.
     pub(crate) details: Vec<(&'static str, Json)>,
+    /// The node to ask instead. The response includes its address.
+    leader: Option<raft::NodeId>,
 }
 
 impl Error {
@@ -32,6 +34,7 @@ impl Error {
             message: message.into(),
             definite: true,
             details: Vec::new(),
+            leader: None,
         }
     }
 
@@ -60,35 +63,6 @@ impl Error {
     pub(super) fn indefinite(mut self) -> Error {
         self.definite = false;
         self
-    }
-
-    /// `leader_http` looks up the HTTP address of a member.
-    pub(crate) fn from_failure(
-        failure: &Failure,
-        leader_http: impl Fn(raft::NodeId) -> Option<String>,
-    ) -> Error {
-        let error = |status, code| Error::new(status, code, failure.to_string());
-        let unavailable = |code| error(StatusCode::SERVICE_UNAVAILABLE, code);
-        match failure {
-            Failure::NotLeader { leader } => {
-                let error = error(StatusCode::MISDIRECTED_REQUEST, "not_leader");
-                match leader {
-                    Some(id) => error.with("leader", json!({"id": id, "http": leader_http(*id)})),
-                    None => error,
-                }
-            }
-            Failure::Overloaded => unavailable("overloaded"),
-            Failure::DiskFull => unavailable("disk_full"),
-            Failure::Refused(_) => error(StatusCode::CONFLICT, "refused"),
-            Failure::NoLeader
-            | Failure::Transferring
-            | Failure::Superseded
-            | Failure::Deposed
-            | Failure::Stopping => unavailable("unavailable"),
-            Failure::Timeout | Failure::Lost => {
-                error(StatusCode::GATEWAY_TIMEOUT, "timeout").indefinite()
-            }
-        }
     }
 
     /// The error for a command that the state machine refused at `index`.
@@ -175,13 +149,42 @@ impl Error {
         error.with("index", index)
     }
 
-    pub(crate) fn into_response(self) -> Response {
+    pub(crate) fn into_response(self, addresses: &AddressBook) -> Response {
         let mut error =
             json!({"code": self.code, "message": self.message, "definite": self.definite});
         for (name, value) in self.details {
             error[name] = value;
         }
-        json_response(self.status, json!({ "error": error }).to_string())
+        if let Some(id) = self.leader {
+            error["leader"] = json!({"id": id, "http": addresses.http_of(id)});
+        }
+        let mut response = json_response(json!({ "error": error }).to_string());
+        *response.status_mut() = self.status;
+        response
+    }
+}
+
+impl From<Failure> for Error {
+    fn from(failure: Failure) -> Error {
+        let error = |status, code| Error::new(status, code, failure.to_string());
+        let unavailable = |code| error(StatusCode::SERVICE_UNAVAILABLE, code);
+        match failure {
+            Failure::NotLeader { leader } => Error {
+                leader,
+                ..error(StatusCode::MISDIRECTED_REQUEST, "not_leader")
+            },
+            Failure::Overloaded => unavailable("overloaded"),
+            Failure::DiskFull => unavailable("disk_full"),
+            Failure::Refused(_) => error(StatusCode::CONFLICT, "refused"),
+            Failure::NoLeader
+            | Failure::Transferring
+            | Failure::Superseded
+            | Failure::Deposed
+            | Failure::Stopping => unavailable("unavailable"),
+            Failure::Timeout | Failure::Lost => {
+                error(StatusCode::GATEWAY_TIMEOUT, "timeout").indefinite()
+            }
+        }
     }
 }
 

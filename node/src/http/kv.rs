@@ -7,11 +7,11 @@ use serde::{Deserialize, Deserializer};
 use serde_json::Value as Json;
 
 use super::error::Error;
-use super::request::{Request, key_in_path};
+use super::request::{Request, WriteOptions, key_in_path};
 use super::{AnswerMemory, Api, Response, json, json_response, ok_response};
-use crate::group::{Forward, GroupId};
+use crate::group::GroupId;
 use crate::state_machine::{
-    Answer, Command, Expect, Operation, Outcome, Page, Record, RequestId, State, Value,
+    Answer, Command, Expect, Operation, Outcome, Page, Record, State, Value,
 };
 
 /// Number of items in a page.
@@ -35,7 +35,7 @@ fn explicit_null<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Json>, D::
 impl Api {
     pub(super) async fn put(&self, request: Request, path: &str) -> Result<Response, Error> {
         let key = key_in_path(path)?;
-        let (request_id, forward) = (request.id()?, request.forward());
+        let options = request.write_options()?;
         let is_json = request.is_json();
         let body = request.into_body();
         let value = if is_json {
@@ -46,15 +46,14 @@ impl Api {
         };
         let group = self.router.group_of(&key);
         let operation = Operation::Put { key, value };
-        self.write_and_respond(group, request_id, forward, operation)
-            .await
+        self.write_and_respond(group, options, operation).await
     }
 
     pub(super) async fn delete(&self, request: &Request, path: &str) -> Result<Response, Error> {
         let key = key_in_path(path)?;
         let group = self.router.group_of(&key);
         let operation = Operation::Delete { key };
-        self.write_and_respond(group, request.id()?, request.forward(), operation)
+        self.write_and_respond(group, request.write_options()?, operation)
             .await
     }
 
@@ -63,7 +62,7 @@ impl Api {
             return Err(Error::bad_request("use POST /kv/{key}/cas"));
         };
         let key = key_in_path(path)?;
-        let (request_id, forward) = (request.id()?, request.forward());
+        let options = request.write_options()?;
         let body: CasBody = request.parse()?;
         let expect = match (body.expect, body.revision) {
             (Some(Json::Null), None) => Expect::Absent,
@@ -74,42 +73,35 @@ impl Api {
         let value = Value::unless_null(&body.value);
         let group = self.router.group_of(&key);
         let operation = Operation::Cas { key, expect, value };
-        self.write_and_respond(group, request_id, forward, operation)
-            .await
+        self.write_and_respond(group, options, operation).await
     }
 
     /// Proposes an operation and responds with its result.
     pub(super) async fn write_and_respond(
         &self,
         group: GroupId,
-        request_id: Option<RequestId>,
-        forward: Forward,
+        options: WriteOptions,
         operation: Operation,
     ) -> Result<Response, Error> {
-        let answer = self.write(group, request_id, forward, operation).await?;
+        let answer = self.write(group, options, operation).await?;
         if matches!(answer.outcome, Outcome::Committed(_)) {
             return Err(Error::sequence_reused());
         }
-        Ok(json_response(StatusCode::OK, json::answer(&answer)))
+        Ok(json_response(json::answer(&answer)))
     }
 
     /// Proposes an operation and waits until it is applied.
     pub(super) async fn write(
         &self,
         group: GroupId,
-        request_id: Option<RequestId>,
-        forward: Forward,
+        options: WriteOptions,
         operation: Operation,
     ) -> Result<Answer, Error> {
         let command = Command {
-            request_id,
+            request_id: options.request_id,
             operation,
         };
-        let answer = self
-            .router
-            .write(group, &command, forward)
-            .await
-            .map_err(|failure| self.error(&failure))?;
+        let answer = self.router.write(group, &command, options.forward).await?;
         match answer.outcome {
             Outcome::Refused(refusal) => Err(Error::from_refusal(refusal, answer.index)),
             _ => Ok(answer),
@@ -135,7 +127,7 @@ impl Api {
         let memory = self.reserve(request, record.value.json_len()).await?;
         let key = std::str::from_utf8(&key).expect("keys are UTF-8");
         let text = json::record(key, &record, index);
-        Ok(json_response(StatusCode::OK, memory.hold(text)))
+        Ok(json_response(memory.hold(text)))
     }
 
     /// One page of keys. The groups are read one after another, so it is not a consistent snapshot.
@@ -156,25 +148,23 @@ impl Api {
         }
         let memory = self.reserve(request, page.len()).await?;
         let text = json::page(&page.items, index, page.more);
-        Ok(json_response(StatusCode::OK, memory.hold(text)))
+        Ok(json_response(memory.hold(text)))
     }
 
     /// Returns the group's state once it is recent enough for the request.
     async fn read(&self, group: GroupId, request: &Request) -> Result<&RwLock<State>, Error> {
-        self.router
-            .read(group, request.read_mode()?, request.forward())
-            .await
-            .map_err(|failure| self.error(&failure))
+        let mode = request.read_mode()?;
+        Ok(self.router.read(group, mode, request.forward()).await?)
     }
 
     /// Opens a session in all groups, under the ID that group 0 assigns.
     pub(super) async fn open_session(&self) -> Result<Response, Error> {
         let open = |id| Operation::OpenSession { id };
-        let answer = self.write(0, None, Forward::ToLeader, open(None)).await?;
+        let answer = self.write(0, WriteOptions::default(), open(None)).await?;
         if let Outcome::Session { id } = answer.outcome {
             self.write_to_other_groups(&open(Some(id))).await?;
         }
-        Ok(json_response(StatusCode::OK, json::answer(&answer)))
+        Ok(json_response(json::answer(&answer)))
     }
 
     /// `POST /sessions/{id}/keepalive`
@@ -191,7 +181,7 @@ impl Api {
         };
         let touch = Operation::TouchSession { id };
         let response = self
-            .write_and_respond(0, None, Forward::ToLeader, touch.clone())
+            .write_and_respond(0, WriteOptions::default(), touch.clone())
             .await?;
         self.write_to_other_groups(&touch).await?;
         Ok(response)
@@ -199,7 +189,7 @@ impl Api {
 
     async fn write_to_other_groups(&self, operation: &Operation) -> Result<(), Error> {
         for group in self.router.groups().skip(1) {
-            self.write(group, None, Forward::ToLeader, operation.clone())
+            self.write(group, WriteOptions::default(), operation.clone())
                 .await?;
         }
         Ok(())

@@ -1,7 +1,6 @@
 //! `GET /metrics`: the process's counters and histograms, and gauges of the groups.
 
 use std::fmt::Write as _;
-use std::sync::OnceLock;
 use std::time::Duration;
 
 use hyper::StatusCode;
@@ -25,28 +24,24 @@ pub(crate) struct Metrics {
 }
 
 impl Metrics {
-    /// Installs the process's metrics recorder; nodes in one process share it. Must be called
-    /// within a tokio runtime, before the modules that record metrics are started.
+    /// Installs the process's metrics recorder. Must be called once, within a tokio runtime, before
+    /// the modules that record metrics are started.
     pub(crate) fn install() -> Metrics {
-        static HANDLE: OnceLock<PrometheusHandle> = OnceLock::new();
-        let handle = HANDLE.get_or_init(|| {
-            let recorder = PrometheusBuilder::new().build_recorder();
-            let handle = recorder.handle();
-            // If another recorder is already installed, only the gauges of the groups are shown.
-            let _ = metrics::set_global_recorder(recorder);
-            let upkeep = handle.clone();
-            tokio::spawn(async move {
-                let mut ticker = tokio::time::interval(UPKEEP_INTERVAL);
-                loop {
-                    ticker.tick().await;
-                    upkeep.run_upkeep();
-                }
-            });
-            handle
+        let recorder = PrometheusBuilder::new().build_recorder();
+        let handle = recorder.handle();
+        // If another recorder is already installed, only the gauges of the groups are shown.
+        let _ = metrics::set_global_recorder(recorder);
+        let upkeep = handle.clone();
+        tokio::spawn(async move {
+            let mut ticker = tokio::time::interval(UPKEEP_INTERVAL);
+            loop {
+                ticker.tick().await;
+                upkeep.run_upkeep();
+            }
         });
         let counter = |class: &'static str| metrics::counter!("ordeal_http_responses_total", "class" => class);
         Metrics {
-            handle: handle.clone(),
+            handle,
             succeeded: counter("2xx"),
             client_errors: counter("4xx"),
             server_errors: counter("5xx"),
@@ -66,7 +61,7 @@ impl Metrics {
 
 impl Api {
     pub(super) async fn show_metrics(&self) -> Result<Response, Error> {
-        let status = self.node_status().await?;
+        let status = self.router.status().await?;
         let mut text = self.metrics.handle.render();
         let mut gauge = |name: &str, help: &str, of: &dyn Fn(&GroupStatus) -> u64| {
             let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} gauge");

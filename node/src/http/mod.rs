@@ -26,7 +26,7 @@ use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Method, StatusCode};
 
 use crate::config::ReadMode;
-use crate::group::{AdminCommand, Failure, NodeStatus};
+use crate::group::AdminCommand;
 use crate::router::Router;
 use connections::{AnswerMemory, BodyMemory, Connection};
 use error::Error;
@@ -74,7 +74,7 @@ impl Api {
             }
             Err(error) => Err(error),
         };
-        let response = result.unwrap_or_else(Error::into_response);
+        let response = result.unwrap_or_else(|error| error.into_response(&self.router.addresses));
         self.metrics
             .count_response(response.status(), started.elapsed());
         response
@@ -138,12 +138,10 @@ impl Api {
             (Method::POST, "/transfer") => self.transfer(request).await,
             (Method::POST, "/campaign") => self.run_locally(request, AdminCommand::Campaign).await,
             (Method::POST, "/snapshot") => self.run_locally(request, AdminCommand::Snapshot).await,
-            (Method::GET, "/health") => Ok(json_response(StatusCode::OK, "{\"healthy\":true}")),
+            (Method::GET, "/health") => Ok(json_response("{\"healthy\":true}")),
             (Method::GET, "/ready") => self.ready().await,
             (Method::GET, "/metrics") => self.show_metrics().await,
-            (Method::GET, "/openapi.json") => {
-                Ok(json_response(StatusCode::OK, include_str!("openapi.json")))
-            }
+            (Method::GET, "/openapi.json") => Ok(json_response(include_str!("openapi.json"))),
             (
                 _,
                 "/kv" | "/txn" | "/sessions" | "/status" | "/state-hash" | "/members" | "/transfer"
@@ -155,15 +153,6 @@ impl Api {
                 "no such path; see /openapi.json",
             )),
         }
-    }
-
-    async fn node_status(&self) -> Result<NodeStatus, Error> {
-        let status = self.router.status().await;
-        status.map_err(|failure| self.error(&failure))
-    }
-
-    fn error(&self, failure: &Failure) -> Error {
-        Error::from_failure(failure, |id| self.router.addresses.http_of(id))
     }
 }
 
@@ -180,13 +169,11 @@ fn method_not_allowed() -> Error {
 }
 
 fn index_response(index: u64) -> Response {
-    json_response(StatusCode::OK, format!("{{\"index\":{index}}}"))
+    json_response(format!("{{\"index\":{index}}}"))
 }
 
-fn json_response(status: StatusCode, body: impl Into<Bytes>) -> Response {
-    let mut response = ok_response("application/json", body.into());
-    *response.status_mut() = status;
-    response
+fn json_response(body: impl Into<Bytes>) -> Response {
+    ok_response("application/json", body.into())
 }
 
 fn ok_response(content_type: &'static str, body: Bytes) -> Response {

@@ -24,6 +24,13 @@ use crate::state_machine::RequestId;
 /// Maximum length of a key.
 const KEY_BYTES_MAX: usize = 4 << 10;
 
+/// The headers that apply to every write.
+#[derive(Clone, Copy, Default)]
+pub(super) struct WriteOptions {
+    pub(super) request_id: Option<RequestId>,
+    pub(super) forward: Forward,
+}
+
 /// A complete request.
 pub(super) struct Request {
     /// Boxed because a request is moved several times.
@@ -79,10 +86,7 @@ impl Request {
     }
 
     pub(super) fn header(&self, name: &str) -> Option<&str> {
-        self.parts
-            .headers
-            .get(name)
-            .and_then(|value| value.to_str().ok())
+        self.parts.headers.get(name)?.to_str().ok()
     }
 
     /// The decoded value of a query parameter.
@@ -122,8 +126,15 @@ impl Request {
         }
     }
 
+    pub(super) fn write_options(&self) -> Result<WriteOptions, Error> {
+        Ok(WriteOptions {
+            request_id: self.id()?,
+            forward: self.forward(),
+        })
+    }
+
     /// The request's ID within its session, for exactly-once semantics.
-    pub(super) fn id(&self) -> Result<Option<RequestId>, Error> {
+    fn id(&self) -> Result<Option<RequestId>, Error> {
         let number = |name: &str| parse_number::<u64>(name, self.header(name));
         match (number("ordeal-session")?, number("ordeal-sequence")?) {
             (None, None) => Ok(None),

@@ -44,6 +44,6 @@ impl Api {
         let groups = tokio::task::spawn_blocking(hashing).await;
         let groups = groups.map_err(|_| failed("the node is stopping"))?;
         let groups = serde_json::json!({ "groups": groups });
-        Ok(json_response(StatusCode::OK, groups.to_string()))
+        Ok(json_response(groups.to_string()))
     }
 }

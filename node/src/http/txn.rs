@@ -54,7 +54,7 @@ impl Function {
 
 impl Api {
     pub(super) async fn txn(&self, request: Request) -> Result<Response, Error> {
-        let (request_id, forward) = (request.id()?, request.forward());
+        let options = request.write_options()?;
         let TxnBody { ops } = request.parse()?;
         if ops.is_empty() || ops.len() > OPS_MAX {
             return Err(Error::bad_request(format!(
@@ -84,7 +84,7 @@ impl Api {
         }
         let group = group.expect("there is at least one op");
         let answer = self
-            .write(group, request_id, forward, Operation::Txn(micro_ops))
+            .write(group, options, Operation::Txn(micro_ops))
             .await?;
         let Outcome::Committed(results) = answer.outcome else {
             return Err(Error::sequence_reused());
@@ -122,7 +122,7 @@ impl Api {
             "],\"index\":{},\"term\":{}}}",
             answer.index, answer.term
         );
-        Ok(json_response(StatusCode::OK, memory.hold(text.into())))
+        Ok(json_response(memory.hold(text.into())))
     }
 }
 
