@@ -98,8 +98,7 @@ impl State {
     pub(super) fn delete(&mut self, key: &Bytes) -> Outcome {
         let existed = self.get(key).is_some();
         if existed {
-            self.revision += 1;
-            self.store(key.clone(), None);
+            self.set(key.clone(), None);
         }
         Outcome::Deleted { existed }
     }
@@ -126,9 +125,10 @@ impl State {
         let (mut answer_len, mut append_len) = (0, 0);
         for MicroOp { key, action } in ops {
             let stored = || self.get(&key).map(|record| record.value.clone());
+            let current = || overlay.get(&key).cloned().unwrap_or_else(stored);
             let result = match action {
                 Action::Read => {
-                    let now = overlay.get(&key).cloned().unwrap_or_else(stored);
+                    let now = current();
                     answer_len += now.as_ref().map_or(0, |value| value.bytes().len());
                     if answer_len > ANSWER_LEN_MAX {
                         return Outcome::Refused(Refusal::TransactionTooLarge);
@@ -136,7 +136,7 @@ impl State {
                     now
                 }
                 Action::Compare(wanted) => {
-                    let holds = match (overlay.get(&key).cloned().unwrap_or_else(stored), &wanted) {
+                    let holds = match (current(), &wanted) {
                         (Some(now), Some(wanted)) => now.matches(wanted),
                         (None, None) => true,
                         _ => false,
@@ -175,10 +175,7 @@ impl State {
                     None
                 }
                 Action::Add(amount) => {
-                    let sum = overlay
-                        .get(&key)
-                        .cloned()
-                        .unwrap_or_else(stored)
+                    let sum = current()
                         .map_or(Some(0), |value| value.as_integer())
                         .and_then(|number| number.checked_add(amount));
                     let Some(sum) = sum else {

@@ -7,8 +7,8 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::State;
 use super::command::{Outcome, Refusal};
+use super::{State, retain};
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Lease {
@@ -27,10 +27,8 @@ impl State {
         ttl_ms: u64,
     ) -> Outcome {
         let mut token = index;
-        if let Some(held) = self
-            .leases
-            .get(&name)
-            .filter(|held| held.deadline_ms > self.clock_ms)
+        if let Some(held) = self.leases.get(&name)
+            && held.deadline_ms > self.clock_ms
         {
             if held.owner != owner {
                 return Outcome::Refused(Refusal::LeaseHeld {
@@ -41,15 +39,13 @@ impl State {
             token = held.token;
         }
         let deadline_ms = self.clock_ms.saturating_add(ttl_ms);
-        self.leases.insert(
-            name,
-            Lease {
-                owner,
-                token,
-                ttl_ms,
-                deadline_ms,
-            },
-        );
+        let lease = Lease {
+            owner,
+            token,
+            ttl_ms,
+            deadline_ms,
+        };
+        self.leases.insert(name, lease);
         Outcome::Held { token, ttl_ms }
     }
 
@@ -79,12 +75,7 @@ impl State {
 
     /// Frees the memory of expired leases. No answer changes: commands treat them as absent.
     pub(super) fn remove_expired_leases(&mut self) {
-        let leases = self.leases.iter();
-        let expired = leases.filter(|(_, lease)| lease.deadline_ms <= self.clock_ms);
-        let names: Vec<Bytes> = expired.map(|(name, _)| name.clone()).collect();
-        for name in names {
-            self.leases.remove(&name);
-        }
+        retain(&mut self.leases, |_, held| held.deadline_ms > self.clock_ms);
     }
 }
 

@@ -90,15 +90,7 @@ impl State {
     /// Applies a configuration. Former members are forgotten, so that their IDs can register again.
     pub(crate) fn configure(&mut self, index: Index, is_member: impl Fn(NodeId) -> bool) {
         self.advance(index);
-        let gone: Vec<NodeId> = self
-            .incarnations
-            .keys()
-            .copied()
-            .filter(|node| !is_member(*node))
-            .collect();
-        for node in gone {
-            self.incarnations.remove(&node);
-        }
+        retain(&mut self.incarnations, |node, _| is_member(*node));
     }
 
     /// The registered incarnation of a member's data directory.
@@ -197,6 +189,14 @@ impl State {
     /// For the bug `no-dedup`: applies retries within a session again.
     pub(crate) fn disable_deduplication(&mut self) {
         self.deduplication_disabled = true;
+    }
+}
+
+/// Removes the entries for which `keep` returns false.
+fn retain<K: Ord + Clone, V: Clone>(map: &mut OrdMap<K, V>, keep: impl Fn(&K, &V) -> bool) {
+    let removed = map.iter().filter(|(key, value)| !keep(key, value));
+    for key in removed.map(|(key, _)| key.clone()).collect::<Vec<K>>() {
+        map.remove(&key);
     }
 }
 

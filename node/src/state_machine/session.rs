@@ -10,6 +10,7 @@ use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use super::command::{Answer, Outcome, Refusal, RequestId};
+use super::retain;
 
 /// A session expires after this time without a request.
 pub(super) const TTL_MS: u64 = 15 * 60 * 1000;
@@ -39,10 +40,7 @@ pub(super) struct Session {
 impl Sessions {
     /// Returns the answer if the request was already applied.
     pub(super) fn find(&mut self, id: RequestId, now_ms: u64) -> Result<Option<Answer>, Refusal> {
-        let session = self
-            .get_alive(id.session, now_ms)
-            .ok_or(Refusal::SessionExpired)?;
-        session.used_ms = now_ms;
+        let session = self.renew(id.session, now_ms)?;
         let earlier = session
             .answers
             .iter()
@@ -77,23 +75,18 @@ impl Sessions {
         if self.open.len() >= SESSIONS_MAX {
             return Outcome::Refused(Refusal::TooManySessions);
         }
-        self.open.insert(
-            id,
-            Session {
-                used_ms: now_ms,
-                ..Session::default()
-            },
-        );
+        let session = Session {
+            used_ms: now_ms,
+            ..Session::default()
+        };
+        self.open.insert(id, session);
         Outcome::Session { id }
     }
 
     pub(super) fn touch(&mut self, id: u64, now_ms: u64) -> Outcome {
-        match self.get_alive(id, now_ms) {
-            Some(session) => {
-                session.used_ms = now_ms;
-                Outcome::Session { id }
-            }
-            None => Outcome::Refused(Refusal::SessionExpired),
+        match self.renew(id, now_ms) {
+            Ok(_) => Outcome::Session { id },
+            Err(refusal) => Outcome::Refused(refusal),
         }
     }
 
@@ -103,20 +96,16 @@ impl Sessions {
             return false;
         }
         self.cleaned_ms = now_ms;
-        let expired = self
-            .open
-            .iter()
-            .filter(|(_, session)| !session.is_alive(now_ms));
-        for id in expired.map(|(id, _)| *id).collect::<Vec<u64>>() {
-            self.open.remove(&id);
-        }
+        retain(&mut self.open, |_, session| session.is_alive(now_ms));
         true
     }
 
-    fn get_alive(&mut self, id: u64, now_ms: u64) -> Option<&mut Session> {
-        self.open
-            .get_mut(&id)
-            .filter(|session| session.is_alive(now_ms))
+    /// Extends a session, unless it has expired.
+    fn renew(&mut self, id: u64, now_ms: u64) -> Result<&mut Session, Refusal> {
+        let session = self.open.get_mut(&id).filter(|it| it.is_alive(now_ms));
+        let session = session.ok_or(Refusal::SessionExpired)?;
+        session.used_ms = now_ms;
+        Ok(session)
     }
 }
 

@@ -38,11 +38,8 @@ impl State {
     pub(crate) fn write_to(&self, out: &mut impl Write) -> Result<(), SnapshotError> {
         out.write_all(&VERSION.to_le_bytes())?;
         let mut scratch = Vec::new();
-        write_record(
-            out,
-            &mut scratch,
-            &(self.applied, self.clock_ms, self.revision),
-        )?;
+        let header = (self.applied, self.clock_ms, self.revision);
+        write_record(out, &mut scratch, &header)?;
         write_record(out, &mut scratch, &self.sessions.cleaned_ms)?;
         write_map(out, &mut scratch, &self.sessions.open)?;
         write_map(out, &mut scratch, &self.incarnations)?;
@@ -68,9 +65,7 @@ impl State {
     }
 
     pub(crate) fn read_from(input: &mut impl Read) -> Result<State, SnapshotError> {
-        let mut version = [0; 4];
-        input.read_exact(&mut version)?;
-        let version = u32::from_le_bytes(version);
+        let version = u32::from_le_bytes(read_array(input)?);
         if version > VERSION {
             return Err(SnapshotError::Newer(version));
         }
@@ -133,9 +128,7 @@ where
     K: DeserializeOwned + Ord + Clone,
     V: DeserializeOwned + Clone,
 {
-    let mut count = [0; 8];
-    input.read_exact(&mut count)?;
-    (0..u64::from_le_bytes(count))
+    (0..u64::from_le_bytes(read_array(input)?))
         .map(|_| read_record(input, scratch))
         .collect()
 }
@@ -156,20 +149,19 @@ fn read_record<T: DeserializeOwned>(
     input: &mut impl Read,
     scratch: &mut Vec<u8>,
 ) -> Result<T, SnapshotError> {
-    let mut length = [0; 4];
-    input.read_exact(&mut length)?;
-    let length = u32::from_le_bytes(length);
+    let length = u32::from_le_bytes(read_array(input)?);
     if length > RECORD_LEN_MAX {
         return Err(SnapshotError::Oversized(length));
     }
     scratch.clear();
-    if input
-        .by_ref()
-        .take(u64::from(length))
-        .read_to_end(scratch)?
-        < length as usize
-    {
+    if input.take(u64::from(length)).read_to_end(scratch)? < length as usize {
         return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
     }
     Ok(postcard::from_bytes(scratch)?)
+}
+
+fn read_array<const N: usize>(input: &mut impl Read) -> io::Result<[u8; N]> {
+    let mut bytes = [0; N];
+    input.read_exact(&mut bytes)?;
+    Ok(bytes)
 }
