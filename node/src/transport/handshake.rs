@@ -17,7 +17,7 @@ use super::error::ConnectionError;
 use super::frame::{self, Frame, HELLO_LEN_MAX, Hello, NONCE_LEN, Welcome};
 use super::seal::Seal;
 use super::secret::Secrets;
-use super::stream::Stream;
+use super::stream::Io;
 use bytes::BytesMut;
 use ring::hmac;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -39,7 +39,7 @@ fn transcript(role: &[u8], hello: &Hello, challenge: &[u8], welcome: Option<&Wel
 }
 
 /// Reads the next frame. Data that follows it remains in `received`.
-async fn next(stream: &mut Stream, received: &mut BytesMut) -> Result<Frame, ConnectionError> {
+async fn next(stream: &mut dyn Io, received: &mut BytesMut) -> Result<Frame, ConnectionError> {
     loop {
         if let Some(frame) = frame::take(received, HELLO_LEN_MAX)? {
             return Ok(frame);
@@ -51,7 +51,7 @@ async fn next(stream: &mut Stream, received: &mut BytesMut) -> Result<Frame, Con
 }
 
 /// Sends the frame that `put` encodes.
-async fn send(stream: &mut Stream, put: impl FnOnce(&mut Vec<u8>)) -> Result<(), ConnectionError> {
+async fn send(stream: &mut dyn Io, put: impl FnOnce(&mut Vec<u8>)) -> Result<(), ConnectionError> {
     let mut bytes = Vec::new();
     put(&mut bytes);
     stream.write_all(&bytes).await?;
@@ -66,7 +66,7 @@ fn seal(secret: &hmac::Key, hello: &Hello, challenge: &[u8], welcome: &Welcome) 
 
 /// The connecting node's side.
 pub(super) async fn connect(
-    stream: &mut Stream,
+    stream: &mut dyn Io,
     hello: &Hello,
     secrets: &Secrets,
 ) -> Result<(Welcome, Seal), ConnectionError> {
@@ -95,7 +95,7 @@ pub(super) async fn connect(
 
 /// The accepting node's side. `check` returns the reason to refuse a peer.
 pub(super) async fn accept(
-    stream: &mut Stream,
+    stream: &mut dyn Io,
     received: &mut BytesMut,
     secrets: &Secrets,
     welcome: &Welcome,
@@ -116,7 +116,7 @@ pub(super) async fn accept(
 }
 
 async fn authenticate(
-    stream: &mut Stream,
+    stream: &mut dyn Io,
     received: &mut BytesMut,
     secrets: &Secrets,
     welcome: &Welcome,

@@ -20,7 +20,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 /// Includes the handshake.
@@ -51,7 +50,8 @@ pub(super) async fn run(
         let mut refused = false;
         for address in addresses.candidates(last_address.as_ref()) {
             let mut lineage = inner.lineage.subscribe();
-            let error = match connect(&inner, peer, &address, lane, &mut lineage).await {
+            let own_lineage = *lineage.borrow_and_update();
+            let error = match connect(&inner, peer, &address, lane, own_lineage).await {
                 Ok((stream, process, seal)) => {
                     tracing::info!(peer, %address, ?lane, "connected");
                     (backoff, logged) = (BACKOFF_MIN, false);
@@ -96,10 +96,9 @@ async fn connect(
     peer: NodeId,
     address: &str,
     lane: Lane,
-    lineage: &mut watch::Receiver<Option<Lineage>>,
+    lineage: Option<Lineage>,
 ) -> Result<(Stream, u64, Seal), ConnectionError> {
     let options = &inner.options;
-    let lineage = *lineage.borrow_and_update();
     let connection = async {
         let tcp = TcpStream::connect(address).await?;
         set_socket_options(&tcp)?;
@@ -119,7 +118,7 @@ async fn connect(
             priority: options.priority,
             nonce: rand::random(),
         };
-        let welcome = handshake::connect(&mut stream, &hello, &options.secrets).await?;
+        let welcome = handshake::connect(stream.io(), &hello, &options.secrets).await?;
         Ok::<_, ConnectionError>((stream, welcome))
     };
     let connected = timeout(CONNECT_TIMEOUT, connection).await;

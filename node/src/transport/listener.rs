@@ -6,7 +6,7 @@ use super::link::{PING_INTERVAL, set_socket_options};
 use super::peers::Incoming;
 use super::seal::Seal;
 use super::stream::Stream;
-use super::{ANOTHER_HISTORY, Inner, handshake};
+use super::{ANOTHER_HISTORY, Inner, Reply, handshake};
 use crate::encoding::GroupId;
 use crate::failpoint::Failpoint;
 use bytes::BytesMut;
@@ -137,7 +137,7 @@ async fn authenticate(
     };
     let mut received = BytesMut::with_capacity(HELLO_LEN_MAX);
     let secrets = &options.secrets;
-    let accepted = handshake::accept(&mut stream, &mut received, secrets, &welcome, check);
+    let accepted = handshake::accept(stream.io(), &mut received, secrets, &welcome, check);
     let (hello, seal) = accepted.await?;
     // No refusal is sent: the peer makes the same check on the welcome.
     if !inner.shares_history(hello.from, welcome.lineage, hello.lineage) {
@@ -177,7 +177,7 @@ async fn serve(
             received.reserve(BLOCK_LEN);
         }
         let deadline = frame_deadline.min(Instant::now() + SILENCE_MAX);
-        match timeout_at(deadline, stream.read_buf(&mut received)).await {
+        match timeout_at(deadline, stream.io().read_buf(&mut received)).await {
             Ok(Ok(0)) => return ConnectionError::Closed,
             Ok(Ok(_)) => {}
             Ok(Err(e)) => return e.into(),
@@ -227,7 +227,14 @@ fn deliver(
         match frame {
             Frame::Messages(more) if messages.is_empty() => messages = more,
             Frame::Messages(more) => messages.extend(more),
-            Frame::Request(id, request) => inner.request(from, id, request),
+            Frame::Request(id, request) => {
+                let reply = Reply {
+                    inner: Arc::clone(inner),
+                    to: from,
+                    id,
+                };
+                inner.receiver.request(from, request, reply);
+            }
             Frame::Response(id, response) => inner.response(from, id, response),
             Frame::Ping => {}
             _ => return Err(ConnectionError::Rejected("unexpected handshake")),

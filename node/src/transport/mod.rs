@@ -196,15 +196,6 @@ impl Inner {
         compatible
     }
 
-    fn request(self: &Arc<Self>, from: NodeId, id: u64, request: Request) {
-        let reply = Reply {
-            inner: Arc::clone(self),
-            to: from,
-            id,
-        };
-        self.receiver.request(from, request, reply);
-    }
-
     /// Fails the requests to a peer whose connection broke, rather than let them time out.
     fn fail_requests(&self, peer: NodeId) {
         let mut waiting = self.waiting.lock();
@@ -336,11 +327,9 @@ impl Transport {
 
     /// Sends the queued messages: one system call for each peer, if its socket accepts them.
     pub(crate) fn flush(&self) {
-        self.inner
-            .peers
-            .read()
-            .values()
-            .for_each(|peer| peer.urgent.flush());
+        for peer in self.inner.peers.read().values() {
+            peer.urgent.flush();
+        }
     }
 
     pub(crate) fn is_connected(&self, peer: NodeId) -> bool {
@@ -392,11 +381,9 @@ impl Transport {
 impl Drop for Transport {
     fn drop(&mut self) {
         self.listener.abort();
-        self.inner
-            .accepted
-            .lock()
-            .iter()
-            .for_each(AbortHandle::abort);
+        for task in &*self.inner.accepted.lock() {
+            task.abort();
+        }
         self.inner.peers.write().clear();
     }
 }

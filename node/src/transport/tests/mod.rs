@@ -6,7 +6,6 @@ mod unconfigured;
 
 use super::error::ConnectionError;
 use super::frame::{FRAME_LEN_MAX, Frame, HELLO_LEN_MAX, Hello, Lane, PROTOCOL_VERSION, Welcome};
-use super::stream::Stream;
 use super::*;
 use bytes::BytesMut;
 use raft::{Body, Entry, Payload, Position};
@@ -232,8 +231,7 @@ async fn the_queue_of_a_peer_that_does_not_read_is_bounded_and_dropped_with_the_
     one.set_peers(&[(2, &listener.local_addr().expect("bound").to_string())]);
     let mut streams = Vec::new();
     for _ in 0..2 {
-        let (stream, _) = listener.accept().await.expect("connected");
-        let mut stream = Stream::Plain(stream);
+        let (mut stream, _) = listener.accept().await.expect("connected");
         let welcome = Welcome {
             process: 7,
             lineage: None,
@@ -241,9 +239,6 @@ async fn the_queue_of_a_peer_that_does_not_read_is_bounded_and_dropped_with_the_
         let (mut received, secrets) = (BytesMut::new(), &options(2).secrets);
         let accepted = handshake::accept(&mut stream, &mut received, secrets, &welcome, |_| Ok(()));
         accepted.await.expect("a valid peer");
-        let Stream::Plain(stream) = stream else {
-            unreachable!("no TLS")
-        };
         streams.push(stream);
     }
     one.waits_for(&Event::Connected(2, false)).await;
@@ -308,13 +303,10 @@ async fn read_until_closed(mut stream: TcpStream) -> Vec<u8> {
 
 /// Performs the handshake with a node as a peer without a secret.
 async fn greet(address: &str, hello: &Hello) -> Result<(TcpStream, Welcome), ConnectionError> {
-    let mut stream = Stream::Plain(connect(address).await);
+    let mut stream = connect(address).await;
     let secrets = Secrets::open(None).expect("no file");
     let (welcome, _) = handshake::connect(&mut stream, hello, &secrets).await?;
-    match stream {
-        Stream::Plain(stream) => Ok((stream, welcome)),
-        Stream::Tls(_) => unreachable!("no TLS"),
-    }
+    Ok((stream, welcome))
 }
 
 fn hello_with(change: impl FnOnce(&mut Hello)) -> Hello {
