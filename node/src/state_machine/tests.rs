@@ -40,6 +40,15 @@ impl Driver {
         self.apply(now_ms, None, operation).outcome
     }
 
+    /// Applies an operation that must be refused.
+    #[track_caller]
+    fn refusal(&mut self, now_ms: u64, operation: Operation) -> Refusal {
+        match self.at(now_ms, operation) {
+            Outcome::Refused(refusal) => refusal,
+            other => panic!("not refused: {other:?}"),
+        }
+    }
+
     fn in_session(&mut self, now_ms: u64, id: (u64, u64), operation: Operation) -> Answer {
         let (session, sequence) = id;
         self.apply(now_ms, Some(RequestId { session, sequence }), operation)
@@ -72,6 +81,14 @@ fn acquire(owner: &str, ttl_ms: u64) -> Operation {
     }
 }
 
+fn mismatch(key: &'static str, actual: &str, revision: u64) -> Refusal {
+    Refusal::Mismatch {
+        key: key.into(),
+        actual: Some(json(actual)),
+        revision,
+    }
+}
+
 fn round_trip(state: &State) -> State {
     let mut bytes = Vec::new();
     state.write_to(&mut bytes).unwrap();
@@ -90,23 +107,14 @@ fn a_cas_changes_the_key_only_if_the_condition_holds() {
         driver.run(cas(Expect::Absent, Some("1"))),
         Outcome::Written { revision: 1 }
     );
-    assert!(matches!(
-        driver.run(cas(Expect::Absent, Some("2"))),
-        Outcome::Refused(Refusal::Mismatch {
-            actual: Some(_),
-            revision: 1,
-            ..
-        })
-    ));
+    let refusal = driver.refusal(0, cas(Expect::Absent, Some("2")));
+    assert_eq!(refusal, mismatch("k", "1", 1));
     assert_eq!(
         driver.run(cas(Expect::Value(json("1")), None)),
         Outcome::Written { revision: 2 }
     );
     assert_eq!(driver.state.get(b"k"), None);
-    assert!(matches!(
-        driver.run(cas(Expect::Revision(1), None)),
-        Outcome::Refused(_)
-    ));
+    driver.refusal(0, cas(Expect::Revision(1), None));
     assert_eq!(
         driver.run(cas(Expect::Revision(0), Some("3"))),
         Outcome::Written { revision: 3 }
@@ -131,23 +139,16 @@ fn a_transaction_is_all_or_nothing_and_sees_its_own_writes() {
     );
 
     let before = driver.state.clone();
-    let outcome = driver.run(Operation::Txn(vec![
-        op("a", Action::Write(None)),
-        op("l", Action::Compare(Some(json("[]")))),
-    ]));
-    assert!(matches!(
-        outcome,
-        Outcome::Refused(Refusal::Mismatch { .. })
-    ));
-    assert_eq!(driver.state.records, before.records);
-    let outcome = driver.run(Operation::Txn(vec![op("l", Action::Add(1))]));
-    assert!(matches!(
-        outcome,
-        Outcome::Refused(Refusal::WrongKind {
-            wanted: Kind::Integer,
-            ..
-        })
-    ));
+    // A mismatch reports the stored value, even if the transaction has changed it.
+    for (key, expected, stored) in [("l", "[]", "[7,8]"), ("a", "5", "5")] {
+        let compare = op(key, Action::Compare(Some(json(expected))));
+        let txn = Operation::Txn(vec![op("a", Action::Write(None)), compare]);
+        assert_eq!(driver.refusal(0, txn), mismatch(key, stored, 2));
+        assert_eq!(driver.state.records, before.records);
+    }
+    let refusal = driver.refusal(0, Operation::Txn(vec![op("l", Action::Add(1))]));
+    let (key, wanted) = ("l".into(), Kind::Integer);
+    assert_eq!(refusal, Refusal::WrongKind { key, wanted });
 }
 
 #[test]
@@ -281,17 +282,14 @@ fn a_lease_has_one_owner_until_it_expires_and_its_token_increases() {
         owner: "a".into(),
         token: first,
     };
-    assert_eq!(driver.at(101, renew), Outcome::Refused(Refusal::LeaseLost));
+    assert_eq!(driver.refusal(101, renew), Refusal::LeaseLost);
     let release = Operation::Release {
         name: "l".into(),
         owner: "b".into(),
         token: second,
     };
     assert_eq!(driver.at(102, release.clone()), Outcome::Released);
-    assert_eq!(
-        driver.at(103, release),
-        Outcome::Refused(Refusal::LeaseLost)
-    );
+    assert_eq!(driver.refusal(103, release), Refusal::LeaseLost);
 }
 
 #[test]
@@ -342,15 +340,9 @@ fn a_member_with_another_incarnation_is_refused_until_readmitted_or_removed() {
     let mut driver = Driver::default();
     assert_eq!(driver.run(register(7, false)), Outcome::Registered);
     driver.state = round_trip(&driver.state);
-    assert_eq!(
-        driver.run(register(8, false)),
-        Outcome::Refused(Refusal::Wiped)
-    );
+    assert_eq!(driver.refusal(0, register(8, false)), Refusal::Wiped);
     assert_eq!(driver.run(register(8, true)), Outcome::Registered);
-    assert_eq!(
-        driver.run(register(7, false)),
-        Outcome::Refused(Refusal::Wiped)
-    );
+    assert_eq!(driver.refusal(0, register(7, false)), Refusal::Wiped);
     driver
         .state
         .configure(driver.state.applied() + 1, |node| node != 3);
@@ -361,10 +353,7 @@ fn a_member_with_another_incarnation_is_refused_until_readmitted_or_removed() {
 fn replicated_time_does_not_go_backwards() {
     let mut driver = Driver::default();
     driver.at(100, acquire("a", 50));
-    assert!(matches!(
-        driver.at(10, acquire("b", 50)),
-        Outcome::Refused(_)
-    ));
+    driver.refusal(10, acquire("b", 50));
     assert_eq!(driver.state.clock_ms(), 100);
 }
 

@@ -72,7 +72,7 @@ impl Append {
         }
     }
 
-    fn records(self, group: GroupId, out: &mut Vec<(GroupId, Record)>) {
+    pub(super) fn records(self, group: GroupId, out: &mut Vec<(GroupId, Record)>) {
         let mut push = |record: Option<Record>| out.extend(record.map(|record| (group, record)));
         push(self.hard_state.map(Record::HardState));
         push(self.snapshot.map(Record::Snapshot));

@@ -13,9 +13,7 @@ fn a_flipped_bit_in_the_identity_is_reported_or_harmless() {
     let bytes = fs::read(&path).expect("readable");
     let mut reported = 0;
     for bit in 0..8 * bytes.len() {
-        let mut flipped = bytes.clone();
-        flipped[bit / 8] ^= 1 << (bit % 8);
-        fs::write(&path, &flipped).expect("writable");
+        write_flipped(&path, &bytes, bit / 8, 1 << (bit % 8));
         match Identity::read(dir.path()) {
             Ok(found) => assert_eq!(found.as_ref(), Some(&identity), "bit {bit}"),
             Err(_) => reported += 1,

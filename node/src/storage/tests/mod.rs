@@ -87,6 +87,13 @@ fn append(wal: &Wal, group: GroupId, append: Append) {
     stable.recv().expect("the write becomes stable");
 }
 
+/// Writes a file, with the bits of `mask` flipped in one byte.
+fn write_flipped(path: &Path, bytes: &[u8], at: usize, mask: u8) {
+    let mut flipped = bytes.to_vec();
+    flipped[at] ^= mask;
+    fs::write(path, flipped).expect("writable");
+}
+
 fn recover(dir: &Path) -> Result<Recovered, StorageError> {
     recovery::recover(dir, |_, _, _| {})
 }

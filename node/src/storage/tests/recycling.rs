@@ -47,20 +47,16 @@ fn a_thousand_idle_groups_do_not_prevent_recycling() {
         wiped: group.is_multiple_of(7),
     };
     for group in 1..=1000 {
-        let Restored {
-            hard_state,
-            snapshot,
-            entries,
-            wiped,
-        } = idle(group);
-        let mut records = vec![(group, Record::HardState(hard_state))];
-        records.extend(snapshot.map(|meta| (group, Record::Snapshot(meta))));
-        if !entries.is_empty() {
-            records.push((group, Record::Entries(entries)));
-        }
-        if wiped {
-            records.push((group, Record::Wiped(true)));
-        }
+        let state = idle(group);
+        let append = Append {
+            hard_state: Some(state.hard_state),
+            snapshot: state.snapshot,
+            truncate_from: None,
+            entries: state.entries,
+            wiped: state.wiped.then_some(true),
+        };
+        let mut records = Vec::new();
+        append.records(group, &mut records);
         log.write(records).expect("written");
     }
     let mut segments_max = 0;

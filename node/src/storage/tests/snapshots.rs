@@ -5,6 +5,12 @@ use super::*;
 use std::fs;
 use std::io::{Read, Write};
 
+fn directory() -> (tempfile::TempDir, Snapshots) {
+    let dir = tempfile::tempdir().expect("a folder");
+    let snapshots = Snapshots::open(dir.path()).expect("opens");
+    (dir, snapshots)
+}
+
 fn content(len: usize) -> Vec<u8> {
     (0..len).map(|i| (i * 7 + i / 251) as u8).collect()
 }
@@ -24,8 +30,7 @@ fn read(snapshot: &Snapshot) -> Vec<u8> {
 
 #[test]
 fn a_snapshot_is_read_as_it_was_written() {
-    let dir = tempfile::tempdir().expect("a folder");
-    let snapshots = Snapshots::open(dir.path()).expect("opens");
+    let (_dir, snapshots) = directory();
     for len in [0, 1, 1000, 256 << 10, (256 << 10) + 1, 1 << 20] {
         let snapshot = write(&snapshots, 5, len as u64 + 1, &content(len));
         assert_eq!(
@@ -43,8 +48,7 @@ fn a_snapshot_is_read_as_it_was_written() {
 
 #[test]
 fn an_incomplete_snapshot_is_never_visible() {
-    let dir = tempfile::tempdir().expect("a folder");
-    let snapshots = Snapshots::open(dir.path()).expect("opens");
+    let (dir, snapshots) = directory();
     let mut writer = snapshots.create(1, &meta(9, 1)).expect("created");
     writer.write_all(&content(1 << 20)).expect("written");
     assert_eq!(snapshots.newest(1).expect("readable"), None);
@@ -59,14 +63,11 @@ fn an_incomplete_snapshot_is_never_visible() {
 
 #[test]
 fn a_flipped_bit_in_any_byte_is_detected() {
-    let dir = tempfile::tempdir().expect("a folder");
-    let snapshots = Snapshots::open(dir.path()).expect("opens");
+    let (_dir, snapshots) = directory();
     let snapshot = write(&snapshots, 1, 1, &content(300));
     let bytes = fs::read(&snapshot.path).expect("readable");
     for at in 0..bytes.len() {
-        let mut flipped = bytes.clone();
-        flipped[at] ^= 4;
-        fs::write(&snapshot.path, &flipped).expect("writable");
+        write_flipped(&snapshot.path, &bytes, at, 4);
         assert!(
             snapshot.verify().is_err(),
             "a flip at {at} was not detected"
@@ -83,9 +84,7 @@ fn a_flipped_bit_in_any_byte_is_detected() {
 
 #[test]
 fn an_interrupted_transfer_is_resumed() {
-    let (here, there) = (tempfile::tempdir(), tempfile::tempdir());
-    let (here, there) = (here.expect("a folder"), there.expect("a folder"));
-    let sender = Snapshots::open(here.path()).expect("opens");
+    let ((_here, sender), (there, _)) = (directory(), directory());
     let snapshot = write(&sender, 3, 50, &content(1 << 20));
     let mut interruptions = 0;
     let received = loop {
@@ -111,11 +110,8 @@ fn an_interrupted_transfer_is_resumed() {
 
 #[test]
 fn a_corrupted_transfer_starts_from_the_beginning() {
-    let (here, there) = (tempfile::tempdir(), tempfile::tempdir());
-    let (here, there) = (here.expect("a folder"), there.expect("a folder"));
-    let sender = Snapshots::open(here.path()).expect("opens");
+    let ((_here, sender), (_there, receiver)) = (directory(), directory());
     let snapshot = write(&sender, 3, 50, &content(5000));
-    let receiver = Snapshots::open(there.path()).expect("opens");
     let begin = || {
         let incoming = receiver.receive(3, 50, 1, snapshot.len, snapshot.digest);
         incoming.expect("created")

@@ -62,9 +62,7 @@ fn after_a_power_failure_a_flipped_bit_is_reported_except_in_the_last_batch() {
     let path = segment::path(dir.path(), 1);
     for at in ends[0]..ends[6] {
         for bit in [0, 3, 7] {
-            let mut flipped = bytes.clone();
-            flipped[at] ^= 1 << bit;
-            fs::write(&path, &flipped).expect("writable");
+            write_flipped(&path, &bytes, at, 1 << bit);
             match recover(dir.path()) {
                 Ok(recovered) => {
                     assert!(at >= ends[5], "a flip at {at} was not detected");
@@ -91,9 +89,7 @@ fn after_a_crash_of_the_process_a_flipped_bit_is_always_reported() {
     let (bytes, ends, _) = six_batches(dir.path());
     let path = segment::path(dir.path(), 1);
     for at in ends[0]..ends[6] {
-        let mut flipped = bytes.clone();
-        flipped[at] ^= 0x10;
-        fs::write(&path, &flipped).expect("writable");
+        write_flipped(&path, &bytes, at, 0x10);
         let error = recover(dir.path()).expect_err("damaged");
         assert!(matches!(error, StorageError::Damaged { .. }), "{error}");
     }
@@ -144,9 +140,7 @@ fn a_damaged_or_missing_segment_in_the_middle_is_reported() {
         segment::HEADER_LEN as usize + 3,
         bytes.len() / 2,
     ] {
-        let mut flipped = bytes.clone();
-        flipped[at] ^= 1;
-        fs::write(&path, &flipped).expect("writable");
+        write_flipped(&path, &bytes, at, 1);
         let error = recover(dir.path()).expect_err("damaged");
         let named = matches!(&error, StorageError::Damaged { path: named, .. } if *named == path);
         assert!(

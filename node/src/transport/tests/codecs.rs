@@ -107,7 +107,7 @@ fn messages() -> impl Strategy<Value = Vec<(GroupId, Message)>> {
     vec((any::<u32>(), message), 0..5)
 }
 
-fn encode(messages: &[(GroupId, Message)]) -> Vec<u8> {
+pub(super) fn encode(messages: &[(GroupId, Message)]) -> Vec<u8> {
     let mut bytes = Vec::new();
     let start = frame::open_messages(&mut bytes);
     for (group, message) in messages {

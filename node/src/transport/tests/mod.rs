@@ -52,13 +52,14 @@ struct Node {
     events: mpsc::UnboundedReceiver<Event>,
 }
 
-async fn node(id: NodeId, tls: Option<PeerTls>) -> Node {
-    node_at("127.0.0.1:0", id, tls).await
+async fn node(id: NodeId) -> Node {
+    node_with(id, |_| {}).await
 }
 
-async fn node_at(address: &str, id: NodeId, tls: Option<PeerTls>) -> Node {
-    let options = TransportOptions { tls, ..options(id) };
-    start(address, options).await
+async fn node_with(id: NodeId, change: impl FnOnce(&mut TransportOptions)) -> Node {
+    let mut options = options(id);
+    change(&mut options);
+    start("127.0.0.1:0", options).await
 }
 
 fn options(id: NodeId) -> TransportOptions {
@@ -101,14 +102,12 @@ impl Node {
     }
 
     /// Waits until this node is connected to a peer.
-    async fn reaches(&self, peer: NodeId) {
-        while !self.transport.is_connected(peer) {
-            tokio::task::yield_now().await;
-        }
+    async fn wait_for_link(&self, peer: NodeId) {
+        wait_until(|| self.transport.is_connected(peer)).await;
     }
 
     /// Waits for an event, skipping others.
-    async fn waits_for(&mut self, event: &Event) {
+    async fn wait_for(&mut self, event: &Event) {
         while &self.events.recv().await.expect("the node runs") != event {}
     }
 }
@@ -131,21 +130,29 @@ fn own_address() -> String {
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
+async fn wait_until(mut condition: impl FnMut() -> bool) {
+    let started = Instant::now();
+    while !condition() {
+        assert!(started.elapsed() < TIMEOUT, "timed out");
+        tokio::task::yield_now().await;
+    }
+}
+
 #[tokio::test]
 async fn messages_are_delivered_together_and_requests_are_answered() {
-    let (mut one, mut two) = (node(1, None).await, node(2, None).await);
+    let (mut one, mut two) = (node(1).await, node(2).await);
     one.set_peers(&[(1, &one.address), (2, &two.address)]);
     two.set_peers(&[(1, &one.address), (2, &two.address)]);
-    one.waits_for(&Event::Connected(2, false)).await;
-    two.waits_for(&Event::Connected(1, false)).await;
-    one.reaches(2).await;
+    one.wait_for(&Event::Connected(2, false)).await;
+    two.wait_for(&Event::Connected(1, false)).await;
+    one.wait_for_link(2).await;
     for group in 0..100 {
         one.transport.queue(group, &[message(2, Body::TimeoutNow)]);
     }
     one.transport.flush();
-    two.waits_for(&Event::Messages(1, 100)).await;
+    two.wait_for(&Event::Messages(1, 100)).await;
     // The response arrives on the connection that node 2 opened.
-    two.reaches(1).await;
+    two.wait_for_link(1).await;
     assert_eq!(one.transport.priority(2), Priority::Low);
     let request = Request::Forward("please".into());
     let response = one.transport.request(2, &request, TIMEOUT).await;
@@ -154,13 +161,13 @@ async fn messages_are_delivered_together_and_requests_are_answered() {
 
 #[tokio::test]
 async fn an_unsent_request_is_distinguished_from_an_unanswered_one() {
-    let (mut one, two) = (node(1, None).await, node(2, None).await);
+    let (mut one, two) = (node(1).await, node(2).await);
     let request = Request::Forward("no response".into());
     let response = one.transport.request(2, &request, TIMEOUT).await;
     assert_eq!(response, Err(RequestError::NotSent));
     one.set_peers(&[(2, &two.address)]);
-    one.waits_for(&Event::Connected(2, false)).await;
-    one.reaches(2).await;
+    one.wait_for(&Event::Connected(2, false)).await;
+    one.wait_for_link(2).await;
     let response = one
         .transport
         .request(2, &request, Duration::from_millis(50))
@@ -171,13 +178,13 @@ async fn an_unsent_request_is_distinguished_from_an_unanswered_one() {
 
 #[tokio::test]
 async fn a_request_fails_when_the_connection_breaks() {
-    let (one, two) = (node(1, None).await, node(2, None).await);
+    let (one, two) = (node(1).await, node(2).await);
     request_fails(&one, &two.address.clone(), || drop(two)).await;
 }
 
 #[tokio::test]
 async fn a_request_fails_when_the_peer_is_moved_or_removed() {
-    let (one, two) = (node(1, None).await, node(2, None).await);
+    let (one, two) = (node(1).await, node(2).await);
     request_fails(&one, &two.address, || {
         one.set_peers(&[(2, "127.0.0.1:1")]);
     })
@@ -189,15 +196,13 @@ async fn a_request_fails_when_the_peer_is_moved_or_removed() {
 /// timeout.
 async fn request_fails(one: &Node, address: &str, disconnect: impl FnOnce()) {
     one.set_peers(&[(2, address)]);
-    one.reaches(2).await;
+    one.wait_for_link(2).await;
     let request = Request::Forward("no response".into());
     let response = one
         .transport
         .request(2, &request, Duration::from_secs(3600));
     let disconnect = async {
-        while one.transport.inner.waiting.lock().is_empty() {
-            tokio::task::yield_now().await;
-        }
+        wait_until(|| !one.transport.inner.waiting.lock().is_empty()).await;
         disconnect();
     };
     let both = futures::future::join(response, disconnect);
@@ -207,25 +212,25 @@ async fn request_fails(one: &Node, address: &str, disconnect: impl FnOnce()) {
 
 #[tokio::test]
 async fn a_restarted_peer_is_reconnected() {
-    let mut one = node(1, None).await;
-    let mut two = node_at(&own_address(), 2, None).await;
+    let mut one = node(1).await;
+    let mut two = start(&own_address(), options(2)).await;
     let address = two.address.clone();
     one.set_peers(&[(2, &address)]);
-    two.waits_for(&Event::Connected(1, false)).await;
-    one.waits_for(&Event::Connected(2, false)).await;
+    two.wait_for(&Event::Connected(1, false)).await;
+    one.wait_for(&Event::Connected(2, false)).await;
     drop(two);
-    one.waits_for(&Event::Unreachable(2)).await;
-    let mut two = node_at(&address, 2, None).await;
-    two.waits_for(&Event::Connected(1, false)).await;
-    one.waits_for(&Event::Connected(2, false)).await;
-    one.reaches(2).await;
+    one.wait_for(&Event::Unreachable(2)).await;
+    let mut two = start(&address, options(2)).await;
+    two.wait_for(&Event::Connected(1, false)).await;
+    one.wait_for(&Event::Connected(2, false)).await;
+    one.wait_for_link(2).await;
     one.send(message(2, Body::TimeoutNow));
-    two.waits_for(&Event::Messages(1, 1)).await;
+    two.wait_for(&Event::Messages(1, 1)).await;
 }
 
 #[tokio::test]
 async fn the_queue_of_a_peer_that_does_not_read_is_bounded_and_dropped_with_the_connection() {
-    let mut one = node(1, None).await;
+    let mut one = node(1).await;
     // Completes the handshake, but never reads again.
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     one.set_peers(&[(2, &listener.local_addr().expect("bound").to_string())]);
@@ -241,8 +246,8 @@ async fn the_queue_of_a_peer_that_does_not_read_is_bounded_and_dropped_with_the_
         accepted.await.expect("a valid peer");
         streams.push(stream);
     }
-    one.waits_for(&Event::Connected(2, false)).await;
-    one.reaches(2).await;
+    one.wait_for(&Event::Connected(2, false)).await;
+    one.wait_for_link(2).await;
     let command = Payload::Command(vec![0; 100_000].into());
     let entries = vec![Entry {
         index: 1,
@@ -254,18 +259,11 @@ async fn the_queue_of_a_peer_that_does_not_read_is_bounded_and_dropped_with_the_
         entries,
         commit: 0,
     };
-    let full = async {
-        loop {
-            one.send(message(2, body.clone()));
-            tokio::task::yield_now().await;
-            if let Ok(Event::Unreachable(2)) = one.events.try_recv() {
-                return;
-            }
-        }
-    };
-    tokio::time::timeout(TIMEOUT, full)
-        .await
-        .expect("the queue is bounded");
+    wait_until(|| {
+        one.send(message(2, body.clone()));
+        one.events.try_recv() == Ok(Event::Unreachable(2))
+    })
+    .await;
 
     // The connection is reset while data is queued for it: a new one is opened.
     for stream in streams {
@@ -332,7 +330,7 @@ fn valid_hello() -> Hello {
 
 #[tokio::test]
 async fn invalid_peers_are_rejected_with_a_reason() {
-    let one = node(1, None).await;
+    let one = node(1).await;
     let cases = [
         (
             hello_with(|it| it.cluster = "d".into()),
@@ -351,18 +349,14 @@ async fn invalid_peers_are_rejected_with_a_reason() {
 
 #[tokio::test]
 async fn garbage_closes_the_connection_before_and_after_the_handshake() {
-    let mut one = node(1, None).await;
+    let mut one = node(1).await;
     let mut stream = connect(&one.address).await;
     stream
         .write_all(b"GET / HTTP/1.1\r\n\r\n")
         .await
         .expect("written");
     read_until_closed(stream).await;
-    let oversized = {
-        let mut bytes = u32::MAX.to_le_bytes().to_vec();
-        bytes.extend_from_slice(&[0; 5]);
-        bytes
-    };
+    let oversized = [&u32::MAX.to_le_bytes()[..], &[0; 5]].concat();
     let mut second_hello = Vec::new();
     frame::put_hello(&mut second_hello, &valid_hello());
     for garbage in [
@@ -372,7 +366,7 @@ async fn garbage_closes_the_connection_before_and_after_the_handshake() {
     ] {
         let greeted = greet(&one.address, &valid_hello()).await;
         let (mut stream, _) = greeted.expect("accepted");
-        one.waits_for(&Event::Connected(2, false)).await;
+        one.wait_for(&Event::Connected(2, false)).await;
         stream.write_all(&garbage).await.expect("written");
         read_until_closed(stream).await;
     }
@@ -390,21 +384,21 @@ async fn no_memory_is_allocated_for_a_claimed_length() {
 #[tokio::test]
 async fn nodes_without_a_valid_certificate_are_rejected() {
     let ([valid], [invalid]) = (certificates_for(["node"]), certificates_for(["node"]));
-    let mut one = node(1, Some(valid.clone())).await;
-    let mut two = node(2, Some(valid)).await;
+    let mut one = node_with(1, |it| it.tls = Some(valid.clone())).await;
+    let mut two = node_with(2, |it| it.tls = Some(valid)).await;
     one.set_peers(&[(2, &two.address)]);
-    two.waits_for(&Event::Connected(1, false)).await;
-    one.waits_for(&Event::Connected(2, false)).await;
-    one.reaches(2).await;
+    two.wait_for(&Event::Connected(1, false)).await;
+    one.wait_for(&Event::Connected(2, false)).await;
+    one.wait_for_link(2).await;
     one.send(message(2, Body::TimeoutNow));
-    two.waits_for(&Event::Messages(1, 1)).await;
+    two.wait_for(&Event::Messages(1, 1)).await;
     // A node without any certificate, and one with a certificate of another authority.
     let mut stream = connect(&two.address).await;
     let mut bytes = Vec::new();
     frame::put_hello(&mut bytes, &hello_with(|it| (it.from, it.to) = (3, 2)));
     stream.write_all(&bytes).await.expect("written");
     read_until_closed(stream).await;
-    let three = node(3, Some(invalid)).await;
+    let three = node_with(3, |it| it.tls = Some(invalid)).await;
     let proxy = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     three.set_peers(&[(2, &proxy.local_addr().expect("bound").to_string())]);
     for _ in 0..2 {
@@ -420,7 +414,7 @@ async fn nodes_without_a_valid_certificate_are_rejected() {
 #[tokio::test]
 async fn a_certificate_that_the_same_authority_issued_for_a_client_is_rejected() {
     let [peer, client] = certificates_for(["node", "client"]);
-    let one = node(1, Some(peer)).await;
+    let one = node_with(1, |it| it.tls = Some(peer)).await;
     let client = PeerTls {
         name: "node".try_into().expect("a name"),
         ..client

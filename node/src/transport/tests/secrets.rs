@@ -16,12 +16,9 @@ fn write(file: &Path, secrets: &[&str]) {
     fs::set_permissions(file, private).expect("our own file");
 }
 
-async fn node_with(id: NodeId, file: &Path) -> Node {
-    let options = TransportOptions {
-        secrets: Arc::new(Secrets::open(Some(file)).expect("valid")),
-        ..options(id)
-    };
-    start("127.0.0.1:0", options).await
+async fn node_with_secret(id: NodeId, file: &Path) -> Node {
+    let secrets = Secrets::open(Some(file)).expect("valid");
+    node_with(id, |it| it.secrets = Arc::new(secrets)).await
 }
 
 fn files<const N: usize>(dir: &Path) -> [PathBuf; N] {
@@ -31,11 +28,9 @@ fn files<const N: usize>(dir: &Path) -> [PathBuf; N] {
 /// True if the first node can connect to the second.
 async fn connects(one: &Node, two: &Node) -> bool {
     one.set_peers(&[]);
-    while one.transport.is_connected(2) {
-        tokio::task::yield_now().await;
-    }
+    wait_until(|| !one.transport.is_connected(2)).await;
     one.set_peers(&[(2, &two.address)]);
-    tokio::time::timeout(Duration::from_millis(500), one.reaches(2))
+    tokio::time::timeout(Duration::from_millis(500), one.wait_for_link(2))
         .await
         .is_ok()
 }
@@ -46,14 +41,17 @@ async fn a_node_without_the_secret_is_rejected_in_both_directions() {
     let [ours, others] = files(dir.path());
     write(&ours, &[OLD]);
     write(&others, &[NEW]);
-    let (mut one, two) = (node_with(1, &ours).await, node_with(2, &others).await);
+    let (mut one, two) = (
+        node_with_secret(1, &ours).await,
+        node_with_secret(2, &others).await,
+    );
     let refused = greet(&one.address, &valid_hello())
         .await
         .expect_err("no secret");
     assert!(refused.to_string().contains("wrong secret"), "{refused}");
     assert!(!connects(&one, &two).await);
     // A node that accepts everyone does not know the secret either.
-    let open = node(2, None).await;
+    let open = node(2).await;
     assert!(!connects(&one, &open).await);
     while let Ok(event) = one.events.try_recv() {
         assert!(matches!(event, Event::Unreachable(_)), "{event:?}");
@@ -67,7 +65,10 @@ async fn a_secret_is_replaced_while_the_nodes_run() {
     let steps: [&[&str]; 3] = [&[OLD, NEW], &[NEW, OLD], &[NEW]];
     write(&first, &[OLD]);
     write(&second, &[OLD]);
-    let (one, two) = (node_with(1, &first).await, node_with(2, &second).await);
+    let (one, two) = (
+        node_with_secret(1, &first).await,
+        node_with_secret(2, &second).await,
+    );
     assert!(connects(&one, &two).await);
     for secrets in steps {
         for file in [&first, &second] {
@@ -99,42 +100,27 @@ fn an_exposed_or_short_secret_is_refused() {
 
 #[tokio::test]
 async fn nodes_with_data_of_different_histories_refuse_each_other() {
-    let recovered = TransportOptions {
-        lineage: Some(Lineage(5)),
-        ..options(1)
-    };
-    let joining = TransportOptions {
-        lineage: None,
-        ..options(3)
-    };
-    let mut one = start("127.0.0.1:0", recovered).await;
-    let old = node(2, None).await;
+    let mut one = node_with(1, |it| it.lineage = Some(Lineage(5))).await;
+    let old = node(2).await;
     assert!(!connects(&one, &old).await);
     assert_eq!(one.transport.refused(), [(2, Lineage::FIRST)]);
-    while old.transport.refused() != [(1, Lineage(5))] {
-        tokio::task::yield_now().await;
-    }
+    wait_until(|| old.transport.refused() == [(1, Lineage(5))]).await;
     // A node without data is accepted, and connects again once it has adopted a lineage.
-    let joining = start("127.0.0.1:0", joining).await;
+    let joining = node_with(3, |it| it.lineage = None).await;
     joining.set_peers(&[(1, &one.address)]);
-    one.waits_for(&Event::Connected(3, false)).await;
-    joining.reaches(1).await;
+    one.wait_for(&Event::Connected(3, false)).await;
+    joining.wait_for_link(1).await;
     assert_eq!(one.transport.lineage(3), None);
     joining.transport.set_lineage(Lineage(5));
-    while one.transport.lineage(3) != Some(Lineage(5)) {
-        tokio::task::yield_now().await;
-    }
+    wait_until(|| one.transport.lineage(3) == Some(Lineage(5))).await;
 }
 
 #[tokio::test]
 async fn an_attacker_who_relays_the_handshake_cannot_send_frames() {
-    let mut one = node(1, None).await;
+    let mut one = node(1).await;
     let greeted = greet(&one.address, &valid_hello()).await;
     let (mut stream, _) = greeted.expect("accepted");
-    let mut bytes = Vec::new();
-    let start = frame::open_messages(&mut bytes);
-    codec::put_message(&mut bytes, 0, &message(1, Body::TimeoutNow).message);
-    frame::close_frame(&mut bytes, start);
+    let bytes = codecs::encode(&[(0, message(1, Body::TimeoutNow).message)]);
     stream.write_all(&bytes).await.expect("written");
     read_until_closed(stream).await;
     while let Ok(event) = one.events.try_recv() {

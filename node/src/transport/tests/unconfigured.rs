@@ -5,47 +5,41 @@ use crate::transport::peers::UNCONFIGURED_MAX;
 
 #[tokio::test]
 async fn an_unconfigured_peer_gets_responses_until_it_disconnects() {
-    let (mut one, mut two) = (node(1, None).await, node(2, None).await);
+    let (mut one, mut two) = (node(1).await, node(2).await);
     one.set_peers(&[(2, &two.address)]);
-    one.waits_for(&Event::Connected(2, false)).await;
-    one.reaches(2).await;
+    one.wait_for(&Event::Connected(2, false)).await;
+    one.wait_for_link(2).await;
     let request = Request::Forward("please".into());
-    two.reaches(1).await;
+    two.wait_for_link(1).await;
     let response = one.transport.request(2, &request, TIMEOUT).await;
     assert_eq!(response, Ok(Response::Forward("please".into())));
     two.send(message(1, Body::TimeoutNow));
-    one.waits_for(&Event::Messages(2, 1)).await;
+    one.wait_for(&Event::Messages(2, 1)).await;
     // Setting other peers does not disconnect it.
     two.set_peers(&[]);
-    two.reaches(1).await;
+    two.wait_for_link(1).await;
     drop(one);
-    two.waits_for(&Event::Unreachable(1)).await;
-    while !two.transport.inner.peers.read().is_empty() {
-        tokio::task::yield_now().await;
-    }
+    two.wait_for(&Event::Unreachable(1)).await;
+    wait_until(|| two.transport.inner.peers.read().is_empty()).await;
 }
 
 #[tokio::test]
 async fn a_peer_with_a_wrong_address_is_reached_at_the_advertised_one() {
-    let (one, two) = (node(1, None).await, node(2, None).await);
-    let third = node(3, None).await;
+    let (one, two) = (node(1).await, node(2).await);
+    let third = node(3).await;
     // Nothing listens at the first address, and another node at the second.
     for wrong in ["127.0.0.1:1", &third.address] {
         two.set_peers(&[(1, wrong)]);
         one.set_peers(&[(2, &two.address)]);
-        tokio::time::timeout(TIMEOUT, two.reaches(1))
-            .await
-            .expect("reached");
+        two.wait_for_link(1).await;
         one.set_peers(&[]);
-        while one.transport.is_connected(2) {
-            tokio::task::yield_now().await;
-        }
+        wait_until(|| !one.transport.is_connected(2)).await;
     }
 }
 
 #[tokio::test]
 async fn many_invented_ids_do_not_keep_a_real_node_out() {
-    let one = node(1, None).await;
+    let one = node(1).await;
     one.set_peers(&[(1000, "127.0.0.1:1")]);
     let connect_as = async |from| {
         let hello = hello_with(|it| it.from = from);
