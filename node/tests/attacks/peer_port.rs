@@ -127,7 +127,7 @@ async fn unfinished_frames_take_little_memory() {
     }
     let megabytes = cluster.peak_memory(1) >> 20;
     assert!(megabytes < 250, "{megabytes} MB");
-    cluster.put(1, "k", json!(1)).await;
+    cluster.put(1, "k", 1).await;
 }
 
 #[tokio::test]

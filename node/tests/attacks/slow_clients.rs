@@ -69,9 +69,9 @@ async fn requests_in_progress_are_not_closed_to_make_room() {
 #[tokio::test]
 async fn clients_cannot_use_up_the_file_descriptors() {
     let mut cluster = Cluster::new(1, &["--timeout-ms", "25000"]);
-    cluster.limit_open_files = true;
+    cluster.wrapper = vec!["prlimit".into(), "--nofile=256".into()];
     cluster.start_node(1);
-    cluster.put(1, "k", json!(1)).await;
+    cluster.put(1, "k", 1).await;
     let _attackers = open_unfinished(&cluster, 1, 300).await;
     // A new connection is accepted after all those of the attacker.
     let url = format!("http://{}/snapshot", cluster.node(1).http);
@@ -93,7 +93,7 @@ async fn unfinished_bodies_cannot_fill_the_memory() {
         let _ = socket.write_all(&request).await;
         attackers.push(socket);
     }
-    cluster.put(1, "k", json!(1)).await;
+    cluster.put(1, "k", 1).await;
     let peak = cluster.peak_memory(1) >> 20;
     assert!(peak < 450, "{peak} MiB");
 }

@@ -6,9 +6,8 @@ use crate::cluster::Cluster;
 
 /// Sends a POST request like a browser, and returns its status and error code.
 async fn post(cluster: &Cluster, path: &str, headers: &[(&str, &str)]) -> (u16, Json) {
-    let url = format!("http://{}{path}", cluster.node(1).http);
     let body = json!({"changes": [{"demote": 2}], "to": 2}).to_string();
-    let mut request = cluster.client().post(url).body(body);
+    let mut request = cluster.request(1, "POST", path).body(body);
     for (name, value) in headers {
         request = request.header(*name, *value);
     }
@@ -45,8 +44,7 @@ async fn a_foreign_page_cannot_change_the_cluster() {
 #[tokio::test]
 async fn a_configured_proxy_may_forward_pages_of_its_own() {
     let cluster = Cluster::start(1, &["--http-name", "db.example.com"]).await;
-    let url = format!("http://{}/kv/k", cluster.node(1).http);
-    let request = cluster.client().put(url).json(&json!(1));
+    let request = cluster.request(1, "PUT", "/kv/k").json(&json!(1));
     let request = request
         .header("host", "db.example.com")
         .header("origin", "https://db.example.com");

@@ -35,7 +35,7 @@ async fn the_status_contains_all_fields() {
 #[tokio::test]
 async fn metrics_health_readiness_and_openapi_are_served() {
     let cluster = Cluster::start(1, &[]).await;
-    cluster.put(1, "a", json!(1)).await;
+    cluster.put(1, "a", 1).await;
     assert_eq!(cluster.send(1, "GET", "/health", None).await.0, 200);
     assert_eq!(cluster.send(1, "GET", "/ready", None).await.0, 200);
     let (status, metrics) = cluster.send(1, "GET", "/metrics", None).await;
@@ -66,9 +66,7 @@ async fn metrics_health_readiness_and_openapi_are_served() {
 async fn a_node_without_a_leader_is_healthy_but_not_ready() {
     let mut cluster = Cluster::start(3, &[]).await;
     (2..=3).for_each(|id| cluster.kill(id));
-    cluster
-        .wait_for_status(1, "no leader", |status| status["leader"].is_null())
-        .await;
+    cluster.wait_for(1, "leader", json!(null)).await;
     assert_eq!(cluster.send(1, "GET", "/health", None).await.0, 200);
     let answer = cluster.send(1, "GET", "/ready", None).await;
     assert_fails(&answer, 503, "not_ready");
@@ -92,5 +90,5 @@ async fn admin_requests_require_the_token() {
         .try_send(1, "POST", "/snapshot", Some(json!({})), &bearer("hunter2"))
         .await;
     assert_eq!(answer.unwrap().0, 200);
-    cluster.put(1, "a", json!("needs no token")).await;
+    cluster.put(1, "a", "needs no token").await;
 }

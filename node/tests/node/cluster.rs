@@ -1,12 +1,12 @@
 //! Clusters of real processes in a temporary directory.
 
 use std::net::{Ipv4Addr, SocketAddrV4, TcpListener};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Resource, getrlimit, setrlimit};
+use rustix::process::{Pid, Resource, Signal, getrlimit, kill_process, setrlimit};
 use serde_json::{Value as Json, json};
 use tempfile::TempDir;
 
@@ -27,38 +27,13 @@ pub(crate) struct Node {
 
 /// Nodes on the loopback interface. They are killed when the cluster is dropped.
 pub(crate) struct Cluster {
-    /// Start nodes with a limit of 256 open files.
-    pub(crate) limit_open_files: bool,
+    /// A command that nodes are started through. `$DATA` is the node's data directory.
+    pub(crate) wrapper: Vec<String>,
     pub(crate) nodes: Vec<Node>,
     /// Flags of all nodes.
     flags: Vec<String>,
-    /// The disk that each node gets, if it is not to use the machine's.
-    disk: Option<Disk>,
     client: reqwest::Client,
     dir: TempDir,
-}
-
-/// A disk that only one node sees. It is mounted at `$1` in a mount namespace of the node's own.
-#[derive(Clone)]
-enum Disk {
-    /// A tmpfs of this size.
-    Small(String),
-    /// A file system on a loop device whose file is in memory, so that it can be made to fail.
-    Failing,
-}
-
-impl Disk {
-    fn mount(&self) -> String {
-        match self {
-            Disk::Small(size) => format!("mount -t tmpfs -o size={size} disk \"$1\""),
-            Disk::Failing => {
-                "mkdir -p \"$1.back\" && mount -t tmpfs -o size=80m back \"$1.back\" && \
-                 truncate -s 64m \"$1.back/disk\" && mkfs.ext4 -q \"$1.back/disk\" && \
-                 mount -o loop \"$1.back/disk\" \"$1\""
-                    .to_owned()
-            }
-        }
-    }
 }
 
 /// A status and its JSON body.
@@ -70,11 +45,7 @@ impl Cluster {
         let mut cluster = Cluster::new(count, flags);
         (1..=count).for_each(|id| cluster.start_node(id));
         for id in 1..=count {
-            eventually("the node is ready", async || {
-                let (status, _) = cluster.try_send(id, "GET", "/ready", None, &[]).await?;
-                (status == 200).then_some(())
-            })
-            .await;
+            cluster.retry(id, "GET", "/ready", None).await;
         }
         cluster
     }
@@ -104,8 +75,7 @@ impl Cluster {
         let mut cluster = Cluster {
             nodes: Vec::new(),
             flags: Vec::new(),
-            disk: None,
-            limit_open_files: false,
+            wrapper: Vec::new(),
             client: reqwest::Client::builder().timeout(TIMEOUT).build().unwrap(),
             dir: TempDir::new().unwrap(),
         };
@@ -117,57 +87,6 @@ impl Cluster {
     /// Adds flags for all nodes that are started from now on.
     pub(crate) fn add_flags(&mut self, flags: &[&str]) {
         self.flags.extend(flags.iter().map(ToString::to_string));
-    }
-
-    /// Gives each node that is started from now on a disk of this size. Requires root.
-    pub(crate) fn use_small_disks(&mut self, size: &str) {
-        self.disk = Some(Disk::Small(size.to_owned()));
-    }
-
-    /// Gives each node that is started from now on a disk that can be made to fail. Requires root
-    /// and loop devices; returns an error if they are missing.
-    pub(crate) fn use_failing_disks(&mut self) -> Result<(), String> {
-        let dir = self.dir.path().join("trial");
-        std::fs::create_dir_all(&dir).unwrap();
-        let mut trial = with_own_disk(&Disk::Failing, &dir);
-        let trial = trial
-            .arg("true")
-            .output()
-            .map_err(|error| error.to_string())?;
-        if !trial.status.success() {
-            return Err(String::from_utf8_lossy(&trial.stderr).into_owned());
-        }
-        self.disk = Some(Disk::Failing);
-        Ok(())
-    }
-
-    /// Makes all writes to a node's disk fail from now on, by removing the space behind it.
-    pub(crate) fn break_disk(&self, id: u64) {
-        let data = &self.node(id).data;
-        // Pending writes of the kernel may take up the space again.
-        let script = r#"cd "$0.back" && echo >full
-            for _ in $(seq 1000); do
-                truncate -s 0 disk && mount -o remount,size=4k "$0.back" 2>/dev/null && exit
-            done
-            exit 1"#;
-        self.run_in_namespace(id, &["sh", "-c", script, data.to_str().unwrap()]);
-    }
-
-    /// Changes the size of a running node's small disk.
-    pub(crate) fn resize_disk(&self, id: u64, size: &str) {
-        let data = self.node(id).data.to_str().unwrap();
-        let option = format!("remount,size={size}");
-        self.run_in_namespace(id, &["mount", "-o", &option, data]);
-    }
-
-    /// Runs a command in the mount namespace of a node.
-    fn run_in_namespace(&self, id: u64, command: &[&str]) {
-        let pid = self.node(id).child.as_ref().unwrap().id().to_string();
-        let status = Command::new("nsenter")
-            .args(["--mount", "--target", &pid])
-            .args(command)
-            .status();
-        assert!(status.unwrap().success());
     }
 
     fn add(&mut self, id: u64) {
@@ -224,21 +143,11 @@ impl Cluster {
             .unwrap();
         let node = self.node(id);
         let program = env!("CARGO_BIN_EXE_ordeal-node");
-        let mut command = match &self.disk {
-            None if self.limit_open_files => {
-                let mut command = Command::new("prlimit");
-                command.args(["--nofile=256", program]);
-                command
-            }
-            None => Command::new(program),
-            Some(disk) => {
-                std::fs::create_dir_all(&node.data).unwrap();
-                let mut command = with_own_disk(disk, &node.data);
-                command.arg(program);
-                command
-            }
-        };
+        let mut words = self.wrapper.iter().map(String::as_str).chain([program]);
+        let mut command = Command::new(words.next().unwrap());
         command
+            .args(words)
+            .env("DATA", &node.data)
             .args(["serve", "--id", &id.to_string()])
             .args(["--http", &node.http, "--peer", &node.listens, "--data"])
             .arg(&node.data)
@@ -274,6 +183,10 @@ impl Cluster {
         self.nodes.iter_mut().find(|node| node.id == id).unwrap()
     }
 
+    pub(crate) fn pid(&self, id: u64) -> Pid {
+        Pid::from_child(self.node(id).child.as_ref().unwrap())
+    }
+
     /// The log messages of a node.
     pub(crate) fn log(&self, id: u64) -> String {
         std::fs::read_to_string(self.dir.path().join(format!("log{id}"))).unwrap_or_default()
@@ -296,15 +209,13 @@ impl Cluster {
 
     /// Suspends a node: its connections remain open, but it does not respond.
     pub(crate) fn freeze(&self, id: u64) {
-        let child = self.node(id).child.as_ref().unwrap();
-        let pid = rustix::process::Pid::from_child(child);
-        rustix::process::kill_process(pid, rustix::process::Signal::STOP).unwrap();
+        kill_process(self.pid(id), Signal::STOP).unwrap();
     }
 
     /// The most memory that a node has occupied so far, in bytes.
     #[allow(dead_code, reason = "only the attacks measure it")]
     pub(crate) fn peak_memory(&self, id: u64) -> u64 {
-        let pid = self.node(id).child.as_ref().unwrap().id();
+        let pid = self.pid(id).as_raw_nonzero();
         let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
         let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
         let kib = line.unwrap().trim().strip_suffix(" kB").unwrap();
@@ -313,9 +224,7 @@ impl Cluster {
 
     /// Stops a node with SIGTERM.
     pub(crate) async fn stop(&mut self, id: u64) -> ExitStatus {
-        let child = self.node(id).child.as_ref().unwrap();
-        let pid = rustix::process::Pid::from_child(child);
-        rustix::process::kill_process(pid, rustix::process::Signal::TERM).unwrap();
+        kill_process(self.pid(id), Signal::TERM).unwrap();
         self.wait_for_exit(id).await
     }
 
@@ -358,8 +267,7 @@ impl Cluster {
         body: Option<Json>,
         headers: &[(&str, String)],
     ) -> Option<Answer> {
-        let url = format!("http://{}{path}", self.node(id).http);
-        let mut request = self.client.request(method.parse().unwrap(), url);
+        let mut request = self.request(id, method, path);
         for (name, value) in headers {
             request = request.header(*name, value);
         }
@@ -375,8 +283,9 @@ impl Cluster {
         ))
     }
 
-    pub(crate) fn client(&self) -> &reqwest::Client {
-        &self.client
+    pub(crate) fn request(&self, id: u64, method: &str, path: &str) -> reqwest::RequestBuilder {
+        let url = format!("http://{}{path}", self.node(id).http);
+        self.client.request(method.parse().unwrap(), url)
     }
 
     /// Waits until a running node is the leader.
@@ -411,24 +320,31 @@ impl Cluster {
         .await
     }
 
-    /// Retries a write until it succeeds. Returns the response.
-    pub(crate) async fn put(&self, id: u64, key: &str, value: Json) -> Json {
-        eventually("a write succeeds", async || {
-            let (status, body) = self
-                .try_send(id, "PUT", &format!("/kv/{key}"), Some(value.clone()), &[])
-                .await?;
+    /// Repeats a request until it succeeds. Returns the response.
+    pub(crate) async fn retry(
+        &self,
+        id: u64,
+        method: &str,
+        path: &str,
+        body: Option<Json>,
+    ) -> Json {
+        eventually(&format!("{method} {path} succeeds"), async || {
+            let (status, body) = self.try_send(id, method, path, body.clone(), &[]).await?;
             (status == 200).then_some(body)
         })
         .await
     }
 
+    pub(crate) async fn put(&self, id: u64, key: &str, value: impl Into<Json>) -> Json {
+        let path = format!("/kv/{key}");
+        self.retry(id, "PUT", &path, Some(value.into())).await
+    }
+
     /// Retries a read until it succeeds. Returns `None` if the key does not exist.
     pub(crate) async fn get(&self, id: u64, key: &str) -> Option<Json> {
         eventually("a read succeeds", async || {
-            match self
-                .try_send(id, "GET", &format!("/kv/{key}"), None, &[])
-                .await?
-            {
+            let path = format!("/kv/{key}");
+            match self.try_send(id, "GET", &path, None, &[]).await? {
                 (200, body) => Some(Some(body["value"].clone())),
                 (404, _) => Some(None),
                 _ => None,
@@ -451,16 +367,16 @@ impl Cluster {
         .await
     }
 
-    pub(crate) async fn wait_for_voters(&self, id: u64, voters: &[u64]) {
-        let what = format!("voters {voters:?}");
-        let holds = |it: &Json| it["groups"][0]["configuration"]["voters"] == json!(voters);
+    /// Waits until a field in the status of group 0 has a value. Slashes separate nested fields.
+    pub(crate) async fn wait_for(&self, id: u64, field: &str, value: impl Into<Json>) {
+        let (pointer, value) = (format!("/groups/0/{field}"), value.into());
+        let what = format!("{field} of node {id} is {value}");
+        let holds = |status: &Json| status.pointer(&pointer) == Some(&value);
         self.wait_for_status(id, &what, holds).await;
     }
 
-    pub(crate) async fn wait_for_wiped(&self, id: u64, wiped: bool) {
-        let what = format!("wiped is {wiped}");
-        let holds = |it: &Json| it["groups"][0]["wiped"] == wiped;
-        self.wait_for_status(id, &what, holds).await;
+    pub(crate) async fn wait_for_voters(&self, id: u64, voters: &[u64]) {
+        self.wait_for(id, "configuration/voters", voters).await;
     }
 
     pub(crate) async fn wait_for_log(&self, id: u64, text: &str) {
@@ -491,21 +407,20 @@ impl Drop for Cluster {
     }
 }
 
-/// A command that runs the program appended to it with a disk of its own mounted at `folder`.
-fn with_own_disk(disk: &Disk, folder: &Path) -> Command {
-    let script = disk.mount() + " && shift && exec \"$@\"";
-    let mut command = Command::new("unshare");
-    command.args(["--mount", "sh", "-c", &script, "sh"]);
-    command.arg(folder);
-    command
-}
-
 /// Asserts that the answer is a definite error with this status and code.
 #[track_caller]
 pub(crate) fn assert_fails((found, body): &Answer, status: u16, code: &str) {
     assert_eq!(*found, status, "{body}");
     assert_eq!(body["error"]["code"], code, "{body}");
     assert_eq!(body["error"]["definite"], true, "{body}");
+}
+
+/// The headers of a request within a session.
+pub(crate) fn in_session(session: &Json, sequence: u64) -> [(&'static str, String); 2] {
+    [
+        ("ordeal-session", session.to_string()),
+        ("ordeal-sequence", sequence.to_string()),
+    ]
 }
 
 /// Calls `ask` repeatedly until it returns a value.

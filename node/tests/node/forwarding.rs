@@ -11,17 +11,14 @@ async fn a_request_to_a_frozen_leader_fails_when_another_node_leads() {
     let cluster = Cluster::start(3, &["--timeout-ms", "25000", "--election-ticks", "200"]).await;
     let leader = cluster.leader().await;
     let follower = leader % 3 + 1;
-    cluster.put(follower, "k", json!("old")).await;
+    cluster.put(follower, "k", "old").await;
     cluster.freeze(leader);
     let (status, body) = cluster.put_once(follower, "k", json!("new")).await;
-    assert_eq!(
-        (status, &body["error"]["definite"]),
-        (504, &json!(false)),
-        "{body}"
-    );
+    assert_eq!(status, 504, "{body}");
+    assert_eq!(body["error"]["definite"], false, "{body}");
     let message = body["error"]["message"].as_str().unwrap();
     assert!(message.contains("the answer was lost"), "{body}");
-    cluster.put(follower, "k", json!("newer")).await;
+    cluster.put(follower, "k", "newer").await;
 }
 
 #[tokio::test]
@@ -34,7 +31,7 @@ async fn a_request_that_was_not_sent_to_a_dead_leader_is_sent_to_the_next() {
     cluster.start_node(2);
     cluster.start_node_with(follower, &["--priority", "never"]);
     let leader = cluster.leader().await;
-    cluster.put(follower, "k", json!("old")).await;
+    cluster.put(follower, "k", "old").await;
     let disconnects = |cluster: &Cluster| {
         let words = ["no connection", "lane=Urgent", &format!("peer={leader}")];
         let log = cluster.log(follower);

@@ -4,7 +4,7 @@ use std::os::unix::fs::FileExt;
 
 use serde_json::{Value as Json, json};
 
-use crate::cluster::{Cluster, assert_fails, eventually};
+use crate::cluster::{Cluster, assert_fails};
 
 async fn lineage(cluster: &Cluster, id: u64) -> Json {
     cluster.status(id).await["lineage"].clone()
@@ -13,7 +13,7 @@ async fn lineage(cluster: &Cluster, id: u64) -> Json {
 #[tokio::test]
 async fn a_recovered_node_and_the_others_form_two_clusters_until_the_others_join_it() {
     let mut cluster = Cluster::start(3, &[]).await;
-    cluster.put(1, "k", json!("before")).await;
+    cluster.put(1, "k", "before").await;
     assert_eq!(cluster.get(1, "k").await, Some(json!("before")));
     let first = lineage(&cluster, 1).await;
     assert_eq!(lineage(&cluster, 2).await, first);
@@ -22,8 +22,8 @@ async fn a_recovered_node_and_the_others_form_two_clusters_until_the_others_join
     cluster.kill(1);
     assert!(cluster.maintain("recover", 1, &["--yes"]).0);
     cluster.start_node(1);
-    cluster.put(1, "k", json!("new")).await;
-    cluster.put(2, "k", json!("old")).await;
+    cluster.put(1, "k", "new").await;
+    cluster.put(2, "k", "old").await;
     let refused = |by: u64| {
         cluster.wait_for_status(by, "a refused peer", |status| {
             !status["refused_peers"].as_array().unwrap().is_empty()
@@ -49,28 +49,23 @@ async fn a_recovered_node_and_the_others_form_two_clusters_until_the_others_join
         .await;
     std::fs::remove_dir_all(&cluster.node(2).data).unwrap();
     cluster.start_node_with(2, &["--join"]);
-    eventually("node 2 is added", async || {
-        let body = Some(change.clone());
-        let answer = cluster.try_send(1, "POST", "/members", body, &[]).await?;
-        (answer.0 == 200).then_some(())
-    })
-    .await;
+    cluster.retry(1, "POST", "/members", Some(change)).await;
     cluster.wait_for_voters(1, &[1, 2]).await;
     assert_eq!(lineage(&cluster, 2).await, lineage(&cluster, 1).await);
     assert_eq!(cluster.get(2, "k").await, Some(json!("new")));
     // It votes: node 1 cannot commit anything alone.
-    cluster.put(1, "k", json!("newer")).await;
+    cluster.put(1, "k", "newer").await;
 }
 
 #[tokio::test]
 async fn empty_nodes_do_not_bootstrap_a_second_cluster_after_a_recovery() {
     let mut cluster = Cluster::start(3, &[]).await;
-    cluster.put(1, "k", json!(1)).await;
+    cluster.put(1, "k", 1).await;
     assert_eq!(cluster.get(1, "k").await, Some(json!(1)));
     (1..=3).for_each(|id| cluster.kill(id));
     assert!(cluster.maintain("recover", 1, &["--yes"]).0);
     cluster.start_node(1);
-    cluster.put(1, "k", json!(2)).await;
+    cluster.put(1, "k", 2).await;
     for id in 2..=3 {
         std::fs::remove_dir_all(&cluster.node(id).data).unwrap();
         cluster.start_node(id);
@@ -108,7 +103,7 @@ async fn a_leader_is_elected_after_a_power_failure_that_tore_the_last_write_of_e
         kept == Some(json!(19)) || kept == Some(json!(20)),
         "{kept:?}"
     );
-    cluster.put(2, "k", json!("new")).await;
+    cluster.put(2, "k", "new").await;
 }
 
 #[tokio::test]
@@ -132,20 +127,18 @@ async fn entries_that_a_follower_lost_in_a_power_failure_are_sent_again() {
         .wait_for_status(follower, "all entries", has_all)
         .await;
     cluster.kill(other);
-    cluster
-        .put(leader, "k", json!("with the follower's vote"))
-        .await;
+    cluster.put(leader, "k", "with the follower's vote").await;
 }
 
 #[tokio::test]
 async fn a_flipped_bit_in_the_last_write_is_reported_and_the_node_rebuilt_with_one_command() {
     let mut cluster = Cluster::start(3, &[]).await;
-    cluster.put(1, "k", json!(1)).await;
+    cluster.put(1, "k", 1).await;
     // Registered with the cluster, so that nothing is written after the next write.
     for id in 1..=3 {
         cluster.wait_for_registration(id).await;
     }
-    cluster.put(1, "k", json!("acknowledged")).await;
+    cluster.put(1, "k", "acknowledged").await;
     assert_eq!(cluster.get(3, "k").await, Some(json!("acknowledged")));
     cluster.kill(3);
     damage_last_write(&cluster, 3);
@@ -159,8 +152,8 @@ async fn a_flipped_bit_in_the_last_write_is_reported_and_the_node_rebuilt_with_o
     assert!(cluster.maintain("rebuild", 3, &["--yes"]).0);
     cluster.start_node(3);
     assert_eq!(cluster.get(3, "k").await, Some(json!("acknowledged")));
-    cluster.wait_for_wiped(3, false).await;
+    cluster.wait_for(3, "wiped", false).await;
     let other = 1 + cluster.leader().await % 2;
     cluster.kill(other);
-    cluster.put(3, "k", json!("with node 3's vote")).await;
+    cluster.put(3, "k", "with node 3's vote").await;
 }

@@ -1,7 +1,7 @@
 //! Invalid requests get a clear error and do not harm the node.
 
 use proptest::prelude::*;
-use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
+use proptest::test_runner::{Config, RngSeed, TestRunner};
 use serde_json::{Value as Json, json};
 
 use crate::cluster::{Cluster, assert_fails};
@@ -59,16 +59,12 @@ fn random_requests_get_json_and_never_a_server_error() {
         .and_then(|seed| seed.parse().ok());
     let seed: u64 = seed.unwrap_or_else(rand::random);
     println!("ORDEAL_SEED={seed}");
-    let mut bytes = [0; 32];
-    bytes[..8].copy_from_slice(&seed.to_le_bytes());
-    let mut runner = TestRunner::new_with_rng(
-        Config {
-            cases: 300,
-            failure_persistence: None,
-            ..Config::default()
-        },
-        TestRng::from_seed(RngAlgorithm::ChaCha, &bytes),
-    );
+    let mut runner = TestRunner::new(Config {
+        cases: 300,
+        failure_persistence: None,
+        rng_seed: RngSeed::Fixed(seed),
+        ..Config::default()
+    });
     let paths = [
         "/kv/k",
         "/kv/k/cas",
@@ -90,8 +86,7 @@ fn random_requests_get_json_and_never_a_server_error() {
     );
     runner
         .run(&input, |(method, path, query, kind, body)| {
-            let url = format!("http://{}{path}{query}", cluster.node(1).http);
-            let request = cluster.client().request(method.parse().unwrap(), url);
+            let request = cluster.request(1, method, &format!("{path}{query}"));
             let answer = runtime.block_on(async {
                 let request = request.header("content-type", kind).body(body);
                 let answer = request.send().await.unwrap();

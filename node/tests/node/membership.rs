@@ -32,25 +32,17 @@ async fn change_as(cluster: &Cluster, body: Json) {
 
 /// Retries a leadership transfer, which may fail on a busy machine.
 async fn transfer(cluster: &Cluster, id: u64, body: Json) {
-    eventually("leadership is transferred", async || {
-        let (status, _) = cluster.post(id, "/transfer", body.clone()).await;
-        (status == 200).then_some(())
-    })
-    .await;
+    cluster.retry(id, "POST", "/transfer", Some(body)).await;
 }
 
 #[tokio::test]
 async fn a_learner_is_promoted_demoted_and_removed() {
     let mut cluster = Cluster::start(3, &[]).await;
-    cluster.put(1, "a", json!(1)).await;
+    cluster.put(1, "a", 1).await;
     cluster.join(4);
     let member = cluster.member(4);
     change(&cluster, json!([{"add_learner": member}])).await;
-    cluster
-        .wait_for_status(4, "node 4 is a learner", |status| {
-            status["role"] == "learner"
-        })
-        .await;
+    cluster.wait_for(4, "role", "learner").await;
     assert_eq!(cluster.get(4, "a").await, Some(json!(1)));
     change(&cluster, json!([{"promote": 4}])).await;
     cluster.wait_for_voters(1, &[1, 2, 3, 4]).await;
@@ -68,7 +60,7 @@ async fn a_learner_is_promoted_demoted_and_removed() {
 #[tokio::test]
 async fn several_voters_are_replaced_in_one_change() {
     let mut cluster = Cluster::start(3, &[]).await;
-    cluster.put(1, "a", json!(1)).await;
+    cluster.put(1, "a", 1).await;
     let leader = cluster.leader().await;
     let leaving: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
     cluster.join(4);
@@ -82,21 +74,17 @@ async fn several_voters_are_replaced_in_one_change() {
     for id in leaving {
         cluster.kill(id);
     }
-    cluster.put(4, "a", json!(2)).await;
+    cluster.put(4, "a", 2).await;
     assert_eq!(cluster.get(5, "a").await, Some(json!(2)));
 }
 
 #[tokio::test]
 async fn leadership_is_transferred_on_request() {
     let cluster = Cluster::start(3, &[]).await;
-    cluster.put(1, "a", json!(1)).await;
+    cluster.put(1, "a", 1).await;
     let to = cluster.leader().await % 3 + 1;
     transfer(&cluster, 1, json!({"to": to})).await;
-    cluster
-        .wait_for_status(1, "the new leader is known", |status| {
-            status["leader"] == to
-        })
-        .await;
+    cluster.wait_for(1, "leader", to).await;
     let to_non_member = async |_| cluster.post(1, "/transfer", json!({"to": 9})).await;
     let (_, answer) = cluster.with_stable_leader(to_non_member).await;
     assert_fails(&answer, 409, "refused");
@@ -105,14 +93,14 @@ async fn leadership_is_transferred_on_request() {
 #[tokio::test]
 async fn a_node_that_lost_its_disk_does_not_vote_until_it_is_readmitted() {
     let mut cluster = Cluster::start(3, &[]).await;
-    cluster.put(1, "a", json!(1)).await;
+    cluster.put(1, "a", 1).await;
     let leader = cluster.leader().await;
     let lost = leader % 3 + 1;
     cluster.wait_for_registration(lost).await;
     cluster.kill(lost);
     std::fs::remove_dir_all(&cluster.node(lost).data).unwrap();
     cluster.start_node(lost);
-    cluster.wait_for_wiped(lost, true).await;
+    cluster.wait_for(lost, "wiped", true).await;
     assert_eq!(
         cluster.get(lost, "a").await,
         Some(json!(1)),
@@ -130,9 +118,9 @@ async fn a_node_that_lost_its_disk_does_not_vote_until_it_is_readmitted() {
     }
     cluster.start_node(leader);
     change(&cluster, json!([{"readmit": lost}])).await;
-    cluster.wait_for_wiped(lost, false).await;
+    cluster.wait_for(lost, "wiped", false).await;
     cluster.kill(leader);
-    cluster.put(other, "a", json!(3)).await;
+    cluster.put(other, "a", 3).await;
     assert_eq!(cluster.get(lost, "a").await, Some(json!(3)));
 }
 
@@ -150,7 +138,7 @@ async fn a_joining_node_asks_a_peer_whether_it_lost_its_disk() {
     // These answer before they have applied their logs.
     cluster.start_node(1);
     cluster.start_node(2);
-    cluster.wait_for_wiped(3, true).await;
+    cluster.wait_for(3, "wiped", true).await;
 }
 
 #[tokio::test]
@@ -164,7 +152,7 @@ async fn a_node_with_priority_never_leads_only_on_request() {
     cluster.kill(first);
     let second = cluster.leader().await;
     assert_ne!(second, 1);
-    cluster.put(1, "k", json!(1)).await;
+    cluster.put(1, "k", 1).await;
     transfer(&cluster, second, json!({"to": 1})).await;
 }
 
@@ -173,12 +161,10 @@ async fn a_node_with_low_priority_leads_until_another_can() {
     let mut cluster = Cluster::new(3, &[]);
     cluster.start_node_with(1, &["--priority", "low"]);
     cluster.start_node_with(2, &["--priority", "never"]);
-    cluster.put(2, "k", json!(1)).await;
+    cluster.put(2, "k", 1).await;
     assert_eq!(cluster.leader().await, 1);
     cluster.start_node(3);
-    cluster
-        .wait_for_status(3, "node 3 leads", |status| status["role"] == "leader")
-        .await;
+    cluster.wait_for(3, "role", "leader").await;
     assert_eq!(cluster.get(2, "k").await, Some(json!(1)));
 }
 
@@ -234,7 +220,7 @@ async fn group_leaders_are_balanced_over_the_nodes_with_the_highest_priority() {
 #[tokio::test]
 async fn a_joining_node_needs_no_addresses_of_peers() {
     let mut cluster = Cluster::start(3, &[]).await;
-    cluster.put(1, "a", json!(1)).await;
+    cluster.put(1, "a", 1).await;
     cluster.join(4);
     change(&cluster, json!([{"add_learner": cluster.member(4)}])).await;
     assert_eq!(cluster.get(4, "a").await, Some(json!(1)));
@@ -249,7 +235,7 @@ async fn a_joining_node_needs_no_addresses_of_peers() {
     let old = cluster.leader().await;
     cluster.kill(old);
     let new = cluster.leader().await;
-    cluster.put(new, "a", json!(2)).await;
+    cluster.put(new, "a", 2).await;
     assert_eq!(cluster.get(4, "a").await, Some(json!(2)));
     assert_eq!(cluster.get(5, "a").await, Some(json!(2)));
 }
@@ -257,7 +243,7 @@ async fn a_joining_node_needs_no_addresses_of_peers() {
 #[tokio::test]
 async fn a_node_with_a_new_address_is_reached_after_it_connects() {
     let mut cluster = Cluster::start(3, &[]).await;
-    cluster.put(1, "a", json!(1)).await;
+    cluster.put(1, "a", 1).await;
     let leader = cluster.leader().await;
     let (moved, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
     cluster.kill(moved);
@@ -265,7 +251,7 @@ async fn a_node_with_a_new_address_is_reached_after_it_connects() {
     cluster.start_node(moved);
     // From now on the cluster needs the node for a quorum.
     cluster.kill(other);
-    cluster.put(leader, "a", json!(2)).await;
+    cluster.put(leader, "a", 2).await;
     assert_eq!(cluster.get(moved, "a").await, Some(json!(2)));
 }
 
@@ -273,7 +259,7 @@ async fn a_node_with_a_new_address_is_reached_after_it_connects() {
 async fn a_joining_node_becomes_a_voter_once_it_has_caught_up() {
     let mut cluster = Cluster::start(3, &["--snapshot-entries", "20", "--keep-entries", "2"]).await;
     for number in 0..60 {
-        cluster.put(1, &format!("k{number}"), json!(number)).await;
+        cluster.put(1, &format!("k{number}"), number).await;
     }
     cluster.join(4);
     let member = cluster.member(4);

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::cluster::{Cluster, assert_fails, eventually};
+use crate::cluster::{Cluster, assert_fails};
 
 #[tokio::test]
 async fn every_node_accepts_writes_and_reads() {
@@ -19,11 +19,7 @@ async fn every_node_accepts_writes_and_reads() {
         let (_, (status, body)) = cluster.with_stable_leader(read).await;
         assert_eq!((status, &body["value"]), (200, &json!({"by": 3})), "{mode}");
     }
-    eventually("the key is deleted", async || {
-        let (status, _) = cluster.send(1, "DELETE", "/kv/k", None).await;
-        matches!(status, 200 | 404).then_some(())
-    })
-    .await;
+    cluster.retry(1, "DELETE", "/kv/k", None).await;
     assert_eq!(cluster.get(3, "k").await, None);
 }
 
@@ -37,12 +33,12 @@ async fn a_cluster_works_without_any_optimisation() {
         "--no-pre-vote",
     ];
     let mut cluster = Cluster::start(3, &off).await;
-    cluster.put(1, "k", json!("before")).await;
+    cluster.put(1, "k", "before").await;
     let leader = cluster.leader().await;
     cluster.kill(leader);
     let other = leader % 3 + 1;
     assert_eq!(cluster.get(other, "k").await, Some(json!("before")));
-    cluster.put(other, "k", json!("after")).await;
+    cluster.put(other, "k", "after").await;
     cluster.start_node(leader);
     assert_eq!(cluster.get(leader, "k").await, Some(json!("after")));
 }
@@ -50,8 +46,8 @@ async fn a_cluster_works_without_any_optimisation() {
 #[tokio::test]
 async fn each_write_has_a_greater_index_and_revision() {
     let cluster = Cluster::start(1, &[]).await;
-    let first = cluster.put(1, "a", json!(1)).await;
-    let second = cluster.put(1, "b", json!(1)).await;
+    let first = cluster.put(1, "a", 1).await;
+    let second = cluster.put(1, "b", 1).await;
     assert!(second["index"].as_u64() > first["index"].as_u64());
     assert!(second["revision"].as_u64() > first["revision"].as_u64());
     let (_, read) = cluster.send(1, "GET", "/kv/b", None).await;
@@ -74,20 +70,11 @@ async fn a_failed_compare_and_set_returns_the_actual_value() {
 #[tokio::test]
 async fn raw_bytes_are_returned_unchanged() {
     let cluster = Cluster::start(1, &[]).await;
-    let url = format!("http://{}/kv/raw", cluster.node(1).http);
     let bytes = vec![0u8, 255, 34, 10];
-    let put = cluster
-        .client()
-        .put(&url)
-        .body(bytes.clone())
-        .send()
-        .await
-        .unwrap();
-    assert_eq!(put.status(), 200);
-    let get = cluster
-        .client()
-        .get(&url)
-        .header("accept", "application/octet-stream");
+    let put = cluster.request(1, "PUT", "/kv/raw").body(bytes.clone());
+    assert_eq!(put.send().await.unwrap().status(), 200);
+    let get = cluster.request(1, "GET", "/kv/raw");
+    let get = get.header("accept", "application/octet-stream");
     let answer = get.send().await.unwrap();
     assert!(answer.headers().contains_key("ordeal-index"));
     assert!(answer.headers().contains_key("ordeal-revision"));
@@ -102,11 +89,9 @@ async fn raw_bytes_are_returned_unchanged() {
 async fn a_range_is_read_page_by_page() {
     let cluster = Cluster::start(1, &["--groups", "4"]).await;
     for number in 0..25 {
-        cluster
-            .put(1, &format!("p%2F{number:02}"), json!(number))
-            .await;
+        cluster.put(1, &format!("p%2F{number:02}"), number).await;
     }
-    cluster.put(1, "q", json!("outside")).await;
+    cluster.put(1, "q", "outside").await;
     let (mut seen, mut after) = (Vec::new(), String::new());
     loop {
         let path = format!(
@@ -208,18 +193,15 @@ async fn without_a_quorum_reads_fail_definitely_and_writes_indefinitely() {
     // With the long election timeout, the leader does not step down before the operations time out.
     let flags = ["--timeout-ms", "700", "--election-ticks", "200"];
     let mut cluster = Cluster::start(3, &flags).await;
-    cluster.put(1, "k", json!("old")).await;
+    cluster.put(1, "k", "old").await;
     let leader = cluster.leader().await;
     for id in (1..=3).filter(|id| *id != leader) {
         cluster.kill(id);
     }
     // The leader does not know yet that it has lost its quorum.
     let (status, body) = cluster.put_once(leader, "k", json!("new")).await;
-    assert_eq!(
-        (status, &body["error"]["definite"]),
-        (504, &json!(false)),
-        "{body}"
-    );
+    assert_eq!(status, 504, "{body}");
+    assert_eq!(body["error"]["definite"], false, "{body}");
     let answer = cluster.send(leader, "GET", "/kv/k", None).await;
     assert_fails(&answer, 503, "unavailable");
     let (status, body) = cluster.send(leader, "GET", "/kv/k?read=stale", None).await;

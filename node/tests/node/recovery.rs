@@ -9,7 +9,7 @@ async fn acknowledged_writes_survive_a_crash_of_all_nodes() {
     let mut cluster = Cluster::start(3, &[]).await;
     for number in 0..30 {
         cluster
-            .put(1 + number % 3, &format!("k{number}"), json!(number))
+            .put(1 + number % 3, &format!("k{number}"), number)
             .await;
     }
     cluster.crash_and_restart_all();
@@ -25,12 +25,12 @@ async fn acknowledged_writes_survive_a_crash_of_all_nodes() {
 #[tokio::test]
 async fn a_killed_leader_is_replaced_and_catches_up_after_a_restart() {
     let mut cluster = Cluster::start(3, &[]).await;
-    cluster.put(1, "a", json!(1)).await;
+    cluster.put(1, "a", 1).await;
     let old = cluster.leader().await;
     cluster.kill(old);
     let new = cluster.leader().await;
     assert_ne!(old, new);
-    cluster.put(new, "a", json!(2)).await;
+    cluster.put(new, "a", 2).await;
     cluster.start_node(old);
     assert_eq!(cluster.get(old, "a").await, Some(json!(2)));
 }
@@ -39,7 +39,7 @@ async fn a_killed_leader_is_replaced_and_catches_up_after_a_restart() {
 async fn a_stopping_leader_transfers_leadership() {
     // The long election timeout rules out other elections.
     let mut cluster = Cluster::start(3, &["--election-ticks", "300"]).await;
-    cluster.put(1, "a", json!(1)).await;
+    cluster.put(1, "a", 1).await;
     let old = cluster.leader().await;
     let term = cluster.status(old).await["term"].as_u64().unwrap();
     assert!(cluster.stop(old).await.success());
@@ -58,9 +58,7 @@ async fn a_restart_from_a_snapshot_restores_everything() {
     let flags = ["--snapshot-entries", "20", "--keep-entries", "5"];
     let mut cluster = Cluster::start(3, &flags).await;
     for number in 0..100 {
-        cluster
-            .put(1, &format!("k{}", number % 10), json!(number))
-            .await;
+        cluster.put(1, &format!("k{}", number % 10), number).await;
     }
     let status = cluster
         .wait_for_status(1, "a snapshot", |status| {
@@ -86,9 +84,7 @@ async fn a_follower_that_is_too_far_behind_gets_a_snapshot() {
     let follower = leader % 3 + 1;
     cluster.kill(follower);
     for number in 0..100 {
-        cluster
-            .put(leader, &format!("k{number}"), json!(number))
-            .await;
+        cluster.put(leader, &format!("k{number}"), number).await;
     }
     cluster.start_node(follower);
     cluster
@@ -123,7 +119,7 @@ async fn the_data_directory_of_another_node_is_rejected() {
 #[tokio::test]
 async fn inspect_prints_the_contents_of_a_data_directory() {
     let mut cluster = Cluster::start(1, &[]).await;
-    cluster.put(1, "a", json!(1)).await;
+    cluster.put(1, "a", 1).await;
     let (status, _) = cluster.post(1, "/snapshot", json!({})).await;
     assert_eq!(status, 200);
     assert!(cluster.stop(1).await.success());
@@ -143,7 +139,7 @@ async fn inspect_prints_the_contents_of_a_data_directory() {
 async fn recover_makes_a_survivor_the_only_voter_after_confirmation() {
     let mut cluster = Cluster::start(3, &["--snapshot-entries", "5"]).await;
     for number in 0..12 {
-        cluster.put(1, &format!("k{number}"), json!(number)).await;
+        cluster.put(1, &format!("k{number}"), number).await;
     }
     assert_eq!(cluster.get(1, "k11").await, Some(json!(11)));
     (1..=3).for_each(|id| cluster.kill(id));
@@ -155,14 +151,14 @@ async fn recover_makes_a_survivor_the_only_voter_after_confirmation() {
     let (success, text) = cluster.maintain("recover", 1, &["--yes"]);
     assert!(success, "{text}");
     cluster.start_node(1);
-    cluster.put(1, "new", json!(1)).await;
+    cluster.put(1, "new", 1).await;
     assert_eq!(cluster.get(1, "k11").await, Some(json!(11)));
 }
 
 #[tokio::test]
 async fn the_number_of_groups_cannot_grow() {
     let mut cluster = Cluster::start(1, &[]).await;
-    cluster.put(1, "a", json!(1)).await;
+    cluster.put(1, "a", 1).await;
     cluster.kill(1);
     cluster.start_node_with(1, &["--groups", "2"]);
     assert!(!cluster.wait_for_exit(1).await.success());
@@ -176,5 +172,5 @@ async fn a_node_that_lost_only_its_log_counts_as_wiped() {
     cluster.kill(1);
     std::fs::remove_dir_all(cluster.node(1).data.join("log")).unwrap();
     cluster.start_node(1);
-    cluster.wait_for_wiped(1, true).await;
+    cluster.wait_for(1, "wiped", true).await;
 }

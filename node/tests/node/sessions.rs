@@ -2,13 +2,10 @@
 
 use serde_json::{Value as Json, json};
 
-use crate::cluster::{Cluster, assert_fails, eventually};
+use crate::cluster::{Cluster, assert_fails, eventually, in_session};
 
-async fn add(cluster: &Cluster, node: u64, session: u64, sequence: u64) -> Json {
-    let headers = [
-        ("ordeal-session", session.to_string()),
-        ("ordeal-sequence", sequence.to_string()),
-    ];
+async fn add(cluster: &Cluster, node: u64, session: &Json, sequence: u64) -> Json {
+    let headers = in_session(session, sequence);
     let body = json!({"ops": [{"f": "add", "key": "n", "value": 1}]});
     eventually("the write succeeds", async || {
         let (status, answer) = cluster
@@ -22,15 +19,11 @@ async fn add(cluster: &Cluster, node: u64, session: u64, sequence: u64) -> Json 
 #[tokio::test]
 async fn a_retry_gets_the_first_answer_after_restarts_and_snapshots() {
     let mut cluster = Cluster::start(3, &["--snapshot-entries", "5"]).await;
-    let session = eventually("a session is opened", async || {
-        let (status, opened) = cluster.send(1, "POST", "/sessions", None).await;
-        (status == 200).then(|| opened["session"].as_u64().unwrap())
-    })
-    .await;
+    let session = &cluster.retry(1, "POST", "/sessions", None).await["session"];
     let first = add(&cluster, 1, session, 1).await;
     assert_eq!(add(&cluster, 2, session, 1).await, first);
     for number in 0..20 {
-        cluster.put(1, "filler", json!(number)).await;
+        cluster.put(1, "filler", number).await;
     }
     cluster.crash_and_restart_all();
     cluster.leader().await;
@@ -42,10 +35,7 @@ async fn a_retry_gets_the_first_answer_after_restarts_and_snapshots() {
 #[tokio::test]
 async fn an_unknown_session_is_rejected() {
     let cluster = Cluster::start(1, &[]).await;
-    let headers = [
-        ("ordeal-session", "4711".to_owned()),
-        ("ordeal-sequence", "1".to_owned()),
-    ];
+    let headers = in_session(&json!(4711), 1);
     let answer = cluster
         .try_send(1, "PUT", "/kv/k", Some(json!(1)), &headers)
         .await
@@ -57,13 +47,9 @@ async fn an_unknown_session_is_rejected() {
 #[tokio::test]
 async fn a_session_is_valid_in_every_group() {
     let cluster = Cluster::start(1, &["--groups", "3"]).await;
-    let (_, session) = cluster.send(1, "POST", "/sessions", None).await;
-    let session = session["session"].to_string();
+    let session = &cluster.retry(1, "POST", "/sessions", None).await["session"];
     for sequence in 1..=9 {
-        let headers = [
-            ("ordeal-session", session.clone()),
-            ("ordeal-sequence", sequence.to_string()),
-        ];
+        let headers = in_session(session, sequence);
         let path = format!("/kv/key{sequence}");
         let answer = cluster
             .try_send(1, "PUT", &path, Some(json!(1)), &headers)

@@ -30,11 +30,11 @@ async fn adaptive_timeouts_elect_a_stable_leader_where_fixed_ones_do_not() {
 
     cluster.add_flags(&["--timeouts", "auto"]);
     (1..=3).for_each(|id| cluster.start_node(id));
-    cluster.put(1, "k", json!(0)).await;
+    cluster.put(1, "k", 0).await;
     let leader = cluster.leader().await;
     let before = cluster.status(leader).await;
     for number in 1..=3 {
-        cluster.put(1 + number % 3, "k", json!(number)).await;
+        cluster.put(1 + number % 3, "k", number).await;
     }
     assert_eq!(cluster.get(2, "k").await, Some(json!(3)));
     let status = cluster.status(leader).await;
