@@ -12,7 +12,7 @@ use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, ValueEnum};
 use raft::{NodeId, Priority};
 
-use crate::bug::Bugs;
+use crate::bugs::Bugs;
 
 /// Flags of `ordeal-node serve`.
 #[derive(Args, Clone, Debug)]
@@ -73,7 +73,7 @@ pub(crate) struct Config {
         value_name = "NAME=MS[@ID]",
         help_heading = "Broken on purpose"
     )]
-    pub(crate) failpoints: Vec<crate::failpoint::Delay>,
+    pub(crate) failpoints: Vec<crate::bugs::failpoint::Delay>,
 }
 
 #[derive(Args, Clone, Debug)]

@@ -7,26 +7,20 @@
 //!                                                   └─► state_machine   keys, leases, sessions
 //! ```
 //!
-//! `storage`, `transport` and `state_machine` do not depend on each other. `config` depends on none
-//! of these modules, so all may use it. [`group`] describes the path of a command.
+//! `storage`, `transport` and `state_machine` do not depend on each other. All modules may use
+//! `config`, `encoding`, `lineage`, `diagnostics` and `bugs`. `cli` also has the commands that work
+//! on a stopped node's data. [`group`] describes the path of a command.
 
-mod bug;
+mod bugs;
 pub mod cli;
 mod config;
-mod disk_loss;
+mod diagnostics;
 mod encoding;
-mod failpoint;
 mod group;
 mod http;
-mod inspect;
 mod lineage;
-mod rebuild;
-mod recover;
 mod router;
 mod server;
 mod state_machine;
 mod storage;
-mod tls;
-mod trace;
 mod transport;
-mod warnings;

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
-use crate::bug::{Bug, Bugs};
+use crate::bugs::{Bug, Bugs};
 use crate::config::{ReadMode, Timeouts};
 use crate::group::{
     AddressBook, AdminCommand, ClientRequest, Failure, Forward, GroupId, Groups, NodeStatus,

@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 use super::event::{Event, EventSender};
 use super::peer_request::Waiter;
 use super::{Failure, GroupId, Groups, SharedGroup};
-use crate::failpoint::Failpoint;
+use crate::bugs::failpoint::Failpoint;
 use crate::state_machine::{Answer, State};
 
 #[derive(Debug)]

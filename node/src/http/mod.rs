@@ -11,10 +11,10 @@ mod kv;
 mod lease;
 mod listener;
 mod metrics;
+mod origin;
 mod request;
 mod state_hash;
 mod txn;
-mod web_pages;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -32,8 +32,8 @@ use connections::{AnswerMemory, BodyMemory, Connection};
 use error::Error;
 pub(crate) use listener::serve;
 pub(crate) use metrics::Metrics;
+pub(crate) use origin::HostNames;
 use request::Request;
-pub(crate) use web_pages::HostNames;
 
 type Response = hyper::Response<Full<Bytes>>;
 
@@ -89,9 +89,7 @@ impl Api {
         let (parts, body) = request.into_parts();
         self.host_names.check(&parts, |host| {
             let members = self.router.addresses.all();
-            let mut hosts = members
-                .values()
-                .map(|member| web_pages::host_of(&member.http));
+            let mut hosts = members.values().map(|member| origin::host_of(&member.http));
             hosts.any(|member| member.eq_ignore_ascii_case(host))
         })?;
         Request::read(parts, body, &self.limits, Arc::clone(connection), memory).await

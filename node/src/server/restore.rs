@@ -8,7 +8,7 @@ use parking_lot::RwLock;
 use raft::{Configuration, Payload, Raft, Restored};
 use tokio::sync::oneshot;
 
-use crate::bug::{Bug, Bugs};
+use crate::bugs::{Bug, Bugs};
 use crate::config::Config;
 use crate::group::{EngineParts, GroupId, Groups, SharedGroup, load_snapshot};
 use crate::state_machine::{Command, State};

@@ -25,9 +25,9 @@ pub(crate) use frame::{Request, Response, SnapshotPiece};
 pub(crate) use secret::Secrets;
 pub(crate) use stream::PeerTls;
 
+use crate::diagnostics::warnings::Warnings;
 use crate::encoding::GroupId;
 use crate::lineage::Lineage;
-use crate::warnings::Warnings;
 use frame::Hello;
 use parking_lot::{Mutex, RwLock};
 use peers::Peer;
@@ -310,7 +310,7 @@ impl Transport {
         let mut lost = Vec::new();
         let peers = self.inner.peers.read();
         for Envelope { to, message } in envelopes {
-            crate::trace::sent(group, *to, message);
+            crate::diagnostics::trace::sent(group, *to, message);
             let queued = peers
                 .get(to)
                 .is_some_and(|peer| peer.urgent.message(group, message).is_ok());

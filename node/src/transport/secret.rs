@@ -1,6 +1,6 @@
 //! The secret that the nodes of a cluster share.
 
-use crate::warnings::Warnings;
+use crate::diagnostics::warnings::Warnings;
 use parking_lot::RwLock;
 use ring::hmac;
 use std::fs;

@@ -4,6 +4,8 @@
 //! not find these bugs will not find others either. This module lists the bugs of the runtime;
 //! those of the protocol are in the crate `raft`.
 
+pub(crate) mod failpoint;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Bug {
     /// A retry within a session is applied again.

@@ -1,6 +1,8 @@
 //! Starts and stops a node: opens its disk and sockets, and connects the modules.
 
+mod disk_loss;
 mod restore;
+mod tls;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -13,13 +15,11 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
 use crate::config::Config;
-use crate::disk_loss;
 use crate::group::{AddressBook, Engine, EngineParts, Inbox};
 use crate::http::{self, Api, HostNames, Limits, Metrics};
 use crate::lineage::Lineage;
 use crate::router::Router;
 use crate::storage::{DirectoryLock, Wal};
-use crate::tls;
 use crate::transport::{Secrets, Transport, TransportOptions};
 
 /// A running node.
@@ -45,7 +45,7 @@ impl Server {
         config.validate()?;
         let bugs = config.bugs()?;
         #[cfg(feature = "bugs")]
-        crate::failpoint::enable(&config.failpoints, config.id);
+        crate::bugs::failpoint::enable(&config.failpoints, config.id);
         let tls = tls::load(config)?;
         let admin_token = admin_token(config)?;
         let http_listener = bind(config.http, "--http").await?;

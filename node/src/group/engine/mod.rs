@@ -20,15 +20,15 @@ use super::replica::Replica;
 use super::snapshots::Snapshotter;
 use super::timeouts::{Ticks, measure_round_trips};
 use super::{AddressBook, ClientRequest, GroupId, Groups};
-use crate::bug::{Bug, Bugs};
+use crate::bugs::failpoint::Failpoint;
+use crate::bugs::{Bug, Bugs};
 use crate::config::{Config, TimeoutMode};
+use crate::diagnostics::trace;
+use crate::diagnostics::warnings::Warnings;
 use crate::encoding::entry_len;
-use crate::failpoint::Failpoint;
 use crate::lineage::Lineage;
 use crate::storage::{Append, Identity, Snapshots, Wal};
-use crate::trace;
 use crate::transport::{self, Transport};
-use crate::warnings::Warnings;
 
 /// Maximum number of items taken from one queue per iteration.
 const BATCH_LEN_MAX: usize = 4_096;

@@ -1,5 +1,9 @@
 //! The command line: serve, inspect, rebuild, recover.
 
+mod inspect;
+mod rebuild;
+mod recover;
+
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -9,7 +13,6 @@ use tracing_subscriber::{fmt, prelude::*};
 
 use crate::config::{Config, Member};
 use crate::server::Server;
-use crate::{inspect, rebuild, recover};
 
 /// Exit code after a failed sync of the log (`EX_IOERR`).
 const DISK_FAILED: i32 = 74;
@@ -80,7 +83,7 @@ pub fn main() -> ExitCode {
         registry.with(layer).init();
     }
     if let Some(file) = &cli.trace
-        && let Err(error) = crate::trace::start(file)
+        && let Err(error) = crate::diagnostics::trace::start(file)
     {
         eprintln!("ordeal-node: cannot open {}: {error}", file.display());
         return ExitCode::FAILURE;
