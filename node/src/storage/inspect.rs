@@ -2,10 +2,11 @@
 
 use super::error::StorageError;
 use super::identity::Identity;
-use super::record::Record;
-use super::recovery::{self, RecordPosition, RecoveryReport};
 use super::snapshot::{Snapshot, Snapshots};
-use super::{log_dir, segment, snapshots_dir};
+use super::wal::record::Record;
+use super::wal::recovery::{self, RecordPosition, RecoveryReport};
+use super::wal::segment;
+use super::{log_dir, snapshots_dir};
 use crate::encoding::GroupId;
 use raft::{Restored, SnapshotMeta};
 use std::collections::BTreeMap;

@@ -13,38 +13,32 @@
 //! All data is checksummed. After a crash, incomplete writes are removed, since they were never
 //! acknowledged. If acknowledged data cannot be read any more, the node refuses to start.
 
-mod disk;
 mod error;
 mod file;
 mod identity;
 mod inspect;
-mod live_records;
 mod rebuilding;
-mod record;
-mod recovery;
-mod segment;
 mod snapshot;
-mod synced;
 mod wal;
-mod writer;
 
 #[cfg(test)]
 mod tests;
 
-pub(crate) use disk::{Disk, IgnoreSyncErrors, RealDisk, SkipSync};
 pub(crate) use identity::{DirectoryLock, Identity, claim_groups};
 pub(crate) use inspect::inspect;
 pub(crate) use rebuilding::{finish_rebuilding, set_aside};
 pub(crate) use snapshot::{IncomingSnapshot, Snapshots};
+pub(crate) use wal::disk::{Disk, IgnoreSyncErrors, RealDisk, SkipSync};
 pub(crate) use wal::{Append, Wal, WalOptions};
 
 use crate::encoding::GroupId;
 use error::StorageError;
 use raft::Restored;
-use recovery::RecoveryReport;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
+use wal::recovery::{self, RecoveryReport};
+use wal::segment;
 
 /// An open data directory.
 #[derive(Debug)]

@@ -7,12 +7,12 @@ mod recycling;
 mod snapshots;
 mod tail;
 
-use super::disk::{Disk, RealDisk};
 use super::error::StorageError;
-use super::live_records::LiveRecords;
-use super::record::Record;
-use super::recovery::{self, Recovered};
-use super::writer::Writer;
+use super::wal::disk::{Disk, RealDisk};
+use super::wal::live_records::LiveRecords;
+use super::wal::record::Record;
+use super::wal::recovery::{self, Recovered};
+use super::wal::writer::Writer;
 use super::*;
 use bytes::Bytes;
 use raft::{Configuration, Entry, HardState, Payload, SnapshotMeta};

@@ -4,9 +4,9 @@
 //! left in it. Overwriting allocated blocks is faster than appending, because `fdatasync` needs no
 //! journal commit: it took about two thirds of the time on the disks measured.
 
-use super::error::StorageError;
-use super::file::{list_files, open_or_create, sync_dir};
 use super::record;
+use crate::storage::error::StorageError;
+use crate::storage::file::{list_files, open_or_create, sync_dir};
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;

@@ -4,20 +4,28 @@
 //! them as one batch, and then calls their callbacks in order. So the number of syncs does not grow
 //! with the load. Votes, entries and snapshot markers share one file and therefore have one order.
 
-use super::disk::{Disk, RealDisk};
-use super::error::StorageError;
-use super::live_records::LiveRecords;
-use super::record::Record;
-use super::recovery::LogEnd;
-use super::writer::{self, Flags, Writer};
+pub(super) mod disk;
+pub(super) mod live_records;
+pub(super) mod record;
+pub(super) mod recovery;
+pub(super) mod segment;
+mod synced;
+pub(super) mod writer;
+
 use crate::encoding::GroupId;
+use crate::storage::error::StorageError;
+use disk::{Disk, RealDisk};
+use live_records::LiveRecords;
 use parking_lot::{Condvar, Mutex};
 use raft::{Entry, HardState, Index, SnapshotMeta};
+use record::Record;
+use recovery::LogEnd;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
+use writer::{Flags, Writer};
 
 pub(crate) struct WalOptions {
     pub(crate) disk: Arc<dyn Disk>,

@@ -9,8 +9,8 @@
 //! date. Only the last batch is then in doubt: every earlier one is followed by a later one.
 
 use super::disk::Disk;
-use super::error::StorageError;
-use super::file::open_or_create;
+use crate::storage::error::StorageError;
+use crate::storage::file::open_or_create;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 

@@ -4,8 +4,6 @@
 //! only one additional sync.
 
 use super::disk::Disk;
-use super::error::StorageError;
-use super::file::{file_len, sync_dir};
 use super::live_records::LiveRecords;
 use super::record::{BatchEncoder, HEADER_LEN as RECORD_HEADER_LEN, Record};
 use super::recovery::LogEnd;
@@ -13,6 +11,8 @@ use super::segment;
 use super::synced::SyncedMark;
 use crate::bugs::failpoint::Failpoint;
 use crate::encoding::{self, GroupId};
+use crate::storage::error::StorageError;
+use crate::storage::file::{file_len, sync_dir};
 use metrics::{Counter, Gauge, Histogram};
 use raft::Entry;
 use std::collections::VecDeque;

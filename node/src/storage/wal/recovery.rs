@@ -5,11 +5,11 @@
 //! removing it would revoke a vote or an entry, so the node must not start. As [`record`] explains,
 //! only the batch with the next number can be torn, and [`synced`] tells if even that was complete.
 
-use super::error::StorageError;
 use super::live_records::LiveRecords;
 use super::record::{self, ReadResult, Record};
 use super::{segment, synced};
 use crate::encoding::{GroupId, copy_commands};
+use crate::storage::error::StorageError;
 use bytes::Bytes;
 use raft::Restored;
 use std::collections::BTreeMap;

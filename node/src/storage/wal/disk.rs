@@ -1,7 +1,7 @@
 //! The disk operations of the log, behind a trait so that tests can simulate faults and crashes.
 
-use super::error::StorageError;
 use super::segment;
+use crate::storage::error::StorageError;
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
