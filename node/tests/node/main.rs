@@ -2,11 +2,12 @@
 
 mod admin;
 mod cluster;
+mod damage;
 mod disks;
 mod forwarding;
-mod histories;
 mod inputs;
 mod limits;
+mod lineage;
 mod membership;
 mod operations;
 mod protocols;
