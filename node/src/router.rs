@@ -101,7 +101,7 @@ impl Router {
     }
 
     /// Forwards a request to the leader. Returns `None` if it was not sent. Once sent, the outcome
-    /// is unknown until the response arrives, which is not awaited from a leader that was replaced.
+    /// is unknown until the response arrives. Stops waiting if the leader is replaced.
     async fn forward_to<T: DeserializeOwned>(
         &self,
         leader: NodeId,

@@ -18,7 +18,7 @@ pub(crate) enum Bug {
     FalseFailure,
     /// A failed sync is treated as successful.
     SyncErrorIgnored,
-    /// A leader that hears from nobody keeps leading.
+    /// A leader without contact to a quorum does not step down.
     NoCheckQuorum,
     /// Messages from nodes that joined later are dropped.
     NewMemberIgnored,

@@ -11,11 +11,11 @@ use crate::storage;
 
 /// Exits with an error if a node could not start from the directory.
 pub(crate) fn run(dir: &Path, records: bool) -> anyhow::Result<ExitCode> {
-    let found = storage::inspect(dir, |place, group, record| {
+    let found = storage::inspect(dir, |position, group, record| {
         if records {
             println!(
                 "segment {} offset {} batch {} group {group} {record:?}",
-                place.segment, place.offset, place.batch
+                position.segment, position.offset, position.batch
             );
         }
     })?;

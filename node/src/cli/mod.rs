@@ -71,8 +71,8 @@ pub fn main() -> ExitCode {
     let cli = Cli::parse();
     // Only the owner may read what the node stores.
     rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
-    let named = std::env::var("RUST_LOG").ok();
-    let filter: Targets = named
+    let directives = std::env::var("RUST_LOG").ok();
+    let filter: Targets = directives
         .and_then(|filter| filter.parse().ok())
         .unwrap_or_else(|| Targets::new().with_default(LevelFilter::INFO));
     let layer = fmt::layer().with_writer(std::io::stderr).with_ansi(false);

@@ -22,7 +22,7 @@ pub(crate) struct NodeStatus {
     /// Peers that are refused because their data has another lineage.
     pub(crate) refused_peers: Vec<RefusedPeer>,
     pub(crate) version: &'static str,
-    // These five are group 0's.
+    // The next five fields are copied from group 0.
     pub(crate) role: String,
     pub(crate) term: Term,
     pub(crate) leader: Option<NodeId>,

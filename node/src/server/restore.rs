@@ -65,8 +65,8 @@ pub(super) fn restore(
 ) -> anyhow::Result<(Vec<Restored>, Groups)> {
     let in_log = restored.keys().next_back().map_or(0, |last| last + 1);
     let is_new = restored.values().all(Restored::is_fresh);
-    let likely = if is_new { config.groups } else { in_log };
-    let existing = claim_groups(&config.data, likely, is_new)?;
+    let assumed = if is_new { config.groups } else { in_log };
+    let existing = claim_groups(&config.data, assumed, is_new)?;
     if existing != config.groups {
         bail!(
             "the data directory has {existing} groups; start the node with --groups {existing}, \

@@ -60,7 +60,7 @@ pub(crate) struct Hello {
     pub(crate) lane: Lane,
     /// The address that the node accepts connections at. If the IP is unspecified, it is the one
     /// that this connection comes from.
-    pub(crate) listens_at: SocketAddr,
+    pub(crate) listen_address: SocketAddr,
     pub(crate) priority: Priority,
     pub(crate) nonce: [u8; NONCE_LEN],
 }
@@ -158,7 +158,7 @@ pub(crate) fn put_hello(out: &mut Vec<u8>, hello: &Hello) {
         put_varint(out, hello.process);
         put_optional(out, hello.lineage.map(|lineage| lineage.0));
         out.push(u8::from(hello.lane == Lane::Bulk));
-        put_bytes(out, hello.listens_at.to_string().as_bytes());
+        put_bytes(out, hello.listen_address.to_string().as_bytes());
         out.push(hello.priority as u8);
         out.extend_from_slice(&hello.nonce);
     });
@@ -232,8 +232,8 @@ pub(crate) fn put_response(out: &mut Vec<u8>, id: u64, response: &Response) {
 }
 
 /// Removes the next frame from the front of the buffer; `None` if it is incomplete.
-pub(crate) fn take(arrived: &mut BytesMut, len_max: usize) -> Result<Option<Frame>, Malformed> {
-    let Some((kind, payload)) = take_payload(arrived, len_max)? else {
+pub(crate) fn take(received: &mut BytesMut, len_max: usize) -> Result<Option<Frame>, Malformed> {
+    let Some((kind, payload)) = take_payload(received, len_max)? else {
         return Ok(None);
     };
     decode(kind, payload.freeze()).map(Some)
@@ -241,10 +241,10 @@ pub(crate) fn take(arrived: &mut BytesMut, len_max: usize) -> Result<Option<Fram
 
 /// Removes the next frame from the front of the buffer, and returns its kind and payload.
 pub(super) fn take_payload(
-    arrived: &mut BytesMut,
+    received: &mut BytesMut,
     len_max: usize,
 ) -> Result<Option<(u8, BytesMut)>, Malformed> {
-    let Some(header) = arrived.get(..HEADER_LEN) else {
+    let Some(header) = received.get(..HEADER_LEN) else {
         return Ok(None);
     };
     let len = u32::from_le_bytes(header[..4].try_into().expect("four bytes")) as usize;
@@ -252,15 +252,15 @@ pub(super) fn take_payload(
     if len > len_max {
         return Err(Malformed("frame length"));
     }
-    if arrived.len() < HEADER_LEN + len {
+    if received.len() < HEADER_LEN + len {
         return Ok(None);
     }
-    if crc32c::crc32c(&arrived[8..HEADER_LEN + len]) != sum {
+    if crc32c::crc32c(&received[8..HEADER_LEN + len]) != sum {
         return Err(Malformed("frame checksum"));
     }
-    let kind = arrived[8];
-    arrived.advance(HEADER_LEN);
-    Ok(Some((kind, arrived.split_to(len))))
+    let kind = received[8];
+    received.advance(HEADER_LEN);
+    Ok(Some((kind, received.split_to(len))))
 }
 
 /// Decodes the payload of a frame.
@@ -285,7 +285,7 @@ fn decode_as(kind: u8, reader: &mut Reader) -> Result<Frame, Malformed> {
             } else {
                 Lane::Urgent
             },
-            listens_at: text(reader)?.parse().map_err(|_| Malformed("address"))?,
+            listen_address: text(reader)?.parse().map_err(|_| Malformed("address"))?,
             priority: match reader.byte()? {
                 0 => Priority::Normal,
                 1 => Priority::Low,

@@ -114,7 +114,7 @@ async fn connect(
             process: options.process,
             lineage,
             lane,
-            listens_at: inner.listens_at,
+            listen_address: inner.listen_address,
             priority: options.priority,
             nonce: rand::random(),
         };

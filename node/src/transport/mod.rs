@@ -44,7 +44,7 @@ use tokio::task::{AbortHandle, JoinHandle};
 /// Why nodes of different lineages refuse each other.
 const ANOTHER_HISTORY: &str = "data of another history";
 /// A refused peer that has not retried for this long is assumed to have stopped.
-const REFUSED_FOR: Duration = link::BACKOFF_REFUSED.saturating_mul(6);
+const REFUSAL_TTL: Duration = link::BACKOFF_REFUSED.saturating_mul(6);
 /// Maximum number of peers whose lineage is remembered.
 const LINEAGES_MAX: usize = 1_024;
 
@@ -117,7 +117,7 @@ impl Reply {
 
 struct Inner {
     options: TransportOptions,
-    listens_at: SocketAddr,
+    listen_address: SocketAddr,
     receiver: Arc<dyn Receiver>,
     peers: RwLock<BTreeMap<NodeId, Peer>>,
     waiting: Mutex<HashMap<u64, (NodeId, oneshot::Sender<Response>)>>,
@@ -199,7 +199,7 @@ impl Inner {
     /// Fails the requests to a peer whose connection broke, rather than let them time out.
     fn fail_requests(&self, peer: NodeId) {
         let mut waiting = self.waiting.lock();
-        waiting.retain(|_, (asked, _)| *asked != peer);
+        waiting.retain(|_, (target, _)| *target != peer);
     }
 
     /// Reports peers as unreachable, from another task because the caller may hold a lock that the
@@ -215,7 +215,7 @@ impl Inner {
 
     fn response(&self, from: NodeId, id: u64, response: Response) {
         let mut waiting = self.waiting.lock();
-        if waiting.get(&id).is_some_and(|(asked, _)| *asked == from) {
+        if waiting.get(&id).is_some_and(|(target, _)| *target == from) {
             let (_, answer) = waiting.remove(&id).expect("checked above");
             // The caller may have timed out.
             let _ = answer.send(response);
@@ -252,7 +252,7 @@ impl Transport {
         let inner = Arc::new(Inner {
             lineage: watch::Sender::new(options.lineage),
             options,
-            listens_at: listener.local_addr().expect("a listener has an address"),
+            listen_address: listener.local_addr().expect("a listener has an address"),
             receiver,
             peers: RwLock::default(),
             waiting: Mutex::default(),
@@ -299,7 +299,7 @@ impl Transport {
         let own = *self.inner.lineage.borrow();
         let lineages = self.inner.lineages.lock();
         let refused = lineages.iter().filter(|(_, (theirs, seen))| {
-            seen.elapsed() < REFUSED_FOR && !Lineage::are_compatible(own, Some(*theirs))
+            seen.elapsed() < REFUSAL_TTL && !Lineage::are_compatible(own, Some(*theirs))
         });
         refused.map(|(id, (theirs, _))| (*id, *theirs)).collect()
     }

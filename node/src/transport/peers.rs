@@ -76,7 +76,7 @@ impl Drop for Incoming {
 impl Inner {
     /// Registers a connection from a peer.
     pub(super) fn register_incoming(self: &Arc<Self>, hello: &Hello, from: SocketAddr) -> Incoming {
-        let mut address = hello.listens_at;
+        let mut address = hello.listen_address;
         if address.ip().is_unspecified() {
             address.set_ip(from.ip());
         }

@@ -53,10 +53,10 @@ impl Seal {
     /// Like [`frame::take`], for frames that [`close_frame`](Self::close_frame) has encrypted.
     pub(super) fn take(
         &mut self,
-        arrived: &mut BytesMut,
+        received: &mut BytesMut,
         len_max: usize,
     ) -> Result<Option<Frame>, Malformed> {
-        let Some((kind, mut payload)) = frame::take_payload(arrived, len_max)? else {
+        let Some((kind, mut payload)) = frame::take_payload(received, len_max)? else {
             return Ok(None);
         };
         let nonce = self.nonce();

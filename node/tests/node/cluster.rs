@@ -20,7 +20,7 @@ pub(crate) struct Node {
     /// The address that peers connect to.
     pub(crate) peer: String,
     /// The address that the node listens on for peers: another one if there is a proxy.
-    listens: String,
+    listen_address: String,
     pub(crate) data: PathBuf,
     child: Option<Child>,
 }
@@ -61,7 +61,7 @@ impl Cluster {
         for node in &mut cluster.nodes {
             let listener = TcpListener::bind(free_address()).unwrap();
             node.peer = listener.local_addr().unwrap().to_string();
-            tokio::spawn(proxy(listener, node.listens.clone()));
+            tokio::spawn(proxy(listener, node.listen_address.clone()));
         }
         cluster
     }
@@ -90,12 +90,12 @@ impl Cluster {
     }
 
     fn add(&mut self, id: u64) {
-        let listens = free_address();
+        let listen_address = free_address();
         self.nodes.push(Node {
             id,
             http: free_address(),
-            peer: listens.clone(),
-            listens,
+            peer: listen_address.clone(),
+            listen_address,
             data: self.dir.path().join(format!("data{id}")),
             child: None,
         });
@@ -131,8 +131,8 @@ impl Cluster {
     /// Changes the address that a node listens on for peers, from its next start on.
     pub(crate) fn move_peer_address(&mut self, id: u64) {
         let node = self.node_mut(id);
-        node.listens = free_address();
-        node.peer.clone_from(&node.listens);
+        node.listen_address = free_address();
+        node.peer.clone_from(&node.listen_address);
     }
 
     fn spawn(&mut self, id: u64, flags: Vec<String>) {
@@ -149,7 +149,8 @@ impl Cluster {
             .args(words)
             .env("DATA", &node.data)
             .args(["serve", "--id", &id.to_string()])
-            .args(["--http", &node.http, "--peer", &node.listens, "--data"])
+            .args(["--http", &node.http, "--peer", &node.listen_address])
+            .arg("--data")
             .arg(&node.data)
             .args(flags)
             .args(&self.flags)
@@ -163,7 +164,7 @@ impl Cluster {
 
     /// Runs a command of `ordeal-node` on the data of a stopped node. Returns whether it succeeded,
     /// and its output.
-    pub(crate) fn maintain(&self, command: &str, id: u64, flags: &[&str]) -> (bool, String) {
+    pub(crate) fn run_offline(&self, command: &str, id: u64, flags: &[&str]) -> (bool, String) {
         let output = Command::new(env!("CARGO_BIN_EXE_ordeal-node"))
             .arg(command)
             .arg(&self.node(id).data)
@@ -423,11 +424,11 @@ pub(crate) fn in_session(session: &Json, sequence: u64) -> [(&'static str, Strin
     ]
 }
 
-/// Calls `ask` repeatedly until it returns a value.
-pub(crate) async fn eventually<T>(what: &str, mut ask: impl AsyncFnMut() -> Option<T>) -> T {
+/// Calls `poll` repeatedly until it returns a value.
+pub(crate) async fn eventually<T>(what: &str, mut poll: impl AsyncFnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + TIMEOUT;
     loop {
-        if let Some(answer) = ask().await {
+        if let Some(answer) = poll().await {
             return answer;
         }
         assert!(Instant::now() < deadline, "timed out waiting for: {what}");

@@ -77,9 +77,9 @@ async fn a_flipped_bit_in_the_last_write_is_reported_and_the_node_rebuilt_with_o
     let log = cluster.log(3);
     assert!(log.contains("is damaged at offset") && log.contains("ordeal-node rebuild"));
 
-    let (changed, text) = cluster.maintain("rebuild", 3, &[]);
+    let (changed, text) = cluster.run_offline("rebuild", 3, &[]);
     assert!(!changed && text.contains("--yes"), "{text}");
-    assert!(cluster.maintain("rebuild", 3, &["--yes"]).0);
+    assert!(cluster.run_offline("rebuild", 3, &["--yes"]).0);
     cluster.start_node(3);
     assert_eq!(cluster.get(3, "k").await, Some(json!("acknowledged")));
     cluster.wait_for(3, "wiped", false).await;

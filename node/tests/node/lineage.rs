@@ -18,7 +18,7 @@ async fn a_recovered_node_and_the_others_form_two_clusters_until_the_others_join
 
     // An operator recovers node 1, although the others still run.
     cluster.kill(1);
-    assert!(cluster.maintain("recover", 1, &["--yes"]).0);
+    assert!(cluster.run_offline("recover", 1, &["--yes"]).0);
     cluster.start_node(1);
     cluster.put(1, "k", "new").await;
     cluster.put(2, "k", "old").await;
@@ -61,7 +61,7 @@ async fn empty_nodes_do_not_bootstrap_a_second_cluster_after_a_recovery() {
     cluster.put(1, "k", 1).await;
     assert_eq!(cluster.get(1, "k").await, Some(json!(1)));
     (1..=3).for_each(|id| cluster.kill(id));
-    assert!(cluster.maintain("recover", 1, &["--yes"]).0);
+    assert!(cluster.run_offline("recover", 1, &["--yes"]).0);
     cluster.start_node(1);
     cluster.put(1, "k", 2).await;
     for id in 2..=3 {

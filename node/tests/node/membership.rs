@@ -5,12 +5,12 @@ use serde_json::{Value as Json, json};
 use crate::cluster::{Cluster, assert_fails, eventually};
 
 async fn change(cluster: &Cluster, changes: Json) {
-    change_as(cluster, json!({"changes": changes})).await;
+    change_with(cluster, json!({"changes": changes})).await;
 }
 
 /// Retries a membership change until it is made. If the response to an earlier attempt was lost,
 /// the change may be rejected because it was already made.
-async fn change_as(cluster: &Cluster, body: Json) {
+async fn change_with(cluster: &Cluster, body: Json) {
     let mut lost = false;
     // The change may have removed the node that was asked.
     let mut nodes = [1, 2, 3].into_iter().cycle();
@@ -183,7 +183,7 @@ async fn a_membership_change_applies_to_all_groups_or_to_one() {
             learners(status) == [json!([4]), json!([4]), json!([4])]
         })
         .await;
-    change_as(&cluster, json!({"changes": [{"remove": 4}], "group": 1})).await;
+    change_with(&cluster, json!({"changes": [{"remove": 4}], "group": 1})).await;
     cluster
         .wait_for_status(1, "a learner in two groups", |status| {
             learners(status) == [json!([4]), json!([]), json!([4])]

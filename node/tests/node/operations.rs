@@ -162,7 +162,7 @@ async fn a_lease_has_one_owner_and_its_token_increases() {
 async fn a_request_that_must_not_be_forwarded_gets_the_leaders_address() {
     let cluster = Cluster::start(3, &[]).await;
     let no_forward = [("ordeal-forward", "no".to_owned())];
-    let ask = async |leader: u64, method, path| {
+    let request = async |leader: u64, method, path| {
         let follower = leader % 3 + 1;
         let body = Some(json!(1));
         cluster
@@ -174,13 +174,13 @@ async fn a_request_that_must_not_be_forwarded_gets_the_leaders_address() {
         answer.unwrap()
     };
     for method in ["PUT", "GET", "DELETE"] {
-        let scenario = async |leader| ask(leader, method, "/kv/k").await;
+        let scenario = async |leader| request(leader, method, "/kv/k").await;
         let (leader, answer) = cluster.with_stable_leader(scenario).await;
         assert_fails(&answer, 421, "not_leader");
         let expected = json!({"id": leader, "http": cluster.node(leader).http});
         assert_eq!(answer.1["error"]["leader"], expected, "{method}");
     }
-    let read = async |leader| ask(leader, "GET", "/kv/k?read=follower").await;
+    let read = async |leader| request(leader, "GET", "/kv/k?read=follower").await;
     assert_eq!(
         cluster.with_stable_leader(read).await.1.0,
         404,

@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 use crate::cluster::Cluster;
 
 /// Sends a request on a shared connection. Returns the status and the body of the response.
-async fn ask(
+async fn send(
     connection: &h2::client::SendRequest<Bytes>,
     request: Request<()>,
     body: Option<String>,
@@ -37,18 +37,18 @@ async fn requests_share_an_http2_connection() {
     let uri = |key: usize| format!("http://n/kv/k{key}");
     let puts = (0..50).map(|key| {
         let request = Request::put(uri(key)).body(()).unwrap();
-        ask(&client, request, Some(format!("v{key}")))
+        send(&client, request, Some(format!("v{key}")))
     });
     for (status, body) in join_all(puts).await {
         assert_eq!(status, 200, "{body}");
     }
-    let gets = (0..50).map(|key| ask(&client, Request::get(uri(key)).body(()).unwrap(), None));
+    let gets = (0..50).map(|key| send(&client, Request::get(uri(key)).body(()).unwrap(), None));
     for (key, (status, body)) in join_all(gets).await.into_iter().enumerate() {
         assert_eq!(status, 200, "{body}");
         assert!(body.contains(&format!("\"value\":\"v{key}\"")), "{body}");
     }
     let request = Request::put(uri(0)).body(()).unwrap();
-    let (status, body) = ask(&client, request, Some("v".repeat(1001))).await;
+    let (status, body) = send(&client, request, Some("v".repeat(1001))).await;
     assert_eq!(status, 413, "{body}");
     drop(client);
     connection.await.unwrap().unwrap();

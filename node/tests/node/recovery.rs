@@ -123,7 +123,7 @@ async fn inspect_prints_the_contents_of_a_data_directory() {
     let (status, _) = cluster.post(1, "/snapshot", json!({})).await;
     assert_eq!(status, 200);
     assert!(cluster.stop(1).await.success());
-    let (success, text) = cluster.maintain("inspect", 1, &[]);
+    let (success, text) = cluster.run_offline("inspect", 1, &[]);
     assert!(success, "{text}");
     for part in [
         "node 1 of cluster",
@@ -143,12 +143,12 @@ async fn recover_makes_a_survivor_the_only_voter_after_confirmation() {
     }
     assert_eq!(cluster.get(1, "k11").await, Some(json!(11)));
     (1..=3).for_each(|id| cluster.kill(id));
-    let (success, text) = cluster.maintain("recover", 1, &[]);
+    let (success, text) = cluster.run_offline("recover", 1, &[]);
     assert!(
         !success && text.contains("What may be lost") && text.contains("--yes"),
         "{text}"
     );
-    let (success, text) = cluster.maintain("recover", 1, &["--yes"]);
+    let (success, text) = cluster.run_offline("recover", 1, &["--yes"]);
     assert!(success, "{text}");
     cluster.start_node(1);
     cluster.put(1, "new", 1).await;

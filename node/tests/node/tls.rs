@@ -52,7 +52,7 @@ impl Certificates {
 }
 
 /// Sends a request over TLS. Returns `None` if the server closes the connection.
-async fn ask(address: &str, client: &ClientConfig, request: &str) -> Option<String> {
+async fn send(address: &str, client: &ClientConfig, request: &str) -> Option<String> {
     let connector = TlsConnector::from(Arc::new(client.clone()));
     let tcp = TcpStream::connect(address).await.ok()?;
     let name = ServerName::try_from("ordeal-node").unwrap();
@@ -85,18 +85,18 @@ async fn a_cluster_with_tls_rejects_clients_without_a_valid_certificate() {
     for id in 1..=3 {
         let address = cluster.node(id).http.clone();
         eventually("the node is ready", async || {
-            let answer = ask(&address, &valid, "GET /ready").await?;
+            let answer = send(&address, &valid, "GET /ready").await?;
             answer.starts_with("HTTP/1.1 200").then_some(())
         })
         .await;
     }
     let address = &cluster.node(1).http;
     assert_eq!(
-        ask(address, &certificates.client(false), "GET /ready").await,
+        send(address, &certificates.client(false), "GET /ready").await,
         None
     );
     let other = Certificates::new();
-    assert_eq!(ask(address, &other.client(true), "GET /ready").await, None);
+    assert_eq!(send(address, &other.client(true), "GET /ready").await, None);
     let mut with_alpn = valid.clone();
     with_alpn.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     let connector = TlsConnector::from(Arc::new(with_alpn));

@@ -141,7 +141,7 @@ impl Wal {
         })
     }
 
-    /// Hands a write over. The log's thread calls `done` once this and all earlier writes are
+    /// Queues a write. The log's thread calls `done` once this and all earlier writes are
     /// synced, or drops it if that fails. The next sync waits for `done`, so it should be short.
     pub(crate) fn append(
         &self,

@@ -132,11 +132,11 @@ proptest! {
     fn messages_are_decoded_however_their_bytes_are_split(messages in messages(), cut in any::<prop::sample::Index>()) {
         let bytes = encode(&messages);
         let cut = cut.index(bytes.len());
-        let mut arrived = BytesMut::from(&bytes[..cut]);
-        prop_assert_eq!(frame::take(&mut arrived, FRAME_LEN_MAX), Ok(None));
-        arrived.extend_from_slice(&bytes[cut..]);
-        prop_assert_eq!(frame::take(&mut arrived, FRAME_LEN_MAX), Ok(Some(Frame::Messages(messages))));
-        prop_assert!(arrived.is_empty());
+        let mut received = BytesMut::from(&bytes[..cut]);
+        prop_assert_eq!(frame::take(&mut received, FRAME_LEN_MAX), Ok(None));
+        received.extend_from_slice(&bytes[cut..]);
+        prop_assert_eq!(frame::take(&mut received, FRAME_LEN_MAX), Ok(Some(Frame::Messages(messages))));
+        prop_assert!(received.is_empty());
     }
 
     #[test]
@@ -144,9 +144,9 @@ proptest! {
         let mut bytes = encode(&messages);
         let at = at.index(bytes.len());
         bytes[at] ^= 1 << bit;
-        let mut arrived = BytesMut::from(&bytes[..]);
+        let mut received = BytesMut::from(&bytes[..]);
         // If the length has increased, the frame seems incomplete.
-        let taken = frame::take(&mut arrived, FRAME_LEN_MAX);
+        let taken = frame::take(&mut received, FRAME_LEN_MAX);
         prop_assert!(matches!(taken, Err(_) | Ok(None)), "{taken:?}");
     }
 

@@ -322,7 +322,7 @@ fn valid_hello() -> Hello {
         process: 0,
         lineage: None,
         lane: Lane::Urgent,
-        listens_at: ([0, 0, 0, 0], 1).into(),
+        listen_address: ([0, 0, 0, 0], 1).into(),
         priority: Priority::Never,
         nonce: [7; 16],
     }
