@@ -16,7 +16,6 @@ use crate::campaign::{CampaignRun, Stored};
 use crate::playbook::matrix::Cell;
 use crate::runner::{Plan, Progress};
 use crate::stderr::note;
-use crate::store::record::RunRecord;
 
 #[derive(Debug)]
 pub(super) struct Campaign {
