@@ -23,7 +23,12 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        command: [cargo build --release && target/release/ordeal doctor --fix && target/release/ordeal gallery, cargo verify manual]
+        command:
+          - cargo build --release && target/release/ordeal doctor --fix && target/release/ordeal gallery
+          - >-
+            cargo build --release && cargo build --release --bin ordeal-node-bugs --features ordeal-node/bugs &&
+            target/release/ordeal doctor --fix && target/release/ordeal run --matrix campaigns/examples
+          - cargo verify manual
     runs-on: ubuntu-24.04
     container: {image: "rust:1-bookworm", options: --privileged --init}
     timeout-minutes: 180

@@ -54,6 +54,23 @@ fn every_campaign_of_this_repository_is_valid() {
 }
 
 #[test]
+fn the_nightly_campaigns_run_every_playbook_that_can_run_unattended() {
+    let mut left: Vec<&str> = named::names().collect();
+    left.retain(|name| !name.starts_with("campaigns/"));
+    for campaign in ["campaigns/examples.yaml", "campaigns/gallery.yaml"] {
+        let matrix = matrix::read(&playbooks().join(campaign)).unwrap().matrix;
+        let single = matrix.runs.iter().map(|run| &run.playbook);
+        for file in single.chain(&matrix.playbooks) {
+            left.retain(|name| *file != format!("../{name}.yaml"));
+        }
+    }
+    left.sort_unstable();
+    // These have no fixed verdict, or need an operator, an hour or virtual machines.
+    let exempt = ["canary/hunt", "membership/by-hand", "one-hour", "vagrant"];
+    assert_eq!(left, exempt, "add new playbooks to campaigns/examples.yaml");
+}
+
+#[test]
 fn a_group_of_faults_still_fits_a_small_cluster_when_written_back() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("p.yaml");
