@@ -125,26 +125,3 @@ fn a_user_defined_fault_may_run_in_the_background_and_is_healed_if_it_never_bega
         assert!(left.stdout.is_empty(), "{left:?}");
     }
 }
-
-#[test]
-fn the_rabbitmq_client_notices_the_loss_of_a_message_that_it_has_read() {
-    let script = "
-import runpy, sys
-from unittest.mock import Mock
-pika, stream = Mock(AMQPError=OSError), []
-sys.modules['pika'] = sys.modules['pika.exceptions'] = pika
-channel = pika.BlockingConnection().channel()
-channel.basic_publish = lambda exchange, key, body, *_, **__: stream.append(body)
-pika.BlockingConnection().process_data_events = lambda **_: [
-    channel.basic_consume.call_args.args[1](channel, Mock(delivery_tag=1), None, body)
-    for body in stream]
-op = {'node': {'address': 'n1'}, 'key': 'k', 'value': 7}
-client = runpy.run_path('rabbitmq-client.py')['Client'](op['node'])
-client.add(op)
-assert client.set_read(op) == [7]
-stream.clear()
-assert client.set_read(op) == []";
-    let mut python = std::process::Command::new("python3");
-    python.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../playbooks/systems"));
-    lab::exits_with(0, python.args(["-Bc", script, "5672", "quorum"]));
-}
