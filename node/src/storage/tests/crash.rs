@@ -51,6 +51,7 @@ impl CrashDisk {
     /// Reverts a random half of the sectors that differ from the synced contents.
     fn crash(&self, dir: &Path, random: &mut StdRng) {
         let state = self.state.lock();
+        assert_eq!(state.operations_left, 0, "a write failed before the crash");
         for file in fs::read_dir(dir).expect("a folder") {
             let path = file.expect("an entry").path();
             let inode = fs::metadata(&path).expect("a file").ino();
