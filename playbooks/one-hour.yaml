@@ -1,7 +1,7 @@
 name: one-hour
 about: >-
   A long run against a single node, which is killed now and then. The history is compressed while it is
-  recorded, and the memory of the harness stays flat.
+  recorded, and the harness's memory use stays flat.
 
 parameters: {rate: 1500}
 

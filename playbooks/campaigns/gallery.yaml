@@ -1,8 +1,8 @@
 # ordeal gallery                shows the table; `ordeal gallery zookeeper` runs only some rows
 name: gallery
 about: >-
-  Real databases, each in settings that keep their promise and in settings that do not. Every row has the
-  verdict that is expected.
+  Real databases, each in settings that keep their promise and in settings that do not. Every row
+  states its expected verdict.
 runs:
   - playbook: ../etcd/register.yaml
     labels: {system: etcd, package: etcd-server, setting: default, promise: linearizable}

@@ -1,8 +1,8 @@
 name: canary-galera-lost-updates
 about: >-
   Transactions on a MariaDB Galera cluster with its default settings and without faults. The
-  documentation says that transactions of different nodes cannot lose updates. There is one client per
-  node, so no two transactions of one node are concurrent. The run must be invalid.
+  documentation says that transactions on different nodes cannot lose updates. There is one client per
+  node, so no two transactions on one node are concurrent. The run must be invalid.
 
 system: {use: galera}
 nodes: 3

@@ -1,8 +1,8 @@
 name: canary-hashicorp-raft-stale-reads
 about: >-
   A service on hashicorp/raft whose leader only asks a majority whether it still leads before it reads. A
-  new leader may not have applied all writes of the former one yet, and returns old values. The run must be
-  invalid. With a barrier before each read, as in hashicorp-raft/register, this cannot happen.
+  new leader may not have applied all of its predecessor's writes yet, and returns old values. The run
+  must be invalid. With a barrier before each read, as in hashicorp-raft/register, this cannot happen.
 
 system: {use: hashicorp-raft, with: {reads: verify}}
 nodes: 3

@@ -1,7 +1,7 @@
 name: postgresql-read-committed
 about: >-
   Transactions at PostgreSQL's default level, `read committed`, checked against snapshot isolation.
-  Two reads of one transaction can see different states, and the checker must notice.
+  Two reads in one transaction can see different states, and the checker must notice.
 
 include: [../postgresql/transactions.yaml]
 parameters: {isolation: read committed, level: snapshot-isolation}

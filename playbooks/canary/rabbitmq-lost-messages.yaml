@@ -1,6 +1,6 @@
 name: canary-rabbitmq-lost-messages
 about: >-
-  A transient classic queue of RabbitMQ keeps its messages only in memory. All nodes are killed, and
+  A transient classic RabbitMQ queue keeps its messages only in memory. All nodes are killed, and
   confirmed messages are lost. The run must be invalid.
 
 include: [../rabbitmq/queue.yaml]

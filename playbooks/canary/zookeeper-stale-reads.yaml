@@ -1,7 +1,7 @@
 name: canary-zookeeper-stale-reads
 about: >-
   ZooKeeper without `sync()`, checked as if its reads were linearizable. A server that is cut off keeps
-  answering with old values for some seconds. The run must be invalid. ZooKeeper promises only
+  answering with old values for a few seconds. The run must be invalid. ZooKeeper promises only
   sequential consistency for such reads, and the report says that it holds.
 
 system: {use: zookeeper, with: {reads: local, tick_ms: 1000}}

@@ -1,7 +1,7 @@
 name: etcd-set
 about: >-
   Clients add elements to a set in etcd. Every acknowledged element must be there at the end,
-  whichever nodes were killed. An element whose add had an unknown outcome may be there or not.
+  whichever nodes were killed. An element whose add had an unknown outcome may or may not be there.
 
 system: {use: etcd}
 nodes: 3

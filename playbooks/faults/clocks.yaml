@@ -1,6 +1,6 @@
 name: clocks
 about: >-
-  Clocks jump, strobe and drift, also while a node restarts. Consensus must not depend on them.
+  Clocks jump, strobe and drift, even while a node restarts. Consensus must not depend on them.
 
 parameters: {system: raft-node}   # try `--set system=etcd`
 

@@ -1,7 +1,7 @@
 name: messages
 about: >-
   The leader's messages are held until the others have elected a new leader, and then arrive all at
-  once. Later, connections break in the middle of their traffic.
+  once. Later, connections break mid-stream.
 
 parameters: {system: raft-node}   # try `--set system=etcd`
 

@@ -1,7 +1,7 @@
 name: power-cuts
 about: >-
-  All nodes lose power under load. Unsynced writes are lost, torn, or reach the disk in another
-  order. Nothing that was acknowledged may be missing.
+  All nodes lose power under load. Unsynced writes are lost, torn, or reach the disk out of order.
+  Nothing that was acknowledged may be missing.
 
 parameters: {system: raft-node}   # try `--set system=etcd`
 

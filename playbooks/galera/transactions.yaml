@@ -1,8 +1,8 @@
 name: galera-transactions
 about: >-
   Transactions on a MariaDB Galera cluster whose clients write to all nodes. With
-  `innodb_snapshot_isolation` and `wsrep_sync_wait`, they must keep strong snapshot isolation while nodes
-  are killed and cut off.
+  `innodb_snapshot_isolation` and `wsrep_sync_wait`, they must provide strong snapshot isolation while
+  nodes are killed and cut off.
 
 parameters:
   snapshot_isolation: "ON"

@@ -1,10 +1,10 @@
 name: hashicorp-raft-register
 about: >-
-  A key-value store on the library hashicorp/raft, while leaders are killed, paused and cut off. Reads
+  A key-value store built on hashicorp/raft, while leaders are killed, paused and cut off. Reads
   that wait for a barrier are linearizable. With `--set reads=verify`, a leader only asks a majority
-  whether it still leads. A new leader can then return old values, because it has not applied all writes
-  of the former one yet, and the run must be invalid. With `--set reads=local`, every node reads its own
-  state, which is worse.
+  whether it still leads. A new leader can then return old values, because it has not applied all of
+  its predecessor's writes yet, and the run must be invalid. With `--set reads=local`, every node
+  reads its own state, which is worse.
 
 parameters: {reads: barrier}
 

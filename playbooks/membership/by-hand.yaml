@@ -1,7 +1,7 @@
 name: by-hand
 about: >-
-  An operator adds a node while clients are working. The run's history and report show what
-  operators do, as they show faults. The step ends when four members vote, or when you press Enter.
+  An operator adds a node while clients are working. The run's history and report show the operator's
+  actions alongside the faults. The step ends when four members vote, or when you press Enter.
 
 system: {use: raft-node}
 nodes: 4

@@ -1,6 +1,6 @@
 name: nats-log
 about: >-
-  A replicated stream of NATS JetStream as a log. Nodes are killed and cut off, and then all lose
+  A replicated NATS JetStream stream, used as a log. Nodes are killed and cut off, and then all lose
   power at once. With `sync_interval: always`, no acknowledged message may be lost. By default, NATS
   syncs every two minutes, and the power cut must lose messages: `--set sync_interval=2m`.
 

@@ -1,7 +1,7 @@
 name: nats-register
 about: >-
-  A key-value bucket of NATS JetStream as registers. The leader of the bucket's stream answers all
-  reads. A leader that is cut off goes on answering for a while, with old values. With `--set
+  A NATS JetStream key-value bucket, used as registers. The leader of the bucket's stream answers all
+  reads. A leader that is cut off keeps answering for a while, with old values. With `--set
   reads=direct`, each replica answers reads from its own state.
 
 parameters:

@@ -1,8 +1,8 @@
 name: rabbitmq-queue
 about: >-
-  A quorum queue of RabbitMQ. Nodes are cut off and killed, finally all at once. No message whose
-  publisher got a confirmation may be lost. A classic queue that is not durable loses its messages:
-  `--set queue=transient`.
+  A RabbitMQ quorum queue. Nodes are cut off and killed, and finally all are killed at once. No
+  message whose publisher got a confirmation may be lost. A classic queue that is not durable loses
+  its messages: `--set queue=transient`.
 
 parameters:
   queue: quorum

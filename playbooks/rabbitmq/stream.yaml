@@ -1,6 +1,6 @@
 name: rabbitmq-stream
 about: >-
-  A replicated stream of RabbitMQ. One node is cut off, and then all are killed. Consumers must receive
+  A replicated RabbitMQ stream. One node is cut off, and then all are killed. Consumers must receive
   every message whose publisher got a confirmation. There is no power cut, because streams do not sync
   their files.
 

@@ -1,6 +1,6 @@
 name: damaged-log
 about: >-
-  Some bytes in the middle of the log of n2 are overwritten. It refuses to start and names the damaged
+  Some bytes in the middle of n2's log are overwritten. The node refuses to start and names the damaged
   record. After `ordeal-node rebuild` it copies the data from the others, and votes again: in the end
   the cluster works without n1.
 

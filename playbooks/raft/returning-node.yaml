@@ -1,6 +1,6 @@
 name: returning-node
 about: >-
-  A node is cut off, hears no leader and tries to become one. With PreVote it first asks whether it
+  A node is cut off, hears from no leader and tries to become one. With PreVote it first asks whether it
   could win, is refused, and does not raise its term. Its return disturbs nobody: the terms in the
   report stay the same, unless the leader was cut off. With `--set flag=--no-pre-vote` it raises its
   term every second, and the healthy leader must step down when it returns. campaigns/pre-vote.yaml

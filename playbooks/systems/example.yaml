@@ -1,7 +1,7 @@
 name: example
 about: >-
-  The small server of `ordeal new system`. The first node has the data, and the others pass requests on
-  to it. Idle nodes need no processor time, so a small machine can run very many of them.
+  The small server that `ordeal new system` writes. The first node has the data, and the others pass
+  requests on to it. Idle nodes need no processor time, so a small machine can run many of them.
 
 parameters: {port: 8000}
 install:

@@ -1,6 +1,6 @@
 name: rabbitmq
 about: >-
-  A cluster of RabbitMQ from Debian's package `rabbitmq-server`. A quorum queue is replicated by Raft. A
+  A RabbitMQ cluster from Debian's package `rabbitmq-server`. A quorum queue is replicated by Raft. A
   classic queue lives on one node, and unless it is durable, its messages are lost when that node stops.
 
 parameters:

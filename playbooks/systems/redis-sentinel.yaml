@@ -1,7 +1,8 @@
 name: redis-sentinel
 about: >-
-  Redis from Debian's packages `redis-server` and `redis-sentinel`: a primary and its replicas, and on
-  each node a sentinel. If a majority of the sentinels cannot reach the primary, they promote a replica.
+  Redis from Debian's packages `redis-server` and `redis-sentinel`: a primary and its replicas, and a
+  sentinel on each node. If a majority of the sentinels cannot reach the primary, they promote a
+  replica.
 
 parameters:
   appendonly: "no"              # `yes` writes each change to a log on disk

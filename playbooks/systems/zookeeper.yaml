@@ -1,7 +1,7 @@
 name: zookeeper
 about: >-
   ZooKeeper from Debian's package `zookeeper`. Writes are linearizable. Each server answers reads from
-  its own state, which can be old. With `reads: sync`, clients call `sync()` before each read.
+  its own state, which can be stale. With `reads: sync`, clients call `sync()` before each read.
 
 parameters:
   reads: sync                   # `local`: without sync(); `quorum`: with a write before each read

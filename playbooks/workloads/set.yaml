@@ -1,8 +1,8 @@
 name: set
 about: >-
   Clients add elements to a set, and everything is read back at the end. An acknowledged element
-  that is missing from the final reads is lost. An element whose add had an unknown outcome may be
-  there or not.
+  that is missing from the final reads is lost. An element whose add had an unknown outcome may or may
+  not be there.
 
 system: {use: raft-node}
 nodes: 5

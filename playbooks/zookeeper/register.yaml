@@ -2,7 +2,7 @@ name: zookeeper-register
 about: >-
   Registers in ZooKeeper, with `sync()` before each read. They must be linearizable while servers are
   killed, paused and cut off. ZooKeeper's documentation warns that a read after `sync()` can still be
-  old while two servers think that they lead. With `--set reads=quorum`, clients write before each
+  stale while two servers think that they lead. With `--set reads=quorum`, clients write before each
   read, which rules that out.
 
 parameters:
