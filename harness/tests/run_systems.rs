@@ -47,7 +47,7 @@ fn an_upgrade_that_ends_a_node_is_not_valid_and_spares_the_others() {
           - {upgrade: {on: n3, with: {flags: [--timeouts, auto]}}, at: 0s}
           - {upgrade: {with: {flags: [--no-such-flag]}}, at: 3s}";
     fs::write(folder.path().join("upgrade.yaml"), playbook).expect("written");
-    lab.run(folder.path(), "run upgrade.yaml", 2);
+    lab.run(folder.path(), "run upgrade.yaml --flight-recorder", 2);
     let results = fs::read_to_string(folder.path().join("store/latest/results.json"));
     let results = results.expect("results");
     assert_contains(&results, &["n1 ended before it was ready; n2 was left out"]);
@@ -56,6 +56,7 @@ fn an_upgrade_that_ends_a_node_is_not_valid_and_spares_the_others() {
         command.stdout.ends_with(b"--timeouts\0auto\0"),
         "{command:?}"
     );
+    assert_contains(&lab::text_of(&command), &["ORDEAL_NODE_TRACE="]);
 
     fs::write(
         folder.path().join("typo.yaml"),

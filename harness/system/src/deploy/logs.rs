@@ -8,9 +8,8 @@ use anyhow::{Context, Result, bail};
 use futures::future::{join_all, try_join_all};
 use ordeal_control::Call;
 use ordeal_control::cluster::Kind;
-use ordeal_control::daemon::Daemon;
 
-use super::Deployment;
+use super::{Deployment, trace_file};
 use crate::Node;
 
 impl Deployment {
@@ -86,8 +85,9 @@ impl Deployment {
     pub async fn enable_traces(&mut self) -> Result<()> {
         let variable = self.system.definition.daemon.trace.as_ref();
         let variable = variable.context("the system file has no `daemon.trace`")?;
+        self.traced = true;
         for (node, daemon) in &mut self.daemons {
-            let file = trace_file(daemon);
+            let file = trace_file(&self.system);
             self.control
                 .host(node)
                 .run(["rm", "-f", "--", &file])
@@ -99,12 +99,8 @@ impl Deployment {
 
     /// The first 60 MB of a node's message trace. Empty if the daemon never ran.
     pub async fn fetch_trace(&self, node: &Node) -> Result<String> {
-        let file = trace_file(&self.daemons[&node.name]);
+        let file = trace_file(&self.system);
         let call = Call::new(["head", "-c", "60000000", "--", &file]);
         Ok(self.session(&node.name).attempt(call).await?.stdout)
     }
-}
-
-fn trace_file(daemon: &Daemon) -> String {
-    format!("{}.trace", daemon.log)
 }

@@ -37,6 +37,8 @@ pub struct Deployment {
     system: Arc<System>,
     control: Arc<Control>,
     daemons: BTreeMap<String, Daemon>,
+    /// True if the daemons write message traces.
+    traced: bool,
     /// The parts of the injector that the run needs.
     layers: BTreeSet<injector::Layer>,
     /// The nodes on which the injector was started.
@@ -56,12 +58,13 @@ impl Deployment {
         let digests = system.digests(control.kind(), &mut BTreeMap::new())?;
         for node in &system.nodes {
             let context = system.node_context(node);
-            daemons.insert(node.name.clone(), daemon(&system, &context)?);
+            daemons.insert(node.name.clone(), daemon(&system, &context, false)?);
         }
         Ok(Deployment {
             system,
             control,
             daemons,
+            traced: false,
             layers: BTreeSet::new(),
             injected: Mutex::default(),
             secret: OnceCell::new(),
@@ -195,7 +198,7 @@ impl Deployment {
             ..node.clone()
         };
         let context = self.system.context_among(&node, members);
-        let daemon = daemon(&self.system, &context)?;
+        let daemon = daemon(&self.system, &context, self.traced)?;
         daemon.kill(self.session(&node.name)).await?;
         self.reset(&node, &context).await?;
         self.start(&node, &daemon).await
@@ -293,8 +296,8 @@ impl Deployment {
                 changed = true;
             }
         }
-        let new_daemon = daemon(&new, &context)?;
-        if new_daemon != daemon(old, &context)? {
+        let new_daemon = daemon(&new, &context, self.traced)?;
+        if new_daemon != daemon(old, &context, self.traced)? {
             new_daemon.register(session).await?;
             changed = true;
         }
@@ -418,7 +421,7 @@ impl Deployment {
     }
 }
 
-fn daemon(system: &System, context: &Value) -> Result<Daemon> {
+fn daemon(system: &System, context: &Value, traced: bool) -> Result<Daemon> {
     let definition = &system.definition.daemon;
     let argv = system
         .engine
@@ -429,6 +432,9 @@ fn daemon(system: &System, context: &Value) -> Result<Daemon> {
         let value = system.engine.render(value, context);
         env.insert(name.clone(), value.map_err(|why| anyhow!(why))?);
     }
+    if traced && let Some(variable) = &definition.trace {
+        env.insert(variable.clone(), trace_file(system));
+    }
     let name = system.definition.name.clone();
     Ok(Daemon {
         argv,
@@ -438,6 +444,10 @@ fn daemon(system: &System, context: &Value) -> Result<Daemon> {
         pidfile: Daemon::pidfile_of(&name),
         name,
     })
+}
+
+fn trace_file(system: &System) -> String {
+    format!("{}.trace", system.definition.daemon.log)
 }
 
 /// The contents of a node's configuration files, by path.
