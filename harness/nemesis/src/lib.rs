@@ -51,7 +51,7 @@ pub use faults::Fault;
 pub use kind::Excuse;
 use kind::{FaultKind, Properties};
 use plan::{Action, Plan};
-pub use recovery::{Aftermath, heal_outstanding, heal_tag};
+pub use recovery::{HealReport, heal_outstanding, heal_tag};
 pub use target::Target;
 pub use view::Grudge;
 use view::View;

@@ -8,7 +8,7 @@ use super::{Agent, NemesisError};
 
 /// The result of healing from a journal.
 #[derive(Debug, Default)]
-pub struct Aftermath {
+pub struct HealReport {
     /// Healed faults, now removed from the journal.
     pub healed: Vec<Entry>,
     /// Faults that were still active, as `HOST FAULT`. A watchdog may have healed others before.
@@ -22,27 +22,23 @@ pub async fn heal_outstanding(
     control: &Control,
     journal: &mut Journal,
     outstanding: Outstanding,
-) -> Result<Aftermath, NemesisError> {
-    let mut aftermath = heal_tag(control, &outstanding.tag).await;
+) -> Result<HealReport, NemesisError> {
+    let mut report = heal_tag(control, &outstanding.tag).await;
     let unhealed = |host: &String| {
-        control.get(host).is_none()
-            || aftermath
-                .errors
-                .iter()
-                .any(|error| error.host() == Some(host))
+        control.get(host).is_none() || report.errors.iter().any(|error| error.host() == Some(host))
     };
     let mut gone = outstanding.faults;
     gone.retain(|fault| !fault.hosts.iter().any(unhealed));
     for fault in &gone {
         journal.healed(fault.id)?;
     }
-    aftermath.healed = gone;
-    Ok(aftermath)
+    report.healed = gone;
+    Ok(report)
 }
 
 /// Heals all faults of one harness on all reachable hosts. The tag `all` means every harness.
-pub async fn heal_tag(control: &Control, tag: &str) -> Aftermath {
-    let mut aftermath = Aftermath::default();
+pub async fn heal_tag(control: &Control, tag: &str) -> HealReport {
+    let mut report = HealReport::default();
     let healing = control.sessions().map(async |session| {
         let agent = Agent::deploy(session, tag).await?;
         let undone = agent.heal_all().await?;
@@ -51,9 +47,9 @@ pub async fn heal_tag(control: &Control, tag: &str) -> Aftermath {
     });
     for result in join_all(healing).await {
         match result {
-            Ok(undone) => aftermath.undone.extend(undone),
-            Err(error) => aftermath.errors.push(error),
+            Ok(undone) => report.undone.extend(undone),
+            Err(error) => report.errors.push(error),
         }
     }
-    aftermath
+    report
 }

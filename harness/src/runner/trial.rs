@@ -95,7 +95,7 @@ async fn try_workload(
         };
         let mut exchange = Exchange::default();
         let answer = connection
-            .call_noting(process, &invocation, Some(&mut exchange))
+            .call_recording(process, &invocation, Some(&mut exchange))
             .await;
         let result = kind.result(&invocation, answer.value.as_ref());
         let is_ok = answer.outcome == Outcome::Ok && result.is_ok();

@@ -12,7 +12,7 @@ use ordeal_control::daemon::{Daemon, State};
 use ordeal_control::journal::{self, Journal, JournalError, Outstanding};
 use ordeal_control::lock::{ClusterLock, LockError, Use};
 use ordeal_control::{Control, ControlError};
-use ordeal_nemesis::{Aftermath, heal_outstanding, heal_tag};
+use ordeal_nemesis::{HealReport, heal_outstanding, heal_tag};
 use serde::Serialize;
 
 use super::fault::MANUAL_JOURNALS;
@@ -93,8 +93,8 @@ impl Heal {
             let (control, unreachable) = Control::connect_reachable(&cluster).await?;
             let control = Arc::new(control);
             let _lock = self.lock(&cluster, &control).await?;
-            let aftermath = heal_tag(&control, "all").await;
-            Ok(Healed::new(format!("cluster {selector}")).with(aftermath, &unreachable))
+            let report = heal_tag(&control, "all").await;
+            Ok(Healed::new(format!("cluster {selector}")).with(report, &unreachable))
         })
     }
 
@@ -186,11 +186,11 @@ fn heal_journal(
         if outstanding.faults.is_empty() {
             unreachable.clear();
         }
-        let aftermath = heal_outstanding(&control, &mut journal, outstanding).await?;
+        let report = heal_outstanding(&control, &mut journal, outstanding).await?;
         healed.lab = (cluster.kind == Kind::Lab).then(|| cluster.name.clone());
         healed.daemons = running_daemons(&control).await;
         healed.cluster.clone_from(&cluster.selector);
-        Ok(healed.with(aftermath, &unreachable))
+        Ok(healed.with(report, &unreachable))
     })
 }
 
@@ -228,12 +228,12 @@ impl Healed {
         }
     }
 
-    fn with(mut self, aftermath: Aftermath, unreachable: &[ControlError]) -> Self {
-        let errors = aftermath.errors.iter().chain(unreachable);
+    fn with(mut self, report: HealReport, unreachable: &[ControlError]) -> Self {
+        let errors = report.errors.iter().chain(unreachable);
         self.errors = errors.map(ToString::to_string).collect();
-        let faults = aftermath.healed.into_iter();
+        let faults = report.healed.into_iter();
         self.faults = faults.map(|fault| fault.description).collect();
-        self.undone = aftermath.undone;
+        self.undone = report.undone;
         self
     }
 

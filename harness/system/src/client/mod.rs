@@ -78,11 +78,11 @@ impl Connection {
 
     /// Executes an operation and waits for its result or a timeout.
     pub async fn call(&mut self, process: u64, invocation: &Invocation) -> Answer {
-        self.call_noting(process, invocation, None).await
+        self.call_recording(process, invocation, None).await
     }
 
     /// Like [`call`](Self::call), and records the request and the response.
-    pub async fn call_noting(
+    pub async fn call_recording(
         &mut self,
         process: u64,
         invocation: &Invocation,
