@@ -173,7 +173,7 @@ fn a_daemon_does_not_outlive_its_disk_in_a_power_cut() {
         sh(&n1, writer).await;
         match scene.attempt("power-cut: {on: n1}").await {
             Ok(cut) => {
-                assert!(n1.run(["test", "-e", "/tmp/outlived"]).await.is_err());
+                sh(&n1, "test ! -e /tmp/outlived").await;
                 scene.heal(&cut).await;
             }
             Err(NemesisError::Unsupported { reason, .. }) => lab::skip("power-cut", &reason),
@@ -254,7 +254,7 @@ fn a_fault_made_of_commands_is_verified_and_healed() {
         assert_eq!(installed.description, "n1 mark");
         assert!(n1.run(["test", "-e", "/tmp/a b"]).await.is_ok());
         scene.heal(&installed).await;
-        assert!(n1.run(["test", "-e", "/tmp/a b"]).await.is_err());
+        sh(&n1, "test ! -e '/tmp/a b'").await;
         let error = scene.error(&fault(r#"["true"]"#)).await;
         assert_contains(&error, &["no effect"]);
     });

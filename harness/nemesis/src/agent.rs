@@ -234,7 +234,7 @@ mod tests {
             printf %s "$0" | sed "s|^home=.*|home=$home|; s|/var/tmp|$home|; s|/opt/ordeal|$home|" >agent
             echo 'printf "%s " "$1" >>calls; echo running' >daemon
             touch lease.t
-            agent() {{ sh "$home/agent" "$@" >/dev/null; }}
+            agent() {{ sh "$home/agent" "$@" >/dev/null || echo "$1 failed" >>calls; }}
             {script}
             cat calls; rm -r "$home""#
         );

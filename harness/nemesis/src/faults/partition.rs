@@ -351,7 +351,8 @@ mod tests {
             let least = Partition::of(shape).nodes_min();
             let plan = |nodes| plan(Partition::of(shape), nodes, 1);
             assert!(plan(least).is_ok(), "{shape:?} with {least}");
-            assert!(plan(least - 1).is_err(), "{shape:?}");
+            let too_few = matches!(plan(least - 1), Err(NemesisError::TooFew { .. }));
+            assert!(too_few, "{shape:?}");
         }
     }
 

@@ -192,6 +192,7 @@ mod tests {
         for seed in 0..50 {
             let schedules = [every(3, 4), every(2, 3), every(5, 5)];
             let plan = plan(&schedules, seconds(60), 2, seed);
+            assert!(plan.len() > 2, "seed {seed}: {plan:?}");
             for due in &plan {
                 let active = plan
                     .iter()

@@ -253,7 +253,8 @@ mod tests {
         let why = engine().text("{{ prot }}/{{ key }}", &["key"]).unwrap_err();
         assert_eq!(why, "unknown variable `prot`; did you mean `port`?");
         for unknown in ["{{ key | tojsn }}", "{{ key is evn }}"] {
-            assert!(engine().text(unknown, &["key"]).is_err(), "{unknown}");
+            let why = engine().text(unknown, &["key"]).unwrap_err();
+            assert!(why.contains(" is unknown"), "{why}");
         }
     }
 
@@ -262,6 +263,7 @@ mod tests {
         let text =
             "{% for a in range(99999) %}{% for b in range(99999) %}x{% endfor %}{% endfor %}";
         let text = engine().text(text, &[]).unwrap();
-        assert!(text.render(&Value::from(())).is_err());
+        let why = text.render(&Value::from(())).unwrap_err();
+        assert!(why.contains("out of fuel"), "{why}");
     }
 }

@@ -319,6 +319,7 @@ mod tests {
                     }
                 }
             }
+            assert!(seen.len() > 100, "{kind:?}");
         }
     }
 
