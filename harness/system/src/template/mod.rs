@@ -38,6 +38,10 @@ impl Engine {
         undefined: UndefinedBehavior,
     ) -> Engine {
         let mut environment = Environment::new();
+        if matches!(undefined, UndefinedBehavior::SemiStrict) {
+            // Errors then name the undefined field, in release builds too.
+            environment.set_debug(true);
+        }
         environment.set_undefined_behavior(undefined);
         environment.set_fuel(Some(FUEL));
         environment.set_auto_escape_callback(|_| minijinja::AutoEscape::None);
