@@ -95,8 +95,10 @@ async fn a_cluster_with_tls_rejects_clients_without_a_valid_certificate() {
         send(address, &certificates.client(false), "GET /ready").await,
         None
     );
-    let other = Certificates::new();
-    assert_eq!(send(address, &other.client(true), "GET /ready").await, None);
+    // This client trusts the node, so only the node can end the handshake.
+    let mut foreign = certificates.client(false);
+    foreign.client_auth_cert_resolver = Certificates::new().client(true).client_auth_cert_resolver;
+    assert_eq!(send(address, &foreign, "GET /ready").await, None);
     let mut with_alpn = valid.clone();
     with_alpn.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     let connector = TlsConnector::from(Arc::new(with_alpn));

@@ -383,7 +383,11 @@ async fn no_memory_is_allocated_for_a_claimed_length() {
 
 #[tokio::test]
 async fn nodes_without_a_valid_certificate_are_rejected() {
-    let ([valid], [invalid]) = (certificates_for(["node"]), certificates_for(["node"]));
+    let [valid, mut invalid] = certificates_for(["node"; 2]);
+    // The invalid node trusts the others, so only they can end the handshake.
+    let [foreign] = certificates_for(["node"]);
+    Arc::make_mut(&mut invalid.client).client_auth_cert_resolver =
+        Arc::clone(&foreign.client.client_auth_cert_resolver);
     let mut one = node_with(1, |it| it.tls = Some(valid.clone())).await;
     let mut two = node_with(2, |it| it.tls = Some(valid)).await;
     one.set_peers(&[(2, &two.address)]);
