@@ -293,7 +293,9 @@ async fn connect(address: &str) -> TcpStream {
 /// Reads everything until the other side closes the connection.
 async fn read_until_closed(mut stream: TcpStream) -> Vec<u8> {
     let mut received = Vec::new();
-    let closed = tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut received)).await;
+    // Shorter than the listener's timeouts, which close any silent connection.
+    let limit = Duration::from_secs(4);
+    let closed = tokio::time::timeout(limit, stream.read_to_end(&mut received)).await;
     // A reset also closes the connection.
     let _ = closed.expect("the connection is closed");
     received
