@@ -112,30 +112,21 @@ async fn clients_that_do_not_read_their_answers_cannot_exhaust_memory() {
             .await
             .unwrap();
         let path = ["/kv/short", "/kv?prefix=large"][at % 2];
-        let requests = tokio::spawn(async move {
-            for _ in 0..REQUESTS {
-                let request = Request::get(format!("http://n{path}")).body(()).unwrap();
-                // The node may have closed the connection.
-                let Ok(mut client) = client.clone().ready().await else {
-                    return;
-                };
-                let Ok((answer, _)) = client.send_request(request, true) else {
-                    return;
-                };
-                tokio::spawn(answer);
-            }
-        });
-        (tokio::spawn(connection), requests)
+        let answers = join_all((0..REQUESTS).map(|_| {
+            let request = Request::get(format!("http://n{path}")).body(()).unwrap();
+            client.clone().send_request(request, true).unwrap().0
+        }));
+        tokio::spawn(connection);
+        // Waits for the heads only. Dropping an answer would cancel it and free its memory.
+        answers.await
     }))
     .await;
     // The connections are closed, so that others get answers of the same lengths.
     for key in ["short", "large%2F0"] {
         assert!(cluster.get(1, key).await.is_some());
     }
+    // The attack must fill the 256 MiB that the node allows for answers.
     let peak = cluster.peak_memory(1) >> 20;
-    assert!(peak < 500, "{peak} MiB");
-    for (connection, requests) in greedy {
-        connection.abort();
-        requests.abort();
-    }
+    assert!((200..500).contains(&peak), "{peak} MiB");
+    drop(greedy);
 }
