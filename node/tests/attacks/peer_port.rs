@@ -83,6 +83,7 @@ async fn the_highest_term_does_not_stop_elections() {
             fake_peer
                 .send_frame(MESSAGES, &message(6, term, &[0, 0]))
                 .await;
+            cluster.wait_for_log(id, "impossible term or index").await;
         }
     }
     works(&cluster, 2).await;
@@ -102,6 +103,7 @@ async fn forged_entries_are_not_written() {
         fake_peer
             .send_frame(MESSAGES, &append(1_000, &nobody))
             .await;
+        cluster.wait_for_log(id, "without voters").await;
     }
     works(&cluster, 2).await;
     let status = cluster.status(1).await;
