@@ -377,6 +377,22 @@ fn a_newer_snapshot_format_is_rejected() {
     ));
 }
 
+#[test]
+fn a_damaged_snapshot_causes_no_panic() {
+    let mut driver = Driver::default();
+    driver.run(Operation::OpenSession { id: Some(9) });
+    driver.in_session(1, (9, 1), put("k", "1"));
+    driver.run(acquire("a", 100));
+    let mut bytes = Vec::new();
+    driver.state.write_to(&mut bytes).unwrap();
+    for at in 0..bytes.len() {
+        assert!(State::read_from(&mut &bytes[..at]).is_err(), "cut at {at}");
+        let mut damaged = bytes.clone();
+        damaged[at] ^= 0xff;
+        let _ = State::read_from(&mut damaged.as_slice());
+    }
+}
+
 #[derive(Clone, Debug)]
 enum Plain {
     Put(u8, u8),
@@ -483,7 +499,6 @@ proptest! {
         let mut state = State::default();
         let _ = state.apply(1, 1, &Bytes::copy_from_slice(&bytes));
         prop_assert_eq!(state.applied(), 1);
-        let _ = State::read_from(&mut bytes.as_slice());
     }
 }
 
