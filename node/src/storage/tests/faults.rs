@@ -69,10 +69,11 @@ fn nothing_is_written_or_acknowledged_after_a_failed_fsync() {
             done.send(index).expect("the test waits");
         });
     }
-    drop(done);
     assert!(failure.recv().expect("is reported").contains(".wal"));
     let syncs = disk.syncs.load(Ordering::Relaxed);
-    wal.append(1, entries(vec![entry(4, 1, 10)]), || panic!("acknowledged"));
+    wal.append(1, entries(vec![entry(4, 1, 10)]), move || {
+        done.send(4).expect("the test waits");
+    });
     wal.close();
     assert_eq!(disk.syncs.load(Ordering::Relaxed), syncs);
     drop(wal);
@@ -83,15 +84,14 @@ fn nothing_is_written_or_acknowledged_after_a_failed_fsync() {
 #[test]
 fn ignoring_a_failed_fsync_acknowledges_a_write_that_is_not_stable() {
     let dir = tempfile::tempdir().expect("a folder");
-    let faulty = Faulty::default();
-    faulty.sync_fails.store(true, Ordering::Relaxed);
-    let disk = Arc::new(IgnoreSyncErrors(faulty));
+    let disk = Arc::new(IgnoreSyncErrors(Faulty::default()));
     let (failed, failure) = mpsc::channel();
     let options = WalOptions {
         on_failure: Box::new(move |_| failed.send(()).expect("the test waits")),
         ..options(64 << 10)
     };
     let wal = start(dir.path(), &disk, options);
+    disk.0.sync_fails.store(true, Ordering::Relaxed);
     append(&wal, 1, entries(vec![entry(1, 1, 10)]));
     wal.close();
     assert!(failure.recv().is_err(), "no failure is reported");
