@@ -1,8 +1,8 @@
 //! Checks what the clients of simulated clusters observe with `ordeal-checker`.
 //!
 //! The simulation is that of the `raft` crate, which judges its clients by their log indexes. The
-//! checker sees the history only. `ORDEAL_SEED=N` repeats one seed; `ORDEAL_SEEDS=COUNT` runs
-//! another number of seeds.
+//! checker sees the history only. `ORDEAL_SEED=N` repeats one seed; `ORDEAL_SEEDS=COUNT` sets
+//! the number of seeds.
 
 #[allow(dead_code, reason = "the tests of `raft` use the rest")]
 #[path = "../raft/tests/simulation/simulator/mod.rs"]
@@ -76,8 +76,8 @@ fn histories_of_simulated_clusters_are_linearizable() {
             "seed {seed}: {:?}; repeat with: ORDEAL_SEED={seed} cargo test -p ordeal-node --test simulation_histories",
             report.reason
         );
-        operations += cluster.clients.history.len();
+        operations += cluster.clients.succeeded();
     }
     assert!(operations > 0);
-    println!("checked {operations} operations");
+    println!("checked {operations} successful operations");
 }

@@ -10,9 +10,8 @@ use crate::simulator::try_run;
 /// A bug must be detected within this many seeds.
 const SEEDS: u64 = 1_000;
 
-/// Switches the bug on, and makes the conditions that reveal it more likely.
+/// Makes the conditions that reveal the bug more likely.
 fn adjust(bug: Bug, setup: &mut Setup) {
-    setup.config.bugs.insert(bug);
     let faults = &mut setup.faults;
     match bug {
         Bug::LeaseForever => {
@@ -82,6 +81,7 @@ fn enable_leases(setup: &mut Setup) {
 fn detect(bug: Bug, only: Option<&'static str>) -> Option<(u64, String)> {
     let adjust = |setup: &mut Setup| {
         adjust(bug, setup);
+        setup.config.bugs.insert(bug);
         setup.only = only;
     };
     let violation = |seed| Some((seed, invariant_name(&try_run(seed, &adjust).err()?)));
@@ -104,6 +104,8 @@ fn assert_detected(cases: &[(&str, Bug, Option<&'static str>)]) {
         let Some((seed, invariant)) = detect(bug, only) else {
             return Some(name);
         };
+        let control = try_run(seed, &|setup| adjust(bug, setup)).err();
+        assert_eq!(control, None, "seed {seed} fails even without {bug:?}");
         println!("seed {seed:3}: {bug:?} violates [{invariant}]");
         None
     });
@@ -115,6 +117,7 @@ fn every_bug_is_detected() {
     let mut cases = Bugs::ALL.map(|(bug, name)| (name, bug, None)).to_vec();
     if let Ok(only) = std::env::var("ORDEAL_BUG") {
         cases.retain(|(name, ..)| *name == only);
+        assert!(!cases.is_empty(), "unknown bug {only}");
     }
     assert_detected(&cases);
 }
