@@ -20,7 +20,8 @@ async fn the_status_contains_all_fields() {
         assert!(!status[field].is_null(), "{field} is missing");
     }
     assert_eq!(status["groups"].as_array().unwrap().len(), 2);
-    assert_eq!(status["members"].as_array().unwrap().len(), 3);
+    let members = [1, 2, 3].map(|id| cluster.member(id));
+    assert_eq!(status["members"], json!(members));
     for field in [
         "first_index",
         "last_index",
