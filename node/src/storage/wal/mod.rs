@@ -230,8 +230,8 @@ fn serve(shared: &Shared, writer: &mut Writer) -> Result<(), StorageError> {
     let mut appends = Vec::new();
     let mut more_cleaning = false;
     loop {
-        let stopping = wait(shared, more_cleaning, writer, &mut appends);
-        if appends.is_empty() && stopping {
+        let closing = wait(shared, more_cleaning, writer, &mut appends);
+        if appends.is_empty() && closing {
             writer.write([(0, Record::Closed)])?;
             return writer.sync_mark();
         }
