@@ -63,7 +63,7 @@ impl Campaign {
         }
         let progress = Progress::brief(context.json);
         if self.cells.is_empty() {
-            progress.tell("this shard has no runs");
+            progress.log("this shard has no runs");
             return Ok((Vec::new(), Exit::Valid));
         }
         let planned = self.cells.len();
@@ -76,7 +76,7 @@ impl Campaign {
                 launch::prepare_systems(plan, kind, &progress)?;
             }
             finished = self.take_recorded(up_to_date(stored, &plans, kind)?);
-            progress.tell(&format!(
+            progress.log(&format!(
                 "{} of {planned} runs are already done",
                 finished.len()
             ));
@@ -124,14 +124,14 @@ impl Campaign {
             let eta = humantime::format_duration(time_left(&self.cells, at, start.elapsed()));
             launcher
                 .progress
-                .place(&format!("{}/{} eta {eta}", at + 1, self.cells.len()));
+                .set_position(&format!("{}/{} eta {eta}", at + 1, self.cells.len()));
             let mut plan = Plan::of_cell(cell, &self.name, self.of).map_err(UsageError::wrap)?;
             plan.stop_on_violation = self.stop_on_violation;
             let ran = launcher.run(plan)?;
             let run = CampaignRun::read(&ran.folder, ran.folder.read_json("run.json")?);
             let run = run.context("the run has no results")?;
             let is_expected = run.verdict == run.expected;
-            launcher.progress.tell(&self.line(at, &run));
+            launcher.progress.log(&self.line(at, &run));
             finished.push(run);
             if launcher.is_interrupted() || self.fail_fast && !is_expected {
                 break;

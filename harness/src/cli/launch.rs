@@ -65,7 +65,7 @@ impl<'a> Launcher<'a> {
             }
         }
         if disk_mb.is_some() && kind(selector) == Kind::Lab && programs::find("xfs_io").is_none() {
-            progress.tell("install xfsprogs, for power cuts");
+            progress.log("install xfsprogs, for power cuts");
             packages::install(&["xfsprogs"]).map_err(anyhow::Error::msg)?;
         }
         cluster::acquire_privileges(selector)?;
@@ -129,7 +129,7 @@ impl<'a> Launcher<'a> {
             folder.make_latest()?;
         }
         self.progress
-            .tell(&format!("run {} with seed {}", folder.name(), plan.seed));
+            .log(&format!("run {} with seed {}", folder.name(), plan.seed));
         let ending = Ending::default();
         let run = RunContext {
             plan: &plan,
@@ -209,9 +209,9 @@ pub(super) fn changed(plan: &Plan, change: impl FnOnce(&mut Playbook)) -> Option
 
 /// Installs and builds what the plan's systems need on this machine.
 pub(super) fn prepare_systems(plan: &Plan, kind: Kind, progress: &Progress) -> anyhow::Result<()> {
-    let tell = |text: &str| progress.tell(text);
+    let log = |text: &str| progress.log(text);
     for system in plan.systems() {
-        system.prepare_machine(kind, &tell)?;
+        system.prepare_machine(kind, &log)?;
     }
     Ok(())
 }

@@ -19,7 +19,7 @@ pub struct Progress {
     /// Show phases only on a terminal.
     brief: bool,
     /// Position in a campaign, such as `3/20`.
-    place: Mutex<String>,
+    position: Mutex<String>,
     start: Instant,
 }
 
@@ -38,7 +38,7 @@ impl Progress {
             terminal,
             quiet,
             brief: false,
-            place: Mutex::default(),
+            position: Mutex::default(),
             start: Instant::now(),
         }
     }
@@ -52,8 +52,8 @@ impl Progress {
     }
 
     /// Sets the position in a campaign.
-    pub fn place(&self, place: &str) {
-        place.clone_into(&mut self.place.lock().expect("no holder panics"));
+    pub fn set_position(&self, position: &str) {
+        position.clone_into(&mut self.position.lock().expect("no holder panics"));
     }
 
     /// Shows the start of a phase.
@@ -66,14 +66,14 @@ impl Progress {
         }
         // Not earlier: it starts a thread, and then a lab without root can no longer be entered.
         self.bar.enable_steady_tick(Duration::from_millis(100));
-        let place = self.place.lock().expect("no holder panics");
-        let prefix = [place.as_str(), name].join(" ");
+        let position = self.position.lock().expect("no holder panics");
+        let prefix = [position.as_str(), name].join(" ");
         self.bar.set_prefix(prefix.trim_start().to_owned());
         self.bar.set_message("");
     }
 
     /// Shows a message on a line of its own.
-    pub fn tell(&self, text: &str) {
+    pub fn log(&self, text: &str) {
         if self.quiet {
             return;
         }

@@ -96,7 +96,7 @@ impl Builder {
     }
 
     fn build(&self, commit: &str, progress: &Progress) -> anyhow::Result<()> {
-        progress.tell(&format!("building {commit}"));
+        progress.log(&format!("building {commit}"));
         git(&["checkout", "-q", "--detach", commit])?;
         self.requests.send(())?;
         let command = &self.command;
@@ -217,7 +217,7 @@ impl Search<'_> {
         let steps = commits.len().ilog2() + 1;
         let is_enough = |passes: &u32| rate.confidence(*passes, steps) >= CONFIDENCE;
         let passed_runs = (1..self.runs_max).find(is_enough).unwrap_or(self.runs_max);
-        self.launcher.progress.tell(&format!(
+        self.launcher.progress.log(&format!(
             "{failure}: {} of {} runs failed; a good commit must pass {passed_runs}",
             rate.failed, rate.runs
         ));
@@ -227,7 +227,7 @@ impl Search<'_> {
             good_commits += u32::from(judgement == Judgement::Good);
             self.launcher
                 .progress
-                .tell(&format!("{commit}: {judgement:?}").to_lowercase());
+                .log(&format!("{commit}: {judgement:?}").to_lowercase());
             Ok(judgement)
         })?;
         Ok(Finding {
@@ -264,7 +264,7 @@ impl Search<'_> {
     /// Only valid runs count in favour of a commit. It gets twice as many attempts as it needs.
     fn judge(&self, commit: &str, failure: &Failure, needed: u32) -> anyhow::Result<Judgement> {
         if let Err(error) = self.builder.build(commit, &self.launcher.progress) {
-            self.launcher.progress.tell(&format!("{error:#}"));
+            self.launcher.progress.log(&format!("{error:#}"));
             return Ok(Judgement::Skipped);
         }
         let mut passed = 0;

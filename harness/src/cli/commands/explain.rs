@@ -48,7 +48,7 @@ impl Explain {
         let proof = failure.proven_after(&results);
         let (suspects, entries) = cut_after(proof.unwrap_or(Duration::MAX), &mut plan, &results);
         let progress = Progress::brief(context.json);
-        progress.tell(&format!("looking for the cause of {failure}"));
+        progress.log(&format!("looking for the cause of {failure}"));
         let launcher = Launcher::prepare(context, [&plan], false, progress)?;
         let explanation = explain::explain(&suspects, |numbers| {
             let kept = suspects
@@ -69,7 +69,7 @@ impl Explain {
                 }
                 count(&mut trials, ran.report.results(), &failure);
             }
-            launcher.progress.tell(&format!(
+            launcher.progress.log(&format!(
                 "faults {}: {} of {} runs failed",
                 list(numbers),
                 trials.failed,

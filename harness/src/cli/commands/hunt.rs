@@ -163,7 +163,7 @@ impl Hunter<'_> {
             let left = time.saturating_sub(start.elapsed());
             launcher
                 .progress
-                .place(&format!("{} left", Span::seconds(left.as_secs())));
+                .set_position(&format!("{} left", Span::seconds(left.as_secs())));
             let findings = &self.summary.findings;
             let open: Vec<usize> = (0..findings.len())
                 .filter(|at| findings[*at].smallest.is_none())
@@ -243,7 +243,7 @@ impl Hunter<'_> {
         ran.folder.hand_over();
         let new = self.add(&ran.folder, record);
         let (number, name) = (self.summary.runs, ran.folder.name());
-        launcher.progress.tell(&format!(
+        launcher.progress.log(&format!(
             "{number:>4} {name}: {outcome}; new behaviours: {new}"
         ));
         Ok(results

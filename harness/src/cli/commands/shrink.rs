@@ -138,7 +138,7 @@ struct Search<'a> {
 impl Search<'_> {
     fn run(mut self) -> anyhow::Result<(Shrunk, Plan)> {
         let progress = &self.launcher.progress;
-        progress.tell(&format!("looking for smaller runs with {}", self.failure));
+        progress.log(&format!("looking for smaller runs with {}", self.failure));
         self.narrow("stopped right after the violation", self.cut_off())?;
         self.narrow("reduced to the failing workload", self.lone_workload())?;
         self.remove_faults()?;
@@ -172,12 +172,12 @@ impl Search<'_> {
             }
             self.effort.runs -= 1;
             if let Some(failing) = self.try_once(&smaller)? {
-                progress.tell(&format!("failed in the same way when {what}"));
+                progress.log(&format!("failed in the same way when {what}"));
                 self.smallest = failing;
                 return Ok(true);
             }
         }
-        progress.tell(&format!("did not fail in the same way when {what}"));
+        progress.log(&format!("did not fail in the same way when {what}"));
         Ok(false)
     }
 

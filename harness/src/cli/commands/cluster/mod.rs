@@ -171,8 +171,8 @@ impl ClusterCommand {
         let target = self.system.find(context)?;
         if let Action::Deploy { .. } = self.action {
             // Before the cluster is entered: a lab has no network to download from.
-            let tell = |step: &str| crate::stderr::note(step);
-            target.system.prepare_machine(target.cluster.kind, &tell)?;
+            let log = |step: &str| crate::stderr::note(step);
+            target.system.prepare_machine(target.cluster.kind, &log)?;
         }
         target.cluster.enter()?;
         target.operate(self.action.lock(), async |operator| {
