@@ -4,7 +4,7 @@
 //! what was recorded. Errors of the harness are collected and never blamed on the system.
 
 mod bench;
-mod checks;
+pub(crate) mod checks;
 mod clients;
 mod ending;
 mod faults;
@@ -31,7 +31,6 @@ use ordeal_system::{Deployment, Node, Probes};
 use tokio::sync::watch;
 
 pub use bench::{BenchFigures, BenchOptions, bench};
-pub use checks::judge;
 pub use clients::serve_as_worker;
 pub use ending::{Cause, Ending};
 pub use plan::Plan;
@@ -43,7 +42,7 @@ use crate::store::RunFolder;
 use crate::store::record::RunRecord;
 use crate::verdict::{FaultRecord, Figures, GaugeSeries, Property, Results};
 use checks::invariants::InvariantCheck;
-use checks::{availability, coverage, crashes, live_check, replicas};
+use checks::{availability, coverage, crashes, judge, live_check, replicas};
 use clients::Clients;
 use clients::worker::Recording;
 use faults::scheduler::{FaultScheduler, Injection};

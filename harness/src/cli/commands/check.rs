@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use crate::cli::history_input::{Reading, find, folder, read};
 use crate::cli::{Context, Exit, UsageError};
-use crate::runner::judge;
+use crate::runner::checks::judge;
 use crate::store::record::{Part, RunRecord};
 
 /// Check a recorded history: JSON, Jepsen's EDN, logs and store folders, and others; gzip or zstd

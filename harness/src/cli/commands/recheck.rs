@@ -7,7 +7,7 @@ use ordeal_checker::transactions::Level;
 
 use crate::cli::{Context, Exit, launch};
 use crate::report::Report;
-use crate::runner::judge;
+use crate::runner::checks::judge;
 use crate::stderr::note;
 use crate::store;
 use crate::store::record::RunRecord;

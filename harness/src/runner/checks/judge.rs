@@ -33,7 +33,7 @@ fn property_name(part: &Part, options: &Options) -> String {
 }
 
 /// Checks every part of the history in the folder of a run.
-pub fn judge(run: &Path, parts: &[Part]) -> Result<Vec<Property>> {
+pub(crate) fn judge(run: &Path, parts: &[Part]) -> Result<Vec<Property>> {
     let what = || format!("cannot read the history in {}", run.display());
     let source = Source {
         input: &mut history::open(run).with_context(what)?.0,

@@ -4,6 +4,6 @@ pub(super) mod availability;
 pub(super) mod coverage;
 pub(super) mod crashes;
 pub(super) mod invariants;
-pub mod judge;
+pub(crate) mod judge;
 pub(super) mod live_check;
 pub(super) mod replicas;

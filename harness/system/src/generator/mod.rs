@@ -3,7 +3,7 @@
 //! A generator has no side effects and no access to a clock or the network. Its operations depend
 //! only on its seed and on the completions of earlier operations. Each process has its own
 //! generator, seeded from the run's seed and the process number, so a run can be reproduced from
-//! its seed. The interpreter executes the operations.
+//! its seed. The runner's workers execute the operations.
 
 mod choice;
 mod pace;
