@@ -129,6 +129,14 @@ impl Context {
         }
     }
 
+    /// Prints text that is only meant for people. Prints nothing with `--json`.
+    pub(super) fn print_unless_json(&self, text: impl std::fmt::Display) -> anyhow::Result<()> {
+        if self.json {
+            return Ok(());
+        }
+        self.print_text(text)
+    }
+
     /// Prints text to stdout. A closed pipe (`| head`) is not an error.
     pub fn print_text(&self, text: impl std::fmt::Display) -> anyhow::Result<()> {
         let text = text.to_string();

@@ -17,6 +17,7 @@ use crate::report::Report;
 use crate::runner::{self, Cause, Ending, Plan, Progress, RunContext};
 use crate::stderr::note;
 use crate::store::RunFolder;
+use crate::verdict::Results;
 
 /// The size of the separate disk of each node, for faults that need one.
 const DISK_MB: u32 = 512;
@@ -258,11 +259,26 @@ async fn listen(interrupt: watch::Sender<Option<&'static str>>) {
 pub(super) fn show(context: &Context, report: &Report) -> anyhow::Result<Exit> {
     let results = report.results();
     let printed = context.print(results, report.terminal(context.color));
-    let exit = match results.exit_code {
+    context.conclude(exit_of(results), printed)
+}
+
+/// Like [`show`], for one of several runs. Prints nothing with `--json`: the caller prints `all` at
+/// the end, so that stdout has a single JSON value.
+pub(super) fn show_and_collect(
+    context: &Context,
+    report: &Report,
+    all: &mut Vec<Results>,
+) -> anyhow::Result<Exit> {
+    all.push(report.results().clone());
+    let printed = context.print_unless_json(report.terminal(context.color));
+    context.conclude(exit_of(report.results()), printed)
+}
+
+fn exit_of(results: &Results) -> Exit {
+    match results.exit_code {
         0 => Exit::Valid,
         1 => Exit::Invalid,
         2 => Exit::Unknown,
         _ => Exit::Harness,
-    };
-    context.conclude(exit, printed)
+    }
 }

@@ -8,6 +8,7 @@ use clap::{Args, ValueEnum};
 use crate::cli::launch::{self, Launcher};
 use crate::cli::{Context, Exit, UsageError};
 use crate::runner::{Plan, Progress};
+use crate::verdict::Results;
 
 /// Test a correct cluster, then find the bug in a faulty one
 #[derive(Debug, Args)]
@@ -50,28 +51,44 @@ impl Demo {
         let progress = Progress::new(context.json);
         let all = plans.iter().map(|(_, plan)| plan);
         let launcher = Launcher::prepare(context, all, self.keep, progress)?;
-        let exit = show(context, plans, &launcher);
+        let mut results = Vec::new();
+        let exit = show(context, plans, &launcher, &mut results);
         launcher.release()?;
+        if context.json && exit.is_ok() {
+            context.print(&results, "")?;
+        }
         exit
     }
 }
 
 /// Runs each part and prints its results. Stops after an unexpected result.
-fn show(context: &Context, plans: Vec<(Part, Plan)>, launcher: &Launcher) -> anyhow::Result<Exit> {
+fn show(
+    context: &Context,
+    plans: Vec<(Part, Plan)>,
+    launcher: &Launcher,
+    results: &mut Vec<Results>,
+) -> anyhow::Result<Exit> {
     for (part, plan) in plans {
         if part == Part::Broken {
-            context.print_text(
+            context.print_unless_json(
                 "\nNext, a cluster with a bug: its nodes serve reads from their local state.\n",
             )?;
         }
         launch::check(context, &plan)?;
         let run = launcher.run(plan)?;
-        match (part, launch::show(context, &run.report)?) {
-            (Part::Sound, Exit::Valid) => context.print_text("\nThe correct cluster passed.")?,
-            (Part::Broken, Exit::Invalid) => context.print_text("\nThe bug was detected.")?,
+        match (
+            part,
+            launch::show_and_collect(context, &run.report, results)?,
+        ) {
+            (Part::Sound, Exit::Valid) => {
+                context.print_unless_json("\nThe correct cluster passed.")?;
+            }
+            (Part::Broken, Exit::Invalid) => {
+                context.print_unless_json("\nThe bug was detected.")?
+            }
             (Part::Broken, Exit::Valid) => {
                 let folder = run.folder.path().display();
-                context.print_text(format!("\nThe bug was not detected; see {folder}"))?;
+                context.print_unless_json(format!("\nThe bug was not detected; see {folder}"))?;
                 return Ok(Exit::Unknown);
             }
             (_, exit) => return Ok(exit),

@@ -488,9 +488,7 @@ impl Command<'_> {
 
     /// Prints a line of progress, unless the output is JSON.
     fn log(&self, label: &str, text: &str) {
-        if !self.context.json {
-            // A closed terminal must not interrupt the change.
-            let _ = self.context.print_text(format!("{label:<7} {text}"));
-        }
+        // A closed terminal must not interrupt the change.
+        let _ = self.context.print_unless_json(format!("{label:<7} {text}"));
     }
 }

@@ -31,22 +31,25 @@ impl Replay {
     }
 
     fn replay(&self, context: &Context, plan: &Plan, launcher: &Launcher) -> anyhow::Result<Exit> {
-        let mut exits = Vec::new();
+        if self.times == 1 {
+            return launch::show(context, &launcher.run(plan.clone())?.report);
+        }
+        let (mut exits, mut results) = (Vec::new(), Vec::new());
         for _ in 0..self.times {
-            exits.push(launch::show(context, &launcher.run(plan.clone())?.report)?);
+            let report = launcher.run(plan.clone())?.report;
+            exits.push(launch::show_and_collect(context, &report, &mut results)?);
             if launcher.is_interrupted() {
                 break;
             }
         }
-        if self.times > 1 {
-            let invalid = exits.iter().filter(|exit| **exit == Exit::Invalid).count();
-            context.print_text(format!("{invalid} of {} replays were invalid", exits.len()))?;
-        }
+        let invalid = exits.iter().filter(|exit| **exit == Exit::Invalid).count();
+        let text = format!("{invalid} of {} replays were invalid", exits.len());
+        let printed = context.print(&results, text);
         if exits.len() < self.times as usize {
             exits.push(Exit::Unknown);
         }
         let worst_first = [Exit::Invalid, Exit::Harness, Exit::Unknown];
         let worst = worst_first.into_iter().find(|exit| exits.contains(exit));
-        Ok(worst.unwrap_or(Exit::Valid))
+        context.conclude(worst.unwrap_or(Exit::Valid), printed)
     }
 }

@@ -72,10 +72,8 @@ impl<'a> Command<'a> {
     /// Prints the state of a daemon, and returns it as JSON.
     async fn report(&self, host: &Host, daemon: &Daemon) -> anyhow::Result<Value> {
         let state = self.operator.state(host).await?.to_string();
-        if !self.context.json {
-            let text = format!("{}: {} {state}", host.name, daemon.name);
-            self.context.print_text(text)?;
-        }
+        let text = format!("{}: {} {state}", host.name, daemon.name);
+        self.context.print_unless_json(text)?;
         Ok(json!({"node": host.name, "daemon": daemon.name, "state": state}))
     }
 
