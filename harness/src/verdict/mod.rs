@@ -20,6 +20,9 @@ use serde_json::{Value, json};
 /// Why the results of a run that is in progress are incomplete.
 pub const STILL_RUNNING: &str = "the run is still in progress";
 
+/// The kind of fault that an operator's command is recorded as.
+pub(crate) const BY_HAND: &str = "by hand";
+
 /// The contents of `results.json`. Fields that were added later have defaults, so that old runs
 /// can be opened.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::operation::Line;
 use crate::report::text::{clip, serialize_seconds};
-use crate::verdict::{FaultRecord, Grudge};
+use crate::verdict::{BY_HAND, FaultRecord, Grudge};
 
 const DESCRIPTION_BYTES_MAX: usize = 400;
 
@@ -86,12 +86,17 @@ pub(crate) struct FaultLog(BTreeMap<u64, FaultView>);
 #[derive(Deserialize)]
 struct Action {
     id: u64,
+    #[serde(default)]
     targets: Vec<String>,
     #[serde(default)]
     description: String,
     #[serde(default)]
     grudge: Grudge,
     began_ns: Option<u64>,
+    /// The time of an operator's command. Its line is written a little later.
+    at_ns: Option<u64>,
+    /// False if a command was refused, or a manual step was not carried out.
+    installed: Option<bool>,
 }
 
 impl FaultLog {
@@ -99,21 +104,50 @@ impl FaultLog {
         let Ok(action) = serde_json::from_str::<Action>(&line.value) else {
             return;
         };
+        let time_ns = action.at_ns.unwrap_or(line.time);
         if let Some(kind) = line.f.strip_prefix("start-") {
             let fault = FaultView {
-                kind: kind.to_owned(),
+                kind: if kind == "by-hand" { BY_HAND } else { kind }.to_owned(),
                 targets: action.targets,
                 description: action.description,
                 grudge: action.grudge,
-                start_ns: action.began_ns.unwrap_or(line.time),
+                start_ns: action.began_ns.unwrap_or(time_ns),
                 end_ns: u64::MAX,
-                verified_ns: line.time,
+                verified_ns: time_ns,
                 installed: true,
                 ..FaultView::default()
             };
             self.0.insert(action.id, fault);
         } else if let Some(fault) = self.0.get_mut(&action.id) {
-            (fault.end_ns, fault.healed) = (line.time, true);
+            (fault.end_ns, fault.healed) = (time_ns, true);
+            fault.installed = action.installed.unwrap_or(true);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_unfinished_run_shows_manual_steps_and_operator_commands() {
+        let mut log = FaultLog::default();
+        for (time, f, value) in [
+            (1, "start-manual", json!({"id": 0})),
+            (4, "start-by-hand", json!({"id": 77, "at_ns": 2})),
+            (5, "stop-by-hand", json!({"id": 77, "installed": false})),
+        ] {
+            let line = json!({"time": time, "process": "nemesis", "type": "info", "f": f,
+                              "value": value});
+            log.add(&serde_json::from_str(&line.to_string()).unwrap());
+        }
+        let faults = views(&[], &log, 9);
+        let shown: Vec<_> = faults
+            .iter()
+            .map(|it| (it.kind.as_str(), it.start_ns, it.end_ns, it.installed))
+            .collect();
+        assert_eq!(shown, [("manual", 1, 9, true), (BY_HAND, 2, 5, false)]);
     }
 }

@@ -3,8 +3,7 @@
 use ordeal_checker::Verdict;
 
 use crate::playbook::Availability;
-use crate::runner::monitors::operator_actions::BY_HAND;
-use crate::verdict::{AVAILABILITY, FaultRecord, Outcomes, Property, Violation};
+use crate::verdict::{AVAILABILITY, BY_HAND, FaultRecord, Outcomes, Property, Violation};
 
 const SECOND_NS: u64 = 1_000_000_000;
 

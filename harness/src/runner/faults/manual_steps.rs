@@ -90,7 +90,7 @@ impl<'a> ManualSteps<'a> {
         record.description = format!("{instruction}: {outcome}");
         progress.log(&format!("  {outcome}"));
         self.show_members(progress).await;
-        let value = json!({"id": record.id, "outcome": outcome});
+        let value = json!({"id": record.id, "outcome": outcome, "installed": record.installed});
         record.end_ns = Some(recorder.nemesis("stop-manual", &value));
     }
 

@@ -9,10 +9,7 @@ use serde_json::json;
 use tokio::sync::watch;
 
 use crate::runner::recorder::Recorder;
-use crate::verdict::FaultRecord;
-
-/// The kind of fault that an operator's command is recorded as.
-pub(crate) const BY_HAND: &str = "by hand";
+use crate::verdict::{BY_HAND, FaultRecord};
 
 /// How often the operator log is read.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -38,8 +35,11 @@ fn record_event(event: Event, records: &mut Vec<FaultRecord>, recorder: &Recorde
     // Converts the event's wall-clock time to time since the start of the run.
     let age_ns = unix_ns().saturating_sub(event.at_ns);
     let at_ns = recorder.now_ns().saturating_sub(age_ns);
+    // A refused command has changed nothing.
+    let is_refused =
+        matches!(&event.outcome, Some(Outcome::Failed(error)) if error.starts_with("refused"));
     let value = json!({"id": event.id, "description": event.command, "outcome": event.outcome,
-                       "at_ns": at_ns});
+                       "at_ns": at_ns, "installed": !is_refused});
     let Some(outcome) = event.outcome else {
         recorder.nemesis("start-by-hand", &value);
         records.push(FaultRecord {
@@ -57,8 +57,7 @@ fn record_event(event: Event, records: &mut Vec<FaultRecord>, recorder: &Recorde
     if let Some(record) = records.iter_mut().rfind(|it| it.id == event.id) {
         record.end_ns = Some(at_ns);
         if let Outcome::Failed(error) = outcome {
-            // A refused command has changed nothing.
-            if error.starts_with("refused") {
+            if is_refused {
                 (record.installed, record.end_ns) = (false, Some(record.start_ns));
             }
             record.description = format!("{}: {error}", record.description);
