@@ -376,15 +376,13 @@ mod tests {
         std::os::unix::fs::symlink(outside.path(), store.join("link")).unwrap();
         let outside_path = outside.path().to_str().unwrap();
         let relative = format!("../other/{}", outside.name());
+        let error = |name: &str| RunFolder::delete(&store, name).unwrap_err().to_string();
         for name in ["", ".", "..", "link", "quick", &relative, outside_path] {
-            assert!(RunFolder::delete(&store, name).is_err(), "{name:?}");
+            assert!(error(name).starts_with("no run in"), "{name:?}");
         }
         assert!(RunFolder::open(&store, "").is_err());
         assert!(run.path().exists() && outside.path().exists());
-        assert!(
-            RunFolder::delete(&store, "latest").is_err(),
-            "still running"
-        );
+        assert!(error("latest").contains("still running"));
         run.write_json("results.json", &1).unwrap();
         assert_eq!(RunFolder::delete(&store, "latest").unwrap(), run.name());
         assert!(!run.path().exists() && outside.path().exists());

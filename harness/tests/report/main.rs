@@ -131,6 +131,8 @@ fn text_from_the_history_is_escaped() {
             .replace("timeout after 1 s", attack)
             .replace("minority", attack)
             .replace("\"kill\"", &quoted)
+            // The chart only shows labels that are short.
+            .replace("\"pause\"", "\"<img\"")
             .replace("\"n4\"", &quoted)
             .replace("\"k3\"", &quoted)
             .replace("\"cas\"", &quoted)
@@ -145,7 +147,11 @@ fn text_from_the_history_is_escaped() {
     }
     std::fs::write(folder.join("playbook.yaml"), ATTACK).expect("the folder is ours");
     for format in ["html", "svg", "junit", "markdown"] {
-        assert!(!report(&folder, format).contains("<img"), "{format}");
+        let text = report(&folder, format);
+        assert!(
+            text.contains("&lt;img") && !text.contains("<img"),
+            "{format}"
+        );
     }
     for format in ["text", "svg", "junit", "markdown", "json"] {
         assert!(!report(&folder, format).contains('\x1b'), "{format}");

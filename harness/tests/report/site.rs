@@ -180,6 +180,11 @@ fn only_the_store_is_served_and_only_under_its_own_name() {
     assert_eq!(status("/run/inside/", "localhost"), "200");
     assert_eq!(status("/run/inside/", "example.org"), "421");
     assert_eq!(status("/run/..%2Freport%2Foutside/", "localhost"), "404");
+    // That path matches no route. Only a query passes a slash on to the lookup of a run.
+    for (run, is_shown) in [("inside", true), (outside.to_str().expect("text"), false)] {
+        let page = server.get(&format!("/compare.html?run=inside&run={run}"), "localhost");
+        assert_eq!(page.contains("<svg"), is_shown, "{run}");
+    }
     for folder in ["logs", segments::FOLDER] {
         let link = inside.join(folder).join("link");
         fs::create_dir_all(inside.join(folder)).expect("the folder is ours");

@@ -281,6 +281,7 @@ mod tests {
         first.create_next().unwrap();
         first.compress().unwrap();
         let compressed = Timeline::read(run.path(), None, &Moments::default()).unwrap();
+        assert_eq!(compressed.total().fail, 1);
         let shown = |it: Timeline| serde_json::to_string(&it.operations.view()).unwrap();
         assert_eq!(shown(compressed), shown(read(text)));
     }
