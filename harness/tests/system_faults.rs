@@ -81,9 +81,13 @@ fn the_fault_works_in_a_run_in_its_replay_and_by_hand() {
     };
     let folder = tempfile::tempdir().expect("a folder");
     write_files(folder.path(), FAULTS, "slow-backup");
+    lab.run(folder.path(), "run own.yaml", 0);
+    let mut replay = lab.command(&["replay", "--times", "2", "--json"]);
+    let output = replay.current_dir(folder.path()).output().expect("it runs");
+    assert!(output.status.success(), "{output:?}");
+    let results: Vec<serde_json::Value> = serde_json::from_slice(&output.stdout).expect("a list");
+    assert_eq!(results.len(), 2);
     for (line, code) in [
-        ("run own.yaml", 0),
-        ("replay", 0),
         (
             "fault command slow-backup --for 1s --system ./system.yaml",
             0,
@@ -94,7 +98,7 @@ fn the_fault_works_in_a_run_in_its_replay_and_by_hand() {
     }
     for node in ["n1", "n2"] {
         let log = lab.exec(node, &["cat", "/run/backups"]);
-        let expected = format!("{node}:7555\n{node}:7555\n{node}:7100\n");
+        let expected = format!("{node}:7555\n{node}:7555\n{node}:7555\n{node}:7100\n");
         assert_eq!(String::from_utf8_lossy(&log.stdout), expected);
         assert!(!lab.exec_ok(node, &["ls", "/run/backup"]));
     }

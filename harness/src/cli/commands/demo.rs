@@ -76,22 +76,20 @@ fn show(
         }
         launch::check(context, &plan)?;
         let run = launcher.run(plan)?;
-        match (
-            part,
-            launch::show_and_collect(context, &run.report, results)?,
-        ) {
+        let exit = launch::show_and_collect(context, &run.report, results)?;
+        match (part, exit) {
             (Part::Sound, Exit::Valid) => {
                 context.print_unless_json("\nThe correct cluster passed.")?;
             }
             (Part::Broken, Exit::Invalid) => {
-                context.print_unless_json("\nThe bug was detected.")?
+                context.print_unless_json("\nThe bug was detected.")?;
             }
             (Part::Broken, Exit::Valid) => {
                 let folder = run.folder.path().display();
                 context.print_unless_json(format!("\nThe bug was not detected; see {folder}"))?;
                 return Ok(Exit::Unknown);
             }
-            (_, exit) => return Ok(exit),
+            _ => return Ok(exit),
         }
     }
     Ok(Exit::Valid)
