@@ -55,7 +55,6 @@ pub use objects::{Effect, Observed, Specification};
 pub use report::{Anomaly, Figures, KeyReport, NotUnderstood, Report, Verdict};
 
 use history::History;
-use model::options;
 
 /// Checks a history against the model in the options. A history that is malformed or exceeds the
 /// budget is not an error: its verdict is unknown, with a reason.

@@ -10,9 +10,9 @@ use serde_json::Value;
 use crate::history::entry::{Entry, entries};
 use crate::history::{Extent, History, Outcome, ValueId};
 use crate::integer;
+use crate::model::options::Options;
 use crate::model::survey::Survey;
 use crate::model::{Finding, Weight};
-use crate::options::Options;
 use crate::report::{Anomaly, Report, Verdict};
 use crate::sort::Sort;
 

@@ -11,7 +11,7 @@ use std::time::Instant;
 
 use super::router::{Route, Router};
 use crate::budget::Exhausted;
-use crate::history::blocks::{self, Block};
+use crate::history::formats::blocks::{self, Block};
 use crate::history::{Extent, History, ReadError};
 use crate::parallel;
 

@@ -21,7 +21,7 @@ use serde_json::{Map, Value};
 
 use crate::history::{History, Process, ReadError, ReadOptions, Type, read_parts};
 use crate::model::Model;
-use crate::options::Options;
+use crate::model::options::Options;
 use crate::report::{Report, Verdict};
 use buckets::Buckets;
 use router::Router;

@@ -2,7 +2,7 @@
 
 use crate::budget::{BudgetTracker, Exhausted};
 use crate::history::{Calls, History};
-use crate::options::Options;
+use crate::model::options::Options;
 use crate::report::Report;
 
 pub(crate) struct Context<'a> {

@@ -119,7 +119,7 @@ pub(crate) fn explain(
         let indices = order.order.iter();
         json!({
             "order": indices.map(|&it| described[it as usize].index).collect::<Vec<_>>(),
-            "state": space.show( order.state),
+            "state": space.show(order.state),
             "stuck": described[order.stuck as usize].index,
         })
     };

@@ -36,9 +36,9 @@ use serde_json::Value;
 
 use crate::budget::{Exhausted, Meter};
 use crate::history::{History, ValueId};
+use crate::model::options::Options;
 use crate::objects::Specification;
 use crate::objects::register::Decoder;
-use crate::options::Options;
 use crate::report::Report;
 use context::{Context, DecodeError};
 use evidence::Evidence;

@@ -8,8 +8,8 @@ use super::{Finding, Model, Operation, Setting};
 use crate::history::entry::Entry;
 use crate::integer;
 use crate::model::operation::Format;
+pub use crate::model::options::Bank;
 use crate::one_pass::{Tally, check_keys};
-pub use crate::options::Bank;
 use crate::sort::Sort;
 
 /// `transfer` moves money, `read` returns all balances.

@@ -16,8 +16,8 @@ use super::{Finding, Model, Operation};
 use crate::history::entry::Entry;
 use crate::history::{Call, History, Row, ValueId};
 use crate::model::operation::Format;
+use crate::model::options::Options;
 use crate::one_pass::{Tally, after_greatest, check_keys};
-use crate::options::Options;
 use crate::report::{Report, Verdict};
 use crate::sort::Sort;
 

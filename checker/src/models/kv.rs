@@ -6,8 +6,8 @@ use super::{Model, Operation};
 use crate::history::{History, Process};
 use crate::linearizability;
 use crate::model::operation::{Format, list};
+use crate::model::options::Options;
 use crate::objects::kv::{Kv, text};
-use crate::options::Options;
 use crate::report::Report;
 
 /// `get`, `put`, and either `append` or `cas`.

@@ -35,8 +35,8 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, de};
 
+use crate::model::options::Options;
 pub use crate::model::{Finding, Format, Model, Operation, Setting, Weight};
-use crate::options::Options;
 use crate::report::{Anomaly, Report};
 use crate::transactions::{self, Level};
 

@@ -6,7 +6,7 @@
 
 use std::borrow::Cow;
 
-use crate::history::fields::is_transaction;
+use crate::history::formats::fields::is_transaction;
 use crate::history::{Call, Extent, History, Outcome, Process, Row, Type};
 use crate::model::{Model, Operation, confirmation};
 use crate::parallel;

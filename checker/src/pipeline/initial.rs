@@ -11,8 +11,8 @@ use serde_json::Value;
 use crate::history::History;
 use crate::history::entry::entries;
 use crate::model::operation::is_read;
+use crate::model::options::Options;
 use crate::models::{multi_register, register};
-use crate::options::Options;
 use crate::report::{Report, Verdict};
 
 /// Longer histories are examined only if their counterexample reads an unwritten value.

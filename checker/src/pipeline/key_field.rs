@@ -1,7 +1,7 @@
 //! Recordings that name their objects in a field that is not known, such as `"register"`.
 
 use crate::history::History;
-use crate::options::Options;
+use crate::model::options::Options;
 use crate::report::{Report, Verdict};
 
 /// Checks a history without keys again, with the values of each unknown field as keys. The

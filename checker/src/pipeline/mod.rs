@@ -19,9 +19,9 @@ use std::time::Instant;
 use serde_json::Value;
 
 use crate::history::{Extent, History};
+use crate::model::options::Options;
 use crate::model::survey::{self, Survey};
 use crate::models::{Model, etcd, kv, register};
-use crate::options::Options;
 use crate::report::{Report, Verdict};
 
 /// Checks a history with its times as recorded.

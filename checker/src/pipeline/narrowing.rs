@@ -36,8 +36,8 @@ use std::time::{Duration, Instant};
 use hashbrown::HashMap;
 
 use crate::history::{Call, History, Outcome};
+use crate::model::options::{Options, Uncertainty};
 use crate::models::monotonic;
-use crate::options::{Options, Uncertainty};
 use crate::report::{Report, Verdict};
 use crate::sort::Sort;
 

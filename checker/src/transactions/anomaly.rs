@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use super::table::Data;
-use crate::options::Level::{
+use crate::model::options::Level::{
     self, Causal, ConsistentView, CursorStability, MonotonicAtomicView, ReadAtomic, ReadCommitted,
     ReadUncommitted, RepeatableRead, SnapshotIsolation, StrictSerializable,
     StrongSessionSerializable, StrongSessionSnapshotIsolation, StrongSnapshotIsolation,

@@ -37,7 +37,7 @@ mod rows;
 mod table;
 mod version_order;
 
-pub use crate::options::{Assume, Expect, Level};
+pub use crate::model::options::{Assume, Expect, Level};
 pub(crate) use analysis::analyze;
 pub(crate) use analysis::evaluate::Goal;
 pub(crate) use analysis::level_status::LevelStatus;

@@ -23,8 +23,8 @@ use serde_json::{Value, json};
 
 use crate::budget::{Budget, BudgetTracker, Exhausted};
 use crate::history::{History, ValueId};
+use crate::model::options::Options;
 use crate::objects::register::{Action, Decoder, NEVER, Operation};
-use crate::options::Options;
 use crate::report::{Report, Verdict};
 use crate::sort::Sort;
 use crate::transactions::{

@@ -5,7 +5,7 @@ use hashbrown::HashSet;
 
 use super::level_status::{Analysis, Facts, LevelStatus, violated_by_cycles};
 use crate::budget::{BudgetTracker, Exhausted, Meter};
-use crate::options::{Assume, Level};
+use crate::model::options::{Assume, Level};
 use crate::transactions::anomaly::{Anomaly, AnomalyKind, Evidence, ExtraOrder, Shape};
 use crate::transactions::detectors::visibility::Visibility;
 use crate::transactions::graph::components::Components;

@@ -1,7 +1,7 @@
 //! The status of each isolation level, derived from anomalies, cycles and proofs.
 
 use crate::budget::{BudgetTracker, Exhausted};
-use crate::options::Level;
+use crate::model::options::Level;
 use crate::transactions::anomaly::{AnomalyKind, ExtraOrder, Findings, Shape};
 use crate::transactions::graph::components::{Components, has_cycle_without_adjacent_rw};
 use crate::transactions::graph::{EdgeKinds, Graph};

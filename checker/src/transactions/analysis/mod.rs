@@ -13,7 +13,7 @@ use super::table::writers::Writers;
 use super::table::{Data, Table};
 use super::version_order::{ListOrder, VersionOrder, VersionedHistory};
 use crate::budget::{BudgetTracker, Exhausted};
-use crate::options::Level;
+use crate::model::options::Level;
 use evaluate::{Evaluator, Goal};
 use level_status::{Analysis, Facts};
 

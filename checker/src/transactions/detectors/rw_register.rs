@@ -11,7 +11,7 @@ use hashbrown::{HashMap, HashSet};
 use rayon::slice::ParallelSliceMut;
 
 use crate::budget::{BudgetTracker, Exhausted};
-use crate::options::Assume;
+use crate::model::options::Assume;
 use crate::parallel::in_parallel;
 use crate::transactions::anomaly::{AnomalyKind, Evidence, Findings};
 use crate::transactions::graph::components::{COMPONENT_BYTES, Components};

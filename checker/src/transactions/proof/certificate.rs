@@ -6,7 +6,7 @@
 use hashbrown::HashMap;
 
 use crate::budget::{BudgetTracker, Exhausted};
-use crate::options::Level;
+use crate::model::options::Level;
 use crate::transactions::table::lists::NO_POSITION;
 use crate::transactions::table::writers::Writers;
 use crate::transactions::table::{Data, MicroOp, NEVER, OpKind, Table};

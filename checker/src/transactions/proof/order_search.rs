@@ -17,7 +17,7 @@ use hashbrown::HashSet;
 
 use super::certificate::{Event, replays};
 use crate::budget::{BudgetTracker, Exhausted, Meter};
-use crate::options::{Assume, Level};
+use crate::model::options::{Assume, Level};
 use crate::transactions::anomaly::{AnomalyKind, Findings};
 use crate::transactions::detectors::rw_register;
 use crate::transactions::graph::components::Components;

@@ -19,7 +19,7 @@ use hashbrown::HashMap;
 
 use super::certificate::{Event, Replay, serial};
 use crate::budget::{BudgetTracker, Exhausted};
-use crate::options::Level;
+use crate::model::options::Level;
 use crate::parallel::in_parallel;
 use crate::transactions::graph::components::{Components, DepthFirstSearch, Edges};
 use crate::transactions::rows::{Pairs, Rows};

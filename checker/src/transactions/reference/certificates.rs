@@ -8,7 +8,7 @@ use rand_chacha::ChaCha8Rng;
 use super::levels::{Constraints, NONE, REAL_TIME, Reference, Run, SESSIONS};
 use super::random::{Txn, history, show, table};
 use crate::budget::BudgetTracker;
-use crate::options::Level;
+use crate::model::options::Level;
 use crate::random::{rounds, seed};
 use crate::transactions::analysis::level_status::{Analysis, LevelStatus};
 use crate::transactions::proof::certificate::{Event, replays};

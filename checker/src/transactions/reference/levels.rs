@@ -1,7 +1,7 @@
 //! Each level by its definition: tries all orders, and all interleavings of starts and commits.
 
 use super::random::{KEYS, Op, Txn};
-use crate::options::Level;
+use crate::model::options::Level;
 use crate::transactions::proof::certificate::Event;
 use crate::transactions::table::{Data, Status};
 

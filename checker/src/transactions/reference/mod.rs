@@ -19,7 +19,7 @@ use super::analysis::level_status::{Analysis, LevelStatus};
 use super::anomaly::{AnomalyKind, Evidence};
 use super::table::Data;
 use crate::budget::BudgetTracker;
-use crate::options::Level;
+use crate::model::options::Level;
 use crate::random::{rounds, seed};
 use certificates::compare_certificate;
 use cycles::compare_cycles;

@@ -11,7 +11,7 @@ use hashbrown::{HashMap, HashSet};
 
 use crate::budget::{BudgetTracker, Exhausted};
 use crate::history::History;
-use crate::options::Level;
+use crate::model::options::Level;
 use crate::transactions::analysis::analyze;
 use crate::transactions::analysis::evaluate::Goal;
 use crate::transactions::analysis::level_status::LevelStatus;

@@ -16,7 +16,7 @@ use super::table::load::load;
 use super::table::{Data, NEVER, Table};
 use crate::budget::BudgetTracker;
 use crate::history::{Call, History, Op};
-use crate::options::{Expect, Level, Options};
+use crate::model::options::{Expect, Level, Options};
 use crate::report::{self, Report, Verdict};
 use crate::sort::Sort;
 use explain::{explain, explain_core, explain_lost};
