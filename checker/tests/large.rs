@@ -57,6 +57,7 @@ fn generated_histories_get_the_same_verdicts() {
                 .eq(whole.ops())
         );
         let expected = check(&whole, &options(""));
+        assert_eq!(expected.verdict == Verdict::Valid, recipe.anomaly.is_none());
         // Buckets with more than three keys are split again.
         let found = from_disk(&mut open(&path).unwrap().0, options(""), 100_000);
         assert_eq!(

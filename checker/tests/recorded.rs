@@ -30,20 +30,18 @@ fn check_table(name: &str, case: for<'a> fn(&[&'a str]) -> (&'a str, &'a str)) {
     for line in std::fs::read_to_string(&table).unwrap().lines() {
         let row: Vec<&str> = line.split('\t').collect();
         let path = table.parent().unwrap().join(row[0]);
-        if path.is_file() {
-            let (arguments, verdict) = case(&row);
-            let history = read_file(&path, ReadOptions::default()).expect(line);
-            let report = check(&history, &options(arguments));
-            assert_eq!(
-                report.verdict.name(),
-                verdict,
-                "{line}: {:?}",
-                report.reason
-            );
-            checked += 1;
-        }
+        let (arguments, verdict) = case(&row);
+        let history = read_file(&path, ReadOptions::default()).expect(line);
+        let report = check(&history, &options(arguments));
+        assert_eq!(
+            report.verdict.name(),
+            verdict,
+            "{line}: {:?}",
+            report.reason
+        );
+        checked += 1;
     }
-    assert!(checked > 0, "none of the files of {name} exists");
+    assert!(checked > 0, "{name} is empty");
 }
 
 #[test]

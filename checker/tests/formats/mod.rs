@@ -521,5 +521,6 @@ fn binary_formats_give_both_verdicts_and_detect_damage() {
         }
     }
     // A cached list that contains itself.
-    assert!(parse(b"\xc0\xcd\xe6\x80\x80").is_err());
+    let error = parse(b"\xc0\xcd\xe6\x80\x80").unwrap_err().to_string();
+    assert!(error.contains("nested too deeply"), "{error}");
 }

@@ -42,6 +42,7 @@ fn registers_of_a_correct_database_are_never_invalid() {
     let recipe = transactions(REGISTERS, 500, seed());
     let report = check_recipe(&recipe, Level::StrictSerializable);
     assert_ne!(report.verdict, Verdict::Invalid, "{:?}", report.reason);
+    assert_eq!(report.details["levels"]["read-committed"], "holds");
     assert!(report.anomalies.is_empty());
 }
 
@@ -55,6 +56,7 @@ fn snapshot_isolation_has_no_anomaly_but_write_skew() {
         };
         let report = check_recipe(&recipe, Level::StrongSnapshotIsolation);
         assert_ne!(report.verdict, Verdict::Invalid, "{object:?}: {report:#?}");
+        assert_eq!(report.details["levels"]["read-committed"], "holds");
         let skew_only = report
             .anomalies
             .iter()

@@ -191,9 +191,6 @@ fn a_counterexample_is_invalid_by_itself() {
                 ..small(object, seed)
             };
             let report = certified(&generate(&recipe), model);
-            if report.verdict == Verdict::Valid {
-                continue; // nothing was read after the place for the anomaly
-            }
             assert_eq!(
                 report.verdict,
                 Verdict::Invalid,
@@ -331,4 +328,5 @@ fn leases_cannot_be_checked_without_times() {
         &Options::new("fenced-lock".parse().unwrap()),
     );
     assert_eq!(report.verdict, Verdict::Unknown);
+    assert!(report.reason.unwrap().contains("need a `time`"));
 }
