@@ -5,12 +5,12 @@ use std::path::Path;
 use anyhow::Result;
 use ordeal_checker::Verdict;
 use ordeal_checker::history::segments;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use crate::report::text;
 use crate::store::record::{Mark, RunRecord};
 use crate::store::{self, RunFolder};
-use crate::verdict::{Figures, Harness};
+use crate::verdict::Results;
 
 /// A run of the store.
 #[derive(Debug, Clone, Serialize)]
@@ -40,24 +40,6 @@ pub(super) struct RunSummary {
     pub(super) is_trial: bool,
 }
 
-/// The parts of `results.json` that the list needs. Proofs can be long, and are skipped.
-#[derive(Debug, Deserialize)]
-struct Head {
-    verdict: Verdict,
-    properties: Vec<PropertyHead>,
-    harness: Harness,
-    figures: Figures,
-    #[serde(default)]
-    interrupted: Option<String>,
-}
-
-#[derive(Debug, Deserialize)]
-struct PropertyHead {
-    name: String,
-    verdict: Verdict,
-    reason: String,
-}
-
 /// All runs of a store, the newest first.
 pub(super) fn runs(store: &Path) -> Result<Vec<RunSummary>> {
     let runs = store::list(store)?;
@@ -72,14 +54,14 @@ impl RunSummary {
             return None;
         }
         let record: RunRecord = folder.read_json("run.json").ok()?;
-        let head: Option<Head> = folder.read_json("results.json").ok();
-        let figures = head
+        let results: Option<Results> = folder.read_json("results.json").ok();
+        let figures = results
             .as_ref()
             .map(|it| it.figures.clone())
             .unwrap_or_default();
         let p99 = figures.latency.values().map(|it| it.p99_ms);
-        let verdict = match &head {
-            Some(head) => head.verdict.name(),
+        let verdict = match &results {
+            Some(results) => results.verdict.name(),
             None if store::is_running(folder.path()) => "running",
             None => "unfinished",
         };
@@ -92,7 +74,7 @@ impl RunSummary {
             system: text(&record.system["name"]),
             seed: record.seed,
             verdict,
-            reason: head.map(Head::reason).unwrap_or_default(),
+            reason: results.and_then(reason).unwrap_or_default(),
             ops: figures.ops,
             rate: figures.rate,
             p99_ms: p99.fold(0.0, f64::max),
@@ -108,34 +90,24 @@ fn has_links(folder: &Path) -> bool {
     entries.any(|entry| entry.file_type().is_ok_and(|it| it.is_symlink()))
 }
 
-impl Head {
-    fn reason(self) -> String {
-        let first = |verdict: Verdict| self.properties.iter().find(|it| it.verdict == verdict);
-        let violated = first(Verdict::Invalid).or_else(|| first(Verdict::Unknown));
-        let violated = violated.map(|it| format!("{}: {}", it.name, it.reason));
-        let error = self.harness.errors.into_iter().next();
-        violated.or(error).or(self.interrupted).unwrap_or_default()
-    }
+fn reason(results: Results) -> Option<String> {
+    let property = results.first(Verdict::Invalid);
+    let property = property.or_else(|| results.first(Verdict::Unknown));
+    let reason = property.map(|it| format!("{}: {}", it.name, it.reason));
+    let error = results.harness.errors.into_iter().next();
+    reason.or(error).or(results.interrupted)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::verdict::Property;
 
     #[test]
     fn a_violation_comes_before_an_undecided_property() {
-        let property = |verdict: Verdict| PropertyHead {
-            name: "set".into(),
-            verdict,
-            reason: verdict.name().into(),
-        };
-        let head = Head {
-            verdict: Verdict::Invalid,
-            properties: vec![property(Verdict::Unknown), property(Verdict::Invalid)],
-            harness: Harness::default(),
-            figures: Figures::default(),
-            interrupted: None,
-        };
-        assert_eq!(head.reason(), "set: invalid");
+        let properties = [Verdict::Unknown, Verdict::Invalid]
+            .map(|verdict| Property::new("set", verdict, Some(verdict.name().into())));
+        let results = Results::unfinished(false).with_properties(properties.into());
+        assert_eq!(reason(results).unwrap(), "set: invalid");
     }
 }
