@@ -16,9 +16,9 @@ pub enum ReadError {
         line: u64,
         /// Counted from one, in bytes.
         column: u64,
-        /// What was expected.
+        /// A description of valid input at this position.
         expected: String,
-        /// What was found.
+        /// A description of the actual input.
         found: String,
     },
     /// A binary file is damaged, or has no history.

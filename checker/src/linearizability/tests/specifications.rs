@@ -64,7 +64,7 @@ pub(super) fn queue(discipline: Discipline, values: Values) -> Generator<Queue> 
     })
 }
 
-/// What can happen to a set besides `add` and `contains`.
+/// The operations of a set besides `add` and `contains`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SetKind {
     pub(super) is_read: bool,

@@ -5,7 +5,7 @@ use crate::model::options::Level;
 use crate::transactions::proof::certificate::Event;
 use crate::transactions::table::{Data, Status};
 
-/// What the order of transactions must respect besides data.
+/// Constraints on the order of transactions, besides their data dependencies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Constraints {
     sessions: bool,

@@ -51,7 +51,7 @@ pub(crate) struct Worker {
     pub(crate) left: u64,
 }
 
-/// What a worker does when its node refuses operations, because it is not the leader.
+/// A worker's reaction when its node refuses operations because it is not the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Following {
     /// It stays with its node.

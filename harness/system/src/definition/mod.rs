@@ -97,7 +97,7 @@ pub struct Once {
     pub redeploy: u8,
 }
 
-/// What to install on each node.
+/// The software to install on each node.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Install {
