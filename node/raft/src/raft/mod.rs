@@ -51,6 +51,19 @@ impl Raft {
     /// # Errors
     ///
     /// Returns an error if the configuration is invalid or the restored log has a gap.
+    ///
+    /// # Examples
+    ///
+    /// The first start of node 1 in a cluster of three:
+    ///
+    /// ```
+    /// use raft::{Config, Configuration, Raft, Restored};
+    ///
+    /// let config = Config::new(1, Configuration::of_voters([1, 2, 3]));
+    /// let raft = Raft::new(config, Restored::default())?;
+    /// assert_eq!(raft.leader(), None);
+    /// # Ok::<(), raft::ConfigError>(())
+    /// ```
     pub fn new(config: Config, restored: Restored) -> Result<Raft, ConfigError> {
         let mut core = Core::new(config, restored)?;
         let role = Role::Follower(Follower::new(&mut core, None));
@@ -241,6 +254,21 @@ impl Raft {
     ///
     /// Returns an error if this node does not lead, is transferring leadership, or has too many
     /// uncommitted entries.
+    ///
+    /// # Examples
+    ///
+    /// A refused command is not in the log, so it is safe to retry:
+    ///
+    /// ```
+    /// # use raft::{Raft, Refused};
+    /// # fn handle(raft: &mut Raft) {
+    /// match raft.propose("x = 1".into()) {
+    ///     Ok((term, index)) => println!("wait until entry {index} of term {term} is applied"),
+    ///     Err(Refused::NotLeader { leader: Some(id) }) => println!("retry on node {id}"),
+    ///     Err(refused) => println!("retry later: {refused}"),
+    /// }
+    /// # }
+    /// ```
     pub fn propose(&mut self, command: Bytes) -> Result<(Term, Index), Refused> {
         if self.core.bug(Bug::RefusedYetProposed) && self.is_leader() {
             self.core.append_new(Payload::Command(command.clone()));
