@@ -1,16 +1,16 @@
 //! Commands, files and daemons on lab nodes, over SSH.
 
-mod lab;
+mod support;
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::time::Duration;
 
 use futures::future::join_all;
-use lab::{Lab, assert_contains};
 use ordeal_control::cluster::{Access, Cluster, Host, Ssh};
 use ordeal_control::daemon::{Daemon, State};
 use ordeal_control::{Call, ConnectProblem, Control, ControlError, Session};
+use support::{Lab, assert_contains};
 
 /// Runs a test on the only node of a new lab.
 fn with_node(name: &str, test: impl AsyncFnOnce(&Session)) {
@@ -290,7 +290,7 @@ fn connection_errors_are_classified_and_suggest_a_fix() {
             install -m 644 "$2" open"#;
         let mut shell = std::process::Command::new("sh");
         shell.args(["-ec", script, "sh"]).current_dir(&folder);
-        lab::exits_with(0, shell.args(ssh.known_hosts).args(ssh.identity));
+        support::exits_with(0, shell.args(ssh.known_hosts).args(ssh.identity));
 
         for (file, problem, hint) in [
             ("none", ConnectProblem::HostKeyUnknown, "ssh-keyscan"),

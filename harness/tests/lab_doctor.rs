@@ -1,9 +1,9 @@
 //! `ordeal doctor` finds problems on lab nodes and suggests fixes.
 
-mod lab;
+mod support;
 
-use lab::{Lab, ordeal};
 use serde_json::Value;
+use support::{Lab, ordeal};
 
 fn examine(lab: &Lab) -> (Option<i32>, Vec<Value>) {
     let output = ordeal(&["doctor", "--json", "--on", &lab.selector()]);

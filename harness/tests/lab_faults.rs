@@ -1,14 +1,14 @@
 //! Faults of processors, memory, packets, disks and clocks on the nodes of a lab. Each takes effect
 //! and leaves nothing behind, or is rejected with a reason.
 
-mod lab;
+mod support;
 
 use ordeal_control::Session;
 use ordeal_control::daemon::State;
 use ordeal_nemesis::NemesisError;
 
-use lab::scene::with_scene;
-use lab::{Lab, assert_contains};
+use support::scene::with_scene;
+use support::{Lab, assert_contains};
 
 async fn sh(session: &Session, script: &str) -> String {
     session
@@ -39,14 +39,14 @@ fn faults_of_processor_and_memory_are_healed() {
             .await;
         for letter in ["T", "S"] {
             let state = format!("ps -o state= -C sleep | grep -q {letter}");
-            lab::wait_until(&state, || succeeds(&state));
+            support::wait_until(&state, || succeeds(&state));
         }
         scene.heal(&slow).await;
         assert_eq!(scene.state("n1").await, before);
 
         let busy = scene.install("busy: {on: n1, threads: 1}").await;
         let burns = "ps -eo args= | grep -q '[b]urn 1'";
-        lab::wait_until("the node is busy", || succeeds(burns));
+        support::wait_until("the node is busy", || succeeds(burns));
         scene.heal(&busy).await;
         assert!(!succeeds(burns), "still busy after the heal");
 
@@ -111,7 +111,7 @@ fn packets_are_delayed_if_the_kernel_supports_it() {
                 assert!(!sh(&n1, "tc qdisc show").await.contains("netem"));
             }
             Err(NemesisError::Unsupported { reason, .. }) => {
-                lab::skip("delay, reorder, duplicate, rate", &reason);
+                support::skip("delay, reorder, duplicate, rate", &reason);
                 assert_contains(&reason, &["netem", "modprobe"]);
             }
             Err(error) => panic!("{error}"),
@@ -152,7 +152,7 @@ fn disk_faults_fill_the_disk_and_discard_unsynced_writes() {
                 assert!(matches!(scene.state("n1").await, State::Running(_)));
             }
             Err(NemesisError::Unsupported { reason, .. }) => {
-                lab::skip("power-cut", &reason);
+                support::skip("power-cut", &reason);
                 assert_contains(&reason, &["xfs_io"]);
             }
             Err(error) => panic!("{error}"),
@@ -176,7 +176,7 @@ fn a_daemon_does_not_outlive_its_disk_in_a_power_cut() {
                 sh(&n1, "test ! -e /tmp/outlived").await;
                 scene.heal(&cut).await;
             }
-            Err(NemesisError::Unsupported { reason, .. }) => lab::skip("power-cut", &reason),
+            Err(NemesisError::Unsupported { reason, .. }) => support::skip("power-cut", &reason),
             Err(error) => panic!("{error}"),
         }
     });

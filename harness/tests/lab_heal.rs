@@ -1,11 +1,11 @@
 //! Faults are healed even if the harness was killed.
 
-mod lab;
+mod support;
 
 use std::process::{Child, Command, Stdio};
 
-use lab::{Lab, assert_contains, ordeal, scene, succeed};
 use serde_json::json;
+use support::{Lab, assert_contains, ordeal, scene, succeed};
 use tempfile::TempDir;
 
 /// A lab with an idle daemon on each node, and a store.
@@ -30,7 +30,7 @@ impl Scene {
     fn inject(&self, kind: &str, what: &str, is_active: impl Fn(&Self) -> bool) -> Child {
         let child = self.fault(kind, what, "1h").stderr(Stdio::null()).spawn();
         let child = child.expect("ordeal runs");
-        lab::wait_until("the fault is active", || is_active(self));
+        support::wait_until("the fault is active", || is_active(self));
         child
     }
 
@@ -82,10 +82,10 @@ fn watchdogs_heal_the_faults_of_a_killed_harness() {
     };
     let mut rules = scene.inject("partition", SPLIT, Scene::is_cut);
     let mut pause = scene.inject("pause", "n1", Scene::is_paused);
-    lab::kill(&mut rules);
-    lab::kill(&mut pause);
+    support::kill(&mut rules);
+    support::kill(&mut pause);
     assert!(scene.is_cut() && scene.is_paused());
-    lab::wait_until("the faults are healed", || {
+    support::wait_until("the faults are healed", || {
         scene.is_healed() && !scene.is_paused()
     });
     // The journal still lists the faults. `heal` finds nothing to undo and marks them as healed.
@@ -109,8 +109,8 @@ fn heal_undoes_the_faults_of_a_killed_harness() {
     assert_contains(&message, &["in progress"]);
     assert!(scene.is_cut());
 
-    lab::kill(&mut rules);
-    lab::kill(&mut kill);
+    support::kill(&mut rules);
+    support::kill(&mut kill);
     let message = scene.heal();
     assert!(scene.is_healed(), "{message}");
     assert!(
@@ -127,7 +127,7 @@ fn stopping_a_lab_heals_its_faults() {
         return;
     };
     let mut rules = scene.inject("partition", SPLIT, Scene::is_cut);
-    lab::kill(&mut rules);
+    support::kill(&mut rules);
     scene.lab.succeed(&["lab", "down"]);
     assert!(scene.heal().contains("healed: "));
     assert!(scene.heal().contains("nothing to heal"));
@@ -149,7 +149,7 @@ fn a_manual_fault_ends_by_itself_and_leaves_nothing() {
         ("partition", "groups", 64),
         ("partition", "{shape: one, twice: 1}", 64),
     ] {
-        lab::exits_with(code, &mut scene.fault(kind, what, "300ms"));
+        support::exits_with(code, &mut scene.fault(kind, what, "300ms"));
     }
     assert!(scene.is_healed() && scene.has_daemon());
     let journals = scene.store.path().join("by-hand").read_dir();
@@ -166,7 +166,7 @@ fn heal_continues_after_an_unreadable_journal() {
         std::fs::write(folder.join("journal.jsonl"), "").expect("written");
     }
     let output = ordeal(&["heal", "--store", store.path().to_str().expect("text")]);
-    let text = lab::text_of(&output);
+    let text = support::text_of(&output);
     assert_eq!(output.status.code(), Some(3), "{text}");
     assert_eq!(text.matches("NOT HEALED").count(), 2, "{text}");
 }

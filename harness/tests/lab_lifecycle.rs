@@ -1,6 +1,6 @@
 //! Starting and stopping a lab leaves nothing behind, even if its processes are killed.
 
-mod lab;
+mod support;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -8,9 +8,9 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use lab::{Lab, assert_contains, processes_in};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use support::{Lab, assert_contains, processes_in};
 
 /// The machine's own configuration, which a lab must not change.
 fn machine() -> Vec<String> {
@@ -55,7 +55,7 @@ fn assert_nothing_is_left(lab: &Lab, namespaces: &BTreeSet<u64>) {
 
 #[test]
 fn up_and_down_are_idempotent_and_do_not_change_the_machine() {
-    if !lab::has_root() {
+    if !support::has_root() {
         return;
     }
     let before = machine();
@@ -161,11 +161,11 @@ fn nothing_is_left_after_up_was_killed_halfway() {
     };
     lab.succeed(&["lab", "down"]);
     for delay_ms in [5, 20, 40, 60] {
-        let mut up = lab::command(&["lab", "up", "--name", &lab.name])
+        let mut up = support::command(&["lab", "up", "--name", &lab.name])
             .spawn()
             .expect("ordeal runs");
         std::thread::sleep(Duration::from_millis(delay_ms));
-        lab::kill(&mut up);
+        support::kill(&mut up);
         let namespaces = lab.namespaces();
         assert_nothing_is_left(&lab, &namespaces);
     }
@@ -189,10 +189,13 @@ fn errors_suggest_what_to_do() {
         ("lab exec --name never-up n1 -- true", 3, "lab up"),
         ("lab status --name never-up", 0, "lab up"),
     ] {
-        let message = lab::exits_with(code, lab::command(&[]).args(line.split(' ')));
+        let message = support::exits_with(code, support::command(&[]).args(line.split(' ')));
         assert_contains(&message, &[advice]);
     }
-    let message = lab::exits_with(64, &mut lab::command(&["lab", "up", "--name", "No Name"]));
+    let message = support::exits_with(
+        64,
+        &mut support::command(&["lab", "up", "--name", "No Name"]),
+    );
     assert_contains(&message, &["a-z, 0-9"]);
 }
 
@@ -203,7 +206,7 @@ fn nodes_need_no_room_in_the_machines_neighbour_table() {
     };
     let script = "for n in n1 n2 n3; do : </dev/tcp/$n/22; done; ip neigh";
     for node in ["control", "n1", "n2", "n3"] {
-        let table = lab::text_of(&lab.exec(node, &["bash", "-ec", script]));
+        let table = support::text_of(&lab.exec(node, &["bash", "-ec", script]));
         assert_eq!(table.lines().count(), 3, "{table}");
         assert_eq!(table.matches("PERMANENT").count(), 3, "{table}");
     }

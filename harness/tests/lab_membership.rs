@@ -1,11 +1,11 @@
 //! Membership changes during a run: by a playbook, and by an operator.
 
-mod lab;
+mod support;
 
 use std::process::Stdio;
 
-use lab::{Lab, assert_contains, ordeal};
 use serde_json::Value;
+use support::{Lab, assert_contains, ordeal};
 
 const GROWS: &str = "\
 name: grows
@@ -94,7 +94,7 @@ fn run(lab: &Lab, playbook: &str, code: i32) -> Value {
     let folder = tempfile::tempdir().expect("a folder");
     std::fs::write(folder.path().join("p.yaml"), playbook).expect("written");
     lab.run(folder.path(), "run p.yaml --store store", code);
-    lab::read_json(&folder.path().join("store/latest/results.json"))
+    support::read_json(&folder.path().join("store/latest/results.json"))
 }
 
 fn descriptions(results: &Value, kind: &str) -> Vec<String> {
@@ -173,10 +173,10 @@ fn manual_changes_are_recorded_in_the_history_and_the_report() {
         .spawn()
         .expect("ordeal runs");
     let history = store.path().join("latest/history.jsonl");
-    lab::wait_until("the step begins", || {
+    support::wait_until("the step begins", || {
         std::fs::read_to_string(&history).is_ok_and(|text| text.contains("start-manual"))
     });
-    lab::exits_with(0, &mut command(&["members", "add", "n3"]));
+    support::exits_with(0, &mut command(&["members", "add", "n3"]));
     let ended = run.wait_with_output().expect("it ends");
     let message = String::from_utf8_lossy(&ended.stderr);
     assert_eq!(ended.status.code(), Some(0), "{message}");
@@ -185,7 +185,7 @@ fn manual_changes_are_recorded_in_the_history_and_the_report() {
         &["ACTION REQUIRED: add n3", "n3: not a member yet"],
     );
 
-    let results = lab::read_json(&store.path().join("latest/results.json"));
+    let results = support::read_json(&store.path().join("latest/results.json"));
     assert!(descriptions(&results, "manual")[0].contains("(3 voters)"));
     let by_hand = descriptions(&results, "by hand");
     assert!(by_hand[0].starts_with("members add n3"), "{by_hand:?}");
@@ -218,6 +218,6 @@ fn changes_that_the_system_does_not_support_are_refused() {
     std::fs::write(&playbook, GROWS.replace("raft-node", "s.yaml")).expect("written");
     let output = ordeal(&["playbook", "lint", playbook.to_str().expect("text")]);
     assert_eq!(output.status.code(), Some(64));
-    let message = lab::text_of(&output);
+    let message = support::text_of(&output);
     assert_contains(&message, &["does not define how a node joins"]);
 }

@@ -1,11 +1,11 @@
 //! Partitions and daemon faults on the nodes of a lab: they take effect and leave nothing behind.
 
-mod lab;
+mod support;
 
-use lab::scene::with_scene;
-use lab::{Lab, assert_contains};
 use ordeal_control::daemon::State;
 use ordeal_nemesis::NemesisError;
+use support::scene::with_scene;
+use support::{Lab, assert_contains};
 
 /// True if a node can connect to another's SSH port within a number of seconds.
 fn connects(lab: &Lab, node: &str, other: &str, timeout: &str) -> bool {

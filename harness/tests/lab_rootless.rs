@@ -1,6 +1,6 @@
 //! An ordinary user runs labs. The user exists only in a mount namespace with its own `/etc` files.
 
-mod lab;
+mod support;
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -26,7 +26,7 @@ fn as_user(range: &str, script: &str) -> (Option<i32>, String) {
     let folder = tempfile::tempdir_in("/tmp").expect("a folder");
     fs::set_permissions(folder.path(), Permissions::from_mode(0o755)).expect("it is ours");
     for name in ["ordeal", "ordeal-node"] {
-        let program = lab::built(name);
+        let program = support::built(name);
         fs::copy(program, folder.path().join(name)).expect("the workspace is built");
     }
     let output = Command::new("unshare")
@@ -35,16 +35,16 @@ fn as_user(range: &str, script: &str) -> (Option<i32>, String) {
         .current_dir(folder.path())
         .output()
         .expect("unshare runs");
-    (output.status.code(), lab::text_of(&output))
+    (output.status.code(), support::text_of(&output))
 }
 
 #[test]
 fn a_user_with_subordinate_ids_runs_faults_and_leaves_nothing_behind() {
-    if !lab::has_root() {
+    if !support::has_root() {
         return;
     }
-    lab::install("uidmap", "newuidmap");
-    lab::install("git", "git");
+    support::install("uidmap", "newuidmap");
+    support::install("git", "git");
     let script = r#"
         cat >test.yaml <<END
 name: rootless
@@ -76,10 +76,10 @@ END
 
 #[test]
 fn a_user_without_subordinate_ids_is_told_what_to_do() {
-    if !lab::has_root() {
+    if !support::has_root() {
         return;
     }
     let (code, output) = as_user("", "ordeal run quickstart");
     assert_eq!(code, Some(3), "{output}");
-    lab::assert_contains(&output, &["sudo", "usermod"]);
+    support::assert_contains(&output, &["sudo", "usermod"]);
 }

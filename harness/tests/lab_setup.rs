@@ -1,15 +1,15 @@
 //! The setup of a system in a lab: its steps run once or on each node, and survive a power cut.
 
-mod lab;
+mod support;
 
 use std::sync::Arc;
 
-use lab::Lab;
 use ordeal_control::journal::Journal;
 use ordeal_nemesis::{Fault, Nemesis, NemesisError};
 use ordeal_system::{Deployment, Probes};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
+use support::Lab;
 
 const SYSTEM: &str = r#"
 name: idle
@@ -36,7 +36,7 @@ fn setup_runs_once_or_on_each_node_and_is_synced() {
         return;
     };
     lab.with_control(async |cluster, control| {
-        let system = lab::scene::system(SYSTEM, cluster);
+        let system = support::scene::system(SYSTEM, cluster);
         let control = Arc::new(control);
         let deployment = Deployment::new(Arc::clone(&system), Arc::clone(&control)).unwrap();
         let probes = Probes::new(system, Arc::clone(&control)).unwrap();
@@ -54,7 +54,7 @@ fn setup_runs_once_or_on_each_node_and_is_synced() {
         match nemesis.install(&cut, &mut rng).await {
             Ok(_) => {}
             Err(NemesisError::Unsupported { reason, .. }) => {
-                lab::skip("power cut", &reason);
+                support::skip("power cut", &reason);
             }
             Err(error) => panic!("{error}"),
         }

@@ -7,13 +7,13 @@
 //! - `<!-- file: NAME -->` saves the block as a file.
 //! - `<!-- not run: WHY -->` skips it. Its commands are only parsed.
 
-mod lab;
+mod support;
 
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use lab::Lab;
+use support::Lab;
 
 const MANUAL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../playbooks/manual");
 
@@ -75,7 +75,7 @@ fn follow(page: &str, lab: &Lab) -> Result<(), String> {
         if let Some(name) = block.note.strip_prefix("file: ") {
             fs::write(folder.path().join(name), &block.text).expect("the folder is ours");
         } else if let Some(why) = block.note.strip_prefix("not run: ") {
-            lab::skip(&format!("a block of {page}"), why);
+            support::skip(&format!("a block of {page}"), why);
         } else {
             for line in block.commands() {
                 run(line, folder.path(), lab).map_err(|why| format!("{page}: {line}\n{why}"))?;
@@ -86,7 +86,7 @@ fn follow(page: &str, lab: &Lab) -> Result<(), String> {
 }
 
 fn run(line: &str, folder: &Path, lab: &Lab) -> Result<(), String> {
-    let programs = lab::built("");
+    let programs = support::built("");
     let path = std::env::var("PATH").unwrap_or_default();
     let output = Command::new("bash")
         .args(["-c", line])
@@ -97,7 +97,7 @@ fn run(line: &str, folder: &Path, lab: &Lab) -> Result<(), String> {
         .current_dir(folder)
         .output()
         .expect("bash runs");
-    let printed = lab::text_of(&output);
+    let printed = support::text_of(&output);
     println!("$ {line}\n{printed}");
     let comment = line.split_once(" # ").unwrap_or_default().1;
     let code = between(comment, "exit code ", ",").unwrap_or("0");
@@ -109,7 +109,7 @@ fn run(line: &str, folder: &Path, lab: &Lab) -> Result<(), String> {
 }
 
 fn follow_all(test: &str, is_wanted: impl Fn(&str) -> bool) {
-    if !lab::has_root() {
+    if !support::has_root() {
         return;
     }
     let mut failures = Vec::new();

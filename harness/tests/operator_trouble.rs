@@ -1,6 +1,6 @@
 //! The operator's commands when nodes are down, wiped, removed or broken.
 
-mod lab;
+mod support;
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
@@ -8,10 +8,10 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use lab::load::{Load, contents, state_hash};
-use lab::verbs::{done, exits, forced, json, refused, three, typed};
-use lab::{Lab, assert_contains, wait_until};
 use serde_json::Value;
+use support::load::{Load, contents, state_hash};
+use support::verbs::{done, exits, forced, json, refused, three, typed};
+use support::{Lab, assert_contains, wait_until};
 
 fn leader(lab: &Lab) -> String {
     format!("n{}", json(lab, &["members", "list"])["leader"])
@@ -267,7 +267,7 @@ fn an_interrupted_addition_says_how_to_continue() {
         let handled = handled.next().expect("a line").trim();
         u64::from_str_radix(handled, 16).expect("a mask") & 2 != 0
     });
-    lab::signal(&adding, nix::sys::signal::Signal::SIGINT);
+    support::signal(&adding, nix::sys::signal::Signal::SIGINT);
     lines.for_each(drop);
     let output = adding.wait_with_output().expect("it ends");
     let message = String::from_utf8_lossy(&output.stderr);
@@ -349,8 +349,8 @@ fn a_run_protects_its_lab_and_heal_names_what_a_killed_one_leaves() {
     let why = refused(&lab, &["lab", "down"], "");
     assert_contains(&why, &["in use by `ordeal run"]);
 
-    lab::kill(&mut run);
-    let left = lab::succeed(&["heal", "--store", store.to_str().expect("text")]);
+    support::kill(&mut run);
+    let left = support::succeed(&["heal", "--store", store.to_str().expect("text")]);
     assert_contains(&left, &["raft-node is still running", "ordeal lab down"]);
 }
 
@@ -388,7 +388,7 @@ fn scripts_get_json_and_distinct_exit_codes() {
     done(&lab, &["cluster", "pause", "n3"]);
     assert_eq!(answer(&["kv", "put", "a", "2", "--node", "n3"]).0, Some(2));
 
-    let node = lab::command(&["lab", "exec", "n2", "--", "hostname"])
+    let node = support::command(&["lab", "exec", "n2", "--", "hostname"])
         .env("ORDEAL_ON", lab.selector())
         .output()
         .expect("ordeal runs");
@@ -417,6 +417,6 @@ fn kv_watch_prints_changes() {
         typed(&lab, &["kv", "del", "user/a"], "").status.success()
     });
     assert_eq!(next(), "user/a\t(deleted)");
-    lab::signal(&watch, nix::sys::signal::Signal::SIGINT);
+    support::signal(&watch, nix::sys::signal::Signal::SIGINT);
     assert!(watch.wait().expect("it ends").success());
 }

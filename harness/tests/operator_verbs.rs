@@ -1,14 +1,14 @@
 //! The operator's commands on a live cluster: our own node, and etcd.
 
-mod lab;
+mod support;
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::Stdio;
 
-use lab::verbs::{done, exits, forced, json, refused, three, typed};
-use lab::{Lab, assert_contains};
 use serde_json::{Value, json};
+use support::verbs::{done, exits, forced, json, refused, three, typed};
+use support::{Lab, assert_contains};
 
 fn value_on(lab: &Lab, node: &str, key: &str) -> Value {
     json(lab, &["kv", "get", key, "--node", node])["value"].take()
@@ -125,7 +125,7 @@ fn a_running_cluster_is_upgraded_and_manual_faults_find_its_leader() {
     done(&lab, &["kv", "put", "a", "1"]);
     let folder = tempfile::tempdir().expect("a folder");
     let program = folder.path().join("ordeal-node");
-    let node = lab::built("ordeal-node");
+    let node = support::built("ordeal-node");
     std::fs::copy(node, &program).expect("copied");
     let program = program.to_str().expect("text");
     let upgraded = done(&lab, &["cluster", "upgrade", "--binary", program]);
@@ -159,7 +159,7 @@ fn watch_updates_until_it_is_interrupted() {
         .map_while(Result::ok)
         .filter(|line| line.trim_start().starts_with("node "));
     assert_eq!(heads.take(2).count(), 2, "the table is repeated");
-    lab::signal(&watch, nix::sys::signal::Signal::SIGINT);
+    support::signal(&watch, nix::sys::signal::Signal::SIGINT);
     lines.for_each(drop);
     assert!(watch.wait().expect("it ends").success());
 }
@@ -256,7 +256,7 @@ fn commands_work_on_the_cluster_chosen_with_use() {
     };
     let home = tempfile::tempdir().expect("a folder");
     let ordeal = |arguments: &[&str]| {
-        let output = lab::command(arguments)
+        let output = support::command(arguments)
             .env("XDG_STATE_HOME", home.path())
             .env_remove("ORDEAL_ON")
             .output()
@@ -287,7 +287,7 @@ fn status_and_members_work_on_etcd() {
         .iter()
         .any(|file| Path::new(file).is_file())
     {
-        lab::skip("etcd", "install the package etcd-server");
+        support::skip("etcd", "install the package etcd-server");
         return;
     }
     let Some(lab) = Lab::up("etcd", 4) else {
@@ -332,7 +332,7 @@ fn status_and_members_work_on_etcd() {
 #[test]
 fn a_node_that_leaves_only_one_group_is_not_wiped() {
     let line = "members remove n1 --retire --group 1 --on lab:never";
-    let output = lab::ordeal(&line.split(' ').collect::<Vec<_>>());
+    let output = support::ordeal(&line.split(' ').collect::<Vec<_>>());
     assert_eq!(output.status.code(), Some(64));
-    assert!(lab::text_of(&output).contains("the data of all groups"));
+    assert!(support::text_of(&output).contains("the data of all groups"));
 }

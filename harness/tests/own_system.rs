@@ -1,19 +1,19 @@
 //! `ordeal new` writes files that work at once, and `ordeal try` shows whether they do.
 
-mod lab;
+mod support;
 
 use std::fs;
 use std::process::Command;
 
-use lab::{Lab, assert_contains, text_of};
 use serde_json::Value;
+use support::{Lab, assert_contains, text_of};
 use tempfile::TempDir;
 
 /// Runs `ordeal new system` in a new folder. Returns the folder and the text of the system file.
 fn new_system(name: &str, options: &[&str]) -> (TempDir, String) {
     let folder = tempfile::tempdir().expect("a folder");
-    let mut new = lab::command(&["new", "system", name]);
-    lab::exits_with(0, new.args(options).current_dir(&folder));
+    let mut new = support::command(&["new", "system", name]);
+    support::exits_with(0, new.args(options).current_dir(&folder));
     let text = fs::read_to_string(folder.path().join(format!("{name}.yaml")));
     (folder, text.expect("it was written"))
 }
@@ -34,7 +34,7 @@ fn a_new_system_works_at_once_in_every_language() {
     for (language, tool) in languages {
         let name = language.unwrap_or("http");
         if Command::new(tool).arg("--help").output().is_err() {
-            lab::skip(
+            support::skip(
                 &format!("client in {name}"),
                 &format!("{tool} is not installed"),
             );
@@ -43,7 +43,7 @@ fn a_new_system_works_at_once_in_every_language() {
         let exec = language.map_or(vec![], |language| vec!["--exec", language]);
         let (folder, _) = new_system("my-db", &exec);
         let lint = ["playbook", "lint", "my-db-test.yaml", "my-db.yaml"];
-        lab::exits_with(0, lab::command(&lint).current_dir(&folder));
+        support::exits_with(0, support::command(&lint).current_dir(&folder));
         let mut trial = lab.command(&["try", "my-db.yaml", "--json"]);
         let tried = trial.current_dir(&folder).output().expect("ordeal runs");
         assert_eq!(tried.status.code(), Some(0), "{name}: {}", text_of(&tried));

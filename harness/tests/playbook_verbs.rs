@@ -1,8 +1,8 @@
 //! Runs `ordeal playbook` as a user would, in a folder without the repository.
 
-mod lab;
+mod support;
 
-use lab::assert_contains;
+use support::assert_contains;
 use tempfile::TempDir;
 
 /// A folder of a user who has installed the Raft node.
@@ -23,7 +23,7 @@ impl User {
 
     fn command(&self, line: &str) -> std::process::Command {
         let path = std::env::var("PATH").unwrap();
-        let mut command = lab::command(&[]);
+        let mut command = support::command(&[]);
         command
             .args(line.split(' '))
             .current_dir(self.0.path())
@@ -35,7 +35,7 @@ impl User {
     /// Runs `ordeal`, asserts its exit code, and returns its output.
     #[track_caller]
     fn ordeal(&self, line: &str, code: i32) -> String {
-        lab::exits_with(code, &mut self.command(line))
+        support::exits_with(code, &mut self.command(line))
     }
 
     fn has(&self, name: &str) -> bool {
@@ -91,7 +91,7 @@ fn a_copied_playbook_brings_its_system_and_client() {
     let mut copy = user.command("playbook copy canary/redis-lost-writes mine");
     let output = copy.output().unwrap();
     assert!(!output.status.success());
-    assert_contains(&lab::text_of(&output), &["exists and differs"]);
+    assert_contains(&support::text_of(&output), &["exists and differs"]);
 }
 
 const SYSTEM: &str = r#"
@@ -129,7 +129,7 @@ fn lint_finds_what_run_refuses() {
         if !output.status.success() {
             user.ordeal("run p.yaml --on lab:never", 64);
         }
-        (output.status.code().unwrap(), lab::text_of(&output))
+        (output.status.code().unwrap(), support::text_of(&output))
     };
     assert_eq!(lint(("", ""), ""), (0, "p.yaml: ok\n".to_owned()));
     for (change, missing, expected) in [

@@ -1,6 +1,6 @@
 //! The examples in the README and in the manual work as they are written.
 
-mod lab;
+mod support;
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
@@ -8,7 +8,7 @@ use std::path::Path;
 
 use ordeal::runner::Plan;
 
-use lab::Lab;
+use support::Lab;
 
 const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 const SYSTEMS: &str = "playbooks/manual/SYSTEMS.md";

@@ -1,6 +1,6 @@
 //! Packs the programs of this build into a release, and uses it as dpkg, GitHub and GitLab would.
 
-mod lab;
+mod support;
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -11,7 +11,7 @@ use std::sync::mpsc::{Receiver, channel};
 
 use serde_json::{Value, json};
 
-use lab::{Lab, assert_contains};
+use support::{Lab, assert_contains};
 
 const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 const RELEASE: &str = concat!(
@@ -62,17 +62,17 @@ fn a_release_works_with_dpkg_github_and_gitlab() {
         return;
     };
     for tool in ["curl", "jq", "python3"] {
-        lab::install(tool, tool);
+        support::install(tool, tool);
     }
     let folder = tempfile::tempdir().expect("a folder");
     let folder = folder.path();
-    let check = |script: &str| lab::exits_with(0, &mut shell(folder, script));
+    let check = |script: &str| support::exits_with(0, &mut shell(folder, script));
     check(PACK);
     check(INSTALL_AND_REMOVE);
     check(CHECK_OUT);
     let (api, comments) = serve_comments();
 
-    lab::exits_with(0, &mut github_step(folder, &lab, &api));
+    support::exits_with(0, &mut github_step(folder, &lab, &api));
     check(
         "grep -x verdict=valid output && grep short summary && ls ordeal-report/runs/*/report.html",
     );
@@ -82,7 +82,7 @@ fn a_release_works_with_dpkg_github_and_gitlab() {
 
     // The next commit loses all writes. The store still has the first run, as with a cache.
     check(r"sed -i '/values\[self.path\] = value/d' db-server");
-    lab::exits_with(1, &mut gitlab_job(folder, &lab, &api));
+    support::exits_with(1, &mut gitlab_job(folder, &lab, &api));
     check("test -f ordeal-report/runs/*/junit.xml && test -f ordeal-report/site/index.html");
     let (request, text) = comments.try_recv().expect("a comment");
     assert_eq!(request, "PUT /projects/3/merge_requests/7/notes/42");
@@ -90,12 +90,12 @@ fn a_release_works_with_dpkg_github_and_gitlab() {
 
     // A damaged download is not used, and earlier runs are not reported in its place.
     check(r#"truncate --size +1 "$RELEASE"/*.tar.gz"#);
-    lab::exits_with(3, &mut github_step(folder, &lab, &api));
+    support::exits_with(3, &mut github_step(folder, &lab, &api));
     check("grep -x verdict=error output && rmdir ordeal-report/runs");
 }
 
 fn shell(folder: &Path, script: &str) -> Command {
-    let built = lab::built("");
+    let built = support::built("");
     let mut command = Command::new("bash");
     command
         .args(["-ec", script])

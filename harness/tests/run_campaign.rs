@@ -1,19 +1,19 @@
 //! The shards of a campaign together are the whole campaign.
 
-mod lab;
+mod support;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use lab::Lab;
 use serde_json::Value;
+use support::Lab;
 
 fn matrix() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../playbooks/campaigns/smoke.yaml")
 }
 
 fn ordeal(arguments: &[&str], store: &Path) -> Value {
-    let output = lab::command(arguments)
+    let output = support::command(arguments)
         .arg("--json")
         .arg("--store")
         .arg(store)

@@ -2,7 +2,7 @@
 //!
 //! The containers have an empty image and this machine's `/usr`, so no registry is needed.
 
-mod lab;
+mod support;
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -115,7 +115,7 @@ impl Podman {
             .env("PATH", format!("{}:/usr/sbin:/usr/bin", folder.display()))
             .output()
             .expect("it runs");
-        (output.status.code(), lab::text_of(&output))
+        (output.status.code(), support::text_of(&output))
     }
 
     fn assert_ordeal(&self, line: &str, code: i32, expected: &str) {
@@ -138,7 +138,7 @@ impl Drop for Podman {
 fn containers_are_hosts_like_any_other() {
     let podman = match Podman::start() {
         Ok(podman) => podman,
-        Err(why) => return lab::skip("containers", &why),
+        Err(why) => return support::skip("containers", &why),
     };
     podman.assert_ordeal("run partition.yaml --on compose.yaml", 1, "no errors");
     let (_, rules) = podman.run("podman", &["exec", "db_a_1", "/sbin/iptables", "-S"]);

@@ -1,11 +1,11 @@
 //! Faulty disks: a correct system survives the faults that it can detect, and the checker finds
 //! the writes that are lost when a disk ignores fsync.
 
-mod lab;
+mod support;
 
 use std::path::Path;
 
-use lab::Lab;
+use support::Lab;
 
 /// Runs a playbook in a lab whose nodes have disks of their own.
 fn run(playbook: &str, expected: i32) {
@@ -13,7 +13,7 @@ fn run(playbook: &str, expected: i32) {
         return;
     };
     if !Path::new("/dev/fuse").exists() {
-        lab::skip(playbook, "there is no /dev/fuse");
+        support::skip(playbook, "there is no /dev/fuse");
         return;
     }
     let folder = tempfile::tempdir().expect("a folder");

@@ -3,13 +3,13 @@
 
 #![cfg(target_arch = "x86_64")]
 
-mod lab;
+mod support;
 
 use std::path::Path;
 use std::process::{Child, Stdio};
 use std::time::Duration;
 
-use lab::Lab;
+use support::Lab;
 
 const PLAYBOOK: &str = "
 name: injector

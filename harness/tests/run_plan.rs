@@ -1,14 +1,14 @@
 //! The playbooks, campaigns and system files of this repository are valid, and errors in a playbook
 //! show the line.
 
-mod lab;
+mod support;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use lab::assert_contains;
 use ordeal::playbook::{matrix, named};
 use ordeal::runner::Plan;
+use support::assert_contains;
 
 fn playbooks() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../playbooks")
@@ -235,7 +235,7 @@ fn a_template_that_grows_without_bound_is_stopped() {
         let text = etcd.replace("--logger=zap", &format!("\"{hostile}\""));
         assert_ne!(text, etcd);
         std::fs::write(&file, text).unwrap();
-        let error = lab::exits_with(64, lab::command(&["playbook", "lint"]).arg(&file));
+        let error = support::exits_with(64, support::command(&["playbook", "lint"]).arg(&file));
         assert_contains(&error, &["more than 1024 MiB of memory"]);
     }
 }

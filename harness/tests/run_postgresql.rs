@@ -2,12 +2,12 @@
 //!
 //! Needs the packages `postgresql-15` and `python3-psycopg2`.
 
-mod lab;
+mod support;
 
 use std::path::Path;
 use std::process::Command;
 
-use lab::{Lab, assert_contains};
+use support::{Lab, assert_contains};
 
 /// True if `PostgreSQL` and its client library are installed. Prints what is missing otherwise.
 fn is_installed() -> bool {
@@ -17,7 +17,7 @@ fn is_installed() -> bool {
     let installed = server && library.is_ok_and(|output| output.status.success());
     if !installed {
         let why = "install postgresql-15 and python3-psycopg2";
-        lab::skip("postgresql", why);
+        support::skip("postgresql", why);
     }
     installed
 }

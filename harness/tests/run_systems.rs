@@ -1,10 +1,10 @@
 //! Two rows of the gallery, upgrades under load, and systems that cannot be deployed.
 
-mod lab;
+mod support;
 
 use std::fs;
 
-use lab::{Lab, assert_contains};
+use support::{Lab, assert_contains};
 
 #[test]
 fn the_gallery_shows_that_redis_loses_writes_unless_it_syncs_them() {
@@ -94,7 +94,7 @@ fn a_system_that_understands_no_request_is_a_failure_of_the_harness() {
 
 #[test]
 fn the_safe_rows_of_the_gallery_are_those_that_must_be_valid() {
-    let text = lab::succeed(&["gallery", "--safe", "--list"]);
+    let text = support::succeed(&["gallery", "--safe", "--list"]);
     assert!(text.contains("etcd") && !text.contains("invalid"), "{text}");
 }
 

@@ -1,6 +1,6 @@
 //! Faults that a system file defines.
 
-mod lab;
+mod support;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -9,7 +9,7 @@ use std::path::Path;
 use ordeal::runner::Plan;
 use serde_json::json;
 
-use lab::{Lab, assert_contains};
+use support::{Lab, assert_contains};
 
 const NODE: &str = include_str!("../../playbooks/systems/raft-node.yaml");
 

@@ -44,7 +44,7 @@ impl Browser {
         let Some(chromium) = &*CHROMIUM else {
             let thread = std::thread::current();
             let test = thread.name().unwrap_or("browser");
-            crate::lab::skip(test, "installing Chromium requires root");
+            crate::support::skip(test, "installing Chromium requires root");
             return None;
         };
         let profile = tempfile::tempdir().expect("a folder");

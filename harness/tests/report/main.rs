@@ -2,20 +2,20 @@
 
 mod browser;
 mod fixture;
-#[path = "../lab/mod.rs"]
-mod lab;
 mod page;
 mod site;
+#[path = "../support/mod.rs"]
+mod support;
 
 use std::path::Path;
 
 use fixture::{Broken, Plan};
-use lab::assert_contains;
+use support::assert_contains;
 
 fn report(folder: &Path, format: &str) -> String {
     let folder = folder.to_str().expect("text");
     let options = ["--format", format, "--output", "-", "--no-color"];
-    lab::succeed(&[&["report", folder][..], &options[..]].concat())
+    support::succeed(&[&["report", folder][..], &options[..]].concat())
 }
 
 #[test]
@@ -41,7 +41,7 @@ fn a_loss_names_the_first_fault_after_the_write() {
 
 #[test]
 fn the_json_report_follows_its_schema() {
-    let schema = serde_json::from_str(&lab::succeed(&["report", "--schema"])).expect("JSON");
+    let schema = serde_json::from_str(&support::succeed(&["report", "--schema"])).expect("JSON");
     let (mut schemas, mut compiler) = (boon::Schemas::new(), boon::Compiler::new());
     compiler
         .add_resource("report.json", schema)
@@ -90,7 +90,7 @@ fn low_coverage_and_harness_errors_do_not_pass() {
 fn a_fault_that_was_not_installed_is_not_counted() {
     let folder = Plan::new("missed").write();
     let file = folder.join("results.json");
-    let mut results = lab::read_json(&file);
+    let mut results = support::read_json(&file);
     let faults = results["faults"].as_array_mut().expect("faults");
     faults[0]["installed"] = false.into();
     faults[0]["healed"] = false.into();
@@ -175,13 +175,13 @@ fn a_run_that_was_killed_can_be_reported_and_checked_but_is_never_valid() {
     std::fs::write(folder.join("history.jsonl"), history).expect("the folder is ours");
     let text = report(&folder, "text");
     assert_contains(&text, &["INTERRUPTED", "ordeal recheck"]);
-    let text = lab::exits_with(2, lab::command(&["recheck", "--no-color"]).arg(&folder));
+    let text = support::exits_with(2, support::command(&["recheck", "--no-color"]).arg(&folder));
     assert_contains(&text, &["INTERRUPTED", "1 property held"]);
 }
 
 #[test]
 fn a_folder_without_a_run_is_a_usage_error() {
-    let mut command = lab::command(&["report", env!("CARGO_TARGET_TMPDIR")]);
-    let text = lab::exits_with(64, &mut command);
+    let mut command = support::command(&["report", env!("CARGO_TARGET_TMPDIR")]);
+    let text = support::exits_with(64, &mut command);
     assert_contains(&text, &["not the folder of a run"]);
 }

@@ -4,8 +4,8 @@ use serde_json::json;
 
 use crate::browser::Browser;
 use crate::fixture::{Broken, Plan};
-use crate::lab::{Lab, succeed};
 use crate::report;
+use crate::support::{Lab, succeed};
 
 /// A condition that is true if a track has a pixel of a colour.
 fn is_painted(track: &str, rgb: u32) -> String {

@@ -12,7 +12,7 @@ use tempfile::TempDir;
 
 use crate::browser::Browser;
 use crate::fixture::{Broken, Plan};
-use crate::lab::succeed;
+use crate::support::succeed;
 
 struct Server {
     store: TempDir,
@@ -23,7 +23,7 @@ struct Server {
 impl Server {
     fn start() -> Self {
         let store = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a folder");
-        let mut process = crate::lab::command(&["serve", "--listen", "127.0.0.1:0", "--store"])
+        let mut process = crate::support::command(&["serve", "--listen", "127.0.0.1:0", "--store"])
             .arg(store.path())
             .stderr(Stdio::piped())
             .spawn()
@@ -49,7 +49,7 @@ impl Server {
     /// Adds a run of the campaign `bugs` that is expected to find a bug.
     fn add_to_campaign(&self, plan: &Plan, bug: &str) {
         let file = self.add(plan).join("run.json");
-        let mut run = crate::lab::read_json(&file);
+        let mut run = crate::support::read_json(&file);
         run["mark"] = json!({"campaign": "bugs", "number": 1, "of": 2, "labels": {"bug": bug},
             "expected": "invalid"});
         fs::write(file, run.to_string()).expect("the folder is ours");

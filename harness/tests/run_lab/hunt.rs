@@ -15,8 +15,8 @@ faults: [{kill: all, at: 0s, for: 100ms}]
 
 #[test]
 fn a_hunt_finds_a_broken_invariant_and_resumes() {
-    if !crate::lab::built("ordeal-node-bugs").is_file() {
-        return crate::lab::skip("hunt", "ordeal-node-bugs is not built");
+    if !crate::support::built("ordeal-node-bugs").is_file() {
+        return crate::support::skip("hunt", "ordeal-node-bugs is not built");
     }
     let Some(scene) = Scene::new("hunt", 2) else {
         return;

@@ -5,18 +5,18 @@ mod client_hosts;
 mod clients;
 mod crashes;
 mod hunt;
-#[path = "../lab/mod.rs"]
-mod lab;
 mod leader;
+#[path = "../support/mod.rs"]
+mod support;
 
 use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::{Mutex, MutexGuard};
 
-use lab::{Lab, assert_contains};
 use nix::sys::signal::Signal;
 use serde_json::Value;
+use support::{Lab, assert_contains};
 use tempfile::TempDir;
 
 /// Allows one run at a time, because parallel runs would slow each other down.
@@ -57,7 +57,7 @@ impl Scene {
     /// Runs a playbook, asserts the exit code, and returns all output.
     #[track_caller]
     fn run(&self, playbook: &str, options: &[&str], code: i32) -> String {
-        lab::exits_with(code, self.run_command(playbook).args(options))
+        support::exits_with(code, self.run_command(playbook).args(options))
     }
 
     fn run_command(&self, playbook: &str) -> Command {
@@ -80,7 +80,7 @@ impl Scene {
     }
 
     fn wait_until_cut(&self, run: &mut Child) {
-        lab::wait_until("there is a partition", || {
+        support::wait_until("there is a partition", || {
             assert_eq!(run.try_wait().expect("a child"), None);
             self.is_cut()
         });
@@ -210,7 +210,7 @@ fn an_interrupted_run_is_healed_and_checked_but_not_valid() {
     };
     for signal in [Signal::SIGHUP, Signal::SIGINT, Signal::SIGTERM] {
         let mut run = scene.partitioned();
-        lab::signal(&run, signal);
+        support::signal(&run, signal);
         assert_eq!(run.wait().expect("it ends").code(), Some(2), "{signal}");
         assert!(!scene.is_cut());
         let results = scene.results();
@@ -233,7 +233,7 @@ fn a_run_survives_a_closed_stderr() {
     let reading = std::thread::spawn(move || BufReader::new(reader).read_line(&mut line));
     let mut run = scene.partitioned_with(writer.into());
     reading.join().expect("no panic").expect("a line");
-    lab::signal(&run, Signal::SIGINT);
+    support::signal(&run, Signal::SIGINT);
     assert_eq!(run.wait().expect("it ends").code(), Some(2));
     assert!(!scene.is_cut());
 }
@@ -268,8 +268,8 @@ fn only_operators_may_use_the_cluster_of_a_run() {
     let mut run = scene.partitioned();
     for refusal in [
         scene.run(LONG, &[], 3),
-        lab::exits_with(1, &mut scene.command(&["cluster", "deploy"])),
-        lab::exits_with(1, &mut scene.command(&["heal"])),
+        support::exits_with(1, &mut scene.command(&["cluster", "deploy"])),
+        support::exits_with(1, &mut scene.command(&["heal"])),
     ] {
         assert_contains(&refusal, &["in use by `ordeal run"]);
     }
@@ -279,11 +279,11 @@ fn only_operators_may_use_the_cluster_of_a_run() {
     for verb in [&["pause", "--force"][..], &["resume"]] {
         let mut command = scene.command(&["cluster"]);
         command.stdin(std::fs::File::open(&answer).expect("it exists"));
-        lab::exits_with(0, command.args(verb).arg("n1"));
+        support::exits_with(0, command.args(verb).arg("n1"));
     }
     // The lock of a killed harness is free at once.
-    lab::kill(&mut run);
-    lab::exits_with(0, &mut scene.command(&["heal"]));
+    support::kill(&mut run);
+    support::exits_with(0, &mut scene.command(&["heal"]));
     assert!(!scene.is_cut());
     assert!(scene.read("history.jsonl").contains("\"type\":\"invoke\""));
 }
@@ -295,9 +295,9 @@ fn an_invalid_playbook_does_not_start_a_lab() {
     std::fs::write(&file, LONG.replace("partition", "partitoin")).expect("written");
     let lab = format!("t{}-mistake", std::process::id());
     let on = format!("lab:{lab}");
-    let output = lab::ordeal(&["run", file.to_str().expect("text"), "--on", &on]);
+    let output = support::ordeal(&["run", file.to_str().expect("text"), "--on", &on]);
     assert_eq!(output.status.code(), Some(64));
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert_contains(&stderr, &["p.yaml:7:5", "did you mean `partition`?"]);
-    assert!(!lab::succeed(&["lab", "status"]).contains(&lab));
+    assert!(!support::succeed(&["lab", "status"]).contains(&lab));
 }
