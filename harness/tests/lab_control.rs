@@ -10,7 +10,7 @@ use futures::future::join_all;
 use ordeal_control::cluster::{Access, Cluster, Host, Ssh};
 use ordeal_control::daemon::{Daemon, State};
 use ordeal_control::{Call, ConnectProblem, Control, ControlError, Session};
-use support::{Lab, assert_contains};
+use support::{Folder, Lab, Run, assert_contains};
 
 /// Runs a test on the only node of a new lab.
 fn with_node(name: &str, test: impl AsyncFnOnce(&Session)) {
@@ -103,8 +103,8 @@ fn a_lost_connection_is_reopened() {
 #[test]
 fn a_file_is_copied_only_when_it_differs() {
     with_node("files", async |n1| {
-        let folder = tempfile::tempdir().expect("a folder");
-        let local = folder.path().join("tool");
+        let folder = Folder::new();
+        let local = folder.join("tool");
         let remote = "/opt/a b/tool";
         let upload = async |mode| n1.upload(&local, remote, mode).await.expect("an upload");
         let content: Vec<u8> = (0..3_000_000_u32)
@@ -280,8 +280,8 @@ fn connection_errors_are_classified_and_suggest_a_fix() {
         return;
     };
     lab.with_control(async |cluster, _| {
-        let folder = tempfile::tempdir().expect("a folder");
-        let place = |name: &str| Some(folder.path().join(name));
+        let folder = Folder::new();
+        let place = |name: &str| Some(folder.join(name));
         let ssh = ssh_of(&mut cluster.hosts[0].clone()).clone();
         // In `swapped`, n1 and n2 have each other's host keys.
         let script = r#"touch none
@@ -289,8 +289,8 @@ fn connection_errors_are_classified_and_suggest_a_fix() {
             ssh-keygen -q -t ed25519 -N '' -f other
             install -m 644 "$2" open"#;
         let mut shell = std::process::Command::new("sh");
-        shell.args(["-ec", script, "sh"]).current_dir(&folder);
-        support::exits_with(0, shell.args(ssh.known_hosts).args(ssh.identity));
+        shell.args(["-ec", script, "sh"]).current_dir(folder.path());
+        shell.args(ssh.known_hosts).args(ssh.identity).exits(0);
 
         for (file, problem, hint) in [
             ("none", ConnectProblem::HostKeyUnknown, "ssh-keyscan"),

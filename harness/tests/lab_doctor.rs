@@ -3,12 +3,11 @@
 mod support;
 
 use serde_json::Value;
-use support::{Lab, ordeal};
+use support::{Lab, Run};
 
-fn examine(lab: &Lab) -> (Option<i32>, Vec<Value>) {
-    let output = ordeal(&["doctor", "--json", "--on", &lab.selector()]);
-    let findings = serde_json::from_slice(&output.stdout).expect("JSON");
-    (output.status.code(), findings)
+fn examine(lab: &Lab, code: i32) -> Vec<Value> {
+    let findings = lab.ordeal("doctor --json").exits(code).json();
+    serde_json::from_value(findings).expect("a list")
 }
 
 fn finding<'a>(findings: &'a [Value], place: &str, subject: &str) -> &'a Value {
@@ -24,13 +23,12 @@ fn problems_are_only_found_in_a_broken_lab() {
     let Some(lab) = Lab::up("doctor", 2) else {
         return;
     };
-    let (code, findings) = examine(&lab);
+    let findings = examine(&lab, 0);
     let bad: Vec<&Value> = findings
         .iter()
         .filter(|finding| finding["grade"] == "bad")
         .collect();
     assert!(bad.is_empty(), "{bad:?}");
-    assert_eq!(code, Some(0));
     assert_eq!(
         finding(&findings, "n1", "clock")["grade"],
         if cfg!(target_arch = "x86_64") {
@@ -55,8 +53,7 @@ fn problems_are_only_found_in_a_broken_lab() {
         "n2",
         &["sh", "-c", "echo > /run/ordeal-lab/authorized_keys"],
     );
-    let (code, findings) = examine(&lab);
-    assert_eq!(code, Some(3));
+    let findings = examine(&lab, 3);
     assert_eq!(finding(&findings, "n1", "partition")["grade"], "bad");
     let ssh = finding(&findings, "n2", "ssh");
     assert_eq!(ssh["grade"], "bad");

@@ -8,7 +8,7 @@ use ordeal_control::daemon::State;
 use ordeal_nemesis::NemesisError;
 
 use support::scene::with_scene;
-use support::{Lab, assert_contains};
+use support::{Lab, assert_contains, skip, wait_until};
 
 async fn sh(session: &Session, script: &str) -> String {
     session
@@ -39,14 +39,14 @@ fn faults_of_processor_and_memory_are_healed() {
             .await;
         for letter in ["T", "S"] {
             let state = format!("ps -o state= -C sleep | grep -q {letter}");
-            support::wait_until(&state, || succeeds(&state));
+            wait_until(&state, || succeeds(&state));
         }
         scene.heal(&slow).await;
         assert_eq!(scene.state("n1").await, before);
 
         let busy = scene.install("busy: {on: n1, threads: 1}").await;
         let burns = "ps -eo args= | grep -q '[b]urn 1'";
-        support::wait_until("the node is busy", || succeeds(burns));
+        wait_until("the node is busy", || succeeds(burns));
         scene.heal(&busy).await;
         assert!(!succeeds(burns), "still busy after the heal");
 
@@ -111,7 +111,7 @@ fn packets_are_delayed_if_the_kernel_supports_it() {
                 assert!(!sh(&n1, "tc qdisc show").await.contains("netem"));
             }
             Err(NemesisError::Unsupported { reason, .. }) => {
-                support::skip("delay, reorder, duplicate, rate", &reason);
+                skip(&format!("delay, reorder, duplicate, rate: {reason}"));
                 assert_contains(&reason, &["netem", "modprobe"]);
             }
             Err(error) => panic!("{error}"),
@@ -152,7 +152,7 @@ fn disk_faults_fill_the_disk_and_discard_unsynced_writes() {
                 assert!(matches!(scene.state("n1").await, State::Running(_)));
             }
             Err(NemesisError::Unsupported { reason, .. }) => {
-                support::skip("power-cut", &reason);
+                skip(&format!("power-cut: {reason}"));
                 assert_contains(&reason, &["xfs_io"]);
             }
             Err(error) => panic!("{error}"),
@@ -176,7 +176,7 @@ fn a_daemon_does_not_outlive_its_disk_in_a_power_cut() {
                 sh(&n1, "test ! -e /tmp/outlived").await;
                 scene.heal(&cut).await;
             }
-            Err(NemesisError::Unsupported { reason, .. }) => support::skip("power-cut", &reason),
+            Err(NemesisError::Unsupported { reason, .. }) => skip(&format!("power-cut: {reason}")),
             Err(error) => panic!("{error}"),
         }
     });

@@ -2,140 +2,121 @@
 
 mod support;
 
-use std::process::{Child, Command, Stdio};
+use std::process::Child;
 
 use serde_json::json;
-use support::{Lab, assert_contains, ordeal, scene, succeed};
-use tempfile::TempDir;
+use support::{Folder, Lab, Run, assert_contains, kill, ordeal, scene, wait_until};
 
-/// A lab with an idle daemon on each node, and a store.
-struct Scene {
-    lab: Lab,
-    store: TempDir,
+/// A lab with an idle daemon on each node.
+fn idle_lab(test: &str) -> Option<Lab> {
+    let lab = Lab::up(test, 3)?;
+    lab.with_control(async |_, control| {
+        for session in control.sessions() {
+            scene::idle().start(session).await.expect("it starts");
+        }
+    });
+    Some(lab)
 }
 
-impl Scene {
-    fn new(test: &str) -> Option<Self> {
-        let lab = Lab::up(test, 3)?;
-        lab.with_control(async |_, control| {
-            for session in control.sessions() {
-                scene::idle().start(session).await.expect("it starts");
-            }
-        });
-        let store = tempfile::tempdir().expect("a folder");
-        Some(Self { lab, store })
-    }
+/// Injects a fault for an hour, and waits until it is active.
+fn inject(lab: &Lab, kind: &str, what: &str, is_active: impl Fn(&Lab) -> bool) -> Child {
+    let child = lab.ordeal("fault --for 1h").args([kind, what]).start();
+    wait_until("the fault is active", || is_active(lab));
+    child
+}
 
-    /// Injects a fault for an hour, and waits until it is active.
-    fn inject(&self, kind: &str, what: &str, is_active: impl Fn(&Self) -> bool) -> Child {
-        let child = self.fault(kind, what, "1h").stderr(Stdio::null()).spawn();
-        let child = child.expect("ordeal runs");
-        support::wait_until("the fault is active", || is_active(self));
-        child
-    }
+fn is_cut(lab: &Lab) -> bool {
+    ["n1", "n2", "n3"]
+        .iter()
+        .all(|node| lab.rules(node).contains("DROP"))
+}
 
-    fn is_cut(&self) -> bool {
-        ["n1", "n2", "n3"]
-            .iter()
-            .all(|node| self.lab.stdout(node, &["iptables", "-S"]).contains("DROP"))
-    }
+/// True if no firewall rules and no pending undo scripts are left.
+fn is_healed(lab: &Lab) -> bool {
+    ["n1", "n2", "n3"].iter().all(|node| {
+        let undo = lab.exec(node, &["ls", "/run/ordeal/undo"]).stdout;
+        !lab.rules(node).contains("ORDEAL") && undo.is_empty()
+    })
+}
 
-    /// True if no firewall rules and no pending undo scripts are left.
-    fn is_healed(&self) -> bool {
-        ["n1", "n2", "n3"].iter().all(|node| {
-            let rules = self.lab.stdout(node, &["iptables", "-S"]);
-            let undo = self.lab.stdout(node, &["ls", "/run/ordeal/undo"]);
-            !rules.contains("ORDEAL") && undo.is_empty()
-        })
-    }
+fn is_paused(lab: &Lab) -> bool {
+    let states = lab
+        .exec("n1", &["ps", "-o", "state=", "-C", "sleep"])
+        .stdout;
+    states.contains('T')
+}
 
-    fn is_paused(&self) -> bool {
-        self.lab
-            .stdout("n1", &["ps", "-o", "state=", "-C", "sleep"])
-            .contains('T')
-    }
+fn has_daemon(lab: &Lab) -> bool {
+    lab.exec_ok("n1", &["pgrep", "-x", "-f", "sleep 1000"])
+}
 
-    fn has_daemon(&self) -> bool {
-        self.lab.exec_ok("n1", &["pgrep", "-x", "-f", "sleep 1000"])
-    }
-
-    fn heal(&self) -> String {
-        succeed(&["heal", "--store", self.store()])
-    }
-
-    fn store(&self) -> &str {
-        self.store.path().to_str().expect("text")
-    }
-
-    fn fault(&self, kind: &str, what: &str, lasts: &str) -> Command {
-        let arguments = ["fault", kind, what, "--for", lasts, "--store", self.store()];
-        self.lab.command(&arguments)
-    }
+/// Heals from the journals alone. With `--on`, it would also heal faults that they do not list.
+fn heal(lab: &Lab) -> String {
+    lab.folder.ordeal("heal").exits(0).stdout
 }
 
 const SPLIT: &str = "{shape: groups, groups: [[n1], [n2], [n3]]}";
 
 #[test]
 fn watchdogs_heal_the_faults_of_a_killed_harness() {
-    let Some(scene) = Scene::new("watchdog") else {
+    let Some(lab) = idle_lab("watchdog") else {
         return;
     };
-    let mut rules = scene.inject("partition", SPLIT, Scene::is_cut);
-    let mut pause = scene.inject("pause", "n1", Scene::is_paused);
-    support::kill(&mut rules);
-    support::kill(&mut pause);
-    assert!(scene.is_cut() && scene.is_paused());
-    support::wait_until("the faults are healed", || {
-        scene.is_healed() && !scene.is_paused()
+    let mut rules = inject(&lab, "partition", SPLIT, is_cut);
+    let mut pause = inject(&lab, "pause", "n1", is_paused);
+    kill(&mut rules);
+    kill(&mut pause);
+    assert!(is_cut(&lab) && is_paused(&lab));
+    wait_until("the faults are healed", || {
+        is_healed(&lab) && !is_paused(&lab)
     });
     // The journal still lists the faults. `heal` finds nothing to undo and marks them as healed.
-    let message = scene.heal();
+    let message = heal(&lab);
     assert_contains(&message, &["healed: n1 | n2 | n3", "healed: n1 paused"]);
     assert!(!message.contains("undone: "), "{message}");
-    assert!(scene.heal().contains("nothing to heal"));
+    assert_contains(&heal(&lab), &["nothing to heal"]);
 }
 
 #[test]
 fn heal_undoes_the_faults_of_a_killed_harness() {
-    let Some(scene) = Scene::new("heal") else {
+    let Some(lab) = idle_lab("heal") else {
         return;
     };
-    let mut rules = scene.inject("partition", SPLIT, Scene::is_cut);
-    let mut kill = scene.inject("kill", "n1", |scene| !scene.has_daemon());
+    let mut rules = inject(&lab, "partition", SPLIT, is_cut);
+    let mut crash = inject(&lab, "kill", "n1", |lab| !has_daemon(lab));
 
     // Faults of a running harness are not healed.
-    let output = ordeal(&["heal", "--store", scene.store()]);
-    let message = String::from_utf8(output.stderr).expect("text");
+    let message = lab.folder.ordeal("heal").exits(0).stderr;
     assert_contains(&message, &["in progress"]);
-    assert!(scene.is_cut());
+    assert!(is_cut(&lab));
 
-    support::kill(&mut rules);
-    support::kill(&mut kill);
-    let message = scene.heal();
-    assert!(scene.is_healed(), "{message}");
+    kill(&mut rules);
+    kill(&mut crash);
+    let message = heal(&lab);
+    assert!(is_healed(&lab), "{message}");
     assert!(
-        scene.has_daemon(),
+        has_daemon(&lab),
         "the daemon was not started again: {message}"
     );
     assert_eq!(message.matches("healed: ").count(), 2, "{message}");
-    assert!(scene.heal().contains("nothing to heal"));
+    assert_contains(&heal(&lab), &["nothing to heal"]);
 }
 
 #[test]
 fn stopping_a_lab_heals_its_faults() {
-    let Some(scene) = Scene::new("taken") else {
+    let Some(lab) = idle_lab("taken") else {
         return;
     };
-    let mut rules = scene.inject("partition", SPLIT, Scene::is_cut);
-    support::kill(&mut rules);
-    scene.lab.succeed(&["lab", "down"]);
-    assert!(scene.heal().contains("healed: "));
-    assert!(scene.heal().contains("nothing to heal"));
+    let mut rules = inject(&lab, "partition", SPLIT, is_cut);
+    kill(&mut rules);
+    lab.manage("down").exits(0);
+    assert_contains(&heal(&lab), &["healed: "]);
+    assert_contains(&heal(&lab), &["nothing to heal"]);
 }
 
 #[test]
 fn a_manual_fault_ends_by_itself_and_leaves_nothing() {
-    let Some(scene) = Scene::new("hand") else {
+    let Some(lab) = idle_lab("hand") else {
         return;
     };
     for (kind, what, code) in [
@@ -149,56 +130,49 @@ fn a_manual_fault_ends_by_itself_and_leaves_nothing() {
         ("partition", "groups", 64),
         ("partition", "{shape: one, twice: 1}", 64),
     ] {
-        support::exits_with(code, &mut scene.fault(kind, what, "300ms"));
+        lab.ordeal("fault --for 300ms")
+            .args([kind, what])
+            .exits(code);
     }
-    assert!(scene.is_healed() && scene.has_daemon());
-    let journals = scene.store.path().join("by-hand").read_dir();
+    assert!(is_healed(&lab) && has_daemon(&lab));
+    let journals = lab.folder.join("store/by-hand").read_dir();
     let left = journals.expect("a folder").count();
     assert_eq!(left, 1, "only the failed fault keeps its journal");
 }
 
 #[test]
 fn heal_continues_after_an_unreadable_journal() {
-    let store = tempfile::tempdir().expect("a folder");
-    for run in ["first", "second"] {
-        let folder = store.path().join(run);
-        std::fs::create_dir(&folder).expect("a folder");
-        std::fs::write(folder.join("journal.jsonl"), "").expect("written");
-    }
-    let output = ordeal(&["heal", "--store", store.path().to_str().expect("text")]);
-    let text = support::text_of(&output);
-    assert_eq!(output.status.code(), Some(3), "{text}");
+    let folder = Folder::new();
+    folder.write("store/first/journal.jsonl", "");
+    folder.write("store/second/journal.jsonl", "");
+    let text = folder.ordeal("heal").exits(3).text();
     assert_eq!(text.matches("NOT HEALED").count(), 2, "{text}");
 }
 
 #[test]
 fn heal_runs_the_commands_of_a_foreign_journal_only_with_trust() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let proof = folder.path().join("proof");
+    let folder = Folder::new();
+    let proof = folder.join("proof");
     let exec = json!(["sh", "-c", "touch \"$0\"; exit 1", proof]);
     let host = json!({"name": "n1", "id": 1, "address": "10.0.0.1", "exec": exec});
     let cluster = json!({"name": "x", "selector": "x", "kind": "containers", "hosts": [host]});
     let begin = json!({"event": "begin", "tag": "abc123", "cluster": cluster});
     let install = json!({"event": "install", "id": 1, "description": "x", "hosts": ["n1"]});
-    let journal = folder.path().join("journal.jsonl");
-    std::fs::write(journal, format!("{begin}\n{install}\n")).expect("written");
-    let run = folder.path().to_str().expect("text");
-    let refused = ordeal(&["heal", run]);
-    assert!(String::from_utf8_lossy(&refused.stderr).contains("--trust"));
+    folder.write("foreign/journal.jsonl", format!("{begin}\n{install}\n"));
+    assert_contains(&folder.ordeal("heal foreign").exits(3).stderr, &["--trust"]);
     assert!(!proof.exists());
-    let trusted = ordeal(&["heal", run, "--trust"]);
+    let trusted = folder.ordeal("heal foreign --trust").attempt();
     assert!(proof.exists(), "{trusted:?}");
 }
 
 #[test]
 fn heal_says_that_it_skips_a_foreign_killed_run_without_faults() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = Folder::new();
     let host = json!({"name": "n1", "id": 1, "address": "10.0.0.1", "exec": ["false"]});
     let cluster = json!({"name": "x", "selector": "x", "kind": "containers", "hosts": [host]});
     let begin = json!({"event": "begin", "tag": "abc123", "cluster": cluster});
-    std::fs::write(folder.path().join("journal.jsonl"), format!("{begin}\n")).expect("written");
-    std::fs::write(folder.path().join("run.json"), "{}").expect("written");
-    let output = ordeal(&["heal", folder.path().to_str().expect("text")]);
-    assert!(output.status.success(), "{output:?}");
-    assert!(String::from_utf8_lossy(&output.stderr).contains("skipped the untrusted journal"));
+    folder.write("journal.jsonl", format!("{begin}\n"));
+    folder.write("run.json", "{}");
+    let output = ordeal("heal").arg(folder.path()).exits(0);
+    assert_contains(&output.stderr, &["skipped the untrusted journal"]);
 }

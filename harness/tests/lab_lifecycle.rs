@@ -6,23 +6,21 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use nix::sys::signal::{Signal, kill};
+use nix::sys::signal::{self, Signal};
 use nix::unistd::Pid;
-use support::{Lab, assert_contains, processes_in};
+use support::{Lab, Run, assert_contains, has_root, kill, ordeal, processes_in, wait_until};
 
 /// The machine's own configuration, which a lab must not change.
 fn machine() -> Vec<String> {
-    let print = |program: &str, arguments: &[&str]| {
-        let output = Command::new(program).args(arguments).output();
-        String::from_utf8(output.expect("it runs").stdout).expect("text")
-    };
+    let print =
+        |program: &str, arguments: &[&str]| Command::new(program).args(arguments).exits(0).stdout;
     vec![
         print("ip", &["-br", "address"]),
         print("ip", &["route"]),
         print("ip", &["netns", "list"]),
-        print("iptables", &["-S"]),
+        print("iptables", &["-w", "-S"]),
         print("hostname", &[]),
         fs::read_to_string("/etc/resolv.conf").unwrap_or_default(),
         fs::read_to_string("/etc/hosts").unwrap_or_default(),
@@ -39,15 +37,10 @@ fn assert_nothing_is_left(lab: &Lab, namespaces: &BTreeSet<u64>) {
         now.retain(|pid| before.contains(pid));
         now
     };
-    lab.succeed(&["lab", "down"]);
+    lab.manage("down").exits(0);
     assert!(lab.inits().is_empty(), "processes are left");
     // Exiting processes leave their namespaces with a delay.
-    let deadline = Instant::now() + Duration::from_secs(20);
-    while !survivors().is_empty() && Instant::now() < deadline {
-        std::thread::sleep(Duration::from_millis(10));
-    }
-    let left = survivors();
-    assert!(left.is_empty(), "namespaces are left: {left:?}");
+    wait_until("the namespaces are empty", || survivors().is_empty());
     for folder in ["/run/ordeal/lab", "/var/lib/ordeal/lab"] {
         assert!(!Path::new(folder).join(&lab.name).exists(), "{folder}");
     }
@@ -55,7 +48,7 @@ fn assert_nothing_is_left(lab: &Lab, namespaces: &BTreeSet<u64>) {
 
 #[test]
 fn up_and_down_are_idempotent_and_do_not_change_the_machine() {
-    if !support::has_root() {
+    if !has_root() {
         return;
     }
     let before = machine();
@@ -64,16 +57,13 @@ fn up_and_down_are_idempotent_and_do_not_change_the_machine() {
     };
     let inits = lab.inits();
     assert_eq!(inits.len(), 4);
-    assert!(
-        lab.succeed(&["lab", "up", "--nodes", "3"])
-            .contains("already")
-    );
+    assert_contains(&lab.manage("up --nodes 3").exits(0).stdout, &["already"]);
     assert_eq!(lab.inits(), inits, "the second `up` changed something");
     assert_eq!(machine(), before);
 
     let namespaces = lab.namespaces();
     assert_nothing_is_left(&lab, &namespaces);
-    assert!(lab.succeed(&["lab", "down"]).contains("was not running"));
+    assert_contains(&lab.manage("down").exits(0).stdout, &["was not running"]);
     assert_eq!(machine(), before);
 }
 
@@ -98,9 +88,11 @@ fn a_node_is_isolated_from_the_machine() {
     let Some(lab) = Lab::up("host", 2) else {
         return;
     };
-    assert_eq!(lab.stdout("n2", &["hostname"]).trim(), "n2");
-    assert_eq!(lab.stdout("n2", &["cat", "/proc/1/comm"]).trim(), "ordeal");
-    assert_contains(&lab.stdout("n1", &["cat", "/etc/hosts"]), &["10.77.0.2 n2"]);
+    assert_eq!(lab.exec("n2", &["hostname"]).stdout.trim(), "n2");
+    let comm = lab.exec("n2", &["cat", "/proc/1/comm"]).stdout;
+    assert_eq!(comm.trim(), "ordeal");
+    let hosts = lab.exec("n1", &["cat", "/etc/hosts"]).stdout;
+    assert_contains(&hosts, &["10.77.0.2 n2"]);
     let refused: [&[&str]; 4] = [
         &["touch", "/usr/bin/mark"],
         &["touch", "/etc/mark"],
@@ -111,8 +103,8 @@ fn a_node_is_isolated_from_the_machine() {
         assert!(!lab.exec_ok("n1", command), "{command:?}");
     }
     lab.exec("n1", &["iptables", "-N", "OWN"]);
-    assert!(lab.stdout("n1", &["iptables", "-S"]).contains("-N OWN"));
-    assert!(!lab.stdout("n2", &["iptables", "-S"]).contains("-N OWN"));
+    assert_contains(&lab.rules("n1"), &["-N OWN"]);
+    assert!(!lab.rules("n2").contains("-N OWN"));
 }
 
 /// Kills some processes of a lab, then stops it and asserts that nothing is left.
@@ -134,7 +126,7 @@ fn killed_then_down(test: &str, victim: impl Fn(&str) -> bool) {
     assert!(!victims.is_empty());
     for (_, pid) in victims {
         // It may have died with the previous one.
-        let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
+        let _ = signal::kill(Pid::from_raw(pid), Signal::SIGKILL);
     }
     assert_nothing_is_left(&lab, &namespaces);
 }
@@ -159,13 +151,11 @@ fn nothing_is_left_after_up_was_killed_halfway() {
     let Some(lab) = Lab::up("halfway", 1) else {
         return;
     };
-    lab.succeed(&["lab", "down"]);
+    lab.manage("down").exits(0);
     for delay_ms in [5, 20, 40, 60] {
-        let mut up = support::command(&["lab", "up", "--name", &lab.name])
-            .spawn()
-            .expect("ordeal runs");
+        let mut up = lab.manage("up").spawn().expect("ordeal runs");
         std::thread::sleep(Duration::from_millis(delay_ms));
-        support::kill(&mut up);
+        kill(&mut up);
         let namespaces = lab.namespaces();
         assert_nothing_is_left(&lab, &namespaces);
     }
@@ -177,8 +167,8 @@ fn a_broken_lab_is_rebuilt() {
         return;
     };
     let victim = lab.inits().into_iter().find(|init| init.0 == "node 2");
-    kill(Pid::from_raw(victim.expect("n2 is up").1), Signal::SIGKILL).expect("it lives");
-    lab.succeed(&["lab", "up", "--nodes", "2"]);
+    signal::kill(Pid::from_raw(victim.expect("n2 is up").1), Signal::SIGKILL).expect("it lives");
+    lab.manage("up --nodes 2").exits(0);
     assert!(lab.exec_ok("n2", &["true"]));
 }
 
@@ -189,13 +179,10 @@ fn errors_suggest_what_to_do() {
         ("lab exec --name never-up n1 -- true", 3, "lab up"),
         ("lab status --name never-up", 0, "lab up"),
     ] {
-        let message = support::exits_with(code, support::command(&[]).args(line.split(' ')));
+        let message = ordeal(line).exits(code).text();
         assert_contains(&message, &[advice]);
     }
-    let message = support::exits_with(
-        64,
-        &mut support::command(&["lab", "up", "--name", "No Name"]),
-    );
+    let message = ordeal("lab up --name").arg("No Name").exits(64).text();
     assert_contains(&message, &["a-z, 0-9"]);
 }
 
@@ -206,7 +193,7 @@ fn nodes_need_no_room_in_the_machines_neighbour_table() {
     };
     let script = "for n in n1 n2 n3; do : </dev/tcp/$n/22; done; ip neigh";
     for node in ["control", "n1", "n2", "n3"] {
-        let table = support::text_of(&lab.exec(node, &["bash", "-ec", script]));
+        let table = lab.exec(node, &["bash", "-ec", script]).exits(0).text();
         assert_eq!(table.lines().count(), 3, "{table}");
         assert_eq!(table.matches("PERMANENT").count(), 3, "{table}");
     }

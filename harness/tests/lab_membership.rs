@@ -2,10 +2,8 @@
 
 mod support;
 
-use std::process::Stdio;
-
 use serde_json::Value;
-use support::{Lab, assert_contains, ordeal};
+use support::{Folder, Lab, Run, assert_contains, finish, read, wait_until};
 
 const GROWS: &str = "\
 name: grows
@@ -89,14 +87,6 @@ faults:
   - {pause: n1, at: [2s, 4s], for: 100ms}
 ";
 
-/// Runs a playbook on a lab, asserts the exit code, and returns the results.
-fn run(lab: &Lab, playbook: &str, code: i32) -> Value {
-    let folder = tempfile::tempdir().expect("a folder");
-    std::fs::write(folder.path().join("p.yaml"), playbook).expect("written");
-    lab.run(folder.path(), "run p.yaml --store store", code);
-    support::read_json(&folder.path().join("store/latest/results.json"))
-}
-
 fn descriptions(results: &Value, kind: &str) -> Vec<String> {
     let faults = results["faults"].as_array().expect("faults");
     let of_kind = faults.iter().filter(|fault| fault["kind"] == kind);
@@ -110,7 +100,8 @@ fn a_register_stays_linearizable_while_members_change() {
     let Some(lab) = Lab::up("grows", 3) else {
         return;
     };
-    let results = run(&lab, GROWS, 0);
+    lab.run(GROWS).exits(0);
+    let results = lab.results();
     let changes = descriptions(&results, "membership");
     assert!(changes[1].contains("after: voters n1 n2 n3"), "{changes:?}");
     assert!(changes[2].contains("removed"), "{changes:?}");
@@ -127,7 +118,8 @@ fn a_fault_waits_for_its_condition_or_is_skipped() {
         return;
     };
     // A planned fault that is never installed is a missed coverage goal.
-    let results = run(&lab, WAITS, 2);
+    lab.run(WAITS).exits(2);
+    let results = lab.results();
     let start = |kind: &str| {
         let faults = results["faults"].as_array().expect("faults");
         let fault = faults.iter().find(|fault| fault["kind"] == kind);
@@ -143,7 +135,8 @@ fn an_entry_that_has_had_no_turn_gets_one_in_overtime() {
     let Some(lab) = Lab::up("overtime", 1) else {
         return;
     };
-    let results = run(&lab, SLOW, 0);
+    lab.run(SLOW).exits(0);
+    let results = lab.results();
     let pauses = descriptions(&results, "pause");
     assert_eq!(pauses[1..], ["skipped: earlier faults took too long"]);
 }
@@ -153,71 +146,44 @@ fn manual_changes_are_recorded_in_the_history_and_the_report() {
     let Some(lab) = Lab::up("hands", 3) else {
         return;
     };
-    let (store, home) = (
-        tempfile::tempdir().expect("a folder"),
-        tempfile::tempdir().expect("a folder"),
-    );
-    let playbook = store.path().join("p.yaml");
-    std::fs::write(&playbook, BY_HAND).expect("written");
-    let command = |arguments: &[&str]| {
-        let mut command = lab.command(arguments);
-        command.arg("--store").arg(store.path());
-        command
-            .env("XDG_STATE_HOME", home.path())
-            .stdin(Stdio::null());
-        command
-    };
-    let run = command(&["run", playbook.to_str().expect("text")])
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("ordeal runs");
-    let history = store.path().join("latest/history.jsonl");
-    support::wait_until("the step begins", || {
+    let home = [("XDG_STATE_HOME", lab.folder.path())];
+    let run = lab.run(BY_HAND).envs(home).start();
+    let history = lab.folder.join("store/latest/history.jsonl");
+    wait_until("the step begins", || {
         std::fs::read_to_string(&history).is_ok_and(|text| text.contains("start-manual"))
     });
-    support::exits_with(0, &mut command(&["members", "add", "n3"]));
-    let ended = run.wait_with_output().expect("it ends");
-    let message = String::from_utf8_lossy(&ended.stderr);
-    assert_eq!(ended.status.code(), Some(0), "{message}");
+    lab.ordeal("members add n3").envs(home).exits(0);
+    let message = finish(run).exits(0).stderr;
     assert_contains(
         &message,
         &["ACTION REQUIRED: add n3", "n3: not a member yet"],
     );
 
-    let results = support::read_json(&store.path().join("latest/results.json"));
+    let results = lab.results();
     assert!(descriptions(&results, "manual")[0].contains("(3 voters)"));
     let by_hand = descriptions(&results, "by hand");
     assert!(by_hand[0].starts_with("members add n3"), "{by_hand:?}");
-    let history = std::fs::read_to_string(&history).expect("a history");
+    let history = read(&history);
     assert!(history.contains("start-by-hand") && history.contains("stop-by-hand"));
-    let report =
-        std::fs::read_to_string(store.path().join("latest/report.html")).expect("a report");
-    assert!(report.contains("members add n3"));
+    assert_contains(&lab.latest("report.html"), &["members add n3"]);
 }
 
 #[test]
 fn a_manual_step_without_a_condition_needs_a_terminal() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let playbook = folder.path().join("p.yaml");
-    std::fs::write(&playbook, BY_HAND.replace("    until: {voters: 3}\n", "")).expect("written");
-    let output = ordeal(&["run", playbook.to_str().expect("text"), "--on", "lab:never"]);
-    assert_eq!(output.status.code(), Some(64));
-    let message = String::from_utf8_lossy(&output.stderr);
+    let folder = Folder::new();
+    folder.write("p.yaml", BY_HAND.replace("    until: {voters: 3}\n", ""));
+    let message = folder.ordeal("run p.yaml --on lab:never").exits(64).stderr;
     assert_contains(&message, &["p.yaml:8:", "until: {voters: 4}"]);
 }
 
 #[test]
 fn changes_that_the_system_does_not_support_are_refused() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let playbook = folder.path().join("p.yaml");
+    let folder = Folder::new();
     let system = "name: s\ndaemon: {argv: [/bin/x], log: /l}\nready: {http: {path: /}, answer: 'true'}\n\
                   client: {http: {address: 'http://x'}, outcome: [{info: true}]}\n\
                   operations: {read: {request: {path: /}}, write: {request: {path: /}}, cas: {request: {path: /}}}\n";
-    std::fs::write(folder.path().join("s.yaml"), system).expect("written");
-    std::fs::write(&playbook, GROWS.replace("raft-node", "s.yaml")).expect("written");
-    let output = ordeal(&["playbook", "lint", playbook.to_str().expect("text")]);
-    assert_eq!(output.status.code(), Some(64));
-    let message = support::text_of(&output);
+    folder.write("s.yaml", system);
+    folder.write("p.yaml", GROWS.replace("raft-node", "s.yaml"));
+    let message = folder.ordeal("playbook lint p.yaml").exits(64).text();
     assert_contains(&message, &["does not define how a node joins"]);
 }

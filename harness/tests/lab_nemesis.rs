@@ -22,14 +22,10 @@ fn is_cut(lab: &Lab, node: &str, other: &str) -> bool {
     !connects(lab, node, other, "0.5")
 }
 
-fn rules(lab: &Lab, node: &str) -> String {
-    lab.stdout(node, &["iptables", "-S"])
-}
-
 #[test]
 fn a_partition_cuts_only_its_own_links() {
     with_scene(Lab::up("cuts", 3), async |lab, scene| {
-        let before = rules(lab, "n1");
+        let before = lab.rules("n1");
         let leader = scene.install("partition: leader").await;
         assert_eq!(leader.description, "n1 n3 | n2");
         assert_eq!(scene.outstanding(), 1);
@@ -48,7 +44,7 @@ fn a_partition_cuts_only_its_own_links() {
         );
         scene.heal(&link).await;
         assert!(reaches(lab, "n1", "n3"));
-        assert_eq!(rules(lab, "n1"), before);
+        assert_eq!(lab.rules("n1"), before);
         assert_eq!(scene.outstanding(), 0);
     });
 }
@@ -70,7 +66,7 @@ fn a_partition_can_be_repeated_exactly() {
         }
         for node in scene.control.sessions().map(|session| session.name()) {
             assert!(
-                !rules(lab, node).contains("ORDEAL"),
+                !lab.rules(node).contains("ORDEAL"),
                 "rules are left on {node}"
             );
         }
@@ -112,7 +108,7 @@ fn killed_stopped_and_paused_daemons_run_again_after_the_heal() {
             healed.expect("heal");
         }
         assert_eq!(scene.outstanding(), 0);
-        assert_eq!(lab.stdout("n1", &["ls", "/run/ordeal/undo"]), "");
+        assert_eq!(lab.exec("n1", &["ls", "/run/ordeal/undo"]).stdout, "");
     });
 }
 
@@ -144,7 +140,7 @@ fn a_partly_installed_fault_is_undone() {
             &["mount", "--bind", "/bin/false", "/usr/sbin/iptables"],
         );
         assert_contains(&scene.error("partition: leader").await, &["n3"]);
-        assert!(!rules(lab, "n1").contains("ORDEAL") && reaches(lab, "n1", "n2"));
+        assert!(!lab.rules("n1").contains("ORDEAL") && reaches(lab, "n1", "n2"));
     });
 }
 
@@ -156,6 +152,6 @@ fn a_partition_that_a_firewall_reload_removed_is_reported() {
         let error = scene.nemesis.heal(partition.id).await;
         let error = error.expect_err("it ended early").to_string();
         assert_contains(&error, &["n3"]);
-        assert!(!rules(lab, "n3").contains("ORDEAL"));
+        assert!(!lab.rules("n3").contains("ORDEAL"));
     });
 }

@@ -6,6 +6,8 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
+use support::{Output, Run, assert_contains, built, has_root, install};
+
 /// Runs the script `$2` as the user `tester`, whose line in `/etc/subuid` is `$1`.
 const AS_USER: &str = r#"
 set -e
@@ -21,30 +23,28 @@ setpriv --reuid 54321 --regid 54321 --clear-groups --reset-env \
     env "PATH=$OLDPWD:/usr/bin:/bin" sh -exc "$2" 2>&1
 "#;
 
-/// Returns the exit code and the output of a script. All its processes end with it.
-fn as_user(range: &str, script: &str) -> (Option<i32>, String) {
+/// Runs a script as the user. All its processes end with it.
+fn as_user(range: &str, script: &str) -> Output {
     let folder = tempfile::tempdir_in("/tmp").expect("a folder");
     fs::set_permissions(folder.path(), Permissions::from_mode(0o755)).expect("it is ours");
     for name in ["ordeal", "ordeal-node"] {
-        let program = support::built(name);
+        let program = built(name);
         fs::copy(program, folder.path().join(name)).expect("the workspace is built");
     }
-    let output = Command::new("unshare")
+    Command::new("unshare")
         .args(["--pid", "--kill-child", "--mount-proc"])
         .args(["sh", "-c", AS_USER, "sh", range, script])
         .current_dir(folder.path())
-        .output()
-        .expect("unshare runs");
-    (output.status.code(), support::text_of(&output))
+        .attempt()
 }
 
 #[test]
 fn a_user_with_subordinate_ids_runs_faults_and_leaves_nothing_behind() {
-    if !support::has_root() {
+    if !has_root() {
         return;
     }
-    support::install("uidmap", "newuidmap");
-    support::install("git", "git");
+    install("uidmap", "newuidmap");
+    install("git", "git");
     let script = r#"
         cat >test.yaml <<END
 name: rootless
@@ -70,16 +70,14 @@ END
         ordeal lab up --disk 64 2>&1 | grep 'requires root'
         test -z "$(find /var/tmp -name n1)$(pgrep -x -r S sshd)"
     "#;
-    let (code, output) = as_user("tester:900000:65536", script);
-    assert_eq!(code, Some(0), "{output}");
+    as_user("tester:900000:65536", script).exits(0);
 }
 
 #[test]
 fn a_user_without_subordinate_ids_is_told_what_to_do() {
-    if !support::has_root() {
+    if !has_root() {
         return;
     }
-    let (code, output) = as_user("", "ordeal run quickstart");
-    assert_eq!(code, Some(3), "{output}");
-    support::assert_contains(&output, &["sudo", "usermod"]);
+    let output = as_user("", "ordeal run quickstart").exits(3).text();
+    assert_contains(&output, &["sudo", "usermod"]);
 }

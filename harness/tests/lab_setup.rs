@@ -9,7 +9,7 @@ use ordeal_nemesis::{Fault, Nemesis, NemesisError};
 use ordeal_system::{Deployment, Probes};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
-use support::Lab;
+use support::{Lab, scene, skip};
 
 const SYSTEM: &str = r#"
 name: idle
@@ -36,16 +36,15 @@ fn setup_runs_once_or_on_each_node_and_is_synced() {
         return;
     };
     lab.with_control(async |cluster, control| {
-        let system = support::scene::system(SYSTEM, cluster);
+        let system = scene::system(SYSTEM, cluster);
         let control = Arc::new(control);
         let deployment = Deployment::new(Arc::clone(&system), Arc::clone(&control)).unwrap();
         let probes = Probes::new(system, Arc::clone(&control)).unwrap();
         deployment.up(&probes).await.unwrap();
 
-        let folder = tempfile::tempdir().unwrap();
         let nemesis = Nemesis::new(
             Arc::clone(&control),
-            Journal::create(folder.path(), cluster).unwrap(),
+            Journal::create(lab.folder.path(), cluster).unwrap(),
             deployment.daemons().clone(),
             Arc::new(|| Box::pin(async { Vec::new() })),
         );
@@ -54,7 +53,7 @@ fn setup_runs_once_or_on_each_node_and_is_synced() {
         match nemesis.install(&cut, &mut rng).await {
             Ok(_) => {}
             Err(NemesisError::Unsupported { reason, .. }) => {
-                support::skip("power cut", &reason);
+                skip(&format!("power cut: {reason}"));
             }
             Err(error) => panic!("{error}"),
         }

@@ -10,12 +10,11 @@
 mod support;
 
 use std::fs;
-use std::path::Path;
 use std::process::Command;
 
-use support::Lab;
+use support::{Lab, Run, built, has_root, read, repository, skip};
 
-const MANUAL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../playbooks/manual");
+const MANUAL: &str = "playbooks/manual";
 
 /// Pages that are quick enough for `cargo verify`.
 const QUICK: [&str; 3] = ["LEVELS.md", "OPERATING.md", "TUTORIAL.md"];
@@ -34,7 +33,9 @@ impl Block {
 }
 
 fn pages() -> Vec<String> {
-    let entries = fs::read_dir(MANUAL).expect("the manual is there").flatten();
+    let entries = fs::read_dir(repository(MANUAL))
+        .expect("the manual is there")
+        .flatten();
     let pages = entries.filter(|entry| entry.path().extension().is_some_and(|it| it == "md"));
     let mut names: Vec<String> = pages
         .flat_map(|page| page.file_name().into_string())
@@ -43,12 +44,8 @@ fn pages() -> Vec<String> {
     names
 }
 
-fn read(page: &str) -> String {
-    fs::read_to_string(Path::new(MANUAL).join(page)).expect("the page is there")
-}
-
 fn blocks(page: &str) -> Vec<Block> {
-    let text = read(page);
+    let text = read(&repository(MANUAL).join(page));
     let parts: Vec<&str> = text.split("\n```").collect();
     let block = |[before, inside]: &[&str; 2]| {
         let (language, text) = inside.split_once('\n').expect("no block is empty");
@@ -70,54 +67,50 @@ fn between<'a>(text: &'a str, start: &str, end: &str) -> Option<&'a str> {
 }
 
 fn follow(page: &str, lab: &Lab) -> Result<(), String> {
-    let folder = tempfile::tempdir().expect("a folder");
     for block in blocks(page) {
         if let Some(name) = block.note.strip_prefix("file: ") {
-            fs::write(folder.path().join(name), &block.text).expect("the folder is ours");
+            lab.folder.write(name, &block.text);
         } else if let Some(why) = block.note.strip_prefix("not run: ") {
-            support::skip(&format!("a block of {page}"), why);
+            skip(&format!("a block of {page}: {why}"));
         } else {
             for line in block.commands() {
-                run(line, folder.path(), lab).map_err(|why| format!("{page}: {line}\n{why}"))?;
+                run(line, lab).map_err(|why| format!("{page}: {line}\n{why}"))?;
             }
         }
     }
     Ok(())
 }
 
-fn run(line: &str, folder: &Path, lab: &Lab) -> Result<(), String> {
-    let programs = support::built("");
+fn run(line: &str, lab: &Lab) -> Result<(), String> {
+    let programs = built("");
     let path = std::env::var("PATH").unwrap_or_default();
     let output = Command::new("bash")
         .args(["-c", line])
         .env("PATH", format!("{}:{path}", programs.display()))
         // `doctor` would expect the lab to be running.
         .envs((!line.starts_with("ordeal doctor")).then(|| ("ORDEAL_ON", lab.selector())))
-        .env("XDG_STATE_HOME", folder.join(".state"))
-        .current_dir(folder)
-        .output()
-        .expect("bash runs");
-    let printed = support::text_of(&output);
+        .env("XDG_STATE_HOME", lab.folder.join(".state"))
+        .current_dir(lab.folder.path())
+        .attempt();
+    let printed = output.text();
     println!("$ {line}\n{printed}");
     let comment = line.split_once(" # ").unwrap_or_default().1;
     let code = between(comment, "exit code ", ",").unwrap_or("0");
     let text = between(comment, "prints \"", "\"").unwrap_or_default();
-    if output.status.code() == code.parse().ok() && printed.contains(text) {
+    if output.code == code.parse().ok() && printed.contains(text) {
         return Ok(());
     }
-    Err(format!("{}\n{printed}", output.status))
+    Err(format!("exit code {:?}\n{printed}", output.code))
 }
 
 fn follow_all(test: &str, is_wanted: impl Fn(&str) -> bool) {
-    if !support::has_root() {
+    if !has_root() {
         return;
     }
     let mut failures = Vec::new();
     for page in pages().iter().filter(|page| is_wanted(page)) {
         // The page's commands start it.
-        let lab = Lab {
-            name: format!("t{}-{test}", std::process::id()),
-        };
+        let lab = Lab::new(test);
         failures.extend(follow(page, &lab).err());
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
@@ -158,7 +151,7 @@ fn all_commands_and_options_exist() {
 
 #[test]
 fn every_page_is_in_the_table_of_contents() {
-    let contents = read("SUMMARY.md");
+    let contents = read(&repository(MANUAL).join("SUMMARY.md"));
     let mut missing = pages();
     missing.retain(|page| page != "SUMMARY.md" && !contents.contains(&format!("({page})")));
     assert!(missing.is_empty(), "add to SUMMARY.md: {missing:?}");

@@ -5,16 +5,14 @@ mod support;
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::PermissionsExt;
-use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use support::load::{Load, contents, state_hash};
-use support::verbs::{done, exits, forced, json, refused, three, typed};
-use support::{Lab, assert_contains, wait_until};
+use support::{Lab, Run, assert_contains, finish, kill, ordeal, signal, wait_until};
 
 fn leader(lab: &Lab) -> String {
-    format!("n{}", json(lab, &["members", "list"])["leader"])
+    format!("n{}", lab.json("members list")["leader"])
 }
 
 /// Runs the commands that a message recommends.
@@ -22,15 +20,15 @@ fn follow(lab: &Lab, message: &str) {
     let steps = message
         .lines()
         .filter_map(|line| line.strip_prefix("  ordeal "));
-    let steps: Vec<Vec<&str>> = steps.map(|step| step.split(' ').collect()).collect();
+    let steps: Vec<&str> = steps.collect();
     assert!(!steps.is_empty(), "{message}");
     for step in steps {
-        done(lab, &step);
+        lab.ordeal(step).exits(0);
     }
 }
 
 fn member(lab: &Lab, node: &str) -> Value {
-    let members = json(lab, &["members", "list"]);
+    let members = lab.json("members list");
     let mut members = members["members"].as_array().expect("a list").iter();
     members
         .find(|member| member["node"] == node)
@@ -47,44 +45,42 @@ fn wait_for_equal_states(lab: &Lab, nodes: &[&str]) {
 
 #[test]
 fn nothing_acknowledged_is_lost_while_an_operator_changes_every_node() {
-    let Some(lab) = three("walk", 6) else {
+    let Some(lab) = Lab::deployed("walk", 6) else {
         return;
     };
     let load = Load::start(&lab);
     load.resume();
 
-    done(&lab, &["cluster", "deploy", "--join", "n4", "n5"]);
-    done(&lab, &["members", "add", "n4"]);
-    done(&lab, &["members", "add", "n5"]);
-    done(&lab, &["cluster", "deploy", "--join", "n6"]);
-    done(&lab, &["members", "replace", "n2", "n6", "--retire"]);
+    lab.ordeal("cluster deploy --join n4 n5").exits(0);
+    lab.ordeal("members add n4").exits(0);
+    lab.ordeal("members add n5").exits(0);
+    lab.ordeal("cluster deploy --join n6").exits(0);
+    lab.ordeal("members replace n2 n6 --retire").exits(0);
     let old_leader = leader(&lab);
-    done(&lab, &["members", "remove", &old_leader, "--retire"]);
+    lab.ordeal(&format!("members remove {old_leader} --retire"))
+        .exits(0);
 
     let wiped = ["n4", "n5"].into_iter().find(|node| **node != old_leader);
     let wiped = wiped.expect("only one was removed");
-    forced(&lab, &["cluster", "wipe", wiped]);
-    done(&lab, &["cluster", "start", wiped]);
+    lab.forced(&format!("cluster wipe {wiped}")).exits(0);
+    lab.ordeal(&format!("cluster start {wiped}")).exits(0);
     wait_until("the wiped node responds", || {
         member(&lab, wiped)["responds"] == true
     });
     assert_eq!(member(&lab, wiped)["votes"], false);
-    done(&lab, &["members", "readmit", wiped]);
+    lab.ordeal(&format!("members readmit {wiped}")).exits(0);
     assert_eq!(member(&lab, wiped)["votes"], true);
 
-    let folder = tempfile::tempdir().expect("a folder");
-    let backup = folder.path().join("b.tgz");
-    let backup = backup.to_str().expect("text");
     let before_backup = load.acknowledged();
-    done(&lab, &["cluster", "backup", backup]);
-    let verified = done(&lab, &["cluster", "backup", backup, "--verify"]);
+    lab.ordeal("cluster backup b.tgz").exits(0);
+    let verified = lab.ordeal("cluster backup b.tgz --verify").exits(0).stdout;
     assert_contains(&verified, &["is complete"]);
 
     // Writes that only the lost majority has would be lost, as the command says. So the survivor gets
     // them first.
     load.resume();
     load.pause();
-    let members = json(&lab, &["members", "list"]);
+    let members = lab.json("members list");
     let members = members["members"].as_array().expect("a list");
     let members: Vec<&str> = members
         .iter()
@@ -93,8 +89,9 @@ fn nothing_acknowledged_is_lost_while_an_operator_changes_every_node() {
     let (survivor, lost) = members.split_first().expect("members");
     wait_for_equal_states(&lab, &members);
     // A majority that is only paused would wake up beside the recovered node.
-    forced(&lab, &[&["cluster", "pause"], lost].concat());
-    follow(&lab, &forced(&lab, &["cluster", "recover", survivor]));
+    lab.forced("cluster pause").args(lost).exits(0);
+    let recovered = lab.forced("cluster recover").arg(survivor).exits(0);
+    follow(&lab, &recovered.stdout);
     load.resume();
     load.pause();
     wait_for_equal_states(&lab, &members);
@@ -102,8 +99,8 @@ fn nothing_acknowledged_is_lost_while_an_operator_changes_every_node() {
     assert!(found.is_superset(&load.acknowledged()));
     load.check(&found);
 
-    forced(&lab, &["cluster", "wipe"]);
-    let restored = done(&lab, &["cluster", "restore", backup]);
+    lab.forced("cluster wipe").exits(0);
+    let restored = lab.ordeal("cluster restore b.tgz").exits(0).stdout;
     let node = restored.split(' ').next().expect("a name");
     let found = contents(&lab, node);
     let missing: BTreeSet<_> = before_backup.difference(&found).collect();
@@ -112,32 +109,33 @@ fn nothing_acknowledged_is_lost_while_an_operator_changes_every_node() {
 
 #[test]
 fn a_restored_node_never_runs_beside_its_old_cluster() {
-    let Some(lab) = three("split", 3) else {
+    let Some(lab) = Lab::deployed("split", 3) else {
         return;
     };
     let load = Load::start(&lab);
     load.resume();
     load.pause();
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("b.tgz");
-    let file = file.to_str().expect("text");
-    done(&lab, &["cluster", "backup", file, "--node", "n2"]);
+    lab.ordeal("cluster backup b.tgz --node n2").exits(0);
 
     // n1 and n3 still have a quorum, although nobody names them here.
-    forced(&lab, &["cluster", "wipe", "n2"]);
+    lab.forced("cluster wipe n2").exits(0);
+    let restore = |options: &[&str], code| {
+        let mut command = lab.ordeal("cluster restore b.tgz n2");
+        command.input(format!("{}\n", lab.name));
+        command.args(options).exits(code)
+    };
     for force in [&[][..], &["--force"]] {
-        let arguments = [&["cluster", "restore", file, "n2"], force].concat();
-        let why = refused(&lab, &arguments, &lab.name);
+        let why = restore(force, 1).stderr;
         assert_contains(&why, &["a daemon is running on n1, n3"]);
     }
 
     // Stopped, they still have data that could bring the old cluster back.
-    forced(&lab, &["cluster", "stop", "n1", "n3"]);
-    let why = refused(&lab, &["cluster", "restore", file, "n2"], &lab.name);
+    lab.forced("cluster stop n1 n3").exits(0);
+    let why = restore(&[], 1).stderr;
     assert_contains(&why, &["still data on n1, n3"]);
-    let steps = forced(&lab, &["cluster", "restore", file, "n2"]);
-    let old = typed(&lab, &["cluster", "start", "n1", "n3"], "");
-    assert_ne!(old.status.code(), Some(0), "they have their old data");
+    let steps = restore(&["--force"], 0).stdout;
+    let old = lab.ordeal("cluster start n1 n3").attempt();
+    assert_ne!(old.code, Some(0), "they have their old data");
     follow(&lab, &steps);
     load.resume();
     load.pause();
@@ -148,109 +146,97 @@ fn a_restored_node_never_runs_beside_its_old_cluster() {
 
 #[test]
 fn removed_members_are_left_out_by_every_command() {
-    let Some(lab) = three("removed", 4) else {
+    let Some(lab) = Lab::deployed("removed", 4) else {
         return;
     };
-    done(&lab, &["cluster", "deploy", "--join", "n4"]);
-    done(&lab, &["members", "add", "n4"]);
-    done(&lab, &["kv", "put", "a", "1"]);
-    let removed = done(&lab, &["members", "remove", "n1"]);
+    lab.ordeal("cluster deploy --join n4").exits(0);
+    lab.ordeal("members add n4").exits(0);
+    lab.ordeal("kv put a 1").exits(0);
+    let removed = lab.ordeal("members remove n1").exits(0).stdout;
     assert_contains(&removed, &["ordeal cluster wipe n1"]);
 
-    assert_eq!(json(&lab, &["kv", "get", "a"])["value"], 1);
-    let status = json(&lab, &["cluster", "status"]);
+    assert_eq!(lab.json("kv get a")["value"], 1);
+    let status = lab.json("cluster status");
     assert_eq!(status["nodes"][0]["role"], "no member", "{status:#}");
-    let folder = tempfile::tempdir().expect("a folder");
-    let backup = folder.path().join("b.tgz");
-    done(&lab, &["cluster", "backup", backup.to_str().expect("text")]);
+    lab.ordeal("cluster backup b.tgz").exits(0);
+    let backup = lab.folder.join("b.tgz");
     let mode = backup.metadata().expect("a file").permissions().mode();
     assert_eq!(mode & 0o077, 0, "only the owner can read the data");
-    let store = folder.path().to_str().expect("text");
-    let paused = json(
-        &lab,
-        &["fault", "pause", "all", "--for", "1ms", "--store", store],
-    );
+    let paused = lab.json("fault pause all --for 1ms");
     assert_eq!(paused["nodes"], serde_json::json!(["n2", "n3", "n4"]));
-    let restarted = done(&lab, &["cluster", "restart"]);
+    let restarted = lab.ordeal("cluster restart").exits(0).stdout;
     assert!(
         restarted.contains("n4:") && !restarted.contains("n1:"),
         "{restarted}"
     );
 
     // Wiping a former member needs no confirmation.
-    done(&lab, &["cluster", "wipe", "n1"]);
-    done(&lab, &["members", "remove", "n2", "--retire"]);
-    let status = json(&lab, &["cluster", "status"]);
+    lab.ordeal("cluster wipe n1").exits(0);
+    lab.ordeal("members remove n2 --retire").exits(0);
+    let status = lab.json("cluster status");
     assert_eq!(status["nodes"][1]["daemon"], "stopped", "{status:#}");
 }
 
 #[test]
 fn a_voter_that_lost_its_data_has_no_vote_until_it_is_readmitted() {
-    let Some(lab) = three("novote", 3) else {
+    let Some(lab) = Lab::deployed("novote", 3) else {
         return;
     };
-    let health = |code| exits(&lab, &["cluster", "health"], code);
+    let health = |code| lab.ordeal("cluster health").exits(code).text();
     assert!(health(0).starts_with("healthy"));
-    forced(&lab, &["cluster", "wipe", "n3"]);
+    lab.forced("cluster wipe n3").exits(0);
     wait_until("n1 or n2 leads", || {
-        typed(&lab, &["cluster", "health"], "").status.code() == Some(1)
+        lab.ordeal("cluster health").attempt().code == Some(1)
     });
-    assert!(health(1).contains("n3 does not respond"));
-    done(&lab, &["cluster", "start", "n3"]);
+    assert_contains(&health(1), &["n3 does not respond"]);
+    lab.ordeal("cluster start n3").exits(0);
     wait_until("n3 responds", || member(&lab, "n3")["responds"] == true);
 
-    assert!(health(1).contains("ordeal members readmit n3"));
-    let status = done(&lab, &["cluster", "status"]);
+    assert_contains(&health(1), &["ordeal members readmit n3"]);
+    let status = lab.ordeal("cluster status").exits(0).stdout;
     assert_contains(&status, &["no vote", "survives no failure"]);
-    let why = refused(&lab, &["cluster", "pause", "n2"], "");
+    let why = lab.ordeal("cluster pause n2").exits(1).stderr;
     assert_contains(&why, &["1 of 3 voters reachable with a vote"]);
 
-    done(&lab, &["members", "readmit", "n3"]);
-    assert!(health(0).contains("survives 1 failure"));
-    forced(&lab, &["cluster", "kill", "n1", "n2"]);
-    assert!(health(2).contains("no quorum"));
+    lab.ordeal("members readmit n3").exits(0);
+    assert_contains(&health(0), &["survives 1 failure"]);
+    lab.forced("cluster kill n1 n2").exits(0);
+    assert_contains(&health(2), &["no quorum"]);
 }
 
 #[test]
 fn a_program_that_does_not_work_is_rolled_back() {
-    let Some(lab) = three("rollback", 3) else {
+    let Some(lab) = Lab::deployed("rollback", 3) else {
         return;
     };
-    let folder = tempfile::tempdir().expect("a folder");
-    let program = folder.path().join("ordeal-node");
-    std::fs::write(&program, "#!/bin/sh\necho no such flag; exit 3\n").expect("written");
-    std::fs::set_permissions(&program, PermissionsExt::from_mode(0o755)).expect("executable");
-    let program = program.to_str().expect("text");
-    let message = exits(&lab, &["cluster", "upgrade", "--binary", program], 3);
+    let script = "#!/bin/sh\necho no such flag; exit 3\n";
+    let program = lab.folder.write_executable("ordeal-node", script);
+    let mut upgrade = lab.ordeal("cluster upgrade");
+    let message = upgrade.arg("--binary").arg(program).exits(3).text();
     let expected = ["no such flag", "runs the old program again", "not upgraded"];
     assert_contains(&message, &expected);
-    exits(&lab, &["cluster", "health"], 0);
+    lab.ordeal("cluster health").exits(0);
 }
 
 #[test]
 fn an_interrupted_addition_says_how_to_continue() {
-    let Some(lab) = three("interrupted", 4) else {
+    let Some(lab) = Lab::deployed("interrupted", 4) else {
         return;
     };
-    let why = refused(&lab, &["members", "promote", "n4"], "");
+    let why = lab.ordeal("members promote n4").exits(1).stderr;
     assert_contains(&why, &["n4 is not a learner"]);
-    let planned = done(&lab, &["members", "add", "n4", "--dry-run"]);
+    let planned = lab.ordeal("members add n4 --dry-run").exits(0).stdout;
     assert_contains(&planned, &["nothing was changed"]);
 
-    done(&lab, &["cluster", "deploy", "--join", "n4"]);
-    done(&lab, &["members", "add-learner", "n4"]);
+    lab.ordeal("cluster deploy --join n4").exits(0);
+    lab.ordeal("members add-learner n4").exits(0);
     // It cannot catch up while it is paused.
-    done(&lab, &["kv", "put", "a", "1"]);
-    done(&lab, &["cluster", "pause", "n4"]);
+    lab.ordeal("kv put a 1").exits(0);
+    lab.ordeal("cluster pause n4").exits(0);
     let load = Load::start(&lab);
     load.resume();
     load.pause();
-    let mut adding = lab
-        .command(&["members", "promote", "n4"])
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("ordeal runs");
+    let mut adding = lab.ordeal("members promote n4").start();
     let mut lines = BufReader::new(adding.stdout.take().expect("piped")).lines();
     let begun = lines
         .by_ref()
@@ -267,63 +253,57 @@ fn an_interrupted_addition_says_how_to_continue() {
         let handled = handled.next().expect("a line").trim();
         u64::from_str_radix(handled, 16).expect("a mask") & 2 != 0
     });
-    support::signal(&adding, nix::sys::signal::Signal::SIGINT);
+    signal(&adding, nix::sys::signal::Signal::SIGINT);
     lines.for_each(drop);
-    let output = adding.wait_with_output().expect("it ends");
-    let message = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(2), "{message}");
+    let message = finish(adding).exits(2).stderr;
     assert_contains(&message, &["ordeal members promote n4", "remove n4"]);
 }
 
 #[test]
 fn a_deployment_over_running_nodes_asks_once() {
-    let Some(lab) = three("again", 3) else {
+    let Some(lab) = Lab::deployed("again", 3) else {
         return;
     };
-    let why = refused(&lab, &["cluster", "deploy"], "");
+    let why = lab.ordeal("cluster deploy").exits(1).stderr;
     assert_contains(&why, &["a daemon is running on n1, n2, n3"]);
     // `forced` confirms only once.
-    forced(&lab, &["cluster", "deploy"]);
+    lab.forced("cluster deploy").exits(0);
 }
 
 #[test]
 fn a_cluster_keeps_its_data_over_a_reboot_of_its_hosts() {
-    let Some(lab) = three("reboot", 3) else {
+    let Some(lab) = Lab::deployed("reboot", 3) else {
         return;
     };
-    done(&lab, &["kv", "put", "a", "1"]);
-    forced(&lab, &["cluster", "kill"]);
+    lab.ordeal("kv put a 1").exits(0);
+    lab.forced("cluster kill").exits(0);
     for node in ["n1", "n2", "n3"] {
         assert!(lab.exec_ok(node, &["rm", "-r", "/run/ordeal"]));
     }
-    exits(&lab, &["cluster", "health"], 2);
-    for deploy in [
-        &["cluster", "deploy"][..],
-        &["cluster", "deploy", "--join", "n1"],
-    ] {
-        let why = refused(&lab, deploy, "");
+    lab.ordeal("cluster health").exits(2);
+    for deploy in ["cluster deploy", "cluster deploy --join n1"] {
+        let why = lab.ordeal(deploy).exits(1).stderr;
         assert_contains(&why, &["the data on n1"]);
     }
-    done(&lab, &["cluster", "start"]);
+    lab.ordeal("cluster start").exits(0);
     wait_until("the key is back", || {
-        typed(&lab, &["kv", "get", "a"], "").status.success()
+        lab.ordeal("kv get a").attempt().code == Some(0)
     });
 }
 
 #[test]
 fn a_voter_that_is_cut_off_does_not_count() {
-    let Some(lab) = three("cut-off", 3) else {
+    let Some(lab) = Lab::deployed("cut-off", 3) else {
         return;
     };
     let cut = "iptables -A INPUT -s 10.77.0.1,10.77.0.2 -j DROP";
     assert!(lab.exec_ok("n3", &["sh", "-c", cut]));
     wait_until("the cluster is degraded", || {
-        let health = typed(&lab, &["cluster", "health"], "");
-        let text = String::from_utf8_lossy(&health.stdout);
+        let text = lab.ordeal("cluster health").attempt().stdout;
         text.starts_with("degraded") && text.contains("n3 responds but is not ready")
     });
-    for harmful in [["cluster", "stop", "n2"], ["members", "remove", "n2"]] {
-        let why = refused(&lab, &harmful, "");
+    for harmful in ["cluster stop n2", "members remove n2"] {
+        let why = lab.ordeal(harmful).exits(1).stderr;
         assert_contains(&why, &["the quorum would be lost"]);
     }
 }
@@ -333,90 +313,71 @@ fn a_run_protects_its_lab_and_heal_names_what_a_killed_one_leaves() {
     let Some(lab) = Lab::up("killed", 1) else {
         return;
     };
-    let folder = tempfile::tempdir().expect("a folder");
     let playbook = "{name: idle, system: {use: raft-node}, nodes: 1, time: {during: 5m},
                      workloads: [{kind: register, clients: 1, rate: 5/s}]}";
-    std::fs::write(folder.path().join("idle.yaml"), playbook).expect("written");
-    let mut run = lab
-        .command(&["run", "idle.yaml"])
-        .current_dir(&folder)
-        .spawn()
-        .expect("ordeal runs");
-    let store = folder.path().join("store");
+    let mut run = lab.run(playbook).start();
     wait_until("the clients run", || {
-        store.join("latest/history.jsonl").exists()
+        lab.folder.join("store/latest/history.jsonl").exists()
     });
-    let why = refused(&lab, &["lab", "down"], "");
+    let why = lab.ordeal("lab down").exits(1).stderr;
     assert_contains(&why, &["in use by `ordeal run"]);
 
-    support::kill(&mut run);
-    let left = support::succeed(&["heal", "--store", store.to_str().expect("text")]);
+    kill(&mut run);
+    let left = lab.folder.ordeal("heal").exits(0).stdout;
     assert_contains(&left, &["raft-node is still running", "ordeal lab down"]);
 }
 
 #[test]
 fn a_hanging_ssh_server_delays_the_status_only_by_seconds() {
-    let Some(lab) = three("silent", 3) else {
+    let Some(lab) = Lab::deployed("silent", 3) else {
         return;
     };
     // The kernel still accepts connections for it.
-    let stopped = lab.exec("n3", &["pkill", "-STOP", "-o", "sshd"]);
-    assert!(stopped.status.success(), "{stopped:?}");
+    lab.exec("n3", &["pkill", "-STOP", "-o", "sshd"]).exits(0);
     let start = Instant::now();
-    let status = done(&lab, &["cluster", "status"]);
+    let status = lab.ordeal("cluster status").exits(0).stdout;
     assert!(start.elapsed() < Duration::from_secs(10), "{status}");
     assert_contains(&status, &["no SSH", "survives 1 failure"]);
 }
 
 #[test]
 fn scripts_get_json_and_distinct_exit_codes() {
-    let Some(lab) = three("scripts", 3) else {
+    let Some(lab) = Lab::deployed("scripts", 3) else {
         return;
     };
-    let answer = |arguments: &[&str]| {
-        let output = typed(&lab, &[arguments, &["--json"]].concat(), "");
-        let value: Value = serde_json::from_slice(&output.stdout).expect("JSON on stdout");
-        (output.status.code(), value)
-    };
-    let (code, error) = answer(&["kv", "get", "missing"]);
-    assert_eq!((code, &error["exit_code"]), (Some(1), &1.into()), "{error}");
-    done(&lab, &["kv", "put", "a", "1"]);
-    assert_eq!(answer(&["kv", "cas", "a", "5", "6"]).0, Some(1));
-    assert_eq!(answer(&["cluster", "stop", "n9"]).0, Some(64));
-    assert_eq!(answer(&["cluster", "stop", "n1", "n2"]).0, Some(1));
-    assert_eq!(answer(&["cluster", "halt"]).0, Some(64));
-    done(&lab, &["cluster", "pause", "n3"]);
-    assert_eq!(answer(&["kv", "put", "a", "2", "--node", "n3"]).0, Some(2));
+    let answer = |line, code| lab.ordeal(line).arg("--json").exits(code).json();
+    assert_eq!(answer("kv get missing", 1)["exit_code"], 1);
+    lab.ordeal("kv put a 1").exits(0);
+    answer("kv cas a 5 6", 1);
+    answer("cluster stop n9", 64);
+    answer("cluster stop n1 n2", 1);
+    answer("cluster halt", 64);
+    lab.ordeal("cluster pause n3").exits(0);
+    answer("kv put a 2 --node n3", 2);
 
-    let node = support::command(&["lab", "exec", "n2", "--", "hostname"])
-        .env("ORDEAL_ON", lab.selector())
-        .output()
-        .expect("ordeal runs");
-    assert_eq!(String::from_utf8_lossy(&node.stdout).trim(), "n2");
+    let mut exec = ordeal("lab exec n2 -- hostname");
+    let node = exec.env("ORDEAL_ON", lab.selector()).exits(0).stdout;
+    assert_eq!(node.trim(), "n2");
 }
 
 #[test]
 fn kv_watch_prints_changes() {
-    let Some(lab) = three("changes", 3) else {
+    let Some(lab) = Lab::deployed("changes", 3) else {
         return;
     };
-    done(&lab, &["kv", "put", "user/a", "1"]);
-    let mut watch = lab
-        .command(&["kv", "watch", "--prefix", "user/"])
-        .stdout(Stdio::piped())
-        .spawn()
-        .expect("ordeal runs");
+    lab.ordeal("kv put user/a 1").exits(0);
+    let mut watch = lab.ordeal("kv watch --prefix user/").start();
     let mut lines = BufReader::new(watch.stdout.take().expect("piped")).lines();
     let mut next = || lines.next().expect("a line").expect("text");
     assert_eq!(next(), "user/a\t1");
-    done(&lab, &["kv", "put", "user/b", "2"]);
+    lab.ordeal("kv put user/b 2").exits(0);
     assert_eq!(next(), "user/b\t2");
     // Another node answers when this one is gone.
-    done(&lab, &["cluster", "kill", &leader(&lab)]);
+    lab.ordeal("cluster kill").arg(leader(&lab)).exits(0);
     wait_until("there is a leader again", || {
-        typed(&lab, &["kv", "del", "user/a"], "").status.success()
+        lab.ordeal("kv del user/a").attempt().code == Some(0)
     });
     assert_eq!(next(), "user/a\t(deleted)");
-    support::signal(&watch, nix::sys::signal::Signal::SIGINT);
-    assert!(watch.wait().expect("it ends").success());
+    signal(&watch, nix::sys::signal::Signal::SIGINT);
+    finish(watch).exits(0);
 }

@@ -4,33 +4,31 @@ mod support;
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::Stdio;
 
 use serde_json::{Value, json};
-use support::verbs::{done, exits, forced, json, refused, three, typed};
-use support::{Lab, assert_contains};
+use support::{Lab, Run, assert_contains, built, finish, ordeal, read, repository, signal, skip};
 
 fn value_on(lab: &Lab, node: &str, key: &str) -> Value {
-    json(lab, &["kv", "get", key, "--node", node])["value"].take()
+    lab.json(&format!("kv get {key} --node {node}"))["value"].take()
 }
 
 #[test]
 fn data_survives_membership_changes() {
-    let Some(lab) = three("members", 4) else {
+    let Some(lab) = Lab::deployed("members", 4) else {
         return;
     };
-    done(&lab, &["kv", "put", "greeting", "\"hello\""]);
+    lab.ordeal("kv put greeting \"hello\"").exits(0);
 
-    let silent = refused(&lab, &["members", "add", "n4"], "");
+    let silent = lab.ordeal("members add n4").exits(1).stderr;
     assert_contains(&silent, &["deploy --join n4"]);
-    done(&lab, &["cluster", "deploy", "n4", "--join"]);
+    lab.ordeal("cluster deploy n4 --join").exits(0);
     let secret = |node| {
         let print = "cd /var/lib/ordeal; stat -c %a secret; cat secret";
         lab.exec(node, &["sh", "-c", print]).stdout
     };
-    assert!(secret("n1").starts_with(b"600\n"));
+    assert!(secret("n1").starts_with("600\n"));
     assert_eq!(secret("n1"), secret("n4"));
-    let added = done(&lab, &["members", "add", "n4"]);
+    let added = lab.ordeal("members add n4").exits(0).stdout;
     assert_contains(
         &added,
         &["after   voters n1 n2 n3 n4; 4 of 4 voters reachable, 3 required"],
@@ -42,8 +40,8 @@ fn data_survives_membership_changes() {
     ];
     assert_contains(&added, &steps);
 
-    done(&lab, &["members", "transfer", "n1"]);
-    let leaves = done(&lab, &["members", "remove", "n1"]);
+    lab.ordeal("members transfer n1").exits(0);
+    let leaves = lab.ordeal("members remove n1").exits(0).stdout;
     assert!(
         leaves.contains("transfer leadership to"),
         "a leader transfers leadership first: {leaves}"
@@ -53,9 +51,9 @@ fn data_survives_membership_changes() {
         &["after   voters n2 n3 n4; 3 of 3 voters reachable, 2 required"],
     );
 
-    done(&lab, &["members", "demote", "n2"]);
-    done(&lab, &["members", "promote", "n2"]);
-    let members = json(&lab, &["members", "list"]);
+    lab.ordeal("members demote n2").exits(0);
+    lab.ordeal("members promote n2").exits(0);
+    let members = lab.json("members list");
     assert_eq!(members["configuration"]["voters"], json!([2, 3, 4]));
     assert_eq!(members["failures_survived"], 1);
     assert_eq!(members["quorum_reachable"], true);
@@ -64,104 +62,101 @@ fn data_survives_membership_changes() {
 
 #[test]
 fn commands_that_would_lose_the_quorum_are_refused() {
-    let Some(lab) = three("refusals", 3) else {
+    let Some(lab) = Lab::deployed("refusals", 3) else {
         return;
     };
-    let majority = refused(&lab, &["cluster", "kill", "n1", "n2"], "");
+    let majority = lab.ordeal("cluster kill n1 n2").exits(1).stderr;
     assert_contains(
         &majority,
         &["1 of 3 voters reachable, 2 required; use --force to override"],
     );
 
-    done(&lab, &["cluster", "kill", "n1"]);
-    let second = refused(&lab, &["cluster", "stop", "n2"], "");
+    lab.ordeal("cluster kill n1").exits(0);
+    let second = lab.ordeal("cluster stop n2").exits(1).stderr;
     assert!(
         second.contains("1 of 3 voters reachable"),
         "one is down already: {second}"
     );
-    let removal = refused(&lab, &["members", "remove", "n3"], "");
+    let removal = lab.ordeal("members remove n3").exits(1).stderr;
     assert_contains(&removal, &["1 of 2 voters reachable"]);
-    let unconfirmed = refused(&lab, &["members", "remove", "n3", "--force"], "yes");
+    let unconfirmed = lab
+        .ordeal("members remove n3 --force")
+        .input("yes\n")
+        .exits(1)
+        .stderr;
     assert!(unconfirmed.contains("warning:") && unconfirmed.contains("nothing was changed"));
 
     // The one that is down is the one to remove.
-    done(&lab, &["members", "remove", "n1"]);
-    let gone = refused(&lab, &["members", "remove", "n1"], "");
+    lab.ordeal("members remove n1").exits(0);
+    let gone = lab.ordeal("members remove n1").exits(1).stderr;
     assert_contains(&gone, &["n1 is not a member"]);
 }
 
 #[test]
 fn data_survives_a_rolling_restart() {
-    let Some(lab) = three("restart", 3) else {
+    let Some(lab) = Lab::deployed("restart", 3) else {
         return;
     };
-    done(&lab, &["kv", "put", "a/1", "1"]);
-    done(&lab, &["kv", "put", "a/2", "2"]);
-    done(&lab, &["cluster", "restart"]);
-    done(&lab, &["cluster", "pause", "n2"]);
-    done(&lab, &["cluster", "resume", "n2"]);
+    lab.ordeal("kv put a/1 1").exits(0);
+    lab.ordeal("kv put a/2 2").exits(0);
+    lab.ordeal("cluster restart").exits(0);
+    lab.ordeal("cluster pause n2").exits(0);
+    lab.ordeal("cluster resume n2").exits(0);
     assert_eq!(
-        done(&lab, &["kv", "range", "--prefix", "a/"]),
+        lab.ordeal("kv range --prefix a/").exits(0).stdout,
         "a/1\t1\na/2\t2\n"
     );
-    done(&lab, &["kv", "cas", "a/1", "1", "10"]);
-    let stale = refused(&lab, &["kv", "cas", "a/1", "1", "11"], "");
+    lab.ordeal("kv cas a/1 1 10").exits(0);
+    let stale = lab.ordeal("kv cas a/1 1 11").exits(1).stderr;
     assert_contains(&stale, &["it did not happen"]);
 
-    let status = done(&lab, &["cluster", "status"]);
+    let status = lab.ordeal("cluster status").exits(0).stdout;
     assert_contains(&status, &["leader", "survives 1 failure"]);
-    assert!(done(&lab, &["cluster", "logs", "n1", "--lines", "3"]).contains("==> n1"));
+    assert_contains(
+        &lab.ordeal("cluster logs n1 --lines 3").exits(0).stdout,
+        &["==> n1"],
+    );
 
-    let wipe = refused(&lab, &["cluster", "wipe", "n1"], "");
+    let wipe = lab.ordeal("cluster wipe n1").exits(1).stderr;
     assert_contains(&wipe, &["all data on n1 will be deleted"]);
-    forced(&lab, &["cluster", "wipe", "n1"]);
+    lab.forced("cluster wipe n1").exits(0);
 }
 
 #[test]
 fn a_running_cluster_is_upgraded_and_manual_faults_find_its_leader() {
-    let Some(lab) = three("upgrade", 3) else {
+    let Some(lab) = Lab::deployed("upgrade", 3) else {
         return;
     };
-    done(&lab, &["kv", "put", "a", "1"]);
-    let folder = tempfile::tempdir().expect("a folder");
-    let program = folder.path().join("ordeal-node");
-    let node = support::built("ordeal-node");
+    lab.ordeal("kv put a 1").exits(0);
+    let program = lab.folder.join("ordeal-node");
+    let node = built("ordeal-node");
     std::fs::copy(node, &program).expect("copied");
-    let program = program.to_str().expect("text");
-    let upgraded = done(&lab, &["cluster", "upgrade", "--binary", program]);
+    let mut upgrade = lab.ordeal("cluster upgrade");
+    let upgraded = upgrade.arg("--binary").arg(program).exits(0).stdout;
     assert_eq!(upgraded.matches("running").count(), 3, "{upgraded}");
-    assert_eq!(json(&lab, &["kv", "get", "a"])["value"], 1);
-    exits(&lab, &["cluster", "upgrade", "--binary", "no/such"], 64);
+    assert_eq!(lab.json("kv get a")["value"], 1);
+    lab.ordeal("cluster upgrade --binary no/such").exits(64);
 
-    let leader = json(&lab, &["members", "list"])["leader"].to_string();
-    let store = folder.path().to_str().expect("text");
-    let fault = [
-        "fault", "kill", "leader", "--for", "500ms", "--store", store,
-    ];
-    let output = typed(&lab, &fault, "");
-    let output = String::from_utf8_lossy(&output.stderr).into_owned();
+    let leader = lab.json("members list")["leader"].to_string();
+    let output = lab.ordeal("fault kill leader --for 500ms").exits(0).stderr;
     assert!(output.contains(&format!("n{leader} killed")), "{output}");
 }
 
 #[test]
 fn watch_updates_until_it_is_interrupted() {
-    let Some(lab) = three("watch", 3) else {
+    let Some(lab) = Lab::deployed("watch", 3) else {
         return;
     };
-    let mut watch = lab
-        .command(&["cluster", "watch", "--every", "100ms"])
-        .stdout(Stdio::piped())
-        .spawn()
-        .expect("ordeal runs");
+    let mut watch = lab.ordeal("cluster watch --every 100ms").start();
     let mut lines = BufReader::new(watch.stdout.take().expect("piped")).lines();
     let heads = lines
         .by_ref()
         .map_while(Result::ok)
         .filter(|line| line.trim_start().starts_with("node "));
     assert_eq!(heads.take(2).count(), 2, "the table is repeated");
-    support::signal(&watch, nix::sys::signal::Signal::SIGINT);
+    signal(&watch, nix::sys::signal::Signal::SIGINT);
     lines.for_each(drop);
-    assert!(watch.wait().expect("it ends").success());
+    finish(watch).exits(0);
 }
 
 #[test]
@@ -169,21 +164,21 @@ fn rebalance_spreads_leadership_over_the_voters() {
     let Some(lab) = Lab::up("rebalance", 3) else {
         return;
     };
-    let folder = tempfile::tempdir().expect("a folder");
-    let system = Path::new(env!("CARGO_MANIFEST_DIR")).join("../playbooks/systems/raft-node.yaml");
-    let system = std::fs::read_to_string(system).expect("it is there");
-    let four = folder.path().join("four.yaml");
+    let system = read(&repository("playbooks/systems/raft-node.yaml"));
     // Without the flag, the nodes rebalance by themselves.
     let four_groups = system
         .replace("groups: 1\n", "groups: 4\n")
         .replace("flags: []", "flags: [--no-rebalance]");
-    std::fs::write(&four, four_groups).expect("written");
-    let four = four.to_str().expect("text");
-    done(&lab, &["cluster", "deploy", "--system", four]);
+    let four = lab.folder.write("four.yaml", four_groups);
+    lab.ordeal("cluster deploy")
+        .arg("--system")
+        .arg(four)
+        .exits(0);
     for group in ["0", "1", "2", "3"] {
-        done(&lab, &["members", "transfer", "n1", "--group", group]);
+        lab.ordeal(&format!("members transfer n1 --group {group}"))
+            .exits(0);
     }
-    let spread = json(&lab, &["members", "rebalance"]);
+    let spread = lab.json("members rebalance");
     assert_eq!(
         spread["moves"].as_array().map(Vec::len),
         Some(2),
@@ -193,59 +188,57 @@ fn rebalance_spreads_leadership_over_the_voters() {
 
 #[test]
 fn a_lost_majority_is_recovered_from_one_survivor() {
-    let Some(lab) = three("recover", 3) else {
+    let Some(lab) = Lab::deployed("recover", 3) else {
         return;
     };
-    done(&lab, &["kv", "put", "kept", "\"yes\""]);
-    let healthy = refused(&lab, &["cluster", "recover", "n1", "--force"], &lab.name);
+    lab.ordeal("kv put kept \"yes\"").exits(0);
+    let healthy = lab.forced("cluster recover n1").exits(1).stderr;
     assert_contains(&healthy, &["the cluster has a quorum"]);
 
-    forced(&lab, &["cluster", "kill", "n2", "n3"]);
-    let warned = refused(&lab, &["cluster", "recover", "n1"], "");
+    lab.forced("cluster kill n2 n3").exits(0);
+    let warned = lab.ordeal("cluster recover n1").exits(1).stderr;
     assert_contains(&warned, &["may bring back a majority"]);
-    let alone = forced(&lab, &["cluster", "recover", "n1"]);
+    let alone = lab.forced("cluster recover n1").exits(0).stdout;
     assert_contains(&alone, &["n1 is the only voter"]);
-    assert_eq!(json(&lab, &["kv", "get", "kept"])["value"], "yes");
+    assert_eq!(lab.json("kv get kept")["value"], "yes");
 
     // The others come back as new nodes only.
     for node in ["n2", "n3"] {
-        let old = typed(&lab, &["cluster", "start", node], "");
-        assert_ne!(old.status.code(), Some(0), "it has its old data");
-        done(&lab, &["cluster", "deploy", "--join", node]);
-        done(&lab, &["members", "add", node]);
+        let old = lab.ordeal(&format!("cluster start {node}")).attempt();
+        assert_ne!(old.code, Some(0), "it has its old data");
+        lab.ordeal(&format!("cluster deploy --join {node}"))
+            .exits(0);
+        lab.ordeal(&format!("members add {node}")).exits(0);
     }
-    let members = json(&lab, &["members", "list"]);
+    let members = lab.json("members list");
     assert_eq!(members["failures_survived"], 1, "{members}");
-    done(&lab, &["cluster", "stop", "n1"]);
+    lab.ordeal("cluster stop n1").exits(0);
     assert_eq!(value_on(&lab, "n3", "kept"), "yes");
 }
 
 #[test]
 fn a_backup_has_all_committed_data_and_founds_a_new_cluster() {
-    let Some(lab) = three("backup", 3) else {
+    let Some(lab) = Lab::deployed("backup", 3) else {
         return;
     };
-    let folder = tempfile::tempdir().expect("a folder");
-    let file = folder.path().join("b.tgz");
-    let file = file.to_str().expect("text");
-    done(&lab, &["kv", "put", "before", "1"]);
-    done(&lab, &["cluster", "backup", file, "--node", "n2"]);
+    lab.ordeal("kv put before 1").exits(0);
+    lab.ordeal("cluster backup b.tgz --node n2").exits(0);
     // A backup is not overwritten.
-    exits(&lab, &["cluster", "backup", file], 64);
-    done(&lab, &["kv", "put", "after", "2"]);
+    lab.ordeal("cluster backup b.tgz").exits(64);
+    lab.ordeal("kv put after 2").exits(0);
 
-    let living = refused(&lab, &["cluster", "restore", file, "n2", "n3"], "");
+    let living = lab.ordeal("cluster restore b.tgz n2 n3").exits(1).stderr;
     assert_contains(&living, &["a daemon is running"]);
     // The backup is another node's.
-    exits(&lab, &["cluster", "restore", file, "n1"], 64);
-    forced(&lab, &["cluster", "wipe"]);
-    let next = done(&lab, &["cluster", "restore", file, "n2", "n3"]);
+    lab.ordeal("cluster restore b.tgz n1").exits(64);
+    lab.forced("cluster wipe").exits(0);
+    let next = lab.ordeal("cluster restore b.tgz n2 n3").exits(0).stdout;
     assert_contains(&next, &["ordeal members add n3"]);
-    assert_eq!(json(&lab, &["kv", "get", "before"])["value"], 1);
-    let absent = refused(&lab, &["kv", "get", "after"], "");
+    assert_eq!(lab.json("kv get before")["value"], 1);
+    let absent = lab.ordeal("kv get after").exits(1).stderr;
     assert_contains(&absent, &["not_found"]);
-    done(&lab, &["cluster", "deploy", "--join", "n3"]);
-    done(&lab, &["members", "add", "n3"]);
+    lab.ordeal("cluster deploy --join n3").exits(0);
+    lab.ordeal("members add n3").exits(0);
     assert_eq!(value_on(&lab, "n3", "before"), 1);
 }
 
@@ -254,31 +247,22 @@ fn commands_work_on_the_cluster_chosen_with_use() {
     let Some(lab) = Lab::up("use", 1) else {
         return;
     };
-    let home = tempfile::tempdir().expect("a folder");
-    let ordeal = |arguments: &[&str]| {
-        let output = support::command(arguments)
-            .env("XDG_STATE_HOME", home.path())
-            .env_remove("ORDEAL_ON")
-            .output()
-            .expect("ordeal runs");
-        (
-            output.status.code(),
-            String::from_utf8_lossy(&output.stdout).into_owned(),
-        )
+    // Without `--on`.
+    let run = |line: &str, code| {
+        let mut command = lab.folder.ordeal(line);
+        command.env("XDG_STATE_HOME", lab.folder.path());
+        command.exits(code).stdout
     };
-    assert_eq!(ordeal(&["use", "lab:there-is-no-such-lab"]).0, Some(64));
-    assert_eq!(ordeal(&["use", &lab.selector()]).0, Some(0));
-    assert_eq!(ordeal(&["use"]).1.trim(), lab.selector());
-    let (code, status) = ordeal(&["cluster", "status", "--json"]);
-    assert_eq!(code, Some(0));
-    assert!(status.contains(&lab.name), "{status}");
-    let with_system = |system| ordeal(&["use", &lab.selector(), "--system", system]).0;
-    assert_eq!(with_system("no-such-system"), Some(64));
-    assert_eq!(with_system("etcd"), Some(0));
-    let (_, status) = ordeal(&["cluster", "status", "--json"]);
-    assert_contains(&status, &["\"system\": \"etcd\""]);
-    assert_eq!(ordeal(&["use", "--forget"]).0, Some(0));
-    assert!(ordeal(&["use"]).1.contains("no cluster selected"));
+    let on = lab.selector();
+    run("use lab:there-is-no-such-lab", 64);
+    run(&format!("use {on}"), 0);
+    assert_eq!(run("use", 0).trim(), on);
+    assert_contains(&run("cluster status --json", 0), &[&lab.name]);
+    run(&format!("use {on} --system no-such-system"), 64);
+    run(&format!("use {on} --system etcd"), 0);
+    assert_contains(&run("cluster status --json", 0), &["\"system\": \"etcd\""]);
+    run("use --forget", 0);
+    assert_contains(&run("use", 0), &["no cluster selected"]);
 }
 
 #[test]
@@ -287,17 +271,17 @@ fn status_and_members_work_on_etcd() {
         .iter()
         .any(|file| Path::new(file).is_file())
     {
-        support::skip("etcd", "install the package etcd-server");
+        skip("install the package etcd-server");
         return;
     }
     let Some(lab) = Lab::up("etcd", 4) else {
         return;
     };
-    let founded = ["cluster", "deploy", "n1", "n2", "n3", "--system", "etcd"];
-    assert!(done(&lab, &founded).contains("etcd is deployed on n1, n2, n3"));
+    let deployed = lab.ordeal("cluster deploy n1 n2 n3 --system etcd").exits(0);
+    assert_contains(&deployed.stdout, &["etcd is deployed on n1, n2, n3"]);
 
     // From now on the cluster's system is known.
-    let status = json(&lab, &["cluster", "status"]);
+    let status = lab.json("cluster status");
     assert_eq!(status["system"], "etcd");
     let nodes = status["nodes"].as_array().expect("nodes");
     let with_role = |role: &str| nodes.iter().filter(|node| node["role"] == role).count();
@@ -311,28 +295,26 @@ fn status_and_members_work_on_etcd() {
         "{status:#}"
     );
 
-    done(&lab, &["members", "add", "n4"]);
-    let members = json(&lab, &["members", "list"]);
+    lab.ordeal("members add n4").exits(0);
+    let members = lab.json("members list");
     assert_eq!(members["configuration"]["voters"], json!([1, 2, 3, 4]));
     assert_eq!(members["failures_survived"], 1);
 
-    done(&lab, &["cluster", "kill", "n1"]);
-    let second = refused(&lab, &["cluster", "kill", "n2"], "");
+    lab.ordeal("cluster kill n1").exits(0);
+    let second = lab.ordeal("cluster kill n2").exits(1).stderr;
     assert_contains(&second, &["2 of 4 voters reachable, 3 required"]);
-    done(&lab, &["members", "remove", "n1"]);
-    let members = json(&lab, &["members", "list"]);
+    lab.ordeal("members remove n1").exits(0);
+    let members = lab.json("members list");
     assert_eq!(members["configuration"]["voters"], json!([2, 3, 4]));
 
-    let demote = exits(&lab, &["members", "demote", "n2"], 64);
+    let demote = lab.ordeal("members demote n2").exits(64).text();
     assert_contains(&demote, &["`etcd` does not support `demote`"]);
-    let kv = exits(&lab, &["kv", "get", "a"], 64);
+    let kv = lab.ordeal("kv get a").exits(64).text();
     assert_contains(&kv, &["only works with `raft-node`"]);
 }
 
 #[test]
 fn a_node_that_leaves_only_one_group_is_not_wiped() {
     let line = "members remove n1 --retire --group 1 --on lab:never";
-    let output = support::ordeal(&line.split(' ').collect::<Vec<_>>());
-    assert_eq!(output.status.code(), Some(64));
-    assert!(support::text_of(&output).contains("the data of all groups"));
+    assert_contains(&ordeal(line).exits(64).text(), &["the data of all groups"]);
 }

@@ -1,11 +1,12 @@
 //! The JSON Schemas accept every shipped file and reject common mistakes.
 
-use std::path::Path;
+mod support;
 
 use boon::{Compiler, SchemaIndex, Schemas};
 use ordeal::playbook::schema;
 use ordeal_system::shipped;
 use serde_json::Value;
+use support::{read, repository};
 
 struct Schema {
     schemas: Schemas,
@@ -96,12 +97,6 @@ fn a_parameter_can_replace_any_value() {
     assert_eq!(schema.validate(text), Ok(()));
 }
 
-/// A page of the manual.
-fn page(name: &str) -> String {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../playbooks");
-    std::fs::read_to_string(root.join(name)).expect("readable")
-}
-
 /// The keys of a type in a schema.
 fn keys(schema: &Value, definition: &str) -> Vec<String> {
     let definition = match definition {
@@ -118,13 +113,13 @@ fn the_manual_explains_every_key() {
     let (playbook, system) = (schema::playbook(), schema::system());
     let table = [
         (
-            "manual/REFERENCE.md",
+            "playbooks/manual/REFERENCE.md",
             &playbook,
             &["", "SystemRef", "Time", "Load", "Expect", "MinimumOk"][..],
         ),
-        ("manual/FAULTS.md", &playbook, &["FaultEntry"]),
+        ("playbooks/manual/FAULTS.md", &playbook, &["FaultEntry"]),
         (
-            "manual/SYSTEMS.md",
+            "playbooks/manual/SYSTEMS.md",
             &system,
             &[
                 "",
@@ -148,7 +143,7 @@ fn the_manual_explains_every_key() {
     ];
     let mut missing = Vec::new();
     for (name, schema, definitions) in table {
-        let text = page(name);
+        let text = read(&repository(name));
         let is_explained =
             |key: &str| text.contains(&format!("{key}:")) || text.contains(&format!("`{key}`"));
         for definition in definitions {
@@ -163,16 +158,15 @@ fn the_manual_explains_every_key() {
 
 #[test]
 fn the_manual_lists_the_operations_as_they_are() {
-    const FILE: &str = "manual/CLIENTS.md";
+    const FILE: &str = "playbooks/manual/CLIENTS.md";
     let (begin, end) = ("<!-- operations: generated -->\n", "<!-- /operations -->");
-    let text = page(FILE);
+    let text = read(&repository(FILE));
     let (before, rest) = text.split_once(begin).expect("a table");
     let (table, after) = rest.split_once(end).expect("an end");
     let generated = ordeal::playbook::operations::markdown();
     if table != generated && std::env::var_os("ORDEAL_UPDATE").is_some() {
-        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../playbooks");
         let text = [before, begin, &generated, end, after].concat();
-        std::fs::write(root.join(FILE), text).expect("writable");
+        std::fs::write(repository(FILE), text).expect("writable");
         return;
     }
     assert_eq!(table, generated, "run this test with ORDEAL_UPDATE=1");

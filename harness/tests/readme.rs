@@ -3,14 +3,12 @@
 mod support;
 
 use std::collections::BTreeMap;
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use ordeal::runner::Plan;
 
-use support::Lab;
+use support::{Folder, Lab, Run, read, repository};
 
-const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 const SYSTEMS: &str = "playbooks/manual/SYSTEMS.md";
 /// The files that this page shows, each with a text that identifies its block.
 const FILES: [(&str, &str); 2] = [
@@ -20,8 +18,7 @@ const FILES: [(&str, &str); 2] = [
 
 /// The YAML block of a page that contains a word.
 fn yaml_with(readme: &str, word: &str) -> String {
-    let file = Path::new(REPOSITORY).join(readme);
-    let text = std::fs::read_to_string(file).expect("it is there");
+    let text = read(&repository(readme));
     let mut blocks = text
         .split("```yaml\n")
         .skip(1)
@@ -32,18 +29,13 @@ fn yaml_with(readme: &str, word: &str) -> String {
         .to_owned()
 }
 
-/// A folder with the example system of the manual, its playbook and its server.
-fn example() -> tempfile::TempDir {
-    let folder = tempfile::tempdir().expect("a folder");
+/// Writes the example system of the manual, its playbook and its server.
+fn write_example(folder: &Folder) {
     for (file, word) in FILES {
-        let text = yaml_with(SYSTEMS, word);
-        std::fs::write(folder.path().join(file), text).expect("the folder is ours");
+        folder.write(file, yaml_with(SYSTEMS, word));
     }
-    let server = Path::new(REPOSITORY).join("playbooks/new/my-server.py");
-    let copy = folder.path().join("my-server");
-    std::fs::copy(server, &copy).expect("the folder is ours");
-    std::fs::set_permissions(&copy, std::fs::Permissions::from_mode(0o755)).expect("it is ours");
-    folder
+    let server = read(&repository("playbooks/new/my-server.py"));
+    folder.write_executable("my-server", &server);
 }
 
 fn assert_valid(playbook: &Path) {
@@ -52,9 +44,9 @@ fn assert_valid(playbook: &Path) {
 
 #[test]
 fn ordeal_new_writes_the_files_of_the_manual() {
-    let folder = Path::new(REPOSITORY).join("playbooks/new");
+    let folder = repository("playbooks/new");
     for (file, word) in FILES {
-        let text = std::fs::read_to_string(folder.join(file)).expect("it is there");
+        let text = read(&folder.join(file));
         assert_eq!(text, yaml_with(SYSTEMS, word), "{file}");
     }
 }
@@ -63,16 +55,16 @@ fn ordeal_new_writes_the_files_of_the_manual() {
 fn the_example_system_compiles_and_has_at_most_sixty_lines() {
     let lines = yaml_with(SYSTEMS, "name: my-system").lines().count();
     assert!(lines <= 60, "it has {lines} lines");
-    assert_valid(&example().path().join("my-test.yaml"));
+    let folder = Folder::new();
+    write_example(&folder);
+    assert_valid(&folder.join("my-test.yaml"));
 }
 
 #[test]
 fn the_example_playbook_is_valid() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let playbook = folder.path().join("leader-cut-off.yaml");
-    std::fs::write(&playbook, yaml_with("README.md", "name: leader-cut-off"))
-        .expect("the folder is ours");
-    assert_valid(&playbook);
+    let folder = Folder::new();
+    let playbook = yaml_with("README.md", "name: leader-cut-off");
+    assert_valid(&folder.write("leader-cut-off.yaml", playbook));
 }
 
 #[test]
@@ -80,6 +72,6 @@ fn the_example_system_passes_its_playbook() {
     let Some(lab) = Lab::up("readme", 3) else {
         return;
     };
-    let folder = example();
-    lab.run(folder.path(), "run my-test.yaml --seed 1 --store store", 0);
+    write_example(&lab.folder);
+    lab.ordeal("run my-test.yaml --seed 1").exits(0);
 }

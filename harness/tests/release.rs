@@ -2,7 +2,6 @@
 
 mod support;
 
-use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
 use std::path::Path;
@@ -11,9 +10,8 @@ use std::sync::mpsc::{Receiver, channel};
 
 use serde_json::{Value, json};
 
-use support::{Lab, assert_contains};
+use support::{Lab, Run, assert_contains, built, install, read, repository};
 
-const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 const RELEASE: &str = concat!(
     "owner/ordeal/releases/download/v",
     env!("CARGO_PKG_VERSION")
@@ -62,17 +60,16 @@ fn a_release_works_with_dpkg_github_and_gitlab() {
         return;
     };
     for tool in ["curl", "jq", "python3"] {
-        support::install(tool, tool);
+        install(tool, tool);
     }
-    let folder = tempfile::tempdir().expect("a folder");
-    let folder = folder.path();
-    let check = |script: &str| support::exits_with(0, &mut shell(folder, script));
+    let folder = lab.folder.path();
+    let check = |script: &str| shell(folder, script).exits(0);
     check(PACK);
     check(INSTALL_AND_REMOVE);
     check(CHECK_OUT);
     let (api, comments) = serve_comments();
 
-    support::exits_with(0, &mut github_step(folder, &lab, &api));
+    github_step(folder, &lab, &api).exits(0);
     check(
         "grep -x verdict=valid output && grep short summary && ls ordeal-report/runs/*/report.html",
     );
@@ -82,7 +79,7 @@ fn a_release_works_with_dpkg_github_and_gitlab() {
 
     // The next commit loses all writes. The store still has the first run, as with a cache.
     check(r"sed -i '/values\[self.path\] = value/d' db-server");
-    support::exits_with(1, &mut gitlab_job(folder, &lab, &api));
+    gitlab_job(folder, &lab, &api).exits(1);
     check("test -f ordeal-report/runs/*/junit.xml && test -f ordeal-report/site/index.html");
     let (request, text) = comments.try_recv().expect("a comment");
     assert_eq!(request, "PUT /projects/3/merge_requests/7/notes/42");
@@ -90,12 +87,11 @@ fn a_release_works_with_dpkg_github_and_gitlab() {
 
     // A damaged download is not used, and earlier runs are not reported in its place.
     check(r#"truncate --size +1 "$RELEASE"/*.tar.gz"#);
-    support::exits_with(3, &mut github_step(folder, &lab, &api));
+    github_step(folder, &lab, &api).exits(3);
     check("grep -x verdict=error output && rmdir ordeal-report/runs");
 }
 
 fn shell(folder: &Path, script: &str) -> Command {
-    let built = support::built("");
     let mut command = Command::new("bash");
     command
         .args(["-ec", script])
@@ -104,13 +100,14 @@ fn shell(folder: &Path, script: &str) -> Command {
     command
         .env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
         .env("HOME", folder)
-        .env("BUILT", built);
-    command.envs([("REPOSITORY", REPOSITORY), ("RELEASE", RELEASE)]);
+        .env("BUILT", built(""));
+    command.env("REPOSITORY", repository("."));
+    command.env("RELEASE", RELEASE);
     command
 }
 
 fn read_yaml(file: &str) -> Value {
-    let text = fs::read_to_string(Path::new(REPOSITORY).join(file)).expect("it is there");
+    let text = read(&repository(file));
     serde_yaml::from_str(&text).expect("YAML")
 }
 
@@ -148,12 +145,9 @@ fn github_step(folder: &Path, lab: &Lab, api: &str) -> Command {
             text(value).split("${{ ").map(evaluate).collect::<String>(),
         );
     }
+    command.env("GITHUB_ACTION_PATH", repository(".github/actions/ordeal"));
     command.envs([
         ("GITHUB_API_URL", api),
-        (
-            "GITHUB_ACTION_PATH",
-            &format!("{REPOSITORY}/.github/actions/ordeal"),
-        ),
         ("GITHUB_REPOSITORY", "user/db"),
         ("GITHUB_REF", "refs/pull/7/merge"),
         ("GITHUB_OUTPUT", "output"),

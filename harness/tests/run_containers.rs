@@ -5,12 +5,12 @@
 mod support;
 
 use std::fs;
-use std::os::unix::fs::{PermissionsExt, symlink};
+use std::os::unix::fs::symlink;
 use std::process::Command;
 
 use nix::sched::{CloneFlags, unshare};
 use ordeal_control::packages;
-use tempfile::TempDir;
+use support::{Folder, Output, Run, assert_contains, ordeal, skip};
 
 const COMPOSE: &str = "
 x-ordeal-nodes: [a, b, c]
@@ -53,7 +53,7 @@ esac
 
 /// A Podman with a storage and a network of its own.
 struct Podman {
-    folder: TempDir,
+    folder: Folder,
 }
 
 impl Podman {
@@ -67,14 +67,15 @@ impl Podman {
         }
         unshare(CloneFlags::CLONE_NEWNET).map_err(|_| "containers require root")?;
         let podman = Self {
-            folder: tempfile::tempdir().expect("a folder"),
+            folder: Folder::new(),
         };
         podman.write_files();
         let script = "ip link set lo up && tar -C image -c . | podman import - localhost/empty &&
                       podman-compose -p db up -d && podman exec db_c_1 /bin/true";
-        match podman.run("sh", &["-c", script]) {
-            (Some(0), _) => Ok(podman),
-            (_, output) => Err(format!("podman does not work here: {output}")),
+        let output = podman.run(Command::new("sh").args(["-c", script]));
+        match output.code {
+            Some(0) => Ok(podman),
+            _ => Err(format!("podman does not work here: {}", output.text())),
         }
     }
 
@@ -92,45 +93,31 @@ impl Podman {
             ("containers.conf", &engine),
             ("compose.yaml", COMPOSE),
             ("partition.yaml", PLAYBOOK),
-            ("kubectl", KUBECTL),
         ] {
-            fs::write(folder.join(name), text).expect("written");
+            self.folder.write(name, text);
         }
-        fs::set_permissions(folder.join("kubectl"), PermissionsExt::from_mode(0o755))
-            .expect("executable");
+        self.folder.write_executable("kubectl", KUBECTL);
         fs::create_dir_all(folder.join("image/tmp")).expect("a folder");
         for name in ["bin", "sbin", "lib", "lib64"] {
             symlink(format!("usr/{name}"), folder.join("image").join(name)).expect("a link");
         }
     }
 
-    /// The exit code and all output of a command.
-    fn run(&self, program: &str, arguments: &[&str]) -> (Option<i32>, String) {
+    /// Runs a command that uses this Podman.
+    fn run(&self, command: &mut Command) -> Output {
         let folder = self.folder.path();
-        let output = Command::new(program)
-            .args(arguments)
+        command
             .current_dir(folder)
             .env("CONTAINERS_STORAGE_CONF", folder.join("storage.conf"))
             .env("CONTAINERS_CONF", folder.join("containers.conf"))
             .env("PATH", format!("{}:/usr/sbin:/usr/bin", folder.display()))
-            .output()
-            .expect("it runs");
-        (output.status.code(), support::text_of(&output))
-    }
-
-    fn assert_ordeal(&self, line: &str, code: i32, expected: &str) {
-        let arguments: Vec<&str> = line.split(' ').collect();
-        let (ended, output) = self.run(env!("CARGO_BIN_EXE_ordeal"), &arguments);
-        assert!(
-            ended == Some(code) && output.contains(expected),
-            "{line}: {ended:?}: {output}"
-        );
+            .attempt()
     }
 }
 
 impl Drop for Podman {
     fn drop(&mut self) {
-        self.run("podman", &["rm", "--all", "--force", "--time=0"]);
+        self.run(Command::new("podman").args(["rm", "--all", "--force", "--time=0"]));
     }
 }
 
@@ -138,34 +125,26 @@ impl Drop for Podman {
 fn containers_are_hosts_like_any_other() {
     let podman = match Podman::start() {
         Ok(podman) => podman,
-        Err(why) => return support::skip("containers", &why),
+        Err(why) => return skip(&why),
     };
-    podman.assert_ordeal("run partition.yaml --on compose.yaml", 1, "no errors");
-    let (_, rules) = podman.run("podman", &["exec", "db_a_1", "/sbin/iptables", "-S"]);
+    let run = |line| podman.run(&mut ordeal(line));
+    let output = run("run partition.yaml --on compose.yaml");
+    assert_contains(&output.exits(1).text(), &["no errors"]);
+    let rules = podman
+        .run(Command::new("podman").args(["exec", "db_a_1", "/sbin/iptables", "-S"]))
+        .stdout;
     assert!(
         rules.contains("INPUT") && !rules.contains("ORDEAL"),
         "{rules}"
     );
 
-    podman.assert_ordeal(
-        "cluster start --on kubernetes:tests/app=db",
-        0,
-        "db_a_1: raft-node running",
-    );
-    podman.assert_ordeal(
-        "fault kill db_a_1 --for 1ms --on podman:db_a_1",
-        0,
-        "healed",
-    );
-    podman.assert_ordeal(
-        "fault power-cut {} --on podman:db_a_1",
-        3,
-        "not possible in containers",
-    );
-    podman.run("podman", &["stop", "db_b_1"]);
-    podman.assert_ordeal(
-        "cluster status --on compose.yaml",
-        3,
-        "service b is not running",
-    );
+    let output = run("cluster start --on kubernetes:tests/app=db");
+    assert_contains(&output.exits(0).text(), &["db_a_1: raft-node running"]);
+    let output = run("fault kill db_a_1 --for 1ms --on podman:db_a_1");
+    assert_contains(&output.exits(0).text(), &["healed"]);
+    let output = run("fault power-cut {} --on podman:db_a_1");
+    assert_contains(&output.exits(3).text(), &["not possible in containers"]);
+    podman.run(Command::new("podman").args(["stop", "db_b_1"]));
+    let output = run("cluster status --on compose.yaml");
+    assert_contains(&output.exits(3).text(), &["service b is not running"]);
 }

@@ -5,7 +5,7 @@ mod support;
 
 use std::path::Path;
 
-use support::Lab;
+use support::{Lab, Run, skip};
 
 /// Runs a playbook in a lab whose nodes have disks of their own.
 fn run(playbook: &str, expected: i32) {
@@ -13,11 +13,11 @@ fn run(playbook: &str, expected: i32) {
         return;
     };
     if !Path::new("/dev/fuse").exists() {
-        support::skip(playbook, "there is no /dev/fuse");
+        skip("there is no /dev/fuse");
         return;
     }
-    let folder = tempfile::tempdir().expect("a folder");
-    lab.run(folder.path(), &format!("run {playbook} --seed 1"), expected);
+    lab.ordeal(&format!("run {playbook} --seed 1"))
+        .exits(expected);
 }
 
 #[test]

@@ -2,21 +2,23 @@
 //!
 //! Runs few cases by default. Use `PROPTEST_CASES=100000` for a longer search.
 
+mod support;
+
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use ordeal::playbook::{self, matrix};
 use ordeal::runner::Plan;
 use ordeal_control::yaml::source::Source;
 use proptest::prelude::*;
+use support::{Folder, read, repository};
 
 /// A file that takes longer is a bug.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Valid files to start from.
 fn seeds() -> Vec<String> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../playbooks");
+    let folder = repository("playbooks");
     let files = [
         "quickstart.yaml",
         "workloads/register.yaml",
@@ -27,8 +29,7 @@ fn seeds() -> Vec<String> {
         "systems/raft-node.yaml",
         "systems/redis-sentinel.yaml",
     ];
-    let read = |name| std::fs::read_to_string(folder.join(name)).expect("it is shipped");
-    files.into_iter().map(read).collect()
+    files.map(|name| read(&folder.join(name))).into()
 }
 
 /// Fragments with a meaning in YAML, playbooks or templates.
@@ -80,9 +81,9 @@ const PIECES: &[&str] = &[
 ];
 
 /// Uses a text in every way that needs no host.
-fn read_as_anything(text: &str, folder: &Path) {
-    let file = folder.join("p.yaml");
-    std::fs::write(&file, text).expect("written");
+fn read_as_anything(text: &str) {
+    let folder = Folder::new();
+    let file = folder.write("p.yaml", text);
     let began = Instant::now();
     if let Ok(source) = Source::read(&file) {
         let _ = source.kind();
@@ -101,10 +102,6 @@ fn read_as_anything(text: &str, folder: &Path) {
         "it took {:?}:\n{text}",
         began.elapsed()
     );
-}
-
-fn folder() -> tempfile::TempDir {
-    tempfile::tempdir().expect("a folder")
 }
 
 proptest! {
@@ -127,7 +124,7 @@ proptest! {
             }
             text.replace_range(from..to, PIECES[piece]);
         }
-        read_as_anything(&text, folder().path());
+        read_as_anything(&text);
     }
 
     #[test]
@@ -138,7 +135,7 @@ proptest! {
             format!("{}{} {}\n", "  ".repeat(indent), PIECES[one], PIECES[other])
         };
         let text: String = lines.into_iter().map(line).collect();
-        read_as_anything(&text, folder().path());
+        read_as_anything(&text);
     }
 }
 
@@ -163,9 +160,8 @@ fn files_that_ask_for_too_much_are_refused() {
         "x".repeat(2 << 20),
     ];
     for text in texts {
-        let folder = folder();
-        let file = folder.path().join("p.yaml");
-        std::fs::write(&file, &text).expect("written");
+        let folder = Folder::new();
+        let file = folder.write("p.yaml", &text);
         let began = Instant::now();
         let read = Plan::read(&file, &BTreeMap::new(), Some(1));
         assert!(read.is_err(), "{}", &text[..text.len().min(300)]);

@@ -6,10 +6,9 @@
 mod support;
 
 use std::path::Path;
-use std::process::{Child, Stdio};
-use std::time::Duration;
+use std::process::Child;
 
-use support::Lab;
+use support::{Folder, Lab, Run, assert_contains, finish, wait_until};
 
 const PLAYBOOK: &str = "
 name: injector
@@ -39,9 +38,9 @@ fn wait_for_history(run: &mut Child, store: &Path, lines: usize) {
             runs.find_map(|run| std::fs::read_to_string(run.path().join("history.jsonl")).ok())?;
         Some(history.split_once("start-delay")?.1.lines().count())
     };
-    while recorded().unwrap_or(0) < lines && run.try_wait().unwrap().is_none() {
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    wait_until("the history is long enough", || {
+        recorded().unwrap_or(0) >= lines || run.try_wait().unwrap().is_some()
+    });
 }
 
 #[test]
@@ -55,18 +54,10 @@ fn nothing_is_left_after_a_kill_at_a_random_moment() {
         .cycle()
         .take(kills)
     {
-        let folder = tempfile::tempdir().unwrap();
-        let folder = folder.path();
-        std::fs::write(folder.join("test.yaml"), PLAYBOOK).unwrap();
-        let mut run = lab
-            .command(&["run", "test.yaml", "--store", "store"])
-            .current_dir(folder)
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
+        let store = Folder::new();
+        let mut run = lab.run(PLAYBOOK).arg("--store").arg(store.path()).start();
         let line = rand::random_range(2..60);
-        wait_for_history(&mut run, &folder.join("store"), line);
+        wait_for_history(&mut run, store.path(), line);
         let was_killed = if victim == "harness" {
             run.kill().is_ok()
         } else {
@@ -78,22 +69,22 @@ fn nothing_is_left_after_a_kill_at_a_random_moment() {
             };
             lab.exec_ok("n1", &["sh", "-c", script, pidfile])
         };
-        let output = run.wait_with_output().unwrap();
+        let output = finish(run);
         println!(
-            "{victim} at line {line}: hit: {was_killed}, {}",
-            output.status
+            "{victim} at line {line}: hit: {was_killed}, {:?}",
+            output.code
         );
-        assert!(
-            matches!(output.status.code(), None | Some(0 | 2 | 3)),
-            "{output:?}"
-        );
+        assert!(matches!(output.code, None | Some(0 | 2 | 3)), "{output:?}");
         if was_killed && victim != "harness" {
-            assert_eq!(output.status.code(), Some(3), "{output:?}");
+            output.exits(3);
         }
-        lab.run(folder, "heal --force --store store", 0);
+        lab.ordeal("heal --force")
+            .arg("--store")
+            .arg(store.path())
+            .exits(0);
         for node in ["n1", "n2"] {
             let left = lab.exec(node, &["sh", "-c", LEFTOVERS]).stdout;
-            assert_eq!(String::from_utf8_lossy(&left), "", "on {node}");
+            assert_eq!(left, "", "on {node}");
         }
     }
 }
@@ -116,16 +107,13 @@ faults:
   - {clock: {on: there, by: 1h}, after: {status: gauges.commit > before.commit}, at: 0s}
   - {kill: there, after: {fsync: '*.wal'}, at: 0s, for: 100ms}
 ";
-    let folder = tempfile::tempdir().unwrap();
-    std::fs::write(folder.path().join("test.yaml"), playbook).unwrap();
-    lab.run(folder.path(), "run test.yaml --store store", 2);
-    let results = std::fs::read_to_string(folder.path().join("store/latest/results.json")).unwrap();
-    for expected in [
+    lab.run(playbook).exits(2);
+    let results = lab.latest("results.json");
+    let expected = [
         "condition never met: the log line",
         "after n1 had a successful write",
         "after n1 had the status",
         "killed; after n1 began to sync",
-    ] {
-        assert!(results.contains(expected), "{expected}: {results}");
-    }
+    ];
+    assert_contains(&results, &expected);
 }

@@ -8,16 +8,12 @@ use std::path::{Path, PathBuf};
 
 use ordeal::playbook::{matrix, named};
 use ordeal::runner::Plan;
-use support::assert_contains;
-
-fn playbooks() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../playbooks")
-}
+use support::{Folder, Run, assert_contains, read, repository};
 
 /// The files of all campaigns, and those of all playbooks.
 fn shipped() -> (Vec<PathBuf>, Vec<PathBuf>) {
-    let files = named::names().map(|name| playbooks().join(format!("{name}.yaml")));
-    files.partition(|file| file.starts_with(playbooks().join("campaigns")))
+    let files = named::names().map(|name| repository(&format!("playbooks/{name}.yaml")));
+    files.partition(|file| file.starts_with(repository("playbooks/campaigns")))
 }
 
 #[test]
@@ -58,7 +54,9 @@ fn the_nightly_campaigns_run_every_playbook_that_can_run_unattended() {
     let mut left: Vec<&str> = named::names().collect();
     left.retain(|name| !name.starts_with("campaigns/"));
     for campaign in ["campaigns/examples.yaml", "campaigns/gallery.yaml"] {
-        let matrix = matrix::read(&playbooks().join(campaign)).unwrap().matrix;
+        let matrix = matrix::read(&repository("playbooks").join(campaign))
+            .unwrap()
+            .matrix;
         let single = matrix.runs.iter().map(|run| &run.playbook);
         for file in single.chain(&matrix.playbooks) {
             left.retain(|name| *file != format!("../{name}.yaml"));
@@ -72,10 +70,9 @@ fn the_nightly_campaigns_run_every_playbook_that_can_run_unattended() {
 
 #[test]
 fn a_group_of_faults_still_fits_a_small_cluster_when_written_back() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("p.yaml");
+    let folder = Folder::new();
     let text = "name: p\nsystem: {use: etcd}\nnodes: 3\nworkloads: [{kind: register}]\n";
-    std::fs::write(&file, format!("{text}faults: standard\n")).unwrap();
+    let file = folder.write("p.yaml", format!("{text}faults: standard\n"));
     let loaded = ordeal::playbook::load(&file, &BTreeMap::new()).unwrap();
     let again = Plan::of(loaded.written_again().unwrap(), 7).unwrap();
     assert_eq!(again.faults, Plan::of(loaded, 7).unwrap().faults);
@@ -83,9 +80,8 @@ fn a_group_of_faults_still_fits_a_small_cluster_when_written_back() {
 
 /// The error for a playbook.
 fn mistake(text: &str) -> String {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("p.yaml");
-    std::fs::write(&file, text).unwrap();
+    let folder = Folder::new();
+    let file = folder.write("p.yaml", text);
     let error = Plan::read(&file, &BTreeMap::new(), Some(1))
         .unwrap_err()
         .to_string();
@@ -228,14 +224,13 @@ fn a_template_that_grows_without_bound_is_stopped() {
         "{{% set a = 'xxxxxxxx' %}}{}",
         "{% set a = a ~ a %}".repeat(40)
     );
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("hostile.yaml");
-    let etcd = std::fs::read_to_string(playbooks().join("systems/etcd.yaml")).unwrap();
+    let folder = Folder::new();
+    let etcd = read(&repository("playbooks/systems/etcd.yaml"));
     for hostile in [&doubled, "{{ '%99999999999d' | format(1) }}"] {
         let text = etcd.replace("--logger=zap", &format!("\"{hostile}\""));
         assert_ne!(text, etcd);
-        std::fs::write(&file, text).unwrap();
-        let error = support::exits_with(64, support::command(&["playbook", "lint"]).arg(&file));
+        folder.write("hostile.yaml", text);
+        let error = folder.ordeal("playbook lint hostile.yaml").exits(64).text();
         assert_contains(&error, &["more than 1024 MiB of memory"]);
     }
 }

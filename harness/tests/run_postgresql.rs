@@ -7,7 +7,7 @@ mod support;
 use std::path::Path;
 use std::process::Command;
 
-use support::{Lab, assert_contains};
+use support::{Lab, Run, assert_contains, skip};
 
 /// True if `PostgreSQL` and its client library are installed. Prints what is missing otherwise.
 fn is_installed() -> bool {
@@ -16,8 +16,7 @@ fn is_installed() -> bool {
     let library = import.args(["-c", "import psycopg2"]).output();
     let installed = server && library.is_ok_and(|output| output.status.success());
     if !installed {
-        let why = "install postgresql-15 and python3-psycopg2";
-        support::skip("postgresql", why);
+        skip("install postgresql-15 and python3-psycopg2");
     }
     installed
 }
@@ -31,13 +30,15 @@ fn repeatable_read_is_snapshot_isolation_and_no_more() {
         return;
     };
     // Shipped playbooks need no files from the repository.
-    let folder = tempfile::tempdir().expect("a folder");
-    let ordeal = |line, code| lab.run(folder.path(), line, code);
-    ordeal("run postgresql/snapshot-isolation --set during=10s", 0);
-    let output = ordeal("check latest", 0);
+    lab.ordeal("run postgresql/snapshot-isolation --set during=10s")
+        .exits(0);
+    let output = lab.ordeal("check latest").exits(0).text();
     assert_contains(&output, &["list-append (snapshot-isolation)"]);
 
-    let output = ordeal("recheck latest --level serializable", 1);
+    let output = lab
+        .ordeal("recheck latest --level serializable")
+        .exits(1)
+        .text();
     assert_contains(&output, &["not serializable", "G2-item"]);
     // It also names the level that still holds.
     assert_contains(&output, &["snapshot-isolation"]);

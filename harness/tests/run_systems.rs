@@ -2,22 +2,16 @@
 
 mod support;
 
-use std::fs;
-
-use support::{Lab, assert_contains};
+use support::{Lab, Run, assert_contains, ordeal, read};
 
 #[test]
 fn the_gallery_shows_that_redis_loses_writes_unless_it_syncs_them() {
     let Some(lab) = Lab::up_with("gallery", 1, &["--disk", "512"]) else {
         return;
     };
-    let folder = tempfile::tempdir().expect("a folder");
-    lab.run(
-        folder.path(),
-        "gallery appendfsync --seed 1 --output table.md",
-        0,
-    );
-    let table = fs::read_to_string(folder.path().join("table.md")).expect("a table");
+    lab.ordeal("gallery appendfsync --seed 1 --output table.md")
+        .exits(0);
+    let table = read(&lab.folder.join("table.md"));
     let row = |setting| {
         table
             .lines()
@@ -36,7 +30,6 @@ fn an_upgrade_that_ends_a_node_is_not_valid_and_spares_the_others() {
     let Some(lab) = Lab::up("upgrade", 3) else {
         return;
     };
-    let folder = tempfile::tempdir().expect("a folder");
     let playbook = "
         name: upgrade
         system: {use: raft-node}
@@ -46,24 +39,18 @@ fn an_upgrade_that_ends_a_node_is_not_valid_and_spares_the_others() {
         faults:
           - {upgrade: {on: n3, with: {flags: [--timeouts, auto]}}, at: 0s}
           - {upgrade: {with: {flags: [--no-such-flag]}}, at: 3s}";
-    fs::write(folder.path().join("upgrade.yaml"), playbook).expect("written");
-    lab.run(folder.path(), "run upgrade.yaml --flight-recorder", 2);
-    let results = fs::read_to_string(folder.path().join("store/latest/results.json"));
-    let results = results.expect("results");
+    lab.folder.write("upgrade.yaml", playbook);
+    lab.ordeal("run upgrade.yaml --flight-recorder").exits(2);
+    let results = lab.latest("results.json");
     assert_contains(&results, &["n1 ended before it was ready; n2 was left out"]);
     let command = lab.exec("n3", &["cat", "/run/ordeal/daemons/raft-node.pid.start"]);
     assert!(
-        command.stdout.ends_with(b"--timeouts\0auto\0"),
+        command.stdout.ends_with("--timeouts\0auto\0"),
         "{command:?}"
     );
-    assert_contains(&lab::text_of(&command), &["ORDEAL_NODE_TRACE="]);
+    assert_contains(&command.stdout, &["ORDEAL_NODE_TRACE="]);
 
-    fs::write(
-        folder.path().join("typo.yaml"),
-        playbook.replace("flags", "flag"),
-    )
-    .expect("written");
-    let error = lab.run(folder.path(), "run typo.yaml", 64);
+    let error = lab.run(&playbook.replace("flags", "flag")).exits(64).text();
     assert_contains(&error, &["did you mean `flags`?"]);
 }
 
@@ -72,8 +59,10 @@ fn a_port_in_use_is_a_failure_of_the_harness_and_leaves_no_daemon() {
     let Some(lab) = Lab::up("port", 5) else {
         return;
     };
-    let folder = tempfile::tempdir().expect("a folder");
-    let error = lab.run(folder.path(), "run quickstart --set system.peer_port=22", 3);
+    let error = lab
+        .ordeal("run quickstart --set system.peer_port=22")
+        .exits(3)
+        .text();
     assert_contains(&error, &["in use"]);
     assert!(!lab.exec_ok("n1", &["pgrep", "ordeal-node"]));
 }
@@ -83,18 +72,16 @@ fn a_system_that_understands_no_request_is_a_failure_of_the_harness() {
     let Some(lab) = Lab::up("version", 1) else {
         return;
     };
-    let folder = tempfile::tempdir().expect("a folder");
     let playbook = "{name: old, system: {use: raft-node, with: {reads: unheard-of}}, nodes: 1,
                      time: {before: 1s, during: 1s, after: 1s},
                      workloads: [{kind: register, rate: 20/s, mix: {read: 1}}]}";
-    fs::write(folder.path().join("old.yaml"), playbook).expect("written");
-    let error = lab.run(folder.path(), "run old.yaml", 3);
+    let error = lab.run(playbook).exits(3).text();
     assert_contains(&error, &["no operation succeeded"]);
 }
 
 #[test]
 fn the_safe_rows_of_the_gallery_are_those_that_must_be_valid() {
-    let text = support::succeed(&["gallery", "--safe", "--list"]);
+    let text = ordeal("gallery --safe --list").exits(0).stdout;
     assert!(text.contains("etcd") && !text.contains("invalid"), "{text}");
 }
 
@@ -103,7 +90,6 @@ fn a_user_defined_fault_may_run_in_the_background_and_is_healed_if_it_never_bega
     let Some(lab) = Lab::up("command", 1) else {
         return;
     };
-    let folder = tempfile::tempdir().expect("a folder");
     let playbook = "
         name: own
         system: {use: raft-node}
@@ -120,8 +106,7 @@ fn a_user_defined_fault_may_run_in_the_background_and_is_healed_if_it_never_bega
             for: 1s";
     for (install, code) in [("sleep 600 & touch /run/backup", 0), ("false", 3)] {
         let text = playbook.replace("INSTALL", install);
-        fs::write(folder.path().join("own.yaml"), text).expect("written");
-        lab.run(folder.path(), "run own.yaml", code);
+        lab.run(&text).exits(code);
         let left = lab.exec("n1", &["ls", "/run/ordeal/commands"]);
         assert!(left.stdout.is_empty(), "{left:?}");
     }

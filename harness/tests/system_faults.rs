@@ -3,13 +3,11 @@
 mod support;
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::path::Path;
 
 use ordeal::runner::Plan;
 use serde_json::json;
 
-use support::{Lab, assert_contains};
+use support::{Folder, Lab, Run, assert_contains};
 
 const NODE: &str = include_str!("../../playbooks/systems/raft-node.yaml");
 
@@ -31,17 +29,17 @@ workloads: [{kind: register, rate: 50/s, mix: {read: 1, write: 1}}]
 faults: [{command: COMMAND, at: 0s, for: 1s}]
 ";
 
-fn write_files(folder: &Path, faults: &str, command: &str) {
-    fs::write(folder.join("system.yaml"), [NODE, faults].concat()).expect("written");
+fn write_files(folder: &Folder, faults: &str, command: &str) {
+    folder.write("system.yaml", [NODE, faults].concat());
     let playbook = PLAYBOOK.replace("COMMAND", command);
-    fs::write(folder.join("own.yaml"), playbook).expect("written");
+    folder.write("own.yaml", playbook);
 }
 
 /// The options of the planned fault, or the mistake.
 fn planned(faults: &str, command: &str) -> Result<serde_json::Value, String> {
-    let folder = tempfile::tempdir().expect("a folder");
-    write_files(folder.path(), faults, command);
-    let plan = Plan::read(&folder.path().join("own.yaml"), &BTreeMap::new(), Some(1));
+    let folder = Folder::new();
+    write_files(&folder, faults, command);
+    let plan = Plan::read(&folder.join("own.yaml"), &BTreeMap::new(), Some(1));
     let plan = plan.map_err(|mistake| mistake.to_string())?;
     let fault = json!(plan.loaded.playbook.faults[0].fault);
     Ok(fault["command"].clone())
@@ -79,14 +77,10 @@ fn the_fault_works_in_a_run_in_its_replay_and_by_hand() {
     let Some(lab) = Lab::up("sysfault", 2) else {
         return;
     };
-    let folder = tempfile::tempdir().expect("a folder");
-    write_files(folder.path(), FAULTS, "slow-backup");
-    lab.run(folder.path(), "run own.yaml", 0);
-    let mut replay = lab.command(&["replay", "--times", "2", "--json"]);
-    let output = replay.current_dir(folder.path()).output().expect("it runs");
-    assert!(output.status.success(), "{output:?}");
-    let results: Vec<serde_json::Value> = serde_json::from_slice(&output.stdout).expect("a list");
-    assert_eq!(results.len(), 2);
+    write_files(&lab.folder, FAULTS, "slow-backup");
+    lab.ordeal("run own.yaml").exits(0);
+    let results = lab.ordeal("replay --times 2 --json").exits(0).json();
+    assert_eq!(results.as_array().map(Vec::len), Some(2));
     for (line, code) in [
         (
             "fault command slow-backup --for 1s --system ./system.yaml",
@@ -94,12 +88,12 @@ fn the_fault_works_in_a_run_in_its_replay_and_by_hand() {
         ),
         ("fault command restore --system ./system.yaml", 64),
     ] {
-        lab.run(folder.path(), line, code);
+        lab.ordeal(line).exits(code);
     }
     for node in ["n1", "n2"] {
         let log = lab.exec(node, &["cat", "/run/backups"]);
         let expected = format!("{node}:7555\n{node}:7555\n{node}:7555\n{node}:7100\n");
-        assert_eq!(String::from_utf8_lossy(&log.stdout), expected);
+        assert_eq!(log.stdout, expected);
         assert!(!lab.exec_ok(node, &["ls", "/run/backup"]));
     }
 }

@@ -5,13 +5,11 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::sync::LazyLock;
-use std::time::{Duration, Instant};
 
 use ordeal_control::{packages, programs};
 use serde_json::{Value, json};
-use tempfile::TempDir;
 
-const TIMEOUT: Duration = Duration::from_secs(120);
+use crate::support::{Folder, skip, wait_until};
 
 /// Chromium reads commands from descriptor 3 and answers on 4.
 const LAUNCH: &str = "exec \"$0\" --headless --disable-gpu --disable-quic --no-first-run \
@@ -36,18 +34,16 @@ pub(crate) struct Browser {
     process: Child,
     answers: BufReader<ChildStdout>,
     session: Option<Value>,
-    _profile: TempDir,
+    _profile: Folder,
 }
 
 impl Browser {
     pub(crate) fn start() -> Option<Self> {
         let Some(chromium) = &*CHROMIUM else {
-            let thread = std::thread::current();
-            let test = thread.name().unwrap_or("browser");
-            crate::support::skip(test, "installing Chromium requires root");
+            skip("installing Chromium requires root");
             return None;
         };
-        let profile = tempfile::tempdir().expect("a folder");
+        let profile = Folder::new();
         let mut process = Command::new("sh")
             .args(["-c", LAUNCH])
             .arg(chromium)
@@ -131,17 +127,16 @@ impl Browser {
     /// Waits until the page has loaded and a condition holds.
     #[track_caller]
     pub(crate) fn expect(&mut self, condition: &str) {
-        let deadline = Instant::now() + TIMEOUT;
-        while self.eval(&format!(
-            "document.readyState == 'complete' && !!({condition})"
-        )) != true
-        {
-            assert!(
-                Instant::now() < deadline,
-                "never true: {condition}\n{}",
-                self.eval("document.body.innerText")
-            );
-        }
+        let is_met = format!("document.readyState == 'complete' && !!({condition})");
+        let mut previous = Value::Null;
+        wait_until(condition, || {
+            let page = self.eval(&format!("{is_met} || document.body?.innerText"));
+            if page.is_string() && page != previous {
+                println!("waiting for {condition} in {page}");
+            }
+            previous = page;
+            previous == true
+        });
     }
 
     #[track_caller]

@@ -10,12 +10,11 @@ mod support;
 use std::path::Path;
 
 use fixture::{Broken, Plan};
-use support::assert_contains;
+use support::{Run, assert_contains, ordeal, read, read_json};
 
 fn report(folder: &Path, format: &str) -> String {
-    let folder = folder.to_str().expect("text");
-    let options = ["--format", format, "--output", "-", "--no-color"];
-    support::succeed(&[&["report", folder][..], &options[..]].concat())
+    let line = format!("report --format {format} --output - --no-color");
+    ordeal(&line).arg(folder).exits(0).stdout
 }
 
 #[test]
@@ -41,7 +40,7 @@ fn a_loss_names_the_first_fault_after_the_write() {
 
 #[test]
 fn the_json_report_follows_its_schema() {
-    let schema = serde_json::from_str(&support::succeed(&["report", "--schema"])).expect("JSON");
+    let schema = ordeal("report --schema").exits(0).json();
     let (mut schemas, mut compiler) = (boon::Schemas::new(), boon::Compiler::new());
     compiler
         .add_resource("report.json", schema)
@@ -61,9 +60,12 @@ fn a_valid_run_says_so_in_every_format() {
     let folder = Plan::new("valid").write();
     let page = report(&folder, "html");
     std::fs::write(folder.join("report.html"), &page).expect("the folder is ours");
-    assert!(page.contains("<h1>Valid</h1>"));
+    assert_contains(&page, &["<h1>Valid</h1>"]);
     assert!(!page.contains("<h2>Violation"));
-    assert!(report(&folder, "text").contains("VALID  All properties held during"));
+    assert_contains(
+        &report(&folder, "text"),
+        &["VALID  All properties held during"],
+    );
     assert!(report(&folder, "markdown").starts_with("## ✅ Valid"));
     assert!(report(&folder, "junit").contains("failures=\"0\" errors=\"0\""));
 }
@@ -75,14 +77,17 @@ fn low_coverage_and_harness_errors_do_not_pass() {
         ..Plan::new("short")
     }
     .write();
-    assert!(report(&short, "text").contains("INSUFFICIENT COVERAGE"));
+    assert_contains(&report(&short, "text"), &["INSUFFICIENT COVERAGE"]);
     assert!(report(&short, "junit").contains("failures=\"1\" errors=\"0\""));
     let failed = Plan {
         harness_ok: false,
         ..Plan::new("failed")
     }
     .write();
-    assert!(report(&failed, "text").contains("HARNESS FAILED  n3: cannot heal partition 2"));
+    assert_contains(
+        &report(&failed, "text"),
+        &["HARNESS FAILED  n3: cannot heal partition 2"],
+    );
     assert!(report(&failed, "junit").contains("failures=\"0\" errors=\"1\""));
 }
 
@@ -90,7 +95,7 @@ fn low_coverage_and_harness_errors_do_not_pass() {
 fn a_fault_that_was_not_installed_is_not_counted() {
     let folder = Plan::new("missed").write();
     let file = folder.join("results.json");
-    let mut results = support::read_json(&file);
+    let mut results = read_json(&file);
     let faults = results["faults"].as_array_mut().expect("faults");
     faults[0]["installed"] = false.into();
     faults[0]["healed"] = false.into();
@@ -124,7 +129,7 @@ fn text_from_the_history_is_escaped() {
     let folder = Plan::broken("hostile", Broken::StaleRead).write();
     for file in ["history.jsonl", "results.json", "run.json"] {
         let path = folder.join(file);
-        let text = std::fs::read_to_string(&path).expect("the fixture wrote it");
+        let text = read(&path);
         let quoted = serde_json::to_string(ATTACK).expect("a string is JSON");
         let attack = quoted.trim_matches('"');
         let mut text = text
@@ -175,13 +180,13 @@ fn a_run_that_was_killed_can_be_reported_and_checked_but_is_never_valid() {
     std::fs::write(folder.join("history.jsonl"), history).expect("the folder is ours");
     let text = report(&folder, "text");
     assert_contains(&text, &["INTERRUPTED", "ordeal recheck"]);
-    let text = support::exits_with(2, support::command(&["recheck", "--no-color"]).arg(&folder));
+    let text = ordeal("recheck --no-color").arg(&folder).exits(2).text();
     assert_contains(&text, &["INTERRUPTED", "1 property held"]);
 }
 
 #[test]
 fn a_folder_without_a_run_is_a_usage_error() {
-    let mut command = support::command(&["report", env!("CARGO_TARGET_TMPDIR")]);
-    let text = support::exits_with(64, &mut command);
+    let folder = env!("CARGO_TARGET_TMPDIR");
+    let text = ordeal("report").arg(folder).exits(64).text();
     assert_contains(&text, &["not the folder of a run"]);
 }

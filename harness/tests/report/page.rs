@@ -5,7 +5,7 @@ use serde_json::json;
 use crate::browser::Browser;
 use crate::fixture::{Broken, Plan};
 use crate::report;
-use crate::support::{Lab, succeed};
+use crate::support::{Lab, Run, read};
 
 /// A condition that is true if a track has a pixel of a colour.
 fn is_painted(track: &str, rgb: u32) -> String {
@@ -22,7 +22,7 @@ fn the_timeline_zooms_filters_and_jumps() {
     };
     let folder = Plan::broken("timeline", Broken::StaleRead).write();
     browser.open_report(&folder);
-    let history = std::fs::read_to_string(folder.join("history.jsonl")).expect("a history");
+    let history = read(&folder.join("history.jsonl"));
     let mut lines: Vec<&str> = history
         .lines()
         .filter(|it| !it.contains("invoke"))
@@ -130,11 +130,12 @@ fn the_flight_recorder_shows_raft_if_it_is_traced_and_packets_otherwise() {
     let (Some(lab), Some(mut browser)) = (Lab::up("flight", 3), Browser::start()) else {
         return;
     };
-    let folder = tempfile::tempdir().expect("a folder");
-    let store = folder.path().to_str().expect("text");
     let run = |playbook: &str| {
-        succeed(&["run", playbook, "--store", store, "--on", &lab.selector()]);
-        folder.path().join("latest").canonicalize().expect("a run")
+        lab.ordeal("run").arg(playbook).exits(0);
+        lab.folder
+            .join("store/latest")
+            .canonicalize()
+            .expect("a run")
     };
     let traced = run("raft/flight-recorder");
     browser.open_report(&traced);
@@ -145,7 +146,7 @@ fn the_flight_recorder_shows_raft_if_it_is_traced_and_packets_otherwise() {
     browser.expect(&is_painted("messages", 0x14_72_4a));
 
     let system = traced.join("systems/raft-node.yaml");
-    let text = std::fs::read_to_string(&system).expect("the run has its system file");
+    let text = read(&system);
     std::fs::write(system, text.replace("trace: ORDEAL_NODE_TRACE", "")).expect("it is ours");
     browser.open_report(&run(traced.join("playbook.yaml").to_str().expect("text")));
     browser.expect_text("#events", "bytes; port");

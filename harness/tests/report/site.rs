@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::path::PathBuf;
-use std::process::{Child, Stdio};
+use std::process::Child;
 
 use ordeal_checker::history::segments;
 use serde_json::json;
@@ -12,7 +12,7 @@ use tempfile::TempDir;
 
 use crate::browser::Browser;
 use crate::fixture::{Broken, Plan};
-use crate::support::succeed;
+use crate::support::{Run, assert_contains, ordeal, read_json};
 
 struct Server {
     store: TempDir,
@@ -23,11 +23,9 @@ struct Server {
 impl Server {
     fn start() -> Self {
         let store = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a folder");
-        let mut process = crate::support::command(&["serve", "--listen", "127.0.0.1:0", "--store"])
+        let mut process = ordeal("serve --listen 127.0.0.1:0 --store")
             .arg(store.path())
-            .stderr(Stdio::piped())
-            .spawn()
-            .expect("ordeal starts");
+            .start();
         let mut url = String::new();
         BufReader::new(process.stderr.as_mut().expect("a pipe"))
             .read_line(&mut url)
@@ -49,7 +47,7 @@ impl Server {
     /// Adds a run of the campaign `bugs` that is expected to find a bug.
     fn add_to_campaign(&self, plan: &Plan, bug: &str) {
         let file = self.add(plan).join("run.json");
-        let mut run = crate::support::read_json(&file);
+        let mut run = read_json(&file);
         run["mark"] = json!({"campaign": "bugs", "number": 1, "of": 2, "labels": {"bug": bug},
             "expected": "invalid"});
         fs::write(file, run.to_string()).expect("the folder is ours");
@@ -96,13 +94,9 @@ fn runs_are_compared_scored_and_exported() {
     browser.expect("$$('svg').length == 2");
 
     let store = server.store.path().to_str().expect("text");
-    succeed(&[
-        "serve",
-        "--store",
-        store,
-        "--export",
-        &format!("{store}/public"),
-    ]);
+    ordeal("serve")
+        .args(["--store", store, "--export", &format!("{store}/public")])
+        .exits(0);
     for index in [server.url(""), format!("file://{store}/public/index.html")] {
         browser.open(&index);
         browser.click("[href^=campaign]");
@@ -118,7 +112,7 @@ fn repeating_a_shard_does_not_improve_the_score() {
     server.add_to_campaign(&Plan::new("attempt-1"), "same");
     server.add_to_campaign(&Plan::broken("attempt-2", Broken::LostItem), "same");
     let page = server.get("/campaign-bugs.html", "localhost");
-    assert!(page.contains("0 of 1"), "{page}");
+    assert_contains(&page, &["0 of 1"]);
     assert!(page.contains("attempt-1") && !page.contains("attempt-2"));
 }
 

@@ -2,7 +2,8 @@
 
 use serde_json::Value;
 
-use super::Scene;
+use super::{exclusive_lab, is_cut, wait_until_cut};
+use crate::support::{Run, finish};
 
 const PLAYBOOK: &str = "\
 name: remote
@@ -18,17 +19,17 @@ expect: {clock_uncertainty: 1s}
 
 #[test]
 fn clients_on_several_hosts_pass_a_sound_cluster_and_catch_a_broken_one() {
-    let Some(scene) = Scene::new("client-hosts", 5) else {
+    let Some((_lock, lab)) = exclusive_lab("client-hosts", 5) else {
         return;
     };
-    scene.run(PLAYBOOK, &[], 0);
-    let history = scene.read("history.jsonl");
+    lab.run(PLAYBOOK).exits(0);
+    let history = lab.latest("history.jsonl");
     let ops = history
         .lines()
         .map(|line| serde_json::from_str::<Value>(line).expect("JSON"));
     let ops: Vec<Value> = ops.filter(|op| op["process"].is_u64()).collect();
     assert!(ops.is_sorted_by_key(|op| op["time"].as_u64()));
-    assert_eq!(scene.results()["figures"]["ops"], ops.len() / 2);
+    assert_eq!(lab.results()["figures"]["ops"], ops.len() / 2);
     assert!((0..12).all(|client| ops.iter().any(|op| op["process"] == client)));
 
     let stale = [
@@ -36,17 +37,17 @@ fn clients_on_several_hosts_pass_a_sound_cluster_and_catch_a_broken_one() {
         "--set=during=60s",
         "--stop-on-violation",
     ];
-    scene.run(PLAYBOOK, &stale, 1);
+    lab.run(PLAYBOOK).args(stale).exits(1);
 }
 
 #[test]
 fn without_a_tolerance_only_several_hosts_can_leave_the_verdict_open() {
-    let Some(scene) = Scene::new("narrowed", 5) else {
+    let Some((_lock, lab)) = exclusive_lab("narrowed", 5) else {
         return;
     };
     let text = PLAYBOOK.replace("expect: {clock_uncertainty: 1s}\n", "");
-    let code = scene.run_command(&text).status().expect("it runs").code();
-    let reason = scene.results()["properties"][0]["reason"].to_string();
+    let code = lab.run(&text).attempt().code;
+    let reason = lab.results()["properties"][0]["reason"].to_string();
     let is_open = reason.contains("expect.clock_uncertainty");
     assert_eq!(code, Some(if is_open { 2 } else { 0 }), "{reason}");
     assert!(
@@ -54,27 +55,25 @@ fn without_a_tolerance_only_several_hosts_can_leave_the_verdict_open() {
         "{reason}"
     );
     for verb in ["check", "recheck"] {
-        let again = scene.command(&[verb, "latest"]).output().expect("it runs");
-        assert_eq!(again.status.code(), code, "{verb}");
+        lab.ordeal(verb)
+            .arg("latest")
+            .exits(code.expect("an exit code"));
     }
 
-    scene.run(&text.replace("[c1, c2]", "[c1]"), &[], 0);
+    lab.run(&text.replace("[c1, c2]", "[c1]")).exits(0);
 }
 
 #[test]
 fn a_lost_client_host_leaves_a_consistent_history() {
-    let Some(scene) = Scene::new("lost-client-host", 5) else {
+    let Some((_lock, lab)) = exclusive_lab("lost-client-host", 5) else {
         return;
     };
-    let mut run = scene.run_command(PLAYBOOK);
-    let mut run = run.arg("--set=during=10m").spawn().expect("ordeal runs");
-    scene.wait_until_cut(&mut run);
-    scene
-        .lab
-        .exec("n5", &["pkill", "-KILL", "-f", "^/opt/ordeal-worker"]);
-    assert_eq!(run.wait().expect("it ends").code(), Some(3));
-    let results = scene.results();
+    let mut run = lab.run(PLAYBOOK).arg("--set=during=10m").start();
+    wait_until_cut(&lab, &mut run);
+    lab.exec("n5", &["pkill", "-KILL", "-f", "^/opt/ordeal-worker"]);
+    finish(run).exits(3);
+    let results = lab.results();
     let error = results["harness"]["errors"][0].as_str().expect("an error");
     assert!(error.contains("lost the clients on n5"), "{error}");
-    assert!(!scene.is_cut());
+    assert!(!is_cut(&lab));
 }

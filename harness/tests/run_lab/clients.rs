@@ -1,6 +1,7 @@
 //! Client programs that are broken: never the system's fault, and never valid.
 
-use super::{Scene, assert_contains};
+use super::exclusive_lab;
+use crate::support::{Lab, Run, assert_contains};
 
 const SYSTEM: &str = "\
 name: idle
@@ -18,11 +19,14 @@ time: {before: 3s, during: 0s, after: 0s}
 workloads: [{kind: WORKLOAD, clients: 1}]
 ";
 
-/// Runs a workload with a shell script as its client, and asserts the exit code.
-fn run(scene: &Scene, workload: &str, script: &str, code: i32) -> String {
+/// Runs a workload with a shell script as its client, asserts the exit code, and returns stdout.
+fn run(lab: &Lab, workload: &str, script: &str, code: i32) -> String {
     let client = serde_json::to_string(&["sh", "-c", script]).expect("JSON");
-    scene.write("system.yaml", &SYSTEM.replace("CLIENT", &client));
-    scene.run(&PLAYBOOK.replace("WORKLOAD", workload), &[], code)
+    lab.folder
+        .write("system.yaml", SYSTEM.replace("CLIENT", &client));
+    lab.run(&PLAYBOOK.replace("WORKLOAD", workload))
+        .exits(code)
+        .stdout
 }
 
 /// A shell script that gives the same answer to every operation.
@@ -32,7 +36,7 @@ fn always(answer: &str) -> String {
 
 #[test]
 fn a_client_program_that_does_not_work_is_a_failure_of_the_harness() {
-    let Some(scene) = Scene::new("broken", 1) else {
+    let Some((_lock, lab)) = exclusive_lab("broken", 1) else {
         return;
     };
     let table = [
@@ -57,14 +61,14 @@ fn a_client_program_that_does_not_work_is_a_failure_of_the_harness() {
         ),
     ];
     for (workload, script, expected) in table {
-        let text = run(&scene, workload, script, 3);
+        let text = run(&lab, workload, script, 3);
         assert!(text.contains(expected), "{script}: {text}");
     }
 }
 
 #[test]
 fn a_client_program_that_ends_now_and_then_is_restarted() {
-    let Some(scene) = Scene::new("restarted", 1) else {
+    let Some((_lock, lab)) = exclusive_lab("restarted", 1) else {
         return;
     };
     let script = r#"n=0
@@ -73,17 +77,17 @@ fn a_client_program_that_ends_now_and_then_is_restarted() {
             [ $n -lt 200 ] || { echo "that is enough" >&2; exit 7; }
             echo "{\"type\":\"ok\",\"value\":\"$$-$n\"}"
         done"#;
-    let text = run(&scene, "unique-ids", script, 0);
-    let restarts = &scene.results()["figures"]["client_restarts"];
+    let text = run(&lab, "unique-ids", script, 0);
+    let restarts = &lab.results()["figures"]["client_restarts"];
     assert!(restarts.as_u64() > Some(1), "{restarts}");
     assert_contains(&text, &["Client restarts"]);
-    let log = scene.read("logs/client-0.log");
+    let log = lab.latest("logs/client-0.log");
     assert!(log.starts_with("that is enough"), "{log}");
 }
 
 #[test]
 fn an_answer_that_is_wrong_only_during_the_run_ends_it() {
-    let Some(scene) = Scene::new("wrong-format", 1) else {
+    let Some((_lock, lab)) = exclusive_lab("wrong-format", 1) else {
         return;
     };
     let right = r#"{"type":"ok","value":null}"#;
@@ -106,20 +110,19 @@ fn an_answer_that_is_wrong_only_during_the_run_ends_it() {
                 [ $n -lt 100 ] && echo '{right}' || echo '{wrong}'
             done"
         );
-        run(&scene, "register", &script, 3);
-        let results = scene.results();
+        run(&lab, "register", &script, 3);
+        let results = lab.results();
         assert!(results["figures"]["ops"].as_u64() < Some(200));
         let error = results["harness"]["errors"][0].as_str().expect("an error");
         assert!(error.contains(expected), "{error}");
         // The earlier answers look like stale reads, which must not be blamed on the system.
-        let rechecked = scene.command(&["recheck"]).output().expect("it runs");
-        assert_eq!(rechecked.status.code(), Some(3));
+        lab.ordeal("recheck").exits(3);
     }
 }
 
 #[test]
 fn a_system_that_refuses_all_writes_or_never_comes_back_is_not_valid() {
-    let Some(scene) = Scene::new("refusing", 1) else {
+    let Some((_lock, lab)) = exclusive_lab("refusing", 1) else {
         return;
     };
     let script = r#"n=0
@@ -127,7 +130,7 @@ fn a_system_that_refuses_all_writes_or_never_comes_back_is_not_valid() {
             case $operation in *'"read"'*) n=$((n + 1)) ;; *) echo '{"type":"fail"}'; continue ;; esac
             [ $n -lt 3 ] && echo '{"type":"ok","value":null}' || echo '{"type":"fail"}'
         done"#;
-    let text = run(&scene, "register, keys: 1", script, 2);
+    let text = run(&lab, "register, keys: 1", script, 2);
     assert_contains(&text, &["ok write of the workload register"]);
     assert_contains(&text, &["ok final reads of the workload register"]);
 }

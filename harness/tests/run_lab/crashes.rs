@@ -1,6 +1,7 @@
 //! Nodes that crash.
 
-use super::Scene;
+use super::exclusive_lab;
+use crate::support::Run;
 
 const SYSTEM: &str = "\
 name: crashing
@@ -21,7 +22,7 @@ expect: {crashes: CRASHES}
 
 #[test]
 fn a_node_that_crashes_makes_the_run_invalid_unless_that_is_allowed() {
-    let Some(scene) = Scene::new("crashes", 1) else {
+    let Some((_lock, lab)) = exclusive_lab("crashes", 1) else {
         return;
     };
     let panic = "echo thread \\'main\\' panicked at src/main.rs:1:2: oh no; exec sleep 1000";
@@ -35,10 +36,11 @@ fn a_node_that_crashes_makes_the_run_invalid_unless_that_is_allowed() {
     ];
     for (script, crashes, expected) in table {
         let system = SYSTEM.replace("SCRIPT", &script.replace('\\', "\\\\"));
-        scene.write("system.yaml", &system);
+        lab.folder.write("system.yaml", &system);
         println!("{script}, crashes: {crashes}");
-        scene.run(&PLAYBOOK.replace("CRASHES", crashes), &[], expected);
-        let is_recorded = scene.read("history.jsonl").contains("daemon-ended");
+        lab.run(&PLAYBOOK.replace("CRASHES", crashes))
+            .exits(expected);
+        let is_recorded = lab.latest("history.jsonl").contains("daemon-ended");
         assert_eq!(is_recorded, script.starts_with("sleep 2"), "{script}");
     }
 }

@@ -2,7 +2,8 @@
 
 use serde_json::Value;
 
-use super::Scene;
+use super::exclusive_lab;
+use crate::support::{Run, built, skip};
 
 const FORGETFUL: &str = "\
 name: forgetful
@@ -15,18 +16,16 @@ faults: [{kill: all, at: 0s, for: 100ms}]
 
 #[test]
 fn a_hunt_finds_a_broken_invariant_and_resumes() {
-    if !crate::support::built("ordeal-node-bugs").is_file() {
-        return crate::support::skip("hunt", "ordeal-node-bugs is not built");
+    if !built("ordeal-node-bugs").is_file() {
+        return skip("ordeal-node-bugs is not built");
     }
-    let Some(scene) = Scene::new("hunt", 2) else {
+    let Some((_lock, lab)) = exclusive_lab("hunt", 2) else {
         return;
     };
-    let playbook = scene.write("forgetful.yaml", FORGETFUL);
+    let playbook = lab.folder.write("forgetful.yaml", FORGETFUL);
     let hunt = |time: &str| -> Value {
-        let mut command = scene.command(&["hunt", "--json", "--confirm", "1", "--for", time]);
-        let output = command.arg(&playbook).output().expect("ordeal runs");
-        assert_eq!(output.status.code(), Some(1), "{output:?}");
-        serde_json::from_slice(&output.stdout).expect("JSON")
+        let line = format!("hunt --json --confirm 1 --for {time}");
+        lab.ordeal(&line).arg(&playbook).exits(1).json()
     };
     let summary = hunt("1s");
     let finding = &summary["findings"][0];

@@ -1,10 +1,9 @@
 //! Clients of a system whose followers refuse operations.
 
-use std::path::Path;
-
 use serde_json::Value;
 
-use super::Scene;
+use super::exclusive_lab;
+use crate::support::{Lab, Run, repository};
 
 const SYSTEM: &str = "\
 name: refusing
@@ -41,22 +40,23 @@ expect: {recovery: 4s}
 ";
 
 /// Runs the playbook, and returns the number of operations, and of those that succeeded.
-fn run(scene: &Scene, follow: bool) -> [f64; 2] {
-    let server = Path::new(env!("CARGO_MANIFEST_DIR")).join("../playbooks/new/my-server.py");
+fn run(lab: &Lab, follow: bool) -> [f64; 2] {
+    let server = repository("playbooks/new/my-server.py");
     let system = SYSTEM.replace("SERVER", &server.display().to_string());
-    scene.write("system.yaml", &system);
-    scene.run(&PLAYBOOK.replace("FOLLOW", &follow.to_string()), &[], 0);
-    let results = scene.results();
+    lab.folder.write("system.yaml", &system);
+    lab.run(&PLAYBOOK.replace("FOLLOW", &follow.to_string()))
+        .exits(0);
+    let results = lab.results();
     ["ops", "ok"].map(|count| Value::as_f64(&results["figures"][count]).expect("a number"))
 }
 
 #[test]
 fn clients_follow_the_leader_unless_that_is_disabled() {
-    let Some(scene) = Scene::new("leader", 3) else {
+    let Some((_lock, lab)) = exclusive_lab("leader", 3) else {
         return;
     };
-    let [all, ok] = run(&scene, true);
+    let [all, ok] = run(&lab, true);
     assert!(ok > 0.5 * all, "{ok} of {all}");
-    let [all, ok] = run(&scene, false);
+    let [all, ok] = run(&lab, false);
     assert!(ok < 0.5 * all, "{ok} of {all}");
 }

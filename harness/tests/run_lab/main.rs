@@ -10,105 +10,41 @@ mod leader;
 mod support;
 
 use std::io::{BufRead, BufReader};
-use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use nix::sys::signal::Signal;
 use serde_json::Value;
-use support::{Lab, assert_contains};
-use tempfile::TempDir;
+use support::{Lab, Run, assert_contains, finish, kill, ordeal, signal, wait_until};
 
 /// Allows one run at a time, because parallel runs would slow each other down.
 static ALONE: Mutex<()> = Mutex::new(());
 
-/// A lab and a store for one test.
-struct Scene {
-    lab: Lab,
-    store: TempDir,
-    _alone: MutexGuard<'static, ()>,
+/// Starts a lab once no other test has one.
+fn exclusive_lab(test: &str, nodes: u16) -> Option<(MutexGuard<'static, ()>, Lab)> {
+    let lock = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
+    Some((lock, Lab::up(test, nodes)?))
 }
 
-impl Scene {
-    fn new(test: &str, nodes: u16) -> Option<Self> {
-        let alone = ALONE
-            .lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner);
-        let lab = Lab::up(test, nodes)?;
-        let store = tempfile::tempdir().expect("a folder");
-        Some(Self {
-            lab,
-            store,
-            _alone: alone,
-        })
-    }
+/// Starts a long run and waits for its partition.
+fn partitioned(lab: &Lab) -> Child {
+    let mut run = lab.run(LONG).start();
+    wait_until_cut(lab, &mut run);
+    run
+}
 
-    fn command(&self, arguments: &[&str]) -> Command {
-        // Tests that run in the background ignore some signals, and so would `ordeal`.
-        let mut command = Command::new("env");
-        command
-            .args(["--default-signal", env!("CARGO_BIN_EXE_ordeal")])
-            .args(arguments)
-            .args(["--on", &self.lab.selector(), "--store"]);
-        command.arg(self.store.path());
-        command
-    }
+fn wait_until_cut(lab: &Lab, run: &mut Child) {
+    wait_until("there is a partition", || {
+        assert_eq!(run.try_wait().expect("a child"), None);
+        is_cut(lab)
+    });
+}
 
-    /// Runs a playbook, asserts the exit code, and returns all output.
-    #[track_caller]
-    fn run(&self, playbook: &str, options: &[&str], code: i32) -> String {
-        support::exits_with(code, self.run_command(playbook).args(options))
-    }
-
-    fn run_command(&self, playbook: &str) -> Command {
-        let mut command = self.command(&["run"]);
-        command.arg(self.write("test.yaml", playbook));
-        command
-    }
-
-    /// Starts a long run and waits for its partition.
-    fn partitioned(&self) -> Child {
-        self.partitioned_with(Stdio::null())
-    }
-
-    fn partitioned_with(&self, stderr: Stdio) -> Child {
-        let mut run = self.run_command(LONG);
-        let run = run.stdout(Stdio::null()).stderr(stderr);
-        let mut run = run.spawn().expect("ordeal runs");
-        self.wait_until_cut(&mut run);
-        run
-    }
-
-    fn wait_until_cut(&self, run: &mut Child) {
-        support::wait_until("there is a partition", || {
-            assert_eq!(run.try_wait().expect("a child"), None);
-            self.is_cut()
-        });
-    }
-
-    /// True if a node drops packets because of a fault.
-    fn is_cut(&self) -> bool {
-        ["n1", "n2", "n3"].iter().any(|node| {
-            let rules = self.lab.exec(node, &["iptables", "-S"]);
-            String::from_utf8_lossy(&rules.stdout).contains("DROP")
-        })
-    }
-
-    /// Writes a file into the store, and returns its path.
-    fn write(&self, name: &str, text: &str) -> PathBuf {
-        let file = self.store.path().join(name);
-        std::fs::write(&file, text).expect("written");
-        file
-    }
-
-    /// Reads a file of the latest run.
-    fn read(&self, name: &str) -> String {
-        std::fs::read_to_string(self.store.path().join("latest").join(name)).expect(name)
-    }
-
-    fn results(&self) -> Value {
-        serde_json::from_str(&self.read("results.json")).expect("JSON")
-    }
+/// True if a node drops packets because of a fault.
+fn is_cut(lab: &Lab) -> bool {
+    ["n1", "n2", "n3"]
+        .iter()
+        .any(|node| lab.rules(node).contains("DROP"))
 }
 
 const LONG: &str = "\
@@ -125,20 +61,22 @@ faults:
 
 #[test]
 fn a_correct_cluster_is_valid() {
-    let Some(scene) = Scene::new("sound", 5) else {
+    let Some((_lock, lab)) = exclusive_lab("sound", 5) else {
         return;
     };
     // A slow test machine needs longer to recover.
     let text = include_str!("../../../playbooks/quickstart.yaml");
     let text = text.replace("recovery: 5s", "recovery: 30s");
-    scene.run(&text, &["--set", "during=12s", "--set", "after=3s"], 0);
-    let results = scene.results();
+    lab.run(&text)
+        .args(["--set", "during=12s", "--set", "after=3s"])
+        .exits(0);
+    let results = lab.results();
     assert_eq!(results["verdict"], "valid");
     // A pause is not installed if its node was just killed.
     let faults = results["faults"].as_array().expect("faults");
     let mut installed = faults.iter().filter(|it| it["installed"] == true);
     assert!(installed.clone().count() > 0 && installed.all(|it| it["healed"] == true));
-    assert!(scene.store.path().join("latest/report.html").is_file());
+    assert!(lab.folder.join("store/latest/report.html").is_file());
 }
 
 /// A short version of the playbook `hundred-nodes`.
@@ -156,19 +94,18 @@ expect: {faults: {kill: 1, partition: 1}}
 
 #[test]
 fn a_run_with_a_kill_and_a_partition_works_on_a_hundred_nodes() {
-    let Some(scene) = Scene::new("hundred", 100) else {
+    let Some((_lock, lab)) = exclusive_lab("hundred", 100) else {
         return;
     };
-    scene.run(HUNDRED, &[], 0);
+    lab.run(HUNDRED).exits(0);
 }
 
 #[test]
 fn nodes_of_an_earlier_cluster_do_not_join_the_one_under_test() {
-    let Some(scene) = Scene::new("earlier", 5) else {
+    let Some((_lock, lab)) = exclusive_lab("earlier", 5) else {
         return;
     };
-    let mut deploy = scene.command(&["cluster", "deploy"]);
-    assert!(deploy.status().expect("ordeal runs").success());
+    lab.ordeal("cluster deploy").exits(0);
     let text = "\
 name: part
 system: {use: raft-node}
@@ -177,25 +114,24 @@ time: {before: 1s, during: 3s, after: 1s}
 workloads: [{kind: register, clients: 1n}]
 faults: [{partition: leader, at: 0s, for: 2s}]
 ";
-    scene.run(text, &[], 0);
-    let left = scene.lab.exec("n5", &["pgrep", "ordeal-node"]);
-    assert!(!left.status.success(), "it was stopped");
+    lab.run(text).exits(0);
+    assert!(!lab.exec_ok("n5", &["pgrep", "ordeal-node"]));
 }
 
 #[test]
 fn a_stale_read_ends_the_run_early() {
-    let Some(scene) = Scene::new("proof", 5) else {
+    let Some((_lock, lab)) = exclusive_lab("proof", 5) else {
         return;
     };
     // Would take ten minutes without a violation.
     let text = include_str!("../../../playbooks/canary/stale-reads.yaml");
     let text = text.replace("during: 20s", "during: 10m");
-    scene.run(&text, &["--stop-on-violation"], 1);
-    let results = scene.results();
+    lab.run(&text).arg("--stop-on-violation").exits(1);
+    let results = lab.results();
     assert_eq!(results["harness"]["ok"], true, "{}", results["harness"]);
     let report = &results["properties"][0]["report"];
     assert!(!report["counterexample"].as_array().expect("ops").is_empty());
-    let run: Value = serde_json::from_str(&scene.read("run.json")).expect("JSON");
+    let run: Value = serde_json::from_str(&lab.latest("run.json")).expect("JSON");
     assert!(run["ended_early"].is_string(), "{run}");
     let phases = run["phases"].as_array().expect("phases");
     let faults = phases.iter().find(|phase| phase["name"] == "faults");
@@ -205,99 +141,89 @@ fn a_stale_read_ends_the_run_early() {
 
 #[test]
 fn an_interrupted_run_is_healed_and_checked_but_not_valid() {
-    let Some(scene) = Scene::new("interrupted", 3) else {
+    let Some((_lock, lab)) = exclusive_lab("interrupted", 3) else {
         return;
     };
-    for signal in [Signal::SIGHUP, Signal::SIGINT, Signal::SIGTERM] {
-        let mut run = scene.partitioned();
-        support::signal(&run, signal);
-        assert_eq!(run.wait().expect("it ends").code(), Some(2), "{signal}");
-        assert!(!scene.is_cut());
-        let results = scene.results();
+    for kind in [Signal::SIGHUP, Signal::SIGINT, Signal::SIGTERM] {
+        println!("{kind}");
+        let run = partitioned(&lab);
+        signal(&run, kind);
+        finish(run).exits(2);
+        assert!(!is_cut(&lab));
+        let results = lab.results();
         assert_eq!(results["harness"]["ok"], true, "{}", results["harness"]);
         assert_eq!(results["properties"][0]["verdict"], "valid");
         let interrupted = results["interrupted"].as_str().expect("text");
-        assert!(interrupted.starts_with(signal.as_str()), "{interrupted}");
-        assert!(scene.read("report.html").contains("Interrupted"));
+        assert!(interrupted.starts_with(kind.as_str()), "{interrupted}");
+        assert_contains(&lab.latest("report.html"), &["Interrupted"]);
     }
 }
 
 #[test]
 fn a_run_survives_a_closed_stderr() {
-    let Some(scene) = Scene::new("pipe", 3) else {
+    let Some((_lock, lab)) = exclusive_lab("pipe", 3) else {
         return;
     };
     // Closes the pipe after the first line, as `2>&1 | head -1` does.
     let (reader, writer) = std::io::pipe().expect("a pipe");
     let mut line = String::new();
     let reading = std::thread::spawn(move || BufReader::new(reader).read_line(&mut line));
-    let mut run = scene.partitioned_with(writer.into());
+    let run = lab.run(LONG).stdout(Stdio::null()).stderr(writer).spawn();
+    let mut run = run.expect("ordeal runs");
+    wait_until_cut(&lab, &mut run);
     reading.join().expect("no panic").expect("a line");
-    support::signal(&run, Signal::SIGINT);
-    assert_eq!(run.wait().expect("it ends").code(), Some(2));
-    assert!(!scene.is_cut());
+    signal(&run, Signal::SIGINT);
+    finish(run).exits(2);
+    assert!(!is_cut(&lab));
 }
 
 #[test]
 fn a_full_store_fails_the_run_and_its_faults_are_healed() {
-    let Some(scene) = Scene::new("full", 3) else {
+    let Some((_lock, lab)) = exclusive_lab("full", 3) else {
         return;
     };
-    let mount = |program, more: &[&str]| {
-        let mut command = Command::new(program);
-        let done = command.args(more).arg(scene.store.path()).status();
-        assert!(done.expect("it runs").success());
-    };
+    let store = lab.folder.join("store");
+    std::fs::create_dir(&store).expect("a folder");
+    let mount = |program, more: &[&str]| Command::new(program).args(more).arg(&store).exits(0);
     mount("mount", &["-t", "tmpfs", "-o", "size=512k", "none"]);
-    let run = scene.partitioned().wait_with_output();
-    let cut = scene.is_cut();
-    let history = std::fs::read_to_string(scene.store.path().join("latest/history.jsonl"));
+    let run = finish(partitioned(&lab));
+    let cut = is_cut(&lab);
+    let history = std::fs::read_to_string(lab.folder.join("store/latest/history.jsonl"));
     mount("umount", &["-l"]);
-    let run = run.expect("it ends");
-    let stderr = String::from_utf8_lossy(&run.stderr);
-    assert_eq!(run.status.code(), Some(3), "{stderr}");
+    run.exits(3);
     assert!(!cut);
-    assert!(history.expect("it was begun").contains("start-partition"));
+    assert_contains(&history.expect("it was begun"), &["start-partition"]);
 }
 
 #[test]
 fn only_operators_may_use_the_cluster_of_a_run() {
-    let Some(scene) = Scene::new("lock", 3) else {
+    let Some((_lock, lab)) = exclusive_lab("lock", 3) else {
         return;
     };
-    let mut run = scene.partitioned();
+    let mut run = partitioned(&lab);
     for refusal in [
-        scene.run(LONG, &[], 3),
-        support::exits_with(1, &mut scene.command(&["cluster", "deploy"])),
-        support::exits_with(1, &mut scene.command(&["heal"])),
+        lab.run(LONG).exits(3),
+        lab.ordeal("cluster deploy").exits(1),
+        lab.ordeal("heal").exits(1),
     ] {
-        assert_contains(&refusal, &["in use by `ordeal run"]);
+        assert_contains(&refusal.stderr, &["in use by `ordeal run"]);
     }
-    assert!(scene.is_cut());
+    assert!(is_cut(&lab));
     // With another node cut off, the pause costs the quorum and must be confirmed.
-    let answer = scene.write("answer", &format!("{}\n", scene.lab.name));
-    for verb in [&["pause", "--force"][..], &["resume"]] {
-        let mut command = scene.command(&["cluster"]);
-        command.stdin(std::fs::File::open(&answer).expect("it exists"));
-        support::exits_with(0, command.args(verb).arg("n1"));
-    }
+    lab.forced("cluster pause n1").exits(0);
+    lab.ordeal("cluster resume n1").exits(0);
     // The lock of a killed harness is free at once.
-    support::kill(&mut run);
-    support::exits_with(0, &mut scene.command(&["heal"]));
-    assert!(!scene.is_cut());
-    assert!(scene.read("history.jsonl").contains("\"type\":\"invoke\""));
+    kill(&mut run);
+    lab.ordeal("heal").exits(0);
+    assert!(!is_cut(&lab));
+    assert!(lab.latest("history.jsonl").contains("\"type\":\"invoke\""));
 }
 
 #[test]
 fn an_invalid_playbook_does_not_start_a_lab() {
-    let store = tempfile::tempdir().expect("a folder");
-    let file = store.path().join("p.yaml");
-    std::fs::write(&file, LONG.replace("partition", "partitoin")).expect("written");
-    let lab = format!("t{}-mistake", std::process::id());
-    let on = format!("lab:{lab}");
-    let output = support::ordeal(&["run", file.to_str().expect("text"), "--on", &on]);
-    assert_eq!(output.status.code(), Some(64));
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    assert_contains(&stderr, &["p.yaml:7:5", "did you mean `partition`?"]);
-    assert!(!support::succeed(&["lab", "status"]).contains(&lab));
+    let lab = Lab::new("mistake");
+    let playbook = LONG.replace("partition", "partitoin");
+    let stderr = lab.run(&playbook).exits(64).stderr;
+    assert_contains(&stderr, &["test.yaml:7:5", "did you mean `partition`?"]);
+    assert!(!ordeal("lab status").exits(0).stdout.contains(&lab.name));
 }

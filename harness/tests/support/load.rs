@@ -12,7 +12,7 @@ use ordeal_control::cluster::{self, Host};
 use ordeal_system::http::{Address, ask};
 use serde_json::{Value, json};
 
-use super::{Lab, command, exits_with, wait_until};
+use super::{Folder, Lab, Run, wait_until};
 
 const CLIENTS: usize = 4;
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -151,11 +151,10 @@ impl Load {
         for (kind, value) in [("invoke", &Value::Null), ("ok", &json!(found))] {
             history.push(event(CLIENTS * 2, kind, "read", value, time));
         }
-        let folder = tempfile::tempdir().expect("a folder");
-        let file = folder.path().join("history.jsonl");
+        let folder = Folder::new();
         let lines: Vec<String> = history.iter().map(ToString::to_string).collect();
-        std::fs::write(&file, lines.join("\n") + "\n").expect("written");
-        exits_with(0, command(&["check", "--model", "set"]).arg(file));
+        folder.write("history.jsonl", lines.join("\n") + "\n");
+        folder.ordeal("check history.jsonl --model set").exits(0);
     }
 }
 

@@ -13,9 +13,8 @@ use ordeal_nemesis::{Fault, Healed, Installed, Nemesis, NemesisError};
 use ordeal_system::{Node, System, compile};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
-use tempfile::TempDir;
 
-use super::Lab;
+use super::{Folder, Lab};
 
 /// Runs a test with a scene in a lab, unless the test was skipped and there is no lab.
 pub(crate) fn with_scene(lab: Option<Lab>, test: impl AsyncFnOnce(&Lab, &mut Scene)) {
@@ -70,9 +69,8 @@ pub(crate) fn idle() -> Daemon {
 /// A nemesis for a lab with an idle daemon on each node. `n2` counts as the leader.
 pub(crate) struct Scene {
     pub(crate) control: Arc<Control>,
-
     pub(crate) nemesis: Nemesis,
-    pub(crate) folder: TempDir,
+    pub(crate) folder: Folder,
     pub(crate) rng: ChaCha8Rng,
 }
 
@@ -85,7 +83,7 @@ impl Scene {
             daemon.start(session).await.expect("it starts");
             daemons.insert(session.name().to_owned(), daemon);
         }
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = Folder::new();
         let journal = Journal::create(folder.path(), cluster).expect("a journal");
         let leader = Arc::new(|| async { vec!["n2".to_owned()] }.boxed());
         let nemesis = Nemesis::new(Arc::clone(&control), journal, daemons, leader);
@@ -122,7 +120,7 @@ impl Scene {
     }
 
     pub(crate) fn outstanding(&self) -> usize {
-        let path = self.folder.path().join(journal::FILE);
+        let path = self.folder.join(journal::FILE);
         journal::read(&path).expect("it is read").faults.len()
     }
 }
