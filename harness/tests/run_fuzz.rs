@@ -11,7 +11,7 @@ use ordeal::playbook::{self, matrix};
 use ordeal::runner::Plan;
 use ordeal_control::yaml::source::Source;
 use proptest::prelude::*;
-use support::{Folder, read, repository};
+use support::{Folder, assert_contains, read, repository};
 
 /// A file that takes longer is a bug.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -142,31 +142,48 @@ proptest! {
 #[test]
 fn files_that_ask_for_too_much_are_refused() {
     let head = "name: x\nsystem: {use: raft-node}\n";
-    let texts = [
-        // Too many clients, keys or faults.
-        format!("{head}nodes: 64\nworkloads: [{{kind: kv, clients: 10000n, keys: 1000000}}]\n"),
-        format!("{head}workloads: [{{kind: kv, clients: 10000, keys: 1000000}}]\n"),
-        format!(
-            "{head}workloads: [{{kind: register}}]\ntime: {{during: 7d}}\n\
-             faults: [{{kill: one, every: 10ms}}]\n"
+    let register = "workloads: [{kind: register}]";
+    // Each alias doubles the size. They must be in one value, or the parser stops at the first.
+    let aliases = (0..40).fold("&a0 [x]".to_owned(), |text, at| {
+        text + &format!(", &a{} [*a{at}, *a{at}]", at + 1)
+    });
+    let table = [
+        (
+            "nodes: 64\nworkloads: [{kind: kv, clients: 10000n, keys: 1000000}]".into(),
+            "640000 clients",
         ),
-        format!("{head}workloads: [{{kind: register}}]\nfaults_at_once: 0\nfaults: standard\n"),
-        format!("{head}workloads: [{}]\n", "{kind: register},".repeat(5_000)),
-        // Aliases that double the size with each line.
-        (0..40).fold("a0: &a0 [x]\n".to_owned(), |text, at| {
-            text + &format!("a{}: &a{} [*a{at}, *a{at}]\n", at + 1, at + 1)
-        }),
-        "[".repeat(200_000),
-        "x".repeat(2 << 20),
+        (
+            "workloads: [{kind: kv, clients: 10000, keys: 1000000}]".into(),
+            "clients times keys",
+        ),
+        (
+            format!("{register}\ntime: {{during: 7d}}\nfaults: [{{kill: one, every: 10ms}}]"),
+            "60480000 faults",
+        ),
+        (
+            format!("{register}\nfaults_at_once: 0\nfaults: standard"),
+            "expected 1 to 10000",
+        ),
+        (
+            format!("workloads: [{}]", "{kind: register},".repeat(5_000)),
+            "1 to 250 workloads",
+        ),
+        (
+            format!("parameters: {{a: [{aliases}]}}"),
+            "repetition limit",
+        ),
+        ("[".repeat(200_000), "opening brackets"),
+        ("x".repeat(2 << 20), "file too large"),
     ];
-    for text in texts {
+    for (text, reason) in table {
         let folder = Folder::new();
-        let file = folder.write("p.yaml", &text);
+        let file = folder.write("p.yaml", format!("{head}{text}\n"));
         let began = Instant::now();
         let read = Plan::read(&file, &BTreeMap::new(), Some(1));
         assert!(read.is_err(), "{}", &text[..text.len().min(300)]);
         let error = read.unwrap_err().to_string();
         assert!(error.len() < 4_096, "{}", &error[..200]);
+        assert_contains(&error, &[reason]);
         assert!(began.elapsed() < TIMEOUT);
     }
 }
