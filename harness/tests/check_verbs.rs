@@ -25,6 +25,7 @@ fn generated_histories_are_valid_in_every_format_and_compression() {
     let head = run("history head a.jsonl -n 2", 0).stdout;
     assert_eq!(head.lines().count(), 3, "{head}");
     let reads = run("history filter a.jsonl --f read --key k1", 0).stdout;
+    assert!(reads.lines().count() > 1, "{reads}");
     let mut ops = reads.lines().skip(1);
     assert!(ops.all(|op| op.contains("\"read\"") && op.contains("\"k1\"")));
 }
@@ -50,6 +51,7 @@ fn generated_anomalies_are_found_explained_and_certified() {
     let report = run(certify, 1).json();
     assert_eq!(report["details"]["confirmed_by_second_engine"], true);
     let proof = read_json(&folder.join("proof.json"));
+    assert!(proof["counterexample"][0].is_object(), "{proof}");
     assert_eq!(proof["counterexample"], report["counterexample"]);
 }
 

@@ -57,6 +57,7 @@ fn up_and_down_are_idempotent_and_do_not_change_the_machine() {
     };
     let inits = lab.inits();
     assert_eq!(inits.len(), 4);
+    assert!(processes_in(&lab.namespaces()).len() >= 4);
     assert_contains(&lab.manage("up --nodes 3").exits(0).stdout, &["already"]);
     assert_eq!(lab.inits(), inits, "the second `up` changed something");
     assert_eq!(machine(), before);

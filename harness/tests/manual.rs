@@ -118,6 +118,7 @@ fn follow_all(test: &str, is_wanted: impl Fn(&str) -> bool) {
 
 #[test]
 fn the_quick_pages_can_be_followed() {
+    assert!(QUICK.iter().all(|page| !blocks(page).is_empty()));
     follow_all("manual", |page| QUICK.contains(&page));
 }
 

@@ -134,8 +134,8 @@ fn a_restored_node_never_runs_beside_its_old_cluster() {
     let why = restore(&[], 1).stderr;
     assert_contains(&why, &["still data on n1, n3"]);
     let steps = restore(&["--force"], 0).stdout;
-    let old = lab.ordeal("cluster start n1 n3").attempt();
-    assert_ne!(old.code, Some(0), "they have their old data");
+    let old = lab.ordeal("cluster start n1 n3").exits(3);
+    assert_contains(&old.text(), &["is not deployed on"]);
     follow(&lab, &steps);
     load.resume();
     load.pause();

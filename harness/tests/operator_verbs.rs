@@ -204,8 +204,8 @@ fn a_lost_majority_is_recovered_from_one_survivor() {
 
     // The others come back as new nodes only.
     for node in ["n2", "n3"] {
-        let old = lab.ordeal(&format!("cluster start {node}")).attempt();
-        assert_ne!(old.code, Some(0), "it has its old data");
+        let old = lab.ordeal(&format!("cluster start {node}")).exits(3);
+        assert_contains(&old.text(), &["is not deployed on"]);
         lab.ordeal(&format!("cluster deploy --join {node}"))
             .exits(0);
         lab.ordeal(&format!("members add {node}")).exits(0);

@@ -11,7 +11,7 @@ use support::{Lab, Run, repository};
 fn plan(summary: &Value) -> BTreeSet<String> {
     let runs = summary["runs"].as_array().expect("runs").iter();
     let about = |run: &Value| {
-        let of = |key: &str| run[key].to_string();
+        let of = |key: &str| run.get(key).expect(key).to_string();
         [of("number"), of("seed"), of("labels"), of("verdict")].join(" ")
     };
     runs.map(about).collect()

@@ -35,6 +35,7 @@ fn every_playbook_is_valid_and_makes_the_same_plan_when_written_back() {
 #[test]
 fn every_campaign_of_this_repository_is_valid() {
     let (campaigns, _) = shipped();
+    assert!(campaigns.len() > 1);
     for file in campaigns {
         let campaign = matrix::read(&file).unwrap_or_else(|mistake| panic!("{mistake}"));
         let cells = campaign.cells(&BTreeMap::new(), 1);

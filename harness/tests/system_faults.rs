@@ -69,7 +69,7 @@ fn an_unknown_name_is_refused_with_the_known_ones() {
 fn a_wrong_template_is_a_mistake_in_the_system_file() {
     let faults = FAULTS.replace("node.name", "node.nmae");
     let mistake = planned(&faults, "slow-backup").expect_err("a mistake");
-    assert_contains(&mistake, &["system.yaml"]);
+    assert_contains(&mistake, &["system.yaml", "nmae"]);
 }
 
 #[test]

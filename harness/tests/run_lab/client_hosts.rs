@@ -28,7 +28,7 @@ fn clients_on_several_hosts_pass_a_sound_cluster_and_catch_a_broken_one() {
         .lines()
         .map(|line| serde_json::from_str::<Value>(line).expect("JSON"));
     let ops: Vec<Value> = ops.filter(|op| op["process"].is_u64()).collect();
-    assert!(ops.is_sorted_by_key(|op| op["time"].as_u64()));
+    assert!(ops.is_sorted_by_key(|op| op["time"].as_u64().expect("a time")));
     assert_eq!(lab.results()["figures"]["ops"], ops.len() / 2);
     assert!((0..12).all(|client| ops.iter().any(|op| op["process"] == client)));
 

@@ -112,7 +112,7 @@ fn an_answer_that_is_wrong_only_during_the_run_ends_it() {
         );
         run(&lab, "register", &script, 3);
         let results = lab.results();
-        assert!(results["figures"]["ops"].as_u64() < Some(200));
+        assert!(results["figures"]["ops"].as_u64().expect("a count") < 200);
         let error = results["harness"]["errors"][0].as_str().expect("an error");
         assert!(error.contains(expected), "{error}");
         // The earlier answers look like stale reads, which must not be blamed on the system.

@@ -106,6 +106,7 @@ fn nodes_of_an_earlier_cluster_do_not_join_the_one_under_test() {
         return;
     };
     lab.ordeal("cluster deploy").exits(0);
+    assert!(lab.exec_ok("n5", &["pgrep", "ordeal-node"]));
     let text = "\
 name: part
 system: {use: raft-node}
@@ -126,6 +127,7 @@ fn a_stale_read_ends_the_run_early() {
     // Would take ten minutes without a violation.
     let text = include_str!("../../../playbooks/canary/stale-reads.yaml");
     let text = text.replace("during: 20s", "during: 10m");
+    assert_contains(&text, &["during: 10m"]);
     lab.run(&text).arg("--stop-on-violation").exits(1);
     let results = lab.results();
     assert_eq!(results["harness"]["ok"], true, "{}", results["harness"]);
@@ -136,7 +138,7 @@ fn a_stale_read_ends_the_run_early() {
     let phases = run["phases"].as_array().expect("phases");
     let faults = phases.iter().find(|phase| phase["name"] == "faults");
     let end_ns = faults.expect("faults")["end_ns"].as_u64();
-    assert!(end_ns < Some(300_000_000_000), "{run}");
+    assert!(end_ns.expect("a time") < 300_000_000_000, "{run}");
 }
 
 #[test]

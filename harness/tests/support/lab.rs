@@ -61,10 +61,11 @@ impl Lab {
 
     /// Runs a command on a node.
     pub(crate) fn exec(&self, node: &str, command: &[&str]) -> Output {
-        self.manage("exec")
-            .args([node, "--"])
-            .args(command)
-            .attempt()
+        let mut exec = self.manage("exec");
+        let output = exec.args([node, "--"]).args(command).attempt();
+        // A missing node or program must not pass for a negative answer.
+        assert!(!matches!(output.code, Some(3 | 64 | 127)), "{output:?}");
+        output
     }
 
     /// Runs a command on a node, and returns true if it succeeds.

@@ -6,11 +6,7 @@
 //! assert_contains(&output.stdout, &["INVALID"]);
 //! ```
 
-#![allow(
-    dead_code,
-    unused_imports,
-    reason = "each test file uses only part of this module"
-)]
+#![allow(dead_code, reason = "each test file uses only part of this module")]
 
 mod command;
 mod folder;
@@ -22,9 +18,12 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-pub(crate) use command::{Output, Run, finish, kill, ordeal, signal};
-pub(crate) use folder::{Folder, read, read_json};
-pub(crate) use lab::{Lab, processes_in};
+#[allow(unused_imports, reason = "each test file uses only some")]
+pub(crate) use {
+    command::{Output, Run, finish, kill, ordeal, signal},
+    folder::{Folder, read, read_json},
+    lab::{Lab, processes_in},
+};
 
 #[track_caller]
 pub(crate) fn assert_contains(text: &str, parts: &[&str]) {

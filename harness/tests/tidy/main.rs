@@ -216,6 +216,7 @@ fn pure_layers_have_no_side_effects() {
         ),
     ];
     for (folder, forbidden) in table {
+        assert!(root().join(folder).exists(), "{folder} was moved");
         let files = rust().into_iter();
         let files = files.filter(|source| source.path.starts_with(folder));
         let rule = format!("{folder} may not use {}", forbidden.join(", "));
@@ -306,6 +307,7 @@ fn items_of_the_parent_comments_and_tests_make_no_cycle() {
 
 /// Checks that a module imports none of the others.
 fn assert_independent(imports: &Imports, module: &str, others: &[&str]) {
+    assert!(others.iter().all(|other| imports.contains_key(*other)));
     let wrong = others
         .iter()
         .filter(|other| imports[module].contains_key(**other));
