@@ -3,6 +3,7 @@
 use ordeal_system::System;
 use ordeal_system::injector::Layer;
 use rand::Rng;
+use serde::Serialize;
 
 use super::{NemesisError, Plan, Target, View};
 
@@ -19,9 +20,25 @@ pub enum Excuse {
     Crash,
 }
 
+/// The reason why a daemon does not answer during a fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Outage {
+    /// It is down until healing starts it again.
+    Down,
+    /// It stops, and starts again before the fault is healed.
+    Restart,
+    /// It is frozen.
+    Paused,
+}
+
+/// The [`Properties::variants`] of a fault whose only option is a target.
+pub(super) const ANY_TARGET: &[&str] = &["one", "leader", "minority", "majority", "all"];
+
 /// The facts about a kind of fault that do not depend on its options.
 #[allow(clippy::struct_excessive_bools, reason = "they are independent")]
-pub(super) struct Properties {
+#[derive(Debug)]
+pub struct Properties {
     /// The exits that the fault may cause in a correct daemon. Verdicts depend on this.
     pub(super) excuse: Excuse,
     /// True if synced data stays intact. [`Excuse::Nothing`] implies this.
@@ -38,6 +55,16 @@ pub(super) struct Properties {
     pub(super) needs_run: bool,
     /// The agent's command for this fault, if some hosts do not support it.
     pub(super) host_requirement: Option<&'static str>,
+    /// Explains a silent node in reports. See also [`Self::requires_recovery`].
+    pub outage: Option<Outage>,
+    /// True if the fault may take effect although its installation failed or timed out. It then
+    /// still excuses failed writes.
+    pub acts_despite_failure: bool,
+    /// The words that `ordeal hunt` tries in place of the options. Empty if the fault destroys
+    /// data, because a correct system need not survive that on other nodes.
+    pub variants: &'static [&'static str],
+    /// The things that the injector counts as affected by the fault.
+    pub affected_unit: &'static str,
 }
 
 impl Properties {
@@ -51,7 +78,16 @@ impl Properties {
             changes_members: false,
             needs_run: false,
             host_requirement: None,
+            outage: None,
+            acts_despite_failure: false,
+            variants: &[],
+            affected_unit: "calls",
         }
+    }
+
+    /// True if the daemon must start again from its synced data, even if its exit is excused.
+    pub fn requires_recovery(&self) -> bool {
+        self.keeps_synced_data && self.outage == Some(Outage::Down)
     }
 }
 

@@ -132,14 +132,8 @@ impl Mutator {
 /// The same kind of fault on other nodes. Faults that destroy data keep their targets.
 fn retargeted(fault: &Fault) -> impl Iterator<Item = Fault> {
     let kind = fault.kind();
-    let words: &[&str] = match kind {
-        "kill" | "stop" | "pause" => &["one", "leader", "minority", "majority", "all"],
-        "partition" => &[
-            "one", "leader", "halves", "ring", "bridge", "one-way", "link",
-        ],
-        _ => &[],
-    };
-    words
+    Fault::properties_of(kind)
+        .variants
         .iter()
         .map(move |word| serde_json::from_value(json!({kind: word})).expect("a valid fault"))
 }

@@ -22,6 +22,7 @@ pub(super) const PROPERTIES: Properties = Properties {
     installs_in_background: true,
     changes_members: true,
     needs_run: true,
+    acts_despite_failure: true,
     ..Properties::new(Excuse::Crash)
 };
 

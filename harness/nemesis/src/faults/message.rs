@@ -15,6 +15,7 @@ use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Properties, Target, V
 
 pub(super) const PROPERTIES: Properties = Properties {
     needs_run: true,
+    affected_unit: "messages",
     ..Properties::new(Excuse::Nothing)
 };
 

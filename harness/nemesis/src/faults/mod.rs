@@ -56,8 +56,8 @@ macro_rules! faults {
                 match self { $(Self::$Kind(_) => $name,)* }
             }
 
-            /// Unknown kinds are actions of an operator.
-            fn properties_of(kind: &str) -> Properties {
+            /// The declaration of a kind of fault. Unknown kinds are actions of an operator.
+            pub fn properties_of(kind: &str) -> Properties {
                 match kind {
                     $($name => $module::PROPERTIES,)*
                     _ => Properties::new(Excuse::Crash),
@@ -306,5 +306,16 @@ mod tests {
         let text = r#"{"message":{"do":"hold","to":"learners"}}"#;
         let fault: Fault = serde_json::from_str(text).unwrap();
         assert!(fault.as_kind().needs_members());
+    }
+
+    #[test]
+    fn variants_are_valid_faults_that_destroy_no_data() {
+        for &kind in Fault::KINDS {
+            for word in Fault::properties_of(kind).variants {
+                let text = format!(r#"{{"{kind}":"{word}"}}"#);
+                let fault: Fault = serde_json::from_str(&text).expect(&text);
+                assert!(fault.keeps_synced_data(), "{text}");
+            }
+        }
     }
 }

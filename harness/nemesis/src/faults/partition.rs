@@ -14,7 +14,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Action, Excuse, FaultKind, Grudge, NemesisError, Plan, Properties, View};
 
-pub(super) const PROPERTIES: Properties = Properties::new(Excuse::Nothing);
+pub(super) const PROPERTIES: Properties = Properties {
+    variants: &[
+        "one", "leader", "halves", "ring", "bridge", "one-way", "link",
+    ],
+    ..Properties::new(Excuse::Nothing)
+};
 
 /// Drops packets between some nodes. Either a shape such as `ring`, or a map with options such as
 /// `{shape: leader, one-way: true}`.

@@ -7,9 +7,14 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Properties, Target, View};
+use crate::kind::ANY_TARGET;
+use crate::{Action, Excuse, FaultKind, NemesisError, Outage, Plan, Properties, Target, View};
 
-pub(super) const PROPERTIES: Properties = Properties::new(Excuse::Nothing);
+pub(super) const PROPERTIES: Properties = Properties {
+    outage: Some(Outage::Paused),
+    variants: ANY_TARGET,
+    ..Properties::new(Excuse::Nothing)
+};
 
 /// Freezes the daemon, as a long garbage collection does. Healing resumes it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

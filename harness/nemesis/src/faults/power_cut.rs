@@ -12,12 +12,13 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Properties, Target, View};
+use crate::{Action, Excuse, FaultKind, NemesisError, Outage, Plan, Properties, Target, View};
 
 pub(super) const PROPERTIES: Properties = Properties {
     keeps_synced_data: true,
     escapes_containers: true,
     host_requirement: Some(COMMAND),
+    outage: Some(Outage::Down),
     ..Properties::new(Excuse::CrashWhileActive)
 };
 

@@ -9,9 +9,12 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Properties, Target, View};
+use crate::{Action, Excuse, FaultKind, NemesisError, Outage, Plan, Properties, Target, View};
 
-pub(super) const PROPERTIES: Properties = Properties::new(Excuse::Nothing);
+pub(super) const PROPERTIES: Properties = Properties {
+    outage: Some(Outage::Restart),
+    ..Properties::new(Excuse::Nothing)
+};
 
 /// Restarts the daemons one after the other, as a rolling upgrade does.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -6,9 +6,14 @@ use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Properties, Target, View};
+use crate::kind::ANY_TARGET;
+use crate::{Action, Excuse, FaultKind, NemesisError, Outage, Plan, Properties, Target, View};
 
-pub(super) const PROPERTIES: Properties = Properties::new(Excuse::Nothing);
+pub(super) const PROPERTIES: Properties = Properties {
+    outage: Some(Outage::Down),
+    variants: ANY_TARGET,
+    ..Properties::new(Excuse::Nothing)
+};
 
 /// Shuts the daemon down cleanly. Healing starts it again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use ordeal_checker::history::Op;
+use ordeal_nemesis::Outage;
 use serde::Serialize;
 
 use super::faults::FaultView;
@@ -144,10 +145,10 @@ impl Cluster {
         };
         let mut state = Vec::from_iter(state.map(str::to_owned));
         let others = active.filter(|fault| fault.grudge.is_empty() && fault.affects(node));
-        state.extend(others.map(|fault| match fault.kind.as_str() {
+        state.extend(others.map(|fault| match fault.outage {
             // The node has answered, so it is back, although the healing is not over.
-            "kill" | "stop" | "power-cut" if fault.verified_ns < at_ns => "just restarted".into(),
-            kind => format!("{kind} fault"),
+            Some(Outage::Down) if fault.verified_ns < at_ns => "just restarted".into(),
+            _ => format!("{} fault", fault.kind),
         }));
         state.join(", ")
     }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ordeal_nemesis::{Fault, Outage};
 use serde::{Deserialize, Serialize};
 
 use super::operation::Line;
@@ -16,6 +17,8 @@ pub(crate) struct FaultView {
     /// Counted from 1, in order of time.
     pub(crate) number: usize,
     pub(crate) kind: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) outage: Option<Outage>,
     pub(crate) targets: Vec<String>,
     pub(crate) description: String,
     /// For a partition: which nodes drop whose packets, and which are left without a majority.
@@ -72,6 +75,7 @@ pub(crate) fn views(records: &[FaultRecord], log: &FaultLog, run_end_ns: u64) ->
     faults.sort_by_key(|fault| fault.start_ns);
     for (fault, number) in faults.iter_mut().zip(1..) {
         fault.number = number;
+        fault.outage = Fault::properties_of(&fault.kind).outage;
         fault.end_ns = fault.end_ns.min(run_end_ns).max(fault.start_ns);
         fault.description = clip(&fault.description, DESCRIPTION_BYTES_MAX);
     }
@@ -149,5 +153,22 @@ mod tests {
             .map(|it| (it.kind.as_str(), it.start_ns, it.end_ns, it.installed))
             .collect();
         assert_eq!(shown, [("manual", 1, 9, true), (BY_HAND, 2, 5, false)]);
+    }
+
+    #[test]
+    fn the_page_gets_the_outage_that_a_fault_declares() {
+        for (kind, outage) in [
+            ("power-cut", Some("down")),
+            ("restart", Some("restart")),
+            ("pause", Some("paused")),
+            (BY_HAND, None),
+        ] {
+            let record = FaultRecord {
+                kind: kind.into(),
+                ..FaultRecord::default()
+            };
+            let shown = json!(views(&[record], &FaultLog::default(), 9));
+            assert_eq!(shown[0]["outage"].as_str(), outage, "{kind}");
+        }
     }
 }

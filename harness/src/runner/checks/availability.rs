@@ -1,6 +1,7 @@
 //! Checks a playbook's promise that writes succeed, unless a fault excuses their failure.
 
 use ordeal_checker::Verdict;
+use ordeal_nemesis::Fault;
 
 use crate::playbook::Availability;
 use crate::verdict::{AVAILABILITY, BY_HAND, FaultRecord, Outcomes, Property, Violation};
@@ -19,8 +20,7 @@ pub(crate) fn judge(
 ) -> Property {
     let excuses = |fault: &FaultRecord, second: u64| {
         let end = fault.end_ns.unwrap_or(u64::MAX) / SECOND_NS;
-        // A membership change that timed out may still be in progress.
-        (fault.installed || fault.kind == "membership")
+        (fault.installed || Fault::properties_of(&fault.kind).acts_despite_failure)
             && !fault.never_began()
             && !promise.despite.contains(&fault.kind)
             && (fault.start_ns / SECOND_NS..=end).contains(&second)
@@ -83,6 +83,10 @@ mod tests {
 
     /// Each character is a second: `+` has a success, `-` a failure. A fault lasts from 1 s to 3 s.
     fn verdict(seconds: &str, fault: &str) -> Verdict {
+        verdict_with(seconds, fault, true)
+    }
+
+    fn verdict_with(seconds: &str, fault: &str, installed: bool) -> Verdict {
         let outcomes = |c| Outcomes {
             ok: u64::from(c == '+'),
             fail: 0,
@@ -93,7 +97,7 @@ mod tests {
             kind: fault.into(),
             start_ns: SECOND_NS,
             end_ns: Some(3 * SECOND_NS),
-            installed: true,
+            installed,
             ..FaultRecord::default()
         };
         let promise = Availability {
@@ -113,5 +117,12 @@ mod tests {
         assert_eq!(verdict("+-----", "kill"), Verdict::Unknown);
         assert_eq!(verdict("+--------+", BY_HAND), Verdict::Unknown);
         assert_eq!(verdict("", "kill"), Verdict::Unknown);
+    }
+
+    #[test]
+    fn a_failed_fault_is_an_excuse_only_if_it_may_still_take_effect() {
+        let after_failed = |kind| verdict_with("+-------+", kind, false);
+        assert_eq!(after_failed("membership"), Verdict::Valid);
+        assert_eq!(after_failed("kill"), Verdict::Invalid);
     }
 }

@@ -302,19 +302,19 @@ pub(crate) fn judge(expected: &Crashes, seen: &Evidence, faults: &[FaultRecord])
     Property::from_report(CRASHES, report)
 }
 
-/// Unmet goals for the nodes that never came back from a power cut. A daemon may end when its disk
-/// fails, but must start again from the data that it had synced. `unready` has the members that were not
-/// ready at the end of the run.
+/// Unmet goals for the nodes that never came back from a fault such as a power cut. A daemon may
+/// end when its disk fails, but must start again from the data that it had synced. `unready` has
+/// the members that were not ready at the end of the run.
 pub(crate) fn never_recovered(unready: &[String], faults: &[FaultRecord]) -> Vec<Coverage> {
-    let only_lost_power = |node: &&String| {
-        let mut causes = faults
-            .iter()
-            .filter(|it| may_end(it, node, u64::MAX, faults))
-            .peekable();
-        causes.peek().is_some() && causes.all(|it| it.kind == "power-cut")
+    let goal = |node: &String| {
+        let is_cause = |it: &&FaultRecord| may_end(it, node, u64::MAX, faults);
+        let mut causes = faults.iter().filter(is_cause).peekable();
+        let kind = causes.peek()?.kind.replace('-', " ");
+        causes
+            .all(|it| Fault::properties_of(&it.kind).requires_recovery())
+            .then(|| Coverage::at_least(format!("{node} ready after its {kind}"), 1, 0, None))
     };
-    let goal = |node| Coverage::at_least(format!("{node} ready after its power cut"), 1, 0, None);
-    unready.iter().filter(only_lost_power).map(goal).collect()
+    unready.iter().filter_map(goal).collect()
 }
 
 /// True if a correct daemon on this node may end because of the fault, at `from_ns` or later.

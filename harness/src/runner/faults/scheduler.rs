@@ -464,11 +464,7 @@ impl<'a> FaultScheduler<'a> {
             Ok(healed) => {
                 record.healed = true;
                 if let Some(affected) = healed.affected {
-                    let unit = if kind == "message" {
-                        "messages"
-                    } else {
-                        "calls"
-                    };
+                    let unit = Fault::properties_of(&kind).affected_unit;
                     record.description =
                         format!("{}; {unit} affected: {affected}", record.description);
                     // A fault that affected nothing has tested nothing.

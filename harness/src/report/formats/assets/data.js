@@ -67,9 +67,8 @@ function causeOfSilence({ node, start, end }) {
   const causes = faults.filter(
     (it) => it.targets.includes(node) && it.start < end && it.end > start,
   );
-  if (causes.some((fault) => ["kill", "stop", "restart", "power-cut"].includes(fault.kind)))
-    return "down";
-  return causes.some((fault) => fault.kind === "pause") ? "paused" : "no answer";
+  if (causes.some((fault) => ["down", "restart"].includes(fault.outage))) return "down";
+  return causes.some((fault) => fault.outage === "paused") ? "paused" : "no answer";
 }
 
 /** What the faults do to a node, such as `cut off`. */
