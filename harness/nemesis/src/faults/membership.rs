@@ -46,9 +46,11 @@ pub struct Membership {
     pub with: Option<String>,
     /// For `add` and `replace`, when the new voter gets the log.
     #[serde(default, skip_serializing_if = "is_default")]
+    #[schemars(!skip_serializing_if)]
     pub join: Join,
     /// Request the change even if it would lose the quorum: a sound system delays or refuses it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[schemars(!skip_serializing_if)]
     pub unsafely: bool,
 }
 
@@ -283,5 +285,13 @@ mod tests {
     fn a_change_can_target_the_node_of_an_event() {
         let fault: Membership = serde_json::from_str(r#"{"do":"remove","on":"there"}"#).unwrap();
         assert!(fault.targets_there());
+    }
+
+    #[test]
+    fn the_schema_has_the_defaults_that_serialization_omits() {
+        let schema = schemars::schema_for!(Membership).to_value();
+        let options = &schema["anyOf"][1]["properties"];
+        assert_eq!(options["join"]["default"], "sync-first");
+        assert_eq!(options["unsafely"]["default"].as_bool(), Some(false));
     }
 }
