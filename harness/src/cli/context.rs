@@ -2,6 +2,7 @@
 
 use std::io::{IsTerminal, Write};
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::Context as _;
 use clap::Args;
@@ -50,7 +51,7 @@ pub struct Global {
 }
 
 /// The global options after parsing.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Context {
     /// The folder where runs are stored.
     pub store: PathBuf,
@@ -59,6 +60,7 @@ pub struct Context {
     /// Print in color.
     pub color: bool,
     on: Option<String>,
+    has_printed: AtomicBool,
 }
 
 impl Context {
@@ -95,6 +97,7 @@ impl Context {
             json: global.json,
             color,
             on: global.on,
+            has_printed: AtomicBool::new(false),
         }
     }
 
@@ -139,6 +142,7 @@ impl Context {
 
     /// Prints text to stdout. A closed pipe (`| head`) is not an error.
     pub fn print_text(&self, text: impl std::fmt::Display) -> anyhow::Result<()> {
+        self.has_printed.store(true, Ordering::Relaxed);
         let text = text.to_string();
         match writeln!(std::io::stdout(), "{}", secrets::mask(text.trim_end())) {
             Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => {
@@ -160,13 +164,18 @@ impl Context {
         }
     }
 
-    /// Prints an error to stderr, or as JSON to stdout with `--json`. Returns its exit code.
+    /// True with `--json` until a result is printed. Scripts expect a single value on stdout.
+    fn owes_json(&self) -> bool {
+        self.json && !self.has_printed.load(Ordering::Relaxed)
+    }
+
+    /// Prints an error to stderr, or to stdout in place of a JSON result. Returns its exit code.
     pub(super) fn print_error(&self, error: &anyhow::Error) -> Exit {
         let exit = Exit::of_error(error);
         // Errors may quote input of any length.
         let message = shortened(format!("{error:#}"), 8_000);
         let message = secrets::mask(&message);
-        if self.json {
+        if self.owes_json() {
             print_json_error(&message, exit);
             return exit;
         }
@@ -206,14 +215,21 @@ mod tests {
 
     #[test]
     fn only_a_violation_takes_precedence_over_an_error() {
-        let context = Context {
-            store: PathBuf::new(),
-            json: false,
-            color: false,
-            on: None,
-        };
+        let context = Context::default();
         let after_error = |exit| context.conclude(exit, Err(anyhow::anyhow!("expected by a test")));
         assert_eq!(after_error(Exit::Invalid).ok(), Some(Exit::Invalid));
         assert!(after_error(Exit::Valid).is_err());
+    }
+
+    #[test]
+    fn an_error_is_json_only_until_a_result_is_printed() {
+        let context = Context {
+            json: true,
+            ..Context::default()
+        };
+        context.print_unless_json("progress").unwrap();
+        assert!(context.owes_json());
+        context.print(&"expected by a test", "").unwrap();
+        assert!(!context.owes_json());
     }
 }
