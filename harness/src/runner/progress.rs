@@ -74,13 +74,17 @@ impl Progress {
 
     /// Shows a message on a line of its own.
     pub fn log(&self, text: &str) {
-        if self.quiet {
-            return;
+        if !self.quiet {
+            self.prompt(text);
         }
-        if self.terminal {
-            self.bar.println(text);
-        } else {
+    }
+
+    /// Shows a message that the operator must see, even in quiet mode.
+    pub(super) fn prompt(&self, text: &str) {
+        if self.bar.is_hidden() {
             self.line(text);
+        } else {
+            self.bar.println(text);
         }
     }
 

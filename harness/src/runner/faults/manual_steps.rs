@@ -50,14 +50,14 @@ impl<'a> ManualSteps<'a> {
             "start-manual",
             &json!({"id": record.id, "description": instruction}),
         );
-        progress.log(&format!("ACTION REQUIRED: {instruction}"));
+        progress.prompt(&format!("ACTION REQUIRED: {instruction}"));
         self.show_members(progress).await;
         let ended_by = match &condition {
             Some(condition) => format!("{condition}, or Enter"),
             None => "Enter".to_owned(),
         };
         let seconds = timeout.as_secs();
-        progress.log(&format!("  waiting for: {ended_by} (timeout {seconds} s)"));
+        progress.prompt(&format!("  waiting for: {ended_by} (timeout {seconds} s)"));
         let enter = self.enter.get_or_insert_with(read_lines);
         // Ignores what was typed before this step.
         while enter.try_recv().is_ok() {}
@@ -88,7 +88,7 @@ impl<'a> ManualSteps<'a> {
             Err(problem) => format!("{problem} after {seconds:.1} s"),
         };
         record.description = format!("{instruction}: {outcome}");
-        progress.log(&format!("  {outcome}"));
+        progress.prompt(&format!("  {outcome}"));
         self.show_members(progress).await;
         let value = json!({"id": record.id, "outcome": outcome, "installed": record.installed});
         record.end_ns = Some(recorder.nemesis("stop-manual", &value));
@@ -98,7 +98,7 @@ impl<'a> ManualSteps<'a> {
     async fn show_members(&self, progress: &Progress) {
         let leader = self.conditions.events.probes.leader().await;
         let leader = leader.as_deref().unwrap_or("none");
-        progress.log(&format!("  leader: {leader}"));
+        progress.prompt(&format!("  leader: {leader}"));
         let Some(members) = &self.conditions.members else {
             return;
         };
@@ -108,7 +108,7 @@ impl<'a> ManualSteps<'a> {
                 Ok(view) => format!("{view} (since {})", view.version),
                 Err(error) => format!("unknown: {error}"),
             };
-            progress.log(&format!("  {node}: {view}"));
+            progress.prompt(&format!("  {node}: {view}"));
         }
     }
 }
