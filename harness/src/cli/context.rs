@@ -132,6 +132,14 @@ impl Context {
         }
     }
 
+    /// Prints `result` with `--json`, and nothing otherwise.
+    pub(super) fn print_if_json(&self, result: &impl Serialize) -> anyhow::Result<()> {
+        if self.json {
+            self.print(result, "")?;
+        }
+        Ok(())
+    }
+
     /// Prints text that is only meant for people. Prints nothing with `--json`.
     pub(super) fn print_unless_json(&self, text: impl std::fmt::Display) -> anyhow::Result<()> {
         if self.json {

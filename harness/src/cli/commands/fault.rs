@@ -106,9 +106,7 @@ impl FaultCommand {
         let result = block_on(with_record(&cluster, injecting))?;
         // Not reached after an error: `ordeal heal` needs the journal then.
         std::fs::remove_dir_all(&folder).context("cannot remove the journal")?;
-        if context.json {
-            context.print(&result, "")?;
-        }
+        context.print_if_json(&result)?;
         Ok(Exit::Valid)
     }
 

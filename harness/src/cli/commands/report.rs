@@ -92,7 +92,7 @@ impl ReportCommand {
             Some(path) => {
                 std::fs::write(&path, text)
                     .with_context(|| format!("cannot write {}", path.display()))?;
-                context.print_text(path.display())?;
+                context.print(&path, path.display())?;
             }
         }
         Ok(Exit::Valid)

@@ -70,11 +70,14 @@ impl Runs {
                 None => self.list(context)?,
             },
             Some(Action::Delete { runs }) => {
+                let mut all = Vec::new();
                 for name in runs {
                     let deleted =
                         RunFolder::delete(&context.store, name).map_err(UsageError::wrap)?;
-                    context.print_text(format!("deleted {deleted}"))?;
+                    context.print_unless_json(format!("deleted {deleted}"))?;
+                    all.push(deleted);
                 }
+                context.print_if_json(&all)?;
             }
             Some(Action::Merge { stores }) => {
                 let mut merged = 0;

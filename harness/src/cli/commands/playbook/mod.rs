@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use ordeal_control::cluster::Kind;
 use ordeal_control::yaml::source::{Document, Source};
+use serde_json::{Value, json};
 
 use crate::cli::arguments::Set;
 use crate::cli::campaign::distinct_plans;
@@ -89,16 +90,24 @@ impl Playbook {
                 context.print(&files, text)?;
             }
             Action::Lint { playbooks, set } => {
-                let mut errors = Vec::new();
+                let (mut passed, mut errors) = (Vec::new(), Vec::new());
                 for file in &playbooks {
                     match lint(context, file, &set.values()) {
-                        Ok(note) => context.print_text(format!("{}: ok{note}", file.display()))?,
+                        Ok(obstacle) => {
+                            let file = file.display().to_string();
+                            context.print_unless_json(match &obstacle {
+                                Some(why) => format!("{file}: ok, but not in a lab\n{why}"),
+                                None => format!("{file}: ok"),
+                            })?;
+                            passed.push(json!({"file": file, "not_in_lab": obstacle}));
+                        }
                         Err(error) => errors.push(format!("{error:#}")),
                     }
                 }
                 if !errors.is_empty() {
                     return Err(UsageError(errors.join("\n\n")).into());
                 }
+                context.print_if_json(&passed)?;
             }
             Action::Explain {
                 playbook,
@@ -107,7 +116,7 @@ impl Playbook {
             } => {
                 let plan =
                     Plan::read(&playbook, &set.values(), Some(seed)).map_err(UsageError::wrap)?;
-                context.print_text(explain(&plan))?;
+                context.print(&explain_json(&plan), explain(&plan))?;
             }
             Action::Operations => {
                 let rows = operations::rows();
@@ -130,9 +139,13 @@ impl Playbook {
     }
 }
 
-/// Checks a playbook, a matrix with all its playbooks, or a system file. Returns a note on playbooks
-/// that need other hosts than those of a lab.
-fn lint(context: &Context, file: &Path, set: &BTreeMap<String, String>) -> anyhow::Result<String> {
+/// Checks a playbook, a matrix with all its playbooks, or a system file. Returns the reason why a
+/// valid playbook cannot run in a lab, if there is one.
+fn lint(
+    context: &Context,
+    file: &Path,
+    set: &BTreeMap<String, String>,
+) -> anyhow::Result<Option<String>> {
     let file = &named::find(file)?;
     let plans = match Source::read(file)?.kind()? {
         Document::Playbook => vec![Plan::read(file, set, Some(1))?],
@@ -150,12 +163,12 @@ fn lint(context: &Context, file: &Path, set: &BTreeMap<String, String>) -> anyho
             Err(error) if context.named_selector().is_some() => return Err(error),
             Err(error) => {
                 plan.check_files(Kind::Lab)?;
-                return Ok(format!(", but not in a lab\n{error:#}"));
+                return Ok(Some(format!("{error:#}")));
             }
             Ok(()) => {}
         }
     }
-    Ok(String::new())
+    Ok(None)
 }
 
 /// Describes a plan in text and as a table.
@@ -189,6 +202,41 @@ fn explain(plan: &Plan) -> String {
     text
 }
 
+/// The facts of [`explain`] for scripts.
+fn explain_json(plan: &Plan) -> Value {
+    let playbook = &plan.loaded.playbook;
+    let workloads = playbook.workloads.iter().map(|load| {
+        json!({
+            "name": load.kind.name(),
+            "clients": load.clients.on(playbook.nodes),
+            "rate": load.rate.map(|rate| rate.0),
+            "model": load.model(),
+        })
+    });
+    let faults = plan.faults.iter().map(|due| {
+        let entry = &playbook.faults[due.entry];
+        let mut fault = json!({
+            "at_s": (playbook.time.before.0 + due.at).as_secs_f64(),
+            "for_s": due.until.saturating_sub(due.at).as_secs_f64(),
+            "fault": entry.fault,
+        });
+        for (key, awaited) in entry.when.conditions() {
+            fault[key] = awaited.to_string().into();
+        }
+        fault
+    });
+    json!({
+        "name": playbook.name,
+        "about": playbook.about.trim(),
+        "seed": plan.seed,
+        "nodes": playbook.nodes,
+        "system": plan.system.definition.name,
+        "time": playbook.time,
+        "workloads": workloads.collect::<Value>(),
+        "faults": faults.collect::<Value>(),
+    })
+}
+
 /// A table of the faults of a plan, with start time and duration.
 pub(super) fn timetable(plan: &Plan) -> comfy_table::Table {
     let playbook = &plan.loaded.playbook;
@@ -207,4 +255,19 @@ pub(super) fn timetable(plan: &Plan) -> comfy_table::Table {
         ]);
     }
     table
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_json_of_a_plan_has_the_times_of_its_table() {
+        let plan = Plan::read("standard".as_ref(), &BTreeMap::new(), Some(7)).unwrap();
+        let explained = explain_json(&plan);
+        let faults = explained["faults"].as_array().unwrap();
+        assert_eq!(faults.len(), plan.faults.len());
+        let start = format!("{:.1}s", faults[0]["at_s"].as_f64().unwrap());
+        assert!(timetable(&plan).to_string().contains(&start));
+    }
 }
