@@ -1,7 +1,7 @@
 //! The operations of each workload: what a client receives, and what it answers.
 //!
-//! The examples come from the generators, and the answers from the formats that the checker's models
-//! declare.
+//! The examples come from the generators, and the answers from the formats that the workloads
+//! enforce. The checker's models add the meaning of null and of errors.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -17,6 +17,8 @@ use serde_json::{Value, json};
 #[derive(Debug, Serialize)]
 pub struct Row {
     pub workload: &'static str,
+    /// The value of a key before the first operation.
+    pub initial: &'static str,
     pub operation: &'static str,
     /// An example of the value that the client receives.
     pub value: String,
@@ -30,21 +32,21 @@ pub fn rows() -> Vec<Row> {
 }
 
 fn of_kind(kind: Kind) -> Vec<Row> {
-    let model: Model = kind.model().parse().expect("every workload has a model");
-    let examples = examples(kind, model);
+    let examples = examples(kind);
     kind.operations()
         .map(|f| Row {
             workload: kind.name(),
+            initial: kind.initial(),
             operation: f,
             value: examples[f].to_string(),
-            answer: model.operation(f).map_or_else(String::new, answer),
+            answer: answer(kind, f),
         })
         .collect()
 }
 
 /// The value of the first operation of each name. For transactions, of the first that both reads and
 /// writes.
-fn examples(kind: Kind, model: Model) -> BTreeMap<String, Value> {
+fn examples(kind: Kind) -> BTreeMap<String, Value> {
     let load = json!({"kind": kind, "keys": 2, "transaction_length": 2});
     let load: Load = serde_json::from_value(load).expect("a workload");
     let mut generator = kind.generator(GeneratorContext {
@@ -61,8 +63,7 @@ fn examples(kind: Kind, model: Model) -> BTreeMap<String, Value> {
     let mut examples = BTreeMap::new();
     while examples.len() < kind.operations().count() {
         let invocation = generator.next().expect("generators are endless");
-        let operation = model.operation(&invocation.f);
-        let answer = operation.map(|operation| operation.answer.example);
+        let answer = kind.answer_format(&invocation.f).map(|it| it.example);
         let answer = serde_json::from_str(answer.unwrap_or("null")).expect("examples are JSON");
         generator.completed(&invocation, Completion::Ok(&answer));
         if is_typical(&invocation.value) {
@@ -73,13 +74,17 @@ fn examples(kind: Kind, model: Model) -> BTreeMap<String, Value> {
     examples
 }
 
+/// An operation as the workload's model declares it.
+fn in_model(kind: Kind, f: &str) -> Operation {
+    let model: Model = kind.model().parse().expect("every workload has a model");
+    *model.operation(f).expect("the model knows the operation")
+}
+
 /// Describes the answer to an operation, with the errors that say more than `fail`.
-fn answer(operation: &Operation) -> String {
-    let format = operation.answer;
+fn answer(kind: Kind, f: &str) -> String {
+    let operation = in_model(kind, f);
     let mut parts = Vec::new();
-    if format.text != "ignored" {
-        parts.push(format!("{}: `{}`", format.text, format.example));
-    }
+    parts.extend(kind.answer_format(f).map(|format| format.to_string()));
     parts.extend(operation.null_answer.map(|why| format!("`null`: {why}")));
     let errors = operation.errors.iter();
     parts.extend(errors.map(|(error, why)| format!("`fail` with the error `{error}`: {why}")));
@@ -88,21 +93,57 @@ fn answer(operation: &Operation) -> String {
 
 /// The operations as a table of the manual, in Markdown.
 pub fn markdown() -> String {
-    let mut text =
-        "| workload | operation | `value` | answer |\n| --- | --- | --- | --- |\n".to_owned();
+    let mut text = "| workload | initial value | operation | `value` | answer |\n".to_owned();
+    text.push_str("| --- | --- | --- | --- | --- |\n");
     let mut last = "";
     for row in rows() {
-        let workload = if row.workload == last {
-            String::new()
+        let (workload, initial) = if row.workload == last {
+            (String::new(), "")
         } else {
-            format!("`{}`", row.workload)
+            (format!("`{}`", row.workload), row.initial)
         };
         last = row.workload;
         let (operation, value, answer) = (row.operation, row.value, row.answer);
         let _ = writeln!(
             text,
-            "| {workload} | `{operation}` | `{value}` | {answer} |"
+            "| {workload} | {initial} | `{operation}` | `{value}` | {answer} |"
         );
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use ordeal_system::generator::Invocation;
+
+    use super::*;
+
+    #[test]
+    fn the_workload_and_its_model_accept_the_answers_in_the_table() {
+        for kind in Kind::ALL {
+            let examples = examples(kind);
+            for f in kind.operations() {
+                let sent = Invocation::new(f, examples[f].clone());
+                let example = kind.answer_format(f).map(|it| it.example);
+                let answer: Option<Value> = example.map(|it| serde_json::from_str(it).unwrap());
+                let Ok(recorded) = kind.result(&sent, answer.as_ref()) else {
+                    panic!("{kind:?}: {example:?} does not answer {sent:?}");
+                };
+                assert!(in_model(kind, f).answer.accepts(recorded), "{kind:?} {f}");
+            }
+        }
+    }
+
+    #[test]
+    fn null_is_accepted_exactly_where_the_table_explains_it() {
+        for kind in Kind::ALL {
+            for f in kind.operations() {
+                let sent = Invocation::new(f, ());
+                let is_accepted = kind.answer_format(f).is_some()
+                    && kind.result(&sent, Some(&Value::Null)).is_ok();
+                let is_explained = in_model(kind, f).null_answer.is_some();
+                assert_eq!(is_accepted, is_explained, "{kind:?} {f}");
+            }
+        }
+    }
 }

@@ -3,42 +3,67 @@
 //! An answer of another format is a mistake in the client program or in the system file. Taken as
 //! data, it would look like a violation: the text "3" is not the number 3 that was written. Only the
 //! format is checked here. If a well-formed value is wrong, the checker finds out.
+//!
+//! These formats are stricter than those of the checker's models, which also read the histories of
+//! other tools. The manual's table of operations is generated from them.
+
+use std::fmt;
 
 use serde_json::Value;
 
 use super::Kind;
 use crate::generator::Invocation;
 
-#[derive(Clone, Copy)]
-pub(super) enum Format {
-    /// The operation returns no value.
-    Ignored,
-    /// The operation returns a value. Holds a description of its format, and a check for it.
-    Recorded(&'static str, fn(&Invocation, &Value) -> bool),
+/// The format of the value that an operation returns.
+#[derive(Debug, Clone, Copy)]
+pub struct Format {
+    /// A description that follows "expected".
+    pub(super) text: &'static str,
+    /// As JSON. It answers the example invocation in the table of operations.
+    pub example: &'static str,
+    pub(super) accepts: fn(&Invocation, &Value) -> bool,
 }
 
-pub(super) const NUMBER: Format = Format::Recorded("a number", |_, it| it.is_i64());
-pub(super) const NUMBER_OR_NULL: Format =
-    Format::Recorded("a number or null", |_, it| is_number_or_null(it));
+impl fmt::Display for Format {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}, such as `{}`", self.text, self.example)
+    }
+}
+
+pub(super) const NUMBER: Format = Format {
+    text: "a number",
+    example: "3",
+    accepts: |_, it| it.is_i64(),
+};
+
+pub(super) const NUMBER_OR_NULL: Format = Format {
+    text: "a number or null",
+    example: "3",
+    accepts: |_, it| is_number_or_null(it),
+};
 
 impl Kind {
+    /// The format of the answer to an operation. `None` if the operation returns no value.
+    pub fn answer_format(self, f: &str) -> Option<Format> {
+        let mut operations = self.workload().operations.iter();
+        operations.find(|(name, ..)| *name == f)?.2
+    }
+
     /// The value to record for an operation that succeeded with this answer. If the operation has no
     /// result, that is the value which was sent, and the answer is ignored.
     ///
     /// # Errors
-    /// Describes the right format if the answer has another one.
+    /// Returns the right format if the answer has another one.
     pub fn result<'a>(
         self,
         invocation: &'a Invocation,
         answer: Option<&'a Value>,
-    ) -> Result<&'a Value, &'static str> {
-        let operations = self.workload().operations;
-        let declared = operations.iter().find(|(f, ..)| invocation.f == *f);
-        let Some(&(_, _, Format::Recorded(expected, accepts))) = declared else {
+    ) -> Result<&'a Value, Format> {
+        let Some(format) = self.answer_format(&invocation.f) else {
             return Ok(&invocation.value);
         };
-        let answer = answer.filter(|answer| accepts(invocation, answer));
-        answer.ok_or(expected)
+        let answer = answer.filter(|answer| (format.accepts)(invocation, answer));
+        answer.ok_or(format)
     }
 }
 
@@ -154,7 +179,7 @@ mod tests {
         for (kind, invocation, right, wrong) in table() {
             for answer in right {
                 let result = kind.result(&invocation, Some(&answer));
-                assert_eq!(result, Ok(&answer), "{kind:?}");
+                assert_eq!(result.ok(), Some(&answer), "{kind:?}");
             }
             for answer in wrong.iter().map(Some).chain([None]) {
                 let result = kind.result(&invocation, answer);
@@ -182,6 +207,7 @@ mod tests {
     fn an_answer_to_a_write_is_ignored() {
         let write = Invocation::new("write", 7);
         let answer = json!("OK");
-        assert_eq!(Kind::Register.result(&write, Some(&answer)), Ok(&json!(7)));
+        let result = Kind::Register.result(&write, Some(&answer));
+        assert_eq!(result.ok(), Some(&json!(7)));
     }
 }

@@ -6,7 +6,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
-use super::answer::Format::{self, Ignored};
+use super::answer::Format;
 use super::{GeneratorContext, Workload};
 use crate::generator::{Generator, Invocation, Keys, Mix};
 
@@ -16,14 +16,16 @@ pub(super) const BANK: Workload = Workload {
     name: "bank",
     model: "bank",
     keys: 8,
-    operations: &[("transfer", 5, Ignored), ("read", 5, BALANCES)],
+    initial: "0",
+    operations: &[("transfer", 5, None), ("read", 5, Some(BALANCES))],
     generator: |context| Box::new(Bank::new(context)),
 };
 
-const BALANCES: Format = Format::Recorded(
-    "the balances of all accounts, as numbers: {\"k1\": -5, \"k2\": 5}",
-    |_, answer| has_balances(answer),
-);
+const BALANCES: Format = Format {
+    text: "an object with a number for each account",
+    example: r#"{"k0": -4, "k1": 4}"#,
+    accepts: |_, it| has_balances(it),
+};
 
 /// A missing account is not a matter of format: the system may have lost it.
 fn has_balances(answer: &Value) -> bool {

@@ -4,7 +4,7 @@
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
-use super::answer::Format::{self, Ignored};
+use super::answer::Format;
 use super::{GeneratorContext, Workload};
 use crate::generator::{Completion, Generator, Invocation, Keys, Mix};
 
@@ -14,15 +14,20 @@ pub(super) const LOCK: Workload = Workload {
     name: "lock",
     model: "fenced-lock",
     keys: 3,
+    initial: "unlocked",
     operations: &[
-        ("acquire", 4, TOKEN),
-        ("release", 4, Ignored),
-        ("renew", 1, Ignored),
+        ("acquire", 4, Some(TOKEN)),
+        ("release", 4, None),
+        ("renew", 1, None),
     ],
     generator: |context| Box::new(Locks::new(context)),
 };
 
-const TOKEN: Format = Format::Recorded("the fencing token, a number", |_, it| token(it).is_i64());
+const TOKEN: Format = Format {
+    text: "the fencing token: a number, alone or as `token` in an object",
+    example: "17",
+    accepts: |_, it| token(it).is_i64(),
+};
 
 fn token(answer: &Value) -> &Value {
     answer.get("token").unwrap_or(answer)

@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::generator::{Generator, Invocation, Keys, Mix, Slot};
+pub use answer::Format;
 pub use load::{Load, Spread};
 
 /// The kind of a workload.
@@ -56,8 +57,10 @@ struct Workload {
     model: &'static str,
     /// The default number of keys.
     keys: usize,
-    /// Each operation with its default weight and the format of its answer.
-    operations: &'static [(&'static str, u32, answer::Format)],
+    /// The value of a key before the first operation, in words.
+    initial: &'static str,
+    /// Each operation with its default weight, and the format of its answer if it returns a value.
+    operations: &'static [(&'static str, u32, Option<Format>)],
     generator: fn(GeneratorContext<'_>) -> Box<dyn Generator>,
 }
 
@@ -129,6 +132,11 @@ impl Kind {
     /// The default number of keys.
     pub fn keys(self) -> usize {
         self.workload().keys
+    }
+
+    /// The value of a key before the first operation, in words.
+    pub fn initial(self) -> &'static str {
+        self.workload().initial
     }
 
     /// The checker's model for this kind.

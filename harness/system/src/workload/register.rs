@@ -5,7 +5,6 @@
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
-use super::answer::Format::Ignored;
 use super::answer::NUMBER_OR_NULL;
 use super::{GeneratorContext, Workload};
 use crate::generator::{Completion, Generator, Invocation, Keys, Mix, Unique};
@@ -14,10 +13,11 @@ pub(super) const REGISTER: Workload = Workload {
     name: "register",
     model: "register",
     keys: 20,
+    initial: "null",
     operations: &[
-        ("read", 5, NUMBER_OR_NULL),
-        ("write", 4, Ignored),
-        ("cas", 1, Ignored),
+        ("read", 5, Some(NUMBER_OR_NULL)),
+        ("write", 4, None),
+        ("cas", 1, None),
     ],
     generator: |context| Box::new(Registers::new(context)),
 };
@@ -26,7 +26,8 @@ pub(super) const KV: Workload = Workload {
     name: "kv",
     model: "register",
     keys: 1000,
-    operations: &[("read", 5, NUMBER_OR_NULL), ("write", 5, Ignored)],
+    initial: "null",
+    operations: &[("read", 5, Some(NUMBER_OR_NULL)), ("write", 5, None)],
     generator: |context| Box::new(Registers::new(context)),
 };
 

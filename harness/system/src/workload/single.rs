@@ -4,8 +4,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
 
-use super::answer::Format::{self, Ignored};
-use super::answer::{NUMBER, NUMBER_OR_NULL, is_list, is_list_of};
+use super::answer::{Format, NUMBER, NUMBER_OR_NULL, is_list, is_list_of};
 use super::{GeneratorContext, Kind, Workload};
 use crate::generator::{Generator, Invocation, Keys, Mix, Unique};
 
@@ -16,7 +15,8 @@ pub(super) const SET: Workload = Workload {
     name: "set",
     model: "set-full",
     keys: 1,
-    operations: &[("add", 9, Ignored), ("read", 1, ELEMENTS)],
+    initial: "empty",
+    operations: &[("add", 9, None), ("read", 1, Some(ELEMENTS))],
     generator,
 };
 
@@ -24,7 +24,8 @@ pub(super) const COUNTER: Workload = Workload {
     name: "counter",
     model: "counter-bounds",
     keys: 1,
-    operations: &[("add", 5, Ignored), ("read", 5, NUMBER)],
+    initial: "0",
+    operations: &[("add", 5, None), ("read", 5, Some(NUMBER))],
     generator,
 };
 
@@ -32,7 +33,8 @@ pub(super) const MONOTONIC: Workload = Workload {
     name: "monotonic",
     model: "monotonic",
     keys: 5,
-    operations: &[("inc", 5, NUMBER), ("read", 5, NUMBER_OR_NULL)],
+    initial: "null or 0",
+    operations: &[("inc", 5, Some(NUMBER)), ("read", 5, Some(NUMBER_OR_NULL))],
     generator,
 };
 
@@ -40,7 +42,8 @@ pub(super) const QUEUE: Workload = Workload {
     name: "queue",
     model: "total-queue",
     keys: 1,
-    operations: &[("enqueue", 5, Ignored), ("dequeue", 5, NUMBER_OR_NULL)],
+    initial: "empty",
+    operations: &[("enqueue", 5, None), ("dequeue", 5, Some(NUMBER_OR_NULL))],
     generator,
 };
 
@@ -48,7 +51,8 @@ pub(super) const UNIQUE_IDS: Workload = Workload {
     name: "unique-ids",
     model: "unique-ids",
     keys: 1,
-    operations: &[("generate", 1, ID)],
+    initial: "any",
+    operations: &[("generate", 1, Some(ID))],
     generator,
 };
 
@@ -56,16 +60,34 @@ pub(super) const LOG: Workload = Workload {
     name: "log",
     model: "log",
     keys: 4,
-    operations: &[("send", 8, OFFSET), ("poll", 2, RECORDS)],
+    initial: "empty",
+    operations: &[("send", 8, Some(OFFSET)), ("poll", 2, Some(RECORDS))],
     generator,
 };
 
-const ELEMENTS: Format = Format::Recorded("a list of numbers: [1, 7, 4]", |_, it| is_list(it));
-const ID: Format = Format::Recorded("an id", |_, it| !it.is_null());
-const OFFSET: Format = Format::Recorded("the offset, a number", |_, it| it.is_i64());
-const RECORDS: Format = Format::Recorded("a list of [offset, value]: [[0, 7], [1, 4]]", |_, it| {
-    is_list_of(it, is_record)
-});
+const ELEMENTS: Format = Format {
+    text: "a list of numbers",
+    example: "[1, 7, 4]",
+    accepts: |_, it| is_list(it),
+};
+
+const ID: Format = Format {
+    text: "an id: any value but null",
+    example: r#""a-17""#,
+    accepts: |_, it| !it.is_null(),
+};
+
+const OFFSET: Format = Format {
+    text: "the offset: a number",
+    example: "0",
+    accepts: |_, it| it.is_i64(),
+};
+
+const RECORDS: Format = Format {
+    text: "a list of [offset, value], both numbers",
+    example: "[[0, 1], [1, 4]]",
+    accepts: |_, it| is_list_of(it, is_record),
+};
 
 /// True for `[offset, value]`.
 fn is_record(value: &Value) -> bool {

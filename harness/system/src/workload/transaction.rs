@@ -21,7 +21,8 @@ pub(super) const APPEND: Workload = Workload {
     name: "append",
     model: "list-append",
     keys: 10,
-    operations: &[("txn", 1, LISTS)],
+    initial: "empty",
+    operations: &[("txn", 1, Some(LISTS))],
     generator: |context| Box::new(Transactions::new(context, "append")),
 };
 
@@ -29,21 +30,22 @@ pub(super) const READ_WRITE: Workload = Workload {
     name: "rw-transactions",
     model: "rw-register",
     keys: 10,
-    operations: &[("txn", 1, REGISTERS)],
+    initial: "null",
+    operations: &[("txn", 1, Some(REGISTERS))],
     generator: |context| Box::new(Transactions::new(context, "w")),
 };
 
-const LISTS: Format = Format::Recorded(
-    "the transaction that was sent, with a list in each read: \
-     [[\"append\", \"k1\", 7], [\"r\", \"k2\", [4, 9]]]",
-    |sent, answer| is_transaction(sent, answer, is_list),
-);
+const LISTS: Format = Format {
+    text: "the transaction that was sent, with a list of numbers or null in each read",
+    example: r#"[["append", "k1", 5], ["r", "k1", [2, 5]]]"#,
+    accepts: |sent, answer| is_transaction(sent, answer, is_list),
+};
 
-const REGISTERS: Format = Format::Recorded(
-    "the transaction that was sent, with a number or null in each read: \
-     [[\"w\", \"k1\", 7], [\"r\", \"k2\", 9]]",
-    |sent, answer| is_transaction(sent, answer, is_number_or_null),
-);
+const REGISTERS: Format = Format {
+    text: "the transaction that was sent, with a number or null in each read",
+    example: r#"[["r", "k0", 2], ["w", "k0", 3]]"#,
+    accepts: |sent, answer| is_transaction(sent, answer, is_number_or_null),
+};
 
 /// True if the answer has the steps of the transaction that was sent, with results in its reads.
 fn is_transaction(sent: &Invocation, answer: &Value, is_result: fn(&Value) -> bool) -> bool {

@@ -120,9 +120,15 @@ impl Playbook {
             }
             Action::Operations => {
                 let rows = operations::rows();
-                let mut table = table(["workload", "operation", "value", "answer"]);
+                let mut table = table(["workload", "initial", "operation", "value", "answer"]);
                 for row in &rows {
-                    table.add_row([row.workload, row.operation, &row.value, &row.answer]);
+                    table.add_row([
+                        row.workload,
+                        row.initial,
+                        row.operation,
+                        &row.value,
+                        &row.answer,
+                    ]);
                 }
                 context.print(&rows, table)?;
             }
