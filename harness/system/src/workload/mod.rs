@@ -158,10 +158,12 @@ impl Kind {
             }
             Kind::Bank => bank::read(&context.keys()),
             Kind::Lock => lock::acquire().on(unused_key.into()),
-            _ => {
-                if let Some(f) = self.reading() {
-                    return Invocation::new(f, ()).on(context.keys().name(0));
-                }
+            Kind::Register | Kind::Kv | Kind::Set | Kind::Counter | Kind::Monotonic => {
+                Invocation::new("read", ()).on(context.keys().name(0))
+            }
+            Kind::Log => Invocation::new("poll", ()).on(context.keys().name(0)),
+            Kind::UniqueIds => Invocation::new("generate", ()).on(unused_key.into()),
+            Kind::Queue => {
                 let f = self.needs(context.load).next().expect("a mix is not empty");
                 Invocation::new(f, 0).on(unused_key.into())
             }
@@ -179,19 +181,24 @@ impl Kind {
             return Vec::new();
         };
         let keys = context.keys();
-        let reads = final_reads::FinalReads::new(match (self, self.reading()) {
-            (Kind::Append | Kind::RwTransactions, _) => transaction::final_reads(context, invoked),
-            (Kind::Bank, _) => vec![bank::read(&keys)],
-            (_, Some(f)) => (0..keys.count())
+        let each_key = |f: &'static str| -> Vec<Invocation> {
+            (0..keys.count())
                 .map(|at| Invocation::new(f, ()).on(keys.name(at)))
-                .collect(),
-            (_, None) => Vec::new(),
+                .collect()
+        };
+        let reads = final_reads::FinalReads::new(match self {
+            Kind::Register | Kind::Kv | Kind::Set | Kind::Counter | Kind::Monotonic => {
+                each_key("read")
+            }
+            Kind::Log => each_key("poll"),
+            Kind::Append | Kind::RwTransactions => transaction::final_reads(context, invoked),
+            Kind::Bank => vec![bank::read(&keys)],
+            Kind::Queue => return processes.iter().copied().map(queue::drain).collect(),
+            // They store nothing that could be read.
+            Kind::UniqueIds | Kind::Lock => Vec::new(),
         });
         let generator = |context: &GeneratorContext<'_>| -> Box<dyn Generator> {
-            match self {
-                Kind::Queue => Box::new(queue::Drain::new(*context)),
-                _ => Box::new(reads.reader(context.slot)),
-            }
+            Box::new(reads.reader(context.slot))
         };
         processes.iter().map(generator).collect()
     }
@@ -305,6 +312,21 @@ mod tests {
         for invocation in invocations(&load, 2, 3) {
             let steps = invocation.value.as_array().unwrap();
             assert!(steps.iter().all(|step| read.contains(&step[1])));
+        }
+    }
+
+    #[test]
+    fn a_system_must_support_the_final_reads_whatever_the_mix() {
+        for kind in Kind::ALL {
+            for only in kind.operations() {
+                let mut load = load(kind);
+                load.mix.insert(only.to_owned(), 1);
+                let mut readers = kind.final_reads(&[context(&load, 0, 1)], 1);
+                match readers[0].next() {
+                    Some(read) => assert!(kind.needs(&load).any(|f| f == read.f), "{kind:?}"),
+                    None => assert!(matches!(kind, Kind::UniqueIds | Kind::Lock), "{kind:?}"),
+                }
+            }
         }
     }
 

@@ -12,19 +12,17 @@ const MISSES_MAX: u32 = 5;
 
 /// Dequeues until all queues are empty, one queue after the other.
 #[derive(Debug)]
-pub(super) struct Drain {
+struct Drain {
     left: Vec<Arc<str>>,
     misses: u32,
 }
 
-impl Drain {
-    pub(super) fn new(context: GeneratorContext<'_>) -> Drain {
-        let keys = context.keys();
-        Drain {
-            left: (0..keys.count()).map(|at| keys.name(at)).collect(),
-            misses: 0,
-        }
-    }
+pub(super) fn drain(context: GeneratorContext<'_>) -> Box<dyn Generator> {
+    let keys = context.keys();
+    Box::new(Drain {
+        left: (0..keys.count()).map(|at| keys.name(at)).collect(),
+        misses: 0,
+    })
 }
 
 impl Generator for Drain {
