@@ -4,12 +4,13 @@ pub(crate) mod files;
 pub mod injector;
 mod logs;
 pub(crate) mod preparation;
+mod settings;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow, bail};
+use anyhow::{Context, Result, bail};
 use futures::future::{join_all, try_join_all};
 use minijinja::value::{Serde, Value};
 use ordeal_control::cluster::Kind;
@@ -19,6 +20,7 @@ use ordeal_control::packages::{self, INSTALL};
 use ordeal_control::{Call, Control, Session};
 use tokio::sync::{Mutex, OnceCell};
 
+use self::settings::Settings;
 use crate::definition::Argument;
 use crate::probe::Probes;
 use crate::{Node, System};
@@ -45,8 +47,8 @@ pub struct Deployment {
     injected: Mutex<BTreeSet<String>>,
     /// The secret that the nodes share. Read or generated on first use.
     secret: OnceCell<String>,
-    /// The nodes that were upgraded, and the system with their parameters.
-    upgraded: Mutex<BTreeMap<String, System>>,
+    /// The current settings of each node.
+    settings: BTreeMap<String, Mutex<Settings>>,
     /// The digests of all uploaded files, for the run's record.
     pub digests: BTreeMap<String, String>,
 }
@@ -54,11 +56,12 @@ pub struct Deployment {
 impl Deployment {
     /// Finds the files to upload and renders the daemons' commands. Does not access any host.
     pub fn new(system: Arc<System>, control: Arc<Control>) -> Result<Deployment> {
-        let mut daemons = BTreeMap::new();
+        let (mut daemons, mut settings) = (BTreeMap::new(), BTreeMap::new());
         let digests = system.digests(control.kind(), &mut BTreeMap::new())?;
         for node in &system.nodes {
-            let context = system.node_context(node);
-            daemons.insert(node.name.clone(), daemon(&system, &context, false)?);
+            let initial = Settings::new(&system, node);
+            daemons.insert(node.name.clone(), initial.daemon(false)?);
+            settings.insert(node.name.clone(), Mutex::new(initial));
         }
         Ok(Deployment {
             system,
@@ -68,7 +71,7 @@ impl Deployment {
             layers: BTreeSet::new(),
             injected: Mutex::default(),
             secret: OnceCell::new(),
-            upgraded: Mutex::default(),
+            settings,
             digests,
         })
     }
@@ -146,7 +149,7 @@ impl Deployment {
         self.secret.get_or_init(async || new_secret()).await;
         try_join_all(nodes.iter().map(|node| self.place(node))).await?;
         let once = &self.system.definition.once;
-        let first = self.system.node_context(nodes[0]);
+        let first = Settings::new(&self.system, nodes[0]);
         self.commands(nodes[0], &once.prepare, &first).await?;
         self.start_injectors().await?;
         for attempts_left in (0..=once.redeploy).rev() {
@@ -156,12 +159,14 @@ impl Deployment {
             if once.settle.is_empty() {
                 break;
             }
-            let mut context = first.clone();
+            let mut context = first.context.clone();
             if self.system.definition.leader.is_some() {
                 let leader = probes.wait_leader().await.map_err(anyhow::Error::msg)?;
                 context = minijinja::context! { leader => Value::from(Serde(leader)), ..context };
             }
-            match self.commands(nodes[0], &once.settle, &context).await {
+            let system = Arc::clone(&self.system);
+            let settings = Settings { system, context };
+            match self.commands(nodes[0], &once.settle, &settings).await {
                 Ok(()) => break,
                 Err(error) if attempts_left == 0 => return Err(error),
                 Err(error) => tracing::warn!("deploying again: {error:#}"),
@@ -169,7 +174,7 @@ impl Deployment {
             for node in &nodes {
                 let (daemon, session) = (&self.daemons[&node.name], self.session(&node.name));
                 daemon.kill(session).await?;
-                self.reset(node, &self.system.node_context(node)).await?;
+                self.reset(node, &Settings::new(&self.system, node)).await?;
             }
             self.commands(nodes[0], &once.prepare, &first).await?;
         }
@@ -191,17 +196,14 @@ impl Deployment {
         Ok(())
     }
 
-    /// Starts a node that was added to the cluster, with empty data folders.
+    /// Starts a node that was added to the cluster, with empty data folders. It keeps its upgrades.
     pub async fn start_added(&self, node: &Node, members: &[&Node]) -> Result<()> {
-        let node = Node {
-            joins: true,
-            ..node.clone()
-        };
-        let context = self.system.context_among(&node, members);
-        let daemon = daemon(&self.system, &context, self.traced)?;
+        let mut settings = self.settings[&node.name].lock().await;
+        *settings = settings.added(node, members);
+        let daemon = settings.daemon(self.traced)?;
         daemon.kill(self.session(&node.name)).await?;
-        self.reset(&node, &context).await?;
-        self.start(&node, &daemon).await
+        self.reset(node, &settings).await?;
+        self.start(node, &daemon).await
     }
 
     /// Stops a node that is no longer a member, if its host can be reached.
@@ -258,7 +260,7 @@ impl Deployment {
             session.write_file(path, secret.as_bytes(), 0o600).await?;
         }
         daemon.forget(session).await?;
-        self.reset(node, &self.system.node_context(node)).await
+        self.reset(node, &Settings::new(&self.system, node)).await
     }
 
     /// Copies a system's files to a node. Returns true if any file changed.
@@ -283,26 +285,25 @@ impl Deployment {
         node: &Node,
         with: &BTreeMap<String, serde_json::Value>,
     ) -> Result<bool> {
-        let mut upgraded = self.upgraded.lock().await;
-        let old = upgraded.get(&node.name).unwrap_or(&self.system);
-        let new = old.with(with).map_err(anyhow::Error::msg)?;
-        let (session, context) = (self.session(&node.name), new.node_context(node));
-        let mut changed = self.upload(&new, node).await?;
-        let old_files = files(old, &context)?;
-        for (file, text) in files(&new, &context)? {
+        let mut current = self.settings[&node.name].lock().await;
+        let new = current.upgraded(with)?;
+        let session = self.session(&node.name);
+        let mut changed = self.upload(&new.system, node).await?;
+        let old_files = current.files()?;
+        for (file, text) in new.files()? {
             // Other files stay as they are, because some systems rewrite them.
             if old_files[&file] != text {
                 session.write_file(&file, text, 0o644).await?;
                 changed = true;
             }
         }
-        let new_daemon = daemon(&new, &context, self.traced)?;
-        if new_daemon != daemon(old, &context, self.traced)? {
+        let new_daemon = new.daemon(self.traced)?;
+        if new_daemon != current.daemon(self.traced)? {
             new_daemon.register(session).await?;
             changed = true;
         }
         self.sync(node).await?;
-        upgraded.insert(node.name.clone(), new);
+        *current = new;
         Ok(changed)
     }
 
@@ -323,9 +324,9 @@ impl Deployment {
     }
 
     /// Deletes all data, then writes the initial files and runs the `prepare` commands.
-    async fn reset(&self, node: &Node, context: &Value) -> Result<()> {
+    async fn reset(&self, node: &Node, settings: &Settings) -> Result<()> {
         let session = self.session(&node.name);
-        let definition = &self.system.definition;
+        let definition = &settings.system.definition;
         // A mount point, such as that of the injector's file system, can only be emptied.
         let script = "set -e; for folder; do
                 if mountpoint -q -- \"$folder\"; then find \"$folder\" -xdev -mindepth 1 -delete
@@ -334,10 +335,10 @@ impl Deployment {
         session
             .run_with(Call::script(script, &definition.data))
             .await?;
-        for (file, text) in files(&self.system, context)? {
+        for (file, text) in settings.files()? {
             session.write_file(&file, text, 0o644).await?;
         }
-        self.commands(node, &definition.prepare, context).await?;
+        self.commands(node, &definition.prepare, settings).await?;
         self.sync(node).await
     }
 
@@ -397,8 +398,8 @@ impl Deployment {
                 bail!("{} ended on {name} with exit code {code}\nlast lines of its log:\n{log}", daemon.name);
             }
         }
-        let context = self.system.node_context(node);
-        self.commands(node, &self.system.definition.settle, &context)
+        let settings = Settings::new(&self.system, node);
+        self.commands(node, &self.system.definition.settle, &settings)
             .await
     }
 
@@ -406,10 +407,10 @@ impl Deployment {
         &self,
         node: &Node,
         commands: &[Vec<Argument>],
-        context: &Value,
+        settings: &Settings,
     ) -> Result<()> {
         for command in commands {
-            let argv = self.system.engine.command(command, context);
+            let argv = settings.system.engine.command(command, &settings.context);
             let argv = argv.map_err(anyhow::Error::msg)?;
             // The command's conditions can omit all of its arguments.
             if !argv.is_empty() {
@@ -421,43 +422,8 @@ impl Deployment {
     }
 }
 
-fn daemon(system: &System, context: &Value, traced: bool) -> Result<Daemon> {
-    let definition = &system.definition.daemon;
-    let argv = system
-        .engine
-        .command(&definition.argv, context)
-        .map_err(|why| anyhow!("{}: daemon: {why}", system.definition.name))?;
-    let mut env = BTreeMap::new();
-    for (name, value) in &definition.env {
-        let value = system.engine.render(value, context);
-        env.insert(name.clone(), value.map_err(|why| anyhow!(why))?);
-    }
-    if traced && let Some(variable) = &definition.trace {
-        env.insert(variable.clone(), trace_file(system));
-    }
-    let name = system.definition.name.clone();
-    Ok(Daemon {
-        argv,
-        env,
-        cwd: "/".into(),
-        log: definition.log.clone(),
-        pidfile: Daemon::pidfile_of(&name),
-        name,
-    })
-}
-
 fn trace_file(system: &System) -> String {
     format!("{}.trace", system.definition.daemon.log)
-}
-
-/// The contents of a node's configuration files, by path.
-fn files(system: &System, context: &Value) -> Result<BTreeMap<String, String>> {
-    let mut files = BTreeMap::new();
-    for (file, template) in &system.definition.files {
-        let text = system.engine.render(template, context);
-        files.insert(file.clone(), text.map_err(|why| anyhow!("{file}: {why}"))?);
-    }
-    Ok(files)
 }
 
 /// Installs the packages that a host lacks. The nodes of a lab have those of this machine.

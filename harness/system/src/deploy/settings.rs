@@ -1,0 +1,119 @@
+//! The settings of a node, which change when it is upgraded or added to the cluster.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use anyhow::{Result, anyhow};
+use minijinja::value::Value;
+use ordeal_control::daemon::Daemon;
+
+use super::trace_file;
+use crate::{Node, System};
+
+/// The inputs for rendering a node's command and files.
+#[derive(Debug)]
+pub(super) struct Settings {
+    /// The system with the parameters of all upgrades of the node.
+    pub(super) system: Arc<System>,
+    /// The template variables from when the node was deployed or last added.
+    pub(super) context: Value,
+}
+
+impl Settings {
+    pub(super) fn new(system: &Arc<System>, node: &Node) -> Settings {
+        Settings {
+            system: Arc::clone(system),
+            context: system.node_context(node),
+        }
+    }
+
+    pub(super) fn added(&self, node: &Node, members: &[&Node]) -> Settings {
+        let node = Node {
+            joins: true,
+            ..node.clone()
+        };
+        Settings {
+            system: Arc::clone(&self.system),
+            context: self.system.context_among(&node, members),
+        }
+    }
+
+    pub(super) fn upgraded(&self, with: &BTreeMap<String, serde_json::Value>) -> Result<Settings> {
+        Ok(Settings {
+            system: Arc::new(self.system.with(with).map_err(anyhow::Error::msg)?),
+            context: self.context.clone(),
+        })
+    }
+
+    pub(super) fn daemon(&self, traced: bool) -> Result<Daemon> {
+        let Settings { system, context } = self;
+        let definition = &system.definition.daemon;
+        let argv = system
+            .engine
+            .command(&definition.argv, context)
+            .map_err(|why| anyhow!("{}: daemon: {why}", system.definition.name))?;
+        let mut env = BTreeMap::new();
+        for (name, value) in &definition.env {
+            let value = system.engine.render(value, context);
+            env.insert(name.clone(), value.map_err(|why| anyhow!(why))?);
+        }
+        if traced && let Some(variable) = &definition.trace {
+            env.insert(variable.clone(), trace_file(system));
+        }
+        let name = system.definition.name.clone();
+        Ok(Daemon {
+            argv,
+            env,
+            cwd: "/".into(),
+            log: definition.log.clone(),
+            pidfile: Daemon::pidfile_of(&name),
+            name,
+        })
+    }
+
+    /// The contents of a node's configuration files, by path.
+    pub(super) fn files(&self) -> Result<BTreeMap<String, String>> {
+        let Settings { system, context } = self;
+        let mut files = BTreeMap::new();
+        for (file, template) in &system.definition.files {
+            let text = system.engine.render(template, context);
+            files.insert(file.clone(), text.map_err(|why| anyhow!("{file}: {why}"))?);
+        }
+        Ok(files)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use ordeal_control::yaml::source::Source;
+
+    use super::*;
+    use crate::compile;
+
+    #[test]
+    fn an_upgrade_and_an_addition_both_last_in_either_order() {
+        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../playbooks/systems/etcd.yaml");
+        let nodes = (1..=2).map(|id| Node {
+            name: format!("n{id}"),
+            id,
+            address: format!("10.77.0.{id}"),
+            joins: id > 1,
+        });
+        let source = Source::read(&file).unwrap();
+        let system = Arc::new(compile(&source, &BTreeMap::new(), nodes.collect()).unwrap());
+        let all: Vec<&Node> = system.nodes.iter().collect();
+        let with = BTreeMap::from([("election_ms".to_owned(), serde_json::json!(800))]);
+        let founder = Settings::new(&system, all[0]);
+        for settings in [
+            founder.upgraded(&with).unwrap().added(all[0], &all),
+            founder.added(all[0], &all).upgraded(&with).unwrap(),
+        ] {
+            let command = settings.daemon(false).unwrap().argv.join(" ");
+            for part in ["--election-timeout=800", "state=existing", ",n2=http"] {
+                assert!(command.contains(part), "{command}");
+            }
+        }
+    }
+}
