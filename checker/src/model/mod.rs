@@ -54,7 +54,24 @@ pub struct Model {
     /// True if the check depends on which operations overlapped. Models of transactions have levels
     /// with and without real time.
     pub needs_real_time: bool,
+    /// True if real time only tells whether the workload suits the model, so that uncertain times
+    /// cannot hide a violation.
+    pub(crate) tolerates_uncertain_times: bool,
+    /// The model that takes over if the history has any of its operations.
+    pub(crate) defers_to: Option<&'static Model>,
+    pub(crate) initial_hint: InitialHint,
     pub(crate) check: Check,
+}
+
+/// How an initial value is suggested after a violation, if the model takes one.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum InitialHint {
+    /// One value for all keys, if the counterexample reads a value that it does not write.
+    Plain,
+    /// Like `Plain`, but short histories are examined whatever their counterexample.
+    Eager,
+    /// Like `Plain`, but each key may have a value of its own.
+    ByKey,
 }
 
 /// Checks a history. An error says why the history cannot be checked: it is malformed, or has
@@ -147,6 +164,9 @@ impl Model {
         findings: &[],
         spans_keys: false,
         needs_real_time: true,
+        tolerates_uncertain_times: false,
+        defers_to: None,
+        initial_hint: InitialHint::Plain,
         check: |_, _| Err("this model has no check".to_owned()),
     };
 

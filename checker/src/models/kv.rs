@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Model, Operation};
+use super::{Model, Operation, etcd};
 use crate::history::{History, Process};
 use crate::linearizability;
 use crate::model::operation::{Format, list};
@@ -22,6 +22,7 @@ pub const MODEL: Model = Model {
         Operation::new(&["append"]).takes(TEXT).late(),
         Operation::new(&["cas"]).takes(CHANGE).late(),
     ],
+    defers_to: Some(&etcd::MODEL),
     check,
     ..Model::DEFAULT
 };

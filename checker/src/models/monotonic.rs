@@ -44,6 +44,7 @@ pub const MODEL: Model = Model {
         )
         .plural("increments that went back"),
     ],
+    tolerates_uncertain_times: true,
     check: |history, options| check_keys(history, options, check_sessions),
     ..Model::DEFAULT
 };

@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use super::{Model, Operation, Setting};
 use crate::linearizability;
+use crate::model::InitialHint;
 use crate::model::operation::{Format, is_transaction_of};
 use crate::model::survey::Survey;
 use crate::objects::multi_register::MultiRegister;
@@ -15,6 +16,7 @@ pub const MODEL: Model = Model {
     operations: &[Operation::transaction(STEPS)],
     settings: &[Setting::Initial(INITIAL)],
     spans_keys: true,
+    initial_hint: InitialHint::ByKey,
     check: |history, options| {
         let registers = registers(&options.initial);
         let report = linearizability::check_objects(&registers, history, options)?;

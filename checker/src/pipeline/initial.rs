@@ -10,9 +10,9 @@ use serde_json::Value;
 
 use crate::history::History;
 use crate::history::entry::entries;
+use crate::model::InitialHint;
 use crate::model::operation::is_read;
 use crate::model::options::Options;
-use crate::models::{multi_register, register};
 use crate::report::{Report, Verdict};
 
 /// Longer histories are examined only if their counterexample reads an unwritten value.
@@ -21,7 +21,7 @@ const OPS_MAX: usize = 100_000;
 /// Suggests an initial value if the first reads return one that nobody wrote.
 pub(super) fn suggest(history: &History, options: &Options, mut report: Report) -> Report {
     let model = options.model;
-    let is_cheap = model == register::MODEL && history.len() <= OPS_MAX;
+    let is_cheap = model.initial_hint == InitialHint::Eager && history.len() <= OPS_MAX;
     if report.verdict != Verdict::Invalid
         || model.initial_format().is_none()
         || !options.initial.is_null()
@@ -38,7 +38,7 @@ pub(super) fn suggest(history: &History, options: &Options, mut report: Report) 
     let is_everywhere = preset.len() == first.len();
     let initial = if is_everywhere && first.values().all(|it| it == value) {
         value.clone()
-    } else if model == multi_register::MODEL {
+    } else if model.initial_hint == InitialHint::ByKey {
         let by_name = preset.into_iter().map(|(key, value)| {
             let name = serde_json::from_str::<String>(key).unwrap_or_else(|_| key.clone());
             (name, value.clone())

@@ -19,19 +19,16 @@ use std::time::Instant;
 use serde_json::Value;
 
 use crate::history::{Extent, History};
+use crate::model::Model;
 use crate::model::options::Options;
 use crate::model::survey::{self, Survey};
-use crate::models::{Model, etcd, kv, register};
 use crate::report::{Report, Verdict};
 
 /// Checks a history with its times as recorded.
 fn check(history: &History, options: &Options) -> Report {
-    let mut model = options.model;
-    // The format of etcd's recordings implies their model.
-    let is_etcd = |f: &String| etcd::MODEL.understands(f);
-    if [register::MODEL, kv::MODEL].contains(&model) && history.functions().iter().any(is_etcd) {
-        model = etcd::MODEL;
-    }
+    let is_implied = |other: &&Model| history.functions().iter().any(|f| other.understands(f));
+    let implied = options.model.defers_to.filter(is_implied);
+    let model = *implied.unwrap_or(&options.model);
     if let Err(reason) = model.accepts_initial(&options.initial) {
         return Report::unknown(model.name, reason);
     }

@@ -37,7 +37,6 @@ use hashbrown::HashMap;
 
 use crate::history::{Call, History, Outcome};
 use crate::model::options::{Options, Uncertainty};
-use crate::models::monotonic;
 use crate::report::{Report, Verdict};
 use crate::sort::Sort;
 
@@ -67,8 +66,7 @@ fn uses_real_time(options: &Options) -> bool {
     if options.model.has_levels() {
         return expect.level != expect.level.without_real_time() || expect.assume.linearizable_keys;
     }
-    // `monotonic` needs real time only to tell whether the workload suits it.
-    options.model.needs_real_time && options.model != monotonic::MODEL
+    options.model.needs_real_time && !options.model.tolerates_uncertain_times
 }
 
 /// Succeeds if the narrowed history is valid.

@@ -8,9 +8,10 @@ mod versions;
 
 use std::time::Instant;
 
-use super::{Model, Operation, Setting};
+use super::{Model, Operation, Setting, etcd};
 use crate::history::Extent;
 use crate::linearizability;
+use crate::model::InitialHint;
 use crate::model::operation::{ANY, Format, list};
 
 /// `read`, `write` a value, `cas` from an old value to a new one.
@@ -28,6 +29,8 @@ pub const MODEL: Model = Model {
             .fails_with(&[("mismatch", "the register did not hold the expected value")]),
     ],
     settings: &[Setting::Initial(ANY), Setting::FailedCasDiffers],
+    defers_to: Some(&etcd::MODEL),
+    initial_hint: InitialHint::Eager,
     check: |history, options| {
         let check = |history| {
             let (initial, failed_cas_differs) = (&options.initial, options.failed_cas_differs);
