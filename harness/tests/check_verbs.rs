@@ -147,3 +147,24 @@ fn the_time_budget_includes_reading() {
     let out = folder.ordeal("check a.jsonl --budget 0s").exits(2).stdout;
     assert_contains(&out, &["while the history was read"]);
 }
+
+#[test]
+fn an_option_of_another_model_is_a_usage_error() {
+    let folder = folder_with("a.edn", b"{:process 0, :type :invoke, :f :unheard-of}\n");
+    for (option, model) in [
+        ("--level serializable", "list-append"),
+        ("--failed-cas-differs", "register"),
+        ("--total 5", "bank"),
+        ("--accounts a,b", "bank"),
+        ("--negative-balances", "bank"),
+    ] {
+        let run = |model: &str| {
+            let line = format!("check a.edn --model {model} {option}");
+            ordeal(folder.path(), &line, b"")
+        };
+        let (code, _, error) = run("set");
+        assert_eq!(code, 64, "{option}: {error}");
+        assert!(error.contains(&format!("the model {model}")), "{error}");
+        assert_eq!(run(model).0, 2, "{option}");
+    }
+}

@@ -11,6 +11,7 @@ pub(crate) mod survey;
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
+use std::mem::discriminant;
 
 use serde::{Serialize, Serializer};
 use serde_json::Value;
@@ -196,10 +197,15 @@ impl Model {
         })
     }
 
+    /// True if the model takes this option, in whatever format.
+    pub fn takes(&self, setting: Setting) -> bool {
+        let mut settings = self.settings.iter();
+        settings.any(|it| discriminant(it) == discriminant(&setting))
+    }
+
     /// True if the check is against one of several isolation levels.
     pub fn has_levels(&self) -> bool {
-        let mut settings = self.settings.iter();
-        settings.any(|it| matches!(it, Setting::Transactions))
+        self.takes(Setting::Transactions)
     }
 
     /// The operation of this name, or with this synonym.

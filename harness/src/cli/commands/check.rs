@@ -6,6 +6,7 @@ use std::time::Instant;
 use anyhow::Context as _;
 use clap::{Args, ValueEnum};
 use ordeal_checker::history::ReadError;
+use ordeal_checker::models::Setting;
 use ordeal_checker::transactions::Level;
 use ordeal_checker::{
     Anomaly, Budget, Model, Options, Report, Task, Verdict, check_source, models,
@@ -153,6 +154,22 @@ impl Check {
                 processes: None,
             });
         }
+        let chosen: Vec<Model> = tasks.iter().map(|task| task.options.model).collect();
+        for (flag, is_given, setting) in [
+            ("--level", self.level.is_some(), Setting::Transactions),
+            (
+                "--failed-cas-differs",
+                self.failed_cas_differs,
+                Setting::FailedCasDiffers,
+            ),
+            ("--total", self.total.is_some(), Setting::Bank),
+            ("--accounts", self.accounts.is_some(), Setting::Bank),
+            ("--negative-balances", self.negative_balances, Setting::Bank),
+        ] {
+            if is_given {
+                require_setting(&chosen, flag, setting)?;
+            }
+        }
         for Task { options, .. } in &mut tasks {
             options
                 .model
@@ -176,6 +193,20 @@ impl Check {
         options.certify = self.certify.is_some();
         options.threads = self.threads;
     }
+}
+
+/// Rejects a flag that none of the chosen models takes.
+pub(super) fn require_setting(
+    chosen: &[Model],
+    flag: &str,
+    setting: Setting,
+) -> Result<(), String> {
+    if chosen.iter().any(|model| model.takes(setting)) {
+        return Ok(());
+    }
+    let suitable = models::ALL.iter().filter(|model| model.takes(setting));
+    let names: Vec<&str> = suitable.map(|model| model.name).collect();
+    Err(format!("{flag} requires the model {}", names.join(" or ")))
 }
 
 fn models_help() -> String {
@@ -315,6 +346,12 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+
+    #[test]
+    fn an_option_needs_only_one_model_that_takes_it() {
+        let chosen = [models::register::MODEL, models::bank::MODEL];
+        assert_eq!(require_setting(&chosen, "--total", Setting::Bank), Ok(()));
+    }
 
     #[test]
     fn a_budget_is_a_time_a_size_or_both() {

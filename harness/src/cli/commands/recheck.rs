@@ -3,9 +3,11 @@
 use anyhow::bail;
 use clap::Args;
 use ordeal_checker::Model;
+use ordeal_checker::models::Setting;
 use ordeal_checker::transactions::Level;
 
-use crate::cli::{Context, Exit, launch};
+use super::check::require_setting;
+use crate::cli::{Context, Exit, UsageError, launch};
 use crate::report::Report;
 use crate::runner::checks::judge;
 use crate::stderr::note;
@@ -42,6 +44,10 @@ impl Recheck {
                 part.model = model;
             }
             part.level = self.level.or(part.level);
+        }
+        if self.level.is_some() {
+            let chosen: Vec<Model> = parts.iter().map(|part| part.model).collect();
+            require_setting(&chosen, "--level", Setting::Transactions).map_err(UsageError)?;
         }
         if store::is_running(folder.path()) {
             bail!("{} is still running; wait for it to finish", folder.name());
