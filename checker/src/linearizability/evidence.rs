@@ -1,5 +1,7 @@
 //! Evidence that an object is not linearizable.
 
+use serde_json::Value;
+
 /// The known cause of a violation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Evidence {
@@ -11,7 +13,7 @@ pub(crate) enum Evidence {
 
 impl Evidence {
     /// See [`Contradiction::elements`].
-    pub(crate) fn elements(&self) -> &[String] {
+    pub(crate) fn elements(&self) -> &[Value] {
         match self {
             Evidence::Contradiction(contradiction) => &contradiction.elements,
             Evidence::Near(_) => &[],
@@ -23,9 +25,9 @@ impl Evidence {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Contradiction {
     pub(crate) operations: Vec<u32>,
-    /// The JSON of the elements that the contradiction is about. The answers of the operations are
+    /// The elements that the contradiction is about. The answers of the operations are
     /// reduced to these. Empty if the answers count as a whole.
-    pub(crate) elements: Vec<String>,
+    pub(crate) elements: Vec<Value>,
     /// The reason, in words.
     pub(crate) reason: Option<String>,
     /// An acknowledged operation whose effect was lost. The reason then continues its description:
@@ -51,7 +53,7 @@ impl Contradiction {
     }
 
     /// Restricts the contradiction to these elements.
-    pub(crate) fn about(self, elements: Vec<String>) -> Self {
+    pub(crate) fn about(self, elements: Vec<Value>) -> Self {
         Contradiction { elements, ..self }
     }
 }

@@ -83,7 +83,8 @@ pub(crate) fn explain(
     let elements = evidence.elements();
     let mut summary = None;
     if let Evidence::Contradiction(contradiction) = evidence {
-        match elements {
+        let texts: Vec<String> = elements.iter().map(Value::to_string).collect();
+        match &texts[..] {
             [] => {}
             [one] => paragraphs.push(format!("Only the element {one} matters.")),
             many => paragraphs.push(format!("Only the elements {} matter.", many.join(" and "))),
@@ -257,19 +258,19 @@ fn shortened(value: &Value) -> String {
 }
 
 /// A failed operation whose value this operation returned, if no other operation has that value.
-/// The elements are those of the answer that matter, as JSON; if there are none, all of them do.
+/// The elements are those of the answer that matter; if there are none, all of them do.
 fn failed_source(
     history: &History,
     calls: &Calls,
     reader: Call,
-    elements: &[String],
+    elements: &[Value],
 ) -> Option<Call> {
     let completion = reader.completion()?;
     let values = history.values();
     let answer = values.value(history.row(completion).value);
     let observed = match elements {
         [] => values_in(&answer),
-        elements => elements.to_vec(),
+        elements => elements.iter().map(Value::to_string).collect(),
     };
     // By value: a failed operation that wrote it, and whether one that did not fail also wrote it.
     let mut sources: HashMap<String, (Option<Call>, bool)> = HashMap::new();

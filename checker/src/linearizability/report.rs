@@ -12,7 +12,7 @@ use crate::report::{KeyReport, Report, Verdict};
 
 /// An object and its operations, by the number of its key. The answers are reduced to some
 /// elements, given as JSON, if there are any.
-type MakeObject<'a> = &'a dyn Fn(usize, &[String]) -> (Box<dyn StateSpace + 'a>, Vec<TimedOp>);
+type MakeObject<'a> = &'a dyn Fn(usize, &[Value]) -> (Box<dyn StateSpace + 'a>, Vec<TimedOp>);
 
 pub(crate) fn build(
     context: &Context,

@@ -37,24 +37,18 @@ const INITIAL: Format = Format::any(
 );
 
 fn registers(initial: &Value) -> MultiRegister {
+    let mut registers = MultiRegister::default();
     let Value::Object(by_key) = initial else {
-        return MultiRegister {
-            initial: [].into(),
-            other_initial: initial.clone(),
-        };
+        registers.other_initial = initial.clone();
+        return registers;
     };
-    // In an object every key is a string. In the history it may be a number.
-    let texts = |key: &String| {
-        let number = key.parse::<i64>().ok().map(|number| number.to_string());
-        number
-            .into_iter()
-            .chain([Value::from(key.as_str()).to_string()])
-    };
-    let initial = by_key
-        .iter()
-        .flat_map(|(key, value)| texts(key).map(|text| (text, value.clone())));
-    MultiRegister {
-        initial: initial.collect(),
-        other_initial: Value::Null,
+    for (name, value) in by_key {
+        // In an object every key is a string. In the history it may be a number.
+        let integer = name.parse::<i64>().ok().map(Value::from);
+        for key in integer.into_iter().chain([name.as_str().into()]) {
+            let number = registers.keys.number(&key);
+            registers.initial.insert(number, value.clone());
+        }
     }
+    registers
 }

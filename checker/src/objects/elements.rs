@@ -1,4 +1,4 @@
-//! The elements of sets and logs as numbers.
+//! The elements of sets and logs, and the keys of multi-registers, as numbers.
 //!
 //! A history may contain thousands of reads with thousands of elements each. Every distinct element
 //! is kept once, so that a read takes four bytes for each of its elements.
@@ -56,14 +56,6 @@ impl Elements {
     pub(crate) fn numbers(&self, values: &[Value]) -> Vec<u32> {
         let mut interned = self.lock();
         values.iter().map(|it| interned.number(it)).collect()
-    }
-
-    /// The numbers of elements that are given as JSON.
-    pub(crate) fn parse(&self, texts: &[String]) -> Vec<u32> {
-        let values = texts
-            .iter()
-            .filter_map(|text| serde_json::from_str(text).ok());
-        self.numbers(&values.collect::<Vec<_>>())
     }
 
     /// Reads the JSON text of a list into a buffer of numbers, without allocating its elements.

@@ -2,21 +2,24 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 
+use super::elements::Elements;
 use super::{Effect, Observed, Specification};
-use crate::history::Outcome;
+use crate::history::{Outcome, name};
 
+#[derive(Default)]
 pub(crate) struct MultiRegister {
-    /// Initial values, by the JSON text of their keys.
-    pub(crate) initial: BTreeMap<String, Value>,
+    pub(crate) keys: Elements,
+    /// Initial values, by the numbers of their keys.
+    pub(crate) initial: BTreeMap<u32, Value>,
     /// The initial value of all other registers.
     pub(crate) other_initial: Value,
 }
 
 impl MultiRegister {
-    fn initial_value(&self, key: &str) -> &Value {
-        self.initial.get(key).unwrap_or(&self.other_initial)
+    fn initial_value(&self, key: u32) -> &Value {
+        self.initial.get(&key).unwrap_or(&self.other_initial)
     }
 }
 
@@ -27,13 +30,13 @@ pub(crate) struct Txn(Vec<Step>);
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Step {
     writes: bool,
-    key: String,
+    key: u32,
     value: Value,
 }
 
 impl Specification for MultiRegister {
     /// The registers that do not have the initial value.
-    type State = BTreeMap<String, Value>;
+    type State = BTreeMap<u32, Value>;
     type Op = Txn;
 
     fn initial(&self) -> Self::State {
@@ -61,7 +64,7 @@ impl Specification for MultiRegister {
             if writes || call.outcome == Outcome::Ok {
                 txn.push(Step {
                     writes,
-                    key: key.to_string(),
+                    key: self.keys.number(key),
                     value: value.clone(),
                 });
             }
@@ -72,26 +75,33 @@ impl Specification for MultiRegister {
     fn apply(&self, state: &mut Self::State, txn: &Txn) -> bool {
         for Step { writes, key, value } in &txn.0 {
             if !writes {
-                if state.get(key).unwrap_or_else(|| self.initial_value(key)) != value {
+                if state.get(key).unwrap_or_else(|| self.initial_value(*key)) != value {
                     return false;
                 }
-            } else if value == self.initial_value(key) {
+            } else if value == self.initial_value(*key) {
                 state.remove(key);
             } else {
-                state.insert(key.clone(), value.clone());
+                state.insert(*key, value.clone());
             }
         }
         true
     }
 
     fn heap_bytes(&self, state: &Self::State) -> usize {
-        state.keys().map(|key| 96 + key.len()).sum()
+        state.len() * 96
     }
 
     fn show(&self, state: &Self::State) -> Value {
-        let name = |key: &String| serde_json::from_str(key).unwrap_or_else(|_| key.clone());
-        let registers = state.iter().map(|(key, value)| (name(key), value.clone()));
-        registers.collect()
+        let show = |label: fn(Value) -> String| -> Map<String, Value> {
+            let labels = state.keys().map(|&key| label(self.keys.value(key)));
+            labels.zip(state.values().cloned()).collect()
+        };
+        let plain = show(name);
+        if plain.len() == state.len() {
+            return plain.into();
+        }
+        // Keys such as 1 and "1" differ only by their quotes.
+        show(|key| key.to_string()).into()
     }
 
     fn effect(&self, txn: &Txn) -> Effect {

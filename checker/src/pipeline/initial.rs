@@ -3,17 +3,16 @@
 //! Unless an initial value is given, a register is empty at first. If its first reads return a
 //! value that nobody wrote, the user may just have forgotten `--initial`.
 
-use std::collections::BTreeMap;
-
 use hashbrown::HashMap;
 use serde_json::Value;
 
-use crate::history::History;
 use crate::history::entry::entries;
+use crate::history::{History, name};
 use crate::model::InitialHint;
 use crate::model::operation::is_read;
 use crate::model::options::Options;
 use crate::report::{Report, Verdict};
+use crate::sort::Sort;
 
 /// Longer histories are examined only if their counterexample reads an unwritten value.
 const OPS_MAX: usize = 100_000;
@@ -31,19 +30,16 @@ pub(super) fn suggest(history: &History, options: &Options, mut report: Report) 
     }
     let first = first_values(history);
     let preset = first.iter().filter(|(_, value)| !value.is_null());
-    let preset: Vec<(&String, &Value)> = preset.collect();
-    let Some(&(key, value)) = preset.first() else {
+    let preset: Vec<_> = preset.collect();
+    let Some((key, value)) = preset.first() else {
         return report;
     };
     let is_everywhere = preset.len() == first.len();
-    let initial = if is_everywhere && first.values().all(|it| it == value) {
+    let initial = if is_everywhere && first.iter().all(|(_, it)| it == value) {
         value.clone()
     } else if model.initial_hint == InitialHint::ByKey {
-        let by_name = preset.into_iter().map(|(key, value)| {
-            let name = serde_json::from_str::<String>(key).unwrap_or_else(|_| key.clone());
-            (name, value.clone())
-        });
-        Value::Object(by_name.collect())
+        let preset = preset.into_iter().cloned();
+        preset.map(|(key, value)| (name(key), value)).collect()
     } else if !is_everywhere {
         // Other registers were empty at first, so this value came out of nowhere.
         return report;
@@ -79,7 +75,7 @@ fn has_unwritten_read(report: &Report) -> bool {
         return report.anomalies.iter().any(|it| it.name == "garbage-read");
     }
     let ops = report.counterexample.iter();
-    let accesses = ops.flat_map(|op| accesses(&op.f, String::new(), &op.value, &op.value));
+    let accesses = ops.flat_map(|op| accesses(&op.f, Value::Null, &op.value, &op.value));
     let (read, written): (Vec<_>, Vec<_>) = accesses.map(|it| (it.read, it.written)).unzip();
     let mut read = read.iter().flatten().filter(|value| !value.is_null());
     read.any(|value| !written.iter().flatten().any(|other| other == value))
@@ -96,15 +92,14 @@ struct Key {
 }
 
 /// The value of each key before it was written, according to the first reads: null if it was empty,
-/// or if they disagree. Keys are JSON texts.
-fn first_values(history: &History) -> BTreeMap<String, Value> {
+/// or if they disagree. Sorted by key.
+fn first_values(history: &History) -> Vec<(Value, Value)> {
     let value = |id| history.values().value(id);
-    let mut keys: BTreeMap<String, Key> = BTreeMap::new();
+    let mut keys: HashMap<Value, Key> = HashMap::new();
     let entries = entries(history).unwrap_or_default();
     for entry in entries.iter().filter(|it| it.may_have_happened()) {
-        let key = history.values().json(entry.key).into_owned();
         let (argument, answer) = (value(entry.argument), value(entry.answer));
-        for access in accesses(entry.f, key, &argument, &answer) {
+        for access in accesses(entry.f, value(entry.key), &argument, &answer) {
             let key = keys.entry(access.key).or_default();
             if let Some(value) = access.read.filter(|_| entry.is_ok()) {
                 key.read.push(([entry.invoked, entry.ended], value));
@@ -125,17 +120,19 @@ fn first_values(history: &History) -> BTreeMap<String, Value> {
         let all_agree = early.all(|(_, value)| value == first);
         Some((name, if all_agree { first } else { Value::Null }))
     });
-    initial.collect()
+    let mut initial: Vec<_> = initial.collect();
+    initial.order_by(|(key, _)| key.to_string());
+    initial
 }
 
 /// An operation on one key.
 struct Access {
-    key: String,
+    key: Value,
     read: Option<Value>,
     written: Option<Value>,
 }
 
-fn accesses(f: &str, key: String, argument: &Value, answer: &Value) -> Vec<Access> {
+fn accesses(f: &str, key: Value, argument: &Value, answer: &Value) -> Vec<Access> {
     let access = |key, read: Option<&Value>, written: Option<&Value>| Access {
         key,
         read: read.cloned(),
@@ -150,7 +147,7 @@ fn accesses(f: &str, key: String, argument: &Value, answer: &Value) -> Vec<Acces
         "txn" => {
             let steps = answer.as_array().or(argument.as_array());
             let step = |step: &Value| {
-                let (key, value) = (step[1].to_string(), step.get(2));
+                let (key, value) = (step[1].clone(), step.get(2));
                 if is_read(step) {
                     access(key, value, None)
                 } else {

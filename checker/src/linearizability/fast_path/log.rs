@@ -13,6 +13,7 @@
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
+use serde_json::Value;
 
 use super::{FastPath, NoOrder, Outcome};
 use crate::budget::Meter;
@@ -44,8 +45,8 @@ impl FastPath<LogOp> for Log {
     }
 
     /// Offsets are counted among the remaining elements, which are given in order.
-    fn reduce(&self, op: &LogOp, elements: &[String]) -> LogOp {
-        let elements = self.values.parse(elements);
+    fn reduce(&self, op: &LogOp, elements: &[Value]) -> LogOp {
+        let elements = self.values.numbers(elements);
         let place = |value: &u32| elements.iter().position(|it| it == value);
         match op {
             LogOp::Read(values) => {
@@ -267,14 +268,14 @@ impl<'a> Layout<'a> {
             elements.push(self.longest[at]);
             operations.extend(self.appends[at]);
         }
-        let texts: Vec<String> = elements
+        let values: Vec<Value> = elements
             .iter()
-            .map(|&it| self.log.values.text(it))
+            .map(|&it| self.log.values.value(it))
             .collect();
         let (lost, reason) = match (self.op(earlier), self.op(later)) {
             (LogOp::Read(_), LogOp::Append(..)) => (Some(later), self.missing_from(later)),
             (LogOp::Append(..), LogOp::Append(..)) => {
-                let (first, second) = (&texts[1], &texts[0]);
+                let (first, second) = (&values[1], &values[0]);
                 let reason = format!("{first} was appended before {second}, but comes after it");
                 (None, reason)
             }
@@ -295,7 +296,7 @@ impl<'a> Layout<'a> {
         let are_unique = elements.iter().all(is_unique);
         Contradiction {
             operations,
-            elements: if are_unique { texts } else { Vec::new() },
+            elements: if are_unique { values } else { Vec::new() },
             reason: Some(reason),
             lost,
         }

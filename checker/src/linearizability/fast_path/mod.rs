@@ -14,6 +14,8 @@ mod log;
 mod queue;
 mod set;
 
+use serde_json::Value;
+
 use super::evidence::{Contradiction, Evidence};
 use super::replay::replay;
 use super::state_space::TimedOp;
@@ -38,7 +40,7 @@ pub(crate) trait FastPath<Op: Clone>: Sync {
     }
 
     /// Reduces the answer of an operation to some elements, given as JSON.
-    fn reduce(&self, op: &Op, _elements: &[String]) -> Op {
+    fn reduce(&self, op: &Op, _elements: &[Value]) -> Op {
         op.clone()
     }
 

@@ -131,7 +131,7 @@ impl ByElement<'_> {
                     let core = shrink(&mut space, &timed, &[stuck], self.tracker);
                     let operations = core.iter().map(|&(it, _)| all[it as usize].0);
                     let proof = Contradiction::from(operations.collect::<Vec<_>>());
-                    return Err(proof.about(vec![self.set.members.text(*element)]).into());
+                    return Err(proof.about(vec![self.set.members.value(*element)]).into());
                 }
             };
             let mut moment = 0;

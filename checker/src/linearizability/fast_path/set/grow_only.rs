@@ -19,6 +19,7 @@
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
+use serde_json::Value;
 
 use super::super::{Gaps, NO_GAP, NoOrder, Outcome};
 use super::{contradiction, impossible_read};
@@ -133,8 +134,8 @@ impl<'a> Elements<'a> {
         Bound::new(self.gaps.last[number as usize], number)
     }
 
-    fn text(&self, number: u32) -> String {
-        self.set.members.text(self.all[number as usize].value)
+    fn value(&self, number: u32) -> Value {
+        self.set.members.value(self.all[number as usize].value)
     }
 
     fn collect_adds(&mut self) -> Result<(), Contradiction> {
@@ -246,7 +247,7 @@ impl<'a> Elements<'a> {
             }
             size_before = read.len();
             // Numbers of elements depend on timing, but reports must not.
-            new.order_by(|&number| self.text(number));
+            new.order_by(|&number| self.value(number).to_string());
             self.levels[level].new = new;
         }
         Ok(())
@@ -269,7 +270,7 @@ impl<'a> Elements<'a> {
             smaller.reads[0],
             larger.reads[0],
         ];
-        let [one, other] = [missing, new].map(|it| members.text(it));
+        let [one, other] = [missing, new].map(|it| members.value(it));
         let reason = format!(
             "one read has {one} but not {other}, another has {other} but not {one}, and nothing was removed"
         );
@@ -322,7 +323,7 @@ impl<'a> Elements<'a> {
         let mut operations = vec![lower.operation, upper.operation, adder];
         if let Some((other, read)) = lower.through {
             operations.extend([self.all[other as usize].adder, read]);
-            let [one, other] = [self.text(number), self.text(other)];
+            let [one, other] = [self.value(number), self.value(other)];
             let reason = format!(
                 "{one} was there before {other}, but a read has {other} and not {one}, and nothing was \
                  removed"
@@ -333,7 +334,7 @@ impl<'a> Elements<'a> {
         if is_missed && matches!(self.op(upper.operation), SetOp::Add(..)) {
             let fate = self.missing_from(number, upper.operation);
             let loss = Contradiction::loss(operations, upper.operation, fate);
-            return Err(loss.about(vec![self.text(number)]));
+            return Err(loss.about(vec![self.value(number)]));
         }
         let problem = if is_missed {
             "was there and went missing, but was never removed"

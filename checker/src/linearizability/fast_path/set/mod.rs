@@ -3,6 +3,8 @@
 mod by_element;
 mod grow_only;
 
+use serde_json::Value;
+
 use super::{FastPath, Outcome};
 use crate::budget::Meter;
 use crate::linearizability::evidence::Contradiction;
@@ -23,11 +25,11 @@ impl FastPath<SetOp> for Set {
         is_read.then(|| Set::read(buffer))
     }
 
-    fn reduce(&self, op: &SetOp, elements: &[String]) -> SetOp {
+    fn reduce(&self, op: &SetOp, elements: &[Value]) -> SetOp {
         let SetOp::Read(members) = op else {
             return op.clone();
         };
-        let elements = self.members.parse(elements);
+        let elements = self.members.numbers(elements);
         let members = members.iter().copied();
         SetOp::Read(members.filter(|it| elements.contains(it)).collect())
     }
@@ -56,6 +58,6 @@ fn impossible_read(
 
 /// A contradiction about one element.
 fn contradiction(set: &Set, operations: Vec<u32>, element: u32, problem: &str) -> Contradiction {
-    let element = set.members.text(element);
+    let element = set.members.value(element);
     Contradiction::new(operations, format!("{element} {problem}")).about(vec![element])
 }
