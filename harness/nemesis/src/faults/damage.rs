@@ -13,9 +13,12 @@ use rand::{Rng, RngExt};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Action, Excuse, FaultKind, NemesisError, Plan, Properties, Target, View};
+use crate::{Action, Excuse, FaultKind, NemesisError, Outage, Plan, Properties, Target, View};
 
-pub(super) const PROPERTIES: Properties = Properties::new(Excuse::Crash);
+pub(super) const PROPERTIES: Properties = Properties {
+    outage: Some(Outage::Down),
+    ..Properties::new(Excuse::Crash)
+};
 
 /// Kills the daemon and damages one of its files, as a failing disk does.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
