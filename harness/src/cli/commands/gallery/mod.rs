@@ -9,6 +9,7 @@ use comfy_table::{Table, presets};
 use minijinja::context;
 use ordeal_checker::Verdict;
 use serde::Serialize;
+use serde_json::json;
 
 use crate::campaign::CampaignRun;
 use crate::cli::campaign::{self, Campaign};
@@ -108,13 +109,17 @@ impl Gallery {
         let cells = self.cells()?;
         if self.list {
             let mut table = table::table([&LABELS[..], &["expected", "playbook"]].concat());
+            let mut rows = Vec::new();
             for cell in &cells {
                 let label = |name: &&str| cell.labels.get(*name).map_or("", String::as_str);
                 let playbook = cell.loaded.playbook.name.as_str();
                 let others = [cell.expected.name(), playbook];
                 table.add_row(LABELS.iter().map(label).chain(others));
+                rows.push(
+                    json!({"labels": cell.labels, "expected": cell.expected, "playbook": playbook}),
+                );
             }
-            context.print_text(table)?;
+            context.print(&rows, table)?;
             return Ok(Exit::Valid);
         }
         let campaign = Campaign {
