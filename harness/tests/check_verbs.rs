@@ -150,7 +150,8 @@ fn the_time_budget_includes_reading() {
 
 #[test]
 fn an_option_of_another_model_is_a_usage_error() {
-    let folder = folder_with("a.edn", b"{:process 0, :type :invoke, :f :unheard-of}\n");
+    let folder = Folder::new();
+    folder.write("a.edn", "{:process 0, :type :invoke, :f :unheard-of}\n");
     for (option, model) in [
         ("--level serializable", "list-append"),
         ("--failed-cas-differs", "register"),
@@ -158,13 +159,11 @@ fn an_option_of_another_model_is_a_usage_error() {
         ("--accounts a,b", "bank"),
         ("--negative-balances", "bank"),
     ] {
-        let run = |model: &str| {
-            let line = format!("check a.edn --model {model} {option}");
-            ordeal(folder.path(), &line, b"")
-        };
-        let (code, _, error) = run("set");
-        assert_eq!(code, 64, "{option}: {error}");
-        assert!(error.contains(&format!("the model {model}")), "{error}");
-        assert_eq!(run(model).0, 2, "{option}");
+        let check = |model: &str| folder.ordeal(&format!("check a.edn --model {model} {option}"));
+        assert_contains(
+            &check("set").exits(64).stderr,
+            &[&format!("the model {model}")],
+        );
+        check(model).exits(2);
     }
 }
