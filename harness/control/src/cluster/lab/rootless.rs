@@ -12,7 +12,10 @@ use std::io::{ErrorKind, Read};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
 
+use nix::errno::Errno;
 use nix::sched::{CloneFlags, setns};
 use nix::unistd::{User, getegid, geteuid};
 
@@ -21,6 +24,9 @@ use crate::programs;
 
 /// Enough IDs to include `nobody`, 65534.
 const SUBORDINATE_IDS: u32 = 65_535;
+
+/// How long a finished thread may take to exit on a busy machine.
+const THREAD_EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// True unless this process is the machine's root user.
 pub fn is_rootless() -> bool {
@@ -46,9 +52,21 @@ pub fn acquire_privileges() -> Result<(), ClusterError> {
         Some(namespace) => namespace,
         None => create_namespace(&users, &groups)?,
     };
-    setns(namespace, CloneFlags::CLONE_NEWUSER).map_err(forbidden)?;
+    join(&namespace).map_err(forbidden)?;
     let name = namespace_name("self").unwrap_or_default();
     fs::write(&note, name).map_err(ClusterError::path("write", &note))
+}
+
+/// Joins a user namespace. The kernel still counts a thread for a moment after it has been joined,
+/// and refuses with `EINVAL` meanwhile.
+fn join(namespace: &File) -> nix::Result<()> {
+    let deadline = Instant::now() + THREAD_EXIT_TIMEOUT;
+    loop {
+        match setns(namespace, CloneFlags::CLONE_NEWUSER) {
+            Err(Errno::EINVAL) if Instant::now() < deadline => sleep(Duration::from_millis(1)),
+            result => return result,
+        }
+    }
 }
 
 /// The private folder for this user's labs. It is not in the home folder, which may be on a network
