@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use ordeal_checker::{Anomaly, Report, Verdict};
 use ordeal_control::names::mentions;
 use ordeal_nemesis::Fault;
-pub use ordeal_nemesis::Grudge;
+pub use ordeal_nemesis::{Grudge, Outage};
 use ordeal_system::Outcome;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -285,6 +285,11 @@ pub struct Settled {
 }
 
 impl FaultRecord {
+    /// The reason why a node does not answer during a recorded kind of fault, if there is one.
+    pub(crate) fn outage_of(kind: &str) -> Option<Outage> {
+        Fault::properties_of(kind).outage
+    }
+
     /// True if the fault was skipped or refused, and so cannot have had any effect.
     pub fn never_began(&self) -> bool {
         !self.installed && self.end_ns == Some(self.start_ns)

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use ordeal_checker::history::Op;
-use ordeal_nemesis::Outage;
 use serde::Serialize;
 
 use super::faults::FaultView;
 use crate::report::folder::json_lines;
 use crate::report::text::{clip, serialize_seconds};
 use crate::store::record::{Membership, Message, NodeStatus};
+use crate::verdict::Outage;
 
 const POLL_LAG_NS: u64 = 500_000_000;
 const LEADER: &str = "leader";

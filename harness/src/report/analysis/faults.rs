@@ -2,12 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ordeal_nemesis::{Fault, Outage};
 use serde::{Deserialize, Serialize};
 
 use super::operation::Line;
 use crate::report::text::{clip, serialize_seconds};
-use crate::verdict::{BY_HAND, FaultRecord, Grudge};
+use crate::verdict::{BY_HAND, FaultRecord, Grudge, Outage};
 
 const DESCRIPTION_BYTES_MAX: usize = 400;
 
@@ -75,7 +74,7 @@ pub(crate) fn views(records: &[FaultRecord], log: &FaultLog, run_end_ns: u64) ->
     faults.sort_by_key(|fault| fault.start_ns);
     for (fault, number) in faults.iter_mut().zip(1..) {
         fault.number = number;
-        fault.outage = Fault::properties_of(&fault.kind).outage;
+        fault.outage = FaultRecord::outage_of(&fault.kind);
         fault.end_ns = fault.end_ns.min(run_end_ns).max(fault.start_ns);
         fault.description = clip(&fault.description, DESCRIPTION_BYTES_MAX);
     }
