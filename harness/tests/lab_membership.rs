@@ -152,6 +152,8 @@ fn manual_changes_are_recorded_in_the_history_and_the_report() {
     wait_until("the step begins", || {
         std::fs::read_to_string(&history).is_ok_and(|text| text.contains("start-manual"))
     });
+    let mut unconfirmed = lab.ordeal("cluster kill n1 --force");
+    unconfirmed.envs(home).input("no\n").exits(1);
     lab.ordeal("members add n3").envs(home).exits(0);
     let message = finish(run).exits(0).stderr;
     assert_contains(
@@ -162,7 +164,12 @@ fn manual_changes_are_recorded_in_the_history_and_the_report() {
     let results = lab.results();
     assert!(descriptions(&results, "manual")[0].contains("(3 voters)"));
     let by_hand = descriptions(&results, "by hand");
-    assert!(by_hand[0].starts_with("members add n3"), "{by_hand:?}");
+    assert!(by_hand[1].starts_with("members add n3"), "{by_hand:?}");
+    // A refused command must not excuse a crash or an outage.
+    let faults = results["faults"].as_array().expect("a list").iter();
+    let commands = faults.filter(|it| it["kind"] == "by hand");
+    let installed: Vec<_> = commands.map(|it| &it["installed"]).collect();
+    assert_eq!(installed, [false, true]);
     let history = read(&history);
     assert!(history.contains("start-by-hand") && history.contains("stop-by-hand"));
     assert_contains(&lab.latest("report.html"), &["members add n3"]);

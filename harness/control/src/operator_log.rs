@@ -33,7 +33,9 @@ pub struct Event {
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {
     Done,
-    /// Rejected or failed, with the error message.
+    /// Nothing was changed, for this reason.
+    Refused(String),
+    /// The action may have had an effect before it failed with this error.
     Failed(String),
 }
 

@@ -19,7 +19,7 @@ use ordeal_system::{Configuration, Node, System, check_parameters};
 use serde_json::Value;
 
 use super::context::block_on;
-use super::{Context, Refused, UsageError};
+use super::{Context, Exit, Refused, UsageError};
 use crate::operator::Operator;
 
 /// The options that name the system.
@@ -197,6 +197,9 @@ pub(super) async fn with_record<T>(
     let done = work.await;
     let outcome = match &done {
         Ok(_) => Outcome::Done,
+        Err(error) if Exit::of_error(error) == Exit::Invalid => {
+            Outcome::Refused(format!("{error:#}"))
+        }
         Err(error) => Outcome::Failed(format!("{error:#}")),
     };
     action.end(outcome).context(failed)?;

@@ -35,9 +35,7 @@ fn record_event(event: Event, records: &mut Vec<FaultRecord>, recorder: &Recorde
     // Converts the event's wall-clock time to time since the start of the run.
     let age_ns = unix_ns().saturating_sub(event.at_ns);
     let at_ns = recorder.now_ns().saturating_sub(age_ns);
-    // A refused command has changed nothing.
-    let is_refused =
-        matches!(&event.outcome, Some(Outcome::Failed(error)) if error.starts_with("refused"));
+    let is_refused = matches!(event.outcome, Some(Outcome::Refused(_)));
     let value = json!({"id": event.id, "description": event.command, "outcome": event.outcome,
                        "at_ns": at_ns, "installed": !is_refused});
     let Some(outcome) = event.outcome else {
@@ -56,10 +54,10 @@ fn record_event(event: Event, records: &mut Vec<FaultRecord>, recorder: &Recorde
     recorder.nemesis("stop-by-hand", &value);
     if let Some(record) = records.iter_mut().rfind(|it| it.id == event.id) {
         record.end_ns = Some(at_ns);
-        if let Outcome::Failed(error) = outcome {
-            if is_refused {
-                (record.installed, record.end_ns) = (false, Some(record.start_ns));
-            }
+        if is_refused {
+            (record.installed, record.end_ns) = (false, Some(record.start_ns));
+        }
+        if let Outcome::Refused(error) | Outcome::Failed(error) = outcome {
             record.description = format!("{}: {error}", record.description);
         }
     }
