@@ -2,8 +2,9 @@
 
 use std::borrow::Cow;
 
-use ordeal_checker::history::{History, Process, Type, ValueId};
+use ordeal_checker::history::{History, Op, Process, Type, ValueId};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_json::Value;
 use serde_json::value::RawValue;
 
 use crate::report::text::{clip, seconds};
@@ -61,6 +62,24 @@ impl<'a> Line<'a> {
             node: history
                 .node(row)
                 .map(|id| json(id).trim_matches('"').to_owned()),
+        }
+    }
+
+    pub(crate) fn from_op(op: &'a Op) -> Self {
+        let json = |value: &Value| match value {
+            Value::Null => Cow::default(),
+            _ => value.to_string().into(),
+        };
+        Line {
+            index: op.index,
+            time: op.time,
+            process: op.process,
+            type_: op.type_,
+            f: op.f.as_str().into(),
+            key: json(&op.key),
+            value: json(&op.value),
+            error: op.error.clone(),
+            node: op.node.clone(),
         }
     }
 }

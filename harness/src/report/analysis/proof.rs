@@ -133,28 +133,23 @@ fn shortened(steps: &[String]) -> Vec<String> {
 }
 
 /// Shortens each list that a transaction read. Clipping the whole value would merge its steps.
-fn abridged_json(op: &Op) -> String {
-    let mut json = serde_json::to_value(op).unwrap_or_default();
-    let steps = json.get_mut("value").and_then(Value::as_array_mut);
-    for step in steps.into_iter().flatten() {
+fn abridged(mut op: Op) -> Op {
+    for step in op.value.as_array_mut().into_iter().flatten() {
         let read = step.get_mut(2).and_then(Value::as_array_mut);
         if let Some(list) = read.filter(|list| list.len() > LIST_VALUES_MAX) {
             let tail = list.len() - 3;
             list.splice(2..tail, [Value::from("…")]);
         }
     }
-    json.to_string()
+    op
 }
 
 /// Pairs each invocation with its completion.
 fn bars(ops: &[Op], cluster: &Cluster) -> Vec<Bar> {
     let mut bars: Vec<Bar> = Vec::new();
     let mut open: HashMap<Process, usize> = HashMap::new();
-    for op in ops {
-        let json = abridged_json(op);
-        let Ok(line) = serde_json::from_str::<Line<'_>>(&json) else {
-            continue;
-        };
+    for op in ops.iter().cloned().map(abridged) {
+        let line = Line::from_op(&op);
         let state = cluster.state(op.node.as_deref().unwrap_or_default(), op.time);
         if op.type_ == Type::Invoke {
             open.insert(op.process, bars.len());
