@@ -78,10 +78,6 @@ impl Span {
     pub const fn seconds(seconds: u64) -> Span {
         Span(Duration::from_secs(seconds))
     }
-
-    pub fn nanos(self) -> u64 {
-        self.0.as_nanos() as u64
-    }
 }
 
 impl FromStr for Span {

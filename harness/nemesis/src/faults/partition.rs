@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ordeal_control::names::join;
 use ordeal_control::yaml::shorthand;
+use ordeal_system::quorum;
 use rand::seq::SliceRandom;
 use rand::{Rng, RngExt};
 use schemars::JsonSchema;
@@ -98,7 +99,7 @@ impl Partition {
             Shape::One | Shape::OneWay => split(1),
             Shape::Minority => split(rng.random_range(1..=((count - 1) / 2).max(1))),
             // The minority is the first side, which receives nothing if the partition is one-way.
-            Shape::Majority => split(count - (count / 2 + 1).min(count - 1)),
+            Shape::Majority => split(count - quorum(count).min(count - 1)),
             Shape::Halves => split(count / 2),
             Shape::Leader => isolate(view.leader()?),
             Shape::There => isolate(view.there()?),
