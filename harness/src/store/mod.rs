@@ -149,9 +149,9 @@ impl RunFolder {
     /// Writes a file atomically, with all secrets masked.
     pub fn write(&self, name: &str, content: &str) -> Result<()> {
         let file = self.file(name);
-        let draft = self.file(&format!(".{name}.new"));
-        fs::write(&draft, secrets::mask(content).as_bytes())
-            .and_then(|()| fs::rename(&draft, &file))
+        let temporary = self.file(&format!(".{name}.new"));
+        fs::write(&temporary, secrets::mask(content).as_bytes())
+            .and_then(|()| fs::rename(&temporary, &file))
             .with_context(|| format!("cannot write {}", file.display()))
     }
 
@@ -272,10 +272,10 @@ pub fn merge(store: &Path, other: &Path) -> Result<usize> {
             continue;
         };
         // Under a temporary name, so that an interrupted copy is not taken for a run.
-        let draft = store.join(format!(".{name}.new"));
-        let _ = fs::remove_dir_all(&draft);
-        copy(run.path(), &draft, &store.join(SHARED), &mut digests)
-            .and_then(|()| fs::rename(&draft, store.join(name)))
+        let temporary = store.join(format!(".{name}.new"));
+        let _ = fs::remove_dir_all(&temporary);
+        copy(run.path(), &temporary, &store.join(SHARED), &mut digests)
+            .and_then(|()| fs::rename(&temporary, store.join(name)))
             .with_context(|| format!("cannot copy {}", run.path().display()))?;
         merged += 1;
     }

@@ -34,9 +34,9 @@ fn write(file: &Path, text: &str) -> io::Result<()> {
     let folder = file.parent().unwrap_or(file);
     fs::create_dir_all(folder)?;
     // Another run may read the file at the same time.
-    let draft = file.with_extension(format!("{}.new", std::process::id()));
-    fs::write(&draft, text)?;
-    fs::rename(&draft, file)
+    let temporary = file.with_extension(format!("{}.new", std::process::id()));
+    fs::write(&temporary, text)?;
+    fs::rename(&temporary, file)
 }
 
 #[cfg(test)]

@@ -84,15 +84,15 @@ impl Segment {
     /// # Errors
     /// If reading or writing fails. The lines are kept then.
     pub fn compress(&self) -> io::Result<()> {
-        let mut draft = tempfile::NamedTempFile::new_in(&self.folder)?;
+        let mut temporary = tempfile::NamedTempFile::new_in(&self.folder)?;
         let lines = File::open(self.path("jsonl"))?;
         // A temporary file is readable only by its owner.
-        fs::set_permissions(draft.path(), lines.metadata()?.permissions())?;
-        draft.write_all(blocks::MAGIC)?;
-        encode(lines, &mut draft)?;
-        draft.write_all(END)?;
-        draft.as_file().sync_all()?;
-        draft.persist(self.path("blocks"))?;
+        fs::set_permissions(temporary.path(), lines.metadata()?.permissions())?;
+        temporary.write_all(blocks::MAGIC)?;
+        encode(lines, &mut temporary)?;
+        temporary.write_all(END)?;
+        temporary.as_file().sync_all()?;
+        temporary.persist(self.path("blocks"))?;
         File::open(&self.folder)?.sync_all()?;
         fs::remove_file(self.path("jsonl"))
     }

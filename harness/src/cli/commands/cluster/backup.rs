@@ -76,10 +76,10 @@ fn manifest_of(file: &Path) -> PathBuf {
 
 /// Replaces a file atomically and durably. Only its owner can read it.
 fn write_private(file: &Path, content: &[u8]) -> std::io::Result<()> {
-    let mut draft = tempfile::NamedTempFile::new_in(file.parent().unwrap_or(Path::new(".")))?;
-    draft.write_all(content)?;
-    draft.as_file().sync_all()?;
-    draft.persist(file)?;
+    let mut temporary = tempfile::NamedTempFile::new_in(file.parent().unwrap_or(Path::new(".")))?;
+    temporary.write_all(content)?;
+    temporary.as_file().sync_all()?;
+    temporary.persist(file)?;
     Ok(())
 }
 
