@@ -4,7 +4,7 @@
 //! steps and memory with a [`Meter`], which charges the tracker. Both return [`Exhausted`] when the
 //! engine must stop.
 
-pub(crate) mod process_memory;
+mod process_memory;
 
 use std::fmt;
 use std::sync::Arc;
@@ -64,12 +64,53 @@ impl From<Exhausted> for String {
     }
 }
 
+/// The limits that apply both to reading a history and to checking it.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Limits {
+    deadline: Option<Instant>,
+    growth: Option<GrowthLimit>,
+    ticks: u32,
+}
+
+impl Limits {
+    /// The process may grow by `memory_bytes` from now on.
+    pub(crate) fn new(deadline: Option<Instant>, memory_bytes: Option<u64>) -> Self {
+        Limits {
+            deadline,
+            growth: memory_bytes.and_then(GrowthLimit::new),
+            ticks: 0,
+        }
+    }
+
+    /// Fails if the deadline has passed or the process has outgrown its limit.
+    pub(crate) fn check(&self) -> Result<(), Exhausted> {
+        let now = Instant::now();
+        if self.deadline.is_some_and(|deadline| now >= deadline) {
+            return Err(Exhausted::Time);
+        }
+        match self.growth.and_then(|limit| limit.exceeded(now)) {
+            Some(_) => Err(Exhausted::Memory),
+            None => Ok(()),
+        }
+    }
+
+    /// Checks the limits once every few thousand calls.
+    pub(crate) fn tick(&mut self) -> Result<(), Exhausted> {
+        const CHECK_EVERY: u32 = 1 << 12;
+        self.ticks += 1;
+        if self.ticks == CHECK_EVERY {
+            self.ticks = 0;
+            self.check()?;
+        }
+        Ok(())
+    }
+}
+
 /// Tracks time and memory. Shared by all threads of a check.
 #[derive(Debug)]
 pub(crate) struct BudgetTracker {
-    deadline: Option<Instant>,
+    limits: Limits,
     memory: Arc<Memory>,
-    growth_limit: Option<GrowthLimit>,
 }
 
 /// Memory of the engines, in bytes.
@@ -84,20 +125,19 @@ impl BudgetTracker {
     /// Starts now.
     pub(crate) fn new(budget: &Budget) -> Self {
         BudgetTracker {
-            deadline: Instant::now().checked_add(budget.time),
+            limits: Limits::new(Instant::now().checked_add(budget.time), None),
             memory: Arc::new(Memory {
                 max: usize::try_from(budget.memory_bytes).unwrap_or(usize::MAX),
                 held: AtomicUsize::new(0),
                 peak: AtomicUsize::new(0),
             }),
-            growth_limit: None,
         }
     }
 
     /// Also limits the growth of the process, from now on.
     pub(crate) fn with_growth_limit(self) -> Self {
         BudgetTracker {
-            growth_limit: GrowthLimit::new(self.memory.max as u64),
+            limits: Limits::new(self.limits.deadline, Some(self.memory.max as u64)),
             ..self
         }
     }
@@ -106,9 +146,11 @@ impl BudgetTracker {
     pub(crate) fn with_timeout(&self, timeout: Duration) -> Self {
         let deadline = Instant::now().checked_add(timeout);
         BudgetTracker {
-            deadline: self.deadline.into_iter().chain(deadline).min(),
+            limits: Limits {
+                deadline: self.limits.deadline.into_iter().chain(deadline).min(),
+                ..self.limits
+            },
             memory: Arc::clone(&self.memory),
-            growth_limit: self.growth_limit,
         }
     }
 
@@ -123,24 +165,17 @@ impl BudgetTracker {
     /// The time until the deadline.
     pub(crate) fn time_left(&self) -> Duration {
         let left = |deadline: Instant| deadline.saturating_duration_since(Instant::now());
-        self.deadline.map_or(Duration::MAX, left)
+        self.limits.deadline.map_or(Duration::MAX, left)
     }
 
-    /// Fails if the deadline has passed or the process has outgrown its limit.
+    /// See [`Limits::check`].
     pub(crate) fn check(&self) -> Result<(), Exhausted> {
-        let now = Instant::now();
-        if self.deadline.is_some_and(|deadline| now >= deadline) {
-            return Err(Exhausted::Time);
-        }
-        match self.growth_limit.and_then(|limit| limit.exceeded(now)) {
-            Some(_) => Err(Exhausted::Memory),
-            None => Ok(()),
-        }
+        self.limits.check()
     }
 
     /// Reads the current memory of the process, which takes about 10 µs.
     fn check_growth_now(&self) -> Result<(), Exhausted> {
-        match self.growth_limit.and_then(GrowthLimit::exceeded_now) {
+        match self.limits.growth.and_then(GrowthLimit::exceeded_now) {
             Some(_) => Err(Exhausted::Memory),
             None => Ok(()),
         }
@@ -301,10 +336,8 @@ mod tests {
 
     #[test]
     fn the_process_is_checked_when_an_engine_grows() {
-        let tracker = BudgetTracker {
-            growth_limit: Some(EXCEEDED),
-            ..BudgetTracker::new(&Budget::default())
-        };
+        let mut tracker = BudgetTracker::new(&Budget::default());
+        tracker.limits.growth = Some(EXCEEDED);
         let mut meter = Meter::new(&tracker, 1);
         assert_eq!(meter.hold(CHECK_EVERY_BYTES - 1), Ok(()));
         assert_eq!(meter.hold(CHECK_EVERY_BYTES), Err(Exhausted::Memory));

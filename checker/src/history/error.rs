@@ -2,9 +2,8 @@
 
 use std::fmt::Display;
 use std::io;
-use std::time::Instant;
 
-use crate::budget::process_memory::GrowthLimit;
+use crate::budget::Exhausted;
 
 /// A recording that could not be read.
 #[derive(Debug, thiserror::Error)]
@@ -33,6 +32,15 @@ pub enum ReadError {
     /// The process grew by more than [`ReadOptions::memory_bytes`](super::ReadOptions).
     #[error("the memory budget ran out while the history was read")]
     OutOfMemory,
+}
+
+impl From<Exhausted> for ReadError {
+    fn from(exhausted: Exhausted) -> Self {
+        match exhausted {
+            Exhausted::Memory => Self::OutOfMemory,
+            _ => Self::OutOfTime,
+        }
+    }
 }
 
 impl ReadError {
@@ -79,47 +87,6 @@ impl Unexpected {
             expected: self.expected,
             found: self.found,
         }
-    }
-}
-
-/// Stops reading when time or memory runs out.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Limits {
-    deadline: Option<Instant>,
-    memory: Option<GrowthLimit>,
-    ticks: u32,
-}
-
-impl Limits {
-    pub(super) fn new(deadline: Option<Instant>, memory_bytes: Option<u64>) -> Self {
-        Limits {
-            deadline,
-            memory: memory_bytes.and_then(GrowthLimit::new),
-            ticks: 0,
-        }
-    }
-
-    /// Returns an error if no time or no memory is left.
-    pub(super) fn check(&self) -> Result<(), ReadError> {
-        let now = Instant::now();
-        if self.deadline.is_some_and(|deadline| now >= deadline) {
-            return Err(ReadError::OutOfTime);
-        }
-        match self.memory.and_then(|limit| limit.exceeded(now)) {
-            Some(_) => Err(ReadError::OutOfMemory),
-            None => Ok(()),
-        }
-    }
-
-    /// Checks the limits once every few thousand calls.
-    pub(super) fn tick(&mut self) -> Result<(), ReadError> {
-        const CHECK_EVERY: u32 = 1 << 12;
-        self.ticks += 1;
-        if self.ticks == CHECK_EVERY {
-            self.ticks = 0;
-            self.check()?;
-        }
-        Ok(())
     }
 }
 

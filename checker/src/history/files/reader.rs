@@ -8,9 +8,10 @@ use std::time::Instant;
 use serde_json::Value;
 
 use super::segments::{self, Segment};
+use crate::budget::Limits;
 use crate::history::formats::{blocks, edn, fields, jepsen, json, jsonl, polysi, text, tuples};
 use crate::history::order::in_order;
-use crate::history::{History, Limits, Op, Process, ReadError, Type};
+use crate::history::{History, Op, Process, ReadError, Type};
 
 /// The format of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -105,7 +106,10 @@ struct Limited<R> {
 
 impl<R: Read> Read for Limited<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.limits.check().map_err(io::Error::other)?;
+        self.limits
+            .check()
+            .map_err(ReadError::from)
+            .map_err(io::Error::other)?;
         self.input.read(buffer)
     }
 }

@@ -5,7 +5,8 @@ use std::io::Write;
 use serde_json::{Map, Value};
 
 use super::fields::{self, Names};
-use crate::history::{History, Limits, Process, ReadError, Type, name};
+use crate::budget::Limits;
+use crate::history::{History, Process, ReadError, Type, name};
 use crate::sort::Sort;
 
 /// The maximum depth of a form, so that it can be written as JSONL and read again.

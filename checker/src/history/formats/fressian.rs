@@ -4,7 +4,8 @@
 use serde_json::{Map, Value, json};
 
 use super::edn::{self, DEPTH_MAX};
-use crate::history::{Limits, ReadError, name};
+use crate::budget::Limits;
+use crate::history::{ReadError, name};
 
 /// Reads one value after another.
 pub(super) struct Parser<'a> {

@@ -9,7 +9,8 @@ use serde_json::Value;
 
 use super::fields::{self, Names};
 use super::fressian::Parser;
-use crate::history::{History, Limits, ReadError, Unexpected};
+use crate::budget::Limits;
+use crate::history::{History, ReadError, Unexpected};
 
 const MAGIC: &[u8] = b"JEPSEN";
 

@@ -8,7 +8,8 @@ use serde_json::{Deserializer, Value};
 use super::fields::{self, Names};
 use super::jsonl::long_integer;
 use super::{dbcop, etcd};
-use crate::history::{History, Limits, ReadError, Unexpected};
+use crate::budget::Limits;
+use crate::history::{History, ReadError, Unexpected};
 
 pub(crate) fn read(text: &[u8], mut limits: Limits) -> Result<History, ReadError> {
     if let Some(at) = long_integer(text) {

@@ -7,7 +7,8 @@ use hashbrown::HashMap;
 use serde_json::Value;
 
 use super::sessions::{self, Transaction};
-use crate::history::{History, Limits, Process, ReadError, Unexpected};
+use crate::budget::Limits;
+use crate::history::{History, Process, ReadError, Unexpected};
 
 /// True if a text that begins like this is in this format.
 pub(crate) fn is_start(start: &[u8]) -> bool {

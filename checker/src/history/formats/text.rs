@@ -10,7 +10,8 @@
 use serde_json::Value;
 
 use super::edn;
-use crate::history::{History, Limits, Op, Process, ReadError, Type, Unexpected};
+use crate::budget::Limits;
+use crate::history::{History, Op, Process, ReadError, Type, Unexpected};
 
 pub(crate) fn read(text: &[u8], mut limits: Limits) -> Result<History, ReadError> {
     let text = String::from_utf8_lossy(text);
