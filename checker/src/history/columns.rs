@@ -32,6 +32,16 @@ impl<T: Copy> Sparse<T> {
 }
 
 /// Ops in the order in which they were recorded. That order is the real-time order.
+///
+/// # Examples
+/// ```
+/// use ordeal_checker::history::{History, Op, Type};
+///
+/// let ops = [Op::new(0, Type::Invoke, "read", ()), Op::new(0, Type::Ok, "read", 7)];
+/// let history: History = ops.into_iter().collect();
+/// assert_eq!(history.len(), 2);
+/// assert_eq!(history.op(1).value, 7);
+/// ```
 #[derive(Clone, Debug, Default)]
 pub struct History {
     time: Vec<u64>,

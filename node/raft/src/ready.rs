@@ -9,7 +9,8 @@ use crate::read::{ReadId, ReadReady};
 use crate::snapshot::{SnapshotMeta, SnapshotRequest};
 
 /// Everything that the caller must do, in the order of the fields. Returned by
-/// [`Raft::ready`](crate::Raft::ready).
+/// [`Raft::ready`](crate::Raft::ready). The [crate's documentation](crate) shows the loop that
+/// handles it.
 #[derive(Debug, Default)]
 #[must_use = "this work is not handed out again"]
 pub struct Ready {

@@ -53,6 +53,18 @@ impl Restored {
 /// **This is unsafe.** Committed entries that never reached the survivor are lost, and entries on
 /// the survivor that were never committed take effect. Other members that still exist must never
 /// contact the survivor again: delete their data and add them as new nodes.
+///
+/// # Examples
+/// ```
+/// use raft::{Restored, sole_voter};
+///
+/// let mut disk = Restored::default();
+/// let (hard_state, entry) = sole_voter(2, &disk);
+/// disk.hard_state = hard_state;
+/// disk.entries.push(entry);
+/// let (_, configuration) = disk.configuration().expect("the entry is a configuration");
+/// assert!(configuration.voters.iter().eq(&[2]));
+/// ```
 pub fn sole_voter(id: NodeId, restored: &Restored) -> (HardState, Entry) {
     let snapshot = restored.snapshot.as_ref();
     let last = restored

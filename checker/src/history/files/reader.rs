@@ -353,6 +353,14 @@ pub fn open(path: &Path) -> io::Result<(Box<dyn Read>, u64)> {
 ///
 /// # Errors
 /// Those of [`open`] and [`read`].
+///
+/// # Examples
+/// ```no_run
+/// use ordeal_checker::history::{ReadOptions, read_file};
+///
+/// let history = read_file("store/latest".as_ref(), ReadOptions::default())?;
+/// # Ok::<(), ordeal_checker::history::ReadError>(())
+/// ```
 pub fn read_file(path: &Path, options: ReadOptions) -> Result<History, ReadError> {
     read(open(path)?.0, options)
 }

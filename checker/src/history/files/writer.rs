@@ -65,6 +65,17 @@ impl Writer {
 ///
 /// # Errors
 /// If writing fails, or the format is read-only.
+///
+/// # Examples
+/// ```
+/// use ordeal_checker::history::{Format, History, Op, Type, write};
+///
+/// let history = History::from_iter([Op::new(0, Type::Invoke, "write", 1)]);
+/// let mut edn = Vec::new();
+/// write(&history, &mut edn, Format::Edn)?;
+/// assert!(String::from_utf8_lossy(&edn).contains(":f :write"));
+/// # Ok::<(), std::io::Error>(())
+/// ```
 pub fn write(history: &History, mut output: impl Write, format: Format) -> io::Result<()> {
     write_part(history, &mut output, format, true)
 }

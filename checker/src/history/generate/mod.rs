@@ -107,6 +107,15 @@ impl Default for Recipe {
 }
 
 /// Generates a history.
+///
+/// # Examples
+/// ```
+/// use ordeal_checker::history::generate::{Anomaly, Recipe, generate};
+/// use ordeal_checker::{Options, Verdict, check};
+///
+/// let history = generate(&Recipe { anomaly: Some(Anomaly::StaleRead), ..Recipe::default() });
+/// assert_eq!(check(&history, &Options::default()).verdict, Verdict::Invalid);
+/// ```
 pub fn generate(recipe: &Recipe) -> History {
     simulate(recipe).run(usize::MAX)
 }
