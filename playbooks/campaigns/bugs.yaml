@@ -163,7 +163,7 @@ axes:
       workloads: *counter
       faults: [{pause: followers, every: 4s, for: 2500ms}]
 
-    # No wrong answers, but no answers either.
+    # Availability: the cluster gives no wrong answers, but stops answering.
     vote-equal-refused:           # few writes, so that the logs are equal
       set: {bug: vote-equal-refused}
       workloads: [{kind: register, clients: 1n, rate: 3/s, mix: {write: 1}}]

@@ -1,6 +1,6 @@
 name: canary-hashicorp-raft-stale-reads
 about: >-
-  A service on hashicorp/raft whose leader only asks a majority whether it still leads before it reads. A
+  A service on hashicorp/raft whose leader, before a read, only confirms its leadership with a majority. A
   new leader may not have applied all of its predecessor's writes yet, and returns old values. The run
   must be invalid. With a barrier before each read, as in hashicorp-raft/register, this cannot happen.
 

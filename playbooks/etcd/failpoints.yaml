@@ -1,7 +1,7 @@
 name: etcd-failpoints
 about: >-
   etcd is built with gofail, and each node panics when it reaches a point in its code for the 300th time.
-  A power cut then discards what was not synced, and restarts the nodes. Registers must stay
+  A power cut then discards unsynced writes, and restarts the nodes. Registers must stay
   linearizable.
 
 parameters:

@@ -23,7 +23,7 @@ time: {before: 3s, during: "${during}", after: 8s}
 workloads:
   - {kind: append, clients: 2n, level: "${level}"}
 faults:
-  # Galera restarts by itself only if it was whole when all nodes ended, and is not disturbed meanwhile.
+  # Galera restarts by itself only if it was complete when all nodes went down, and is not disturbed meanwhile.
   - {partition: minority, at: 1s, for: 4s}
   - {kill: one, at: 8s, for: 1s, after: ready}
   - {kill: all, at: 16s, for: 1s, after: ready}

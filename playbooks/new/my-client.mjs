@@ -1,4 +1,4 @@
-// Client for my-system. Replace the requests by calls of your system's own library.
+// Client for my-system. Replace the requests with calls to your system's own library.
 //
 // It reads one operation per line, and answers each with one line. Messages go to the standard error.
 import { createInterface } from "node:readline";

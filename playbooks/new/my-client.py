@@ -1,4 +1,4 @@
-"""Client for my-system. Replace the requests by calls of your system's own library."""
+"""Client for my-system. Replace the requests with calls to your system's own library."""
 import http.client
 import json
 import sys

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A small key-value server, to try my-system.yaml with. Replace it by your own system.
+"""A small key-value server, to try my-system.yaml with. Replace it with your own system.
 
 The first node has the only copy of the data, and syncs every write before it acknowledges it. The
 other nodes pass requests on, or refuse them with the option `--refuse`."""

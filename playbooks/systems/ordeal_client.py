@@ -21,7 +21,7 @@ A method returns the operation's result. It is named after the operation, with `
 the workload and the operation, such as `set_read`. To report anything but success, it raises `Fail`,
 `Info` or `NotLeader`. After one of the class's `errors`, the outcome is unknown and the next operation
 gets a new client. Any other exception ends the program, and the run with it: a mistake in a client
-is never taken for a fault of the system."""
+is never mistaken for a fault of the system."""
 import json
 import os
 import select
@@ -54,7 +54,7 @@ class NotLeader(Exception):
 
 
 class Client:
-    """A connection to one node. Not being able to create it is a `fail`, because nothing was sent."""
+    """A connection to one node. If it cannot be created, the outcome is `fail`, because nothing was sent."""
 
     errors = OSError              # exceptions of the database's library, also as a tuple
 
@@ -164,5 +164,5 @@ def execute(make, errors, client, op):
 
 
 def name(error):
-    """A short text by which the report counts errors."""
+    """A short text that the report uses to group errors."""
     return type(error).__name__

@@ -15,7 +15,7 @@ add)
     ;;
 remove)
     rabbitmq-queues -n "$member" shrink "$target"
-    # Fails if the node is down, which is just as good.
+    # Fails if the node is down, which is fine.
     rabbitmqctl -n "$target" stop_app || true
     rabbitmqctl -n "$member" forget_cluster_node "$target"
     # Otherwise it goes on reporting the old members.

@@ -29,7 +29,7 @@ class Client(ordeal_client.Client):
             self.zk.set("/", b"")
 
     def get(self, key):
-        """Returns a znode's value and version, or two times None if it does not exist."""
+        """Returns a znode's value and version, or (None, None) if it does not exist."""
         self.refresh()
         try:
             data, stat = self.zk.get(f"/{key}")
