@@ -1,4 +1,5 @@
-//! Measures the tables of `MEASUREMENTS.md`, on generated histories and with the allocator of `ordeal`.
+//! Produces the figures in `MEASUREMENTS.md`, on generated histories and with the allocator of
+//! `ordeal`.
 //!
 //! `cargo bench -p ordeal-checker -- WORD…` measures only the rows whose names contain one of the words.
 
@@ -170,7 +171,7 @@ impl Row<'_> {
         file
     }
 
-    /// Takes turns with the limit: reading and decoding the same file once, on one thread.
+    /// Alternates with the baseline: reading and decoding the same file once, on one thread.
     fn disk(&self) -> String {
         const REPEATED_OPS_MAX: usize = 20_000_000;
         let (file, mut options) = (self.file(Format::Blocks), self.options());
@@ -212,7 +213,7 @@ impl Row<'_> {
         )
     }
 
-    /// Takes turns with another checker.
+    /// Alternates with another checker.
     fn peer(&self) -> String {
         let Some(program) = std::env::var_os("ORDEAL_PEER") else {
             return "SKIPPED peer: ORDEAL_PEER is not set; see MEASUREMENTS.md".into();

@@ -139,7 +139,7 @@ impl Tally<'_> {
         self.found.push((finding, anomaly));
     }
 
-    /// States why the check cannot call the history valid, although nothing may be wrong.
+    /// States why the check cannot call the history valid, even if it finds no violation.
     pub(crate) fn undecided(&mut self, reason: String) {
         self.report.verdict = Verdict::Unknown;
         self.report.reason.get_or_insert(reason);

@@ -18,7 +18,7 @@ pub enum Verdict {
 }
 
 impl Verdict {
-    /// The verdict on two parts together: the worse one, and unknown is worse than valid.
+    /// The combined verdict of two parts: the worse one. Unknown is worse than valid.
     #[must_use]
     pub fn and(self, other: Verdict) -> Verdict {
         match (self, other) {

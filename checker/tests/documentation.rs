@@ -1,4 +1,4 @@
-//! The table of models in `MODELS.md` is that of the registry.
+//! The table of models in `MODELS.md` matches the registry.
 
 use std::fmt::Write;
 use std::path::Path;

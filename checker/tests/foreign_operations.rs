@@ -103,7 +103,7 @@ fn a_verdict_never_rests_on_an_operation_that_is_not_understood() {
         let is_decided = report.verdict != Verdict::Unknown;
         if is_decided && !is_whole && report.model == model.name {
             assert_eq!(report.verdict, Verdict::Invalid, "{model}: {ops:#?}");
-            // The violation is there before the first operation that may have done anything.
+            // The violation occurs before the first operation whose effect is unknown.
             let known = ops.iter().filter(matters).take_while(|[op, _]| {
                 model
                     .operation(&op.f)

@@ -181,7 +181,7 @@ impl BudgetTracker {
         }
     }
 
-    /// Calls [`BudgetTracker::check`] in one of 1024 rounds of a loop.
+    /// Calls [`BudgetTracker::check`] once every 1024 iterations of a loop.
     pub(crate) fn check_round(&self, round: u32) -> Result<(), Exhausted> {
         if round.is_multiple_of(CHECK_EVERY_STEPS) {
             self.check()
@@ -225,7 +225,7 @@ impl BudgetTracker {
         self.hold(bytes).map(drop)
     }
 
-    /// The memory that is not held.
+    /// The unused part of the memory budget.
     pub(crate) fn memory_left(&self) -> usize {
         let held = self.memory.held.load(Ordering::Relaxed);
         self.memory.max.saturating_sub(held)

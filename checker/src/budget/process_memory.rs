@@ -1,9 +1,9 @@
 //! A limit on the growth of the process's resident memory.
 //!
 //! The engines count what they allocate, but not the freed memory that the allocator keeps, and
-//! they only estimate the size of a model's states. So a check that looks at the clock also looks
-//! at the memory of the whole process. The figure is read every 2 ms at most and shared by all
-//! threads. It is available on Linux only; elsewhere only the engines' own count applies.
+//! they only estimate the size of a model's states. So every deadline check also reads the memory
+//! of the whole process. The figure is read every 2 ms at most and shared by all threads. It is
+//! available on Linux only; elsewhere only the engines' own count applies.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -203,7 +203,8 @@ impl History {
             if complete == Call::OPEN {
                 processes.push(process);
             }
-            // A completion is overwritten: the processor could not predict a branch.
+            // Always writes, and lets the next row overwrite a completion: a branch would be
+            // unpredictable.
             buffer[start - 1] = Call { invoke, complete };
             start -= usize::from(tag & 3 == Type::Invoke as u16);
         }

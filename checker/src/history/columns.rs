@@ -66,7 +66,7 @@ pub struct History {
     pub(crate) extent: Extent,
 }
 
-/// The share of a recording that a history contains.
+/// How much of a recording a history contains.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Extent {
     #[default]

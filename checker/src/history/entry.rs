@@ -14,7 +14,7 @@ pub(crate) struct Entry<'a> {
     pub(crate) outcome: Outcome,
     /// The row of the invocation.
     pub(crate) invoked: u32,
-    /// The row at which the operation had taken effect for certain: [`Call::OPEN`] unless it is
+    /// The row at which the operation had certainly taken effect: [`Call::OPEN`] unless it is
     /// known to have happened.
     pub(crate) ended: u32,
     /// The row of the completion, whatever the outcome.

@@ -1,4 +1,4 @@
-//! Puts ops in the order in which they happened, if a file has them in another one.
+//! Puts ops in the order in which they happened, if a file lists them in a different order.
 //!
 //! If the indexes are unique, they give the order, unless the times contradict them.
 //!
@@ -93,7 +93,7 @@ fn order_of_indexes(history: &History) -> Option<Vec<usize>> {
     (is_unique && !is_contradicted).then_some(rows)
 }
 
-/// True if wherever time goes back, the processes before and after it have nothing in common.
+/// True if wherever time goes back, no process appears both before and after that point.
 fn is_concatenation(history: &History) -> bool {
     let times = history.time_column();
     let mut ended: HashSet<u32> = HashSet::new();

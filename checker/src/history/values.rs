@@ -1,8 +1,9 @@
-//! Interned JSON values: two values are equal if and only if their ids are.
+//! Interned JSON values: two values are equal if and only if their ids are equal.
 //!
-//! An id holds null or a small integer itself. Every other value is stored once, as canonical JSON
-//! text (no white space, keys sorted). The steps of transactions are an exception: they hardly ever
-//! repeat, so they are stored without a search for an equal one, and each has an id of its own.
+//! Null and small integers are encoded in the id itself. Every other value is stored once, as
+//! canonical JSON text (no white space, keys sorted). The steps of transactions are an exception:
+//! they hardly ever repeat, so they are stored without a search for an equal one, and each has an
+//! id of its own.
 
 use std::borrow::Cow;
 use std::hash::BuildHasher;
@@ -200,7 +201,7 @@ pub(crate) fn name(value: Value) -> String {
     }
 }
 
-/// Extends a part of a hash to a whole one.
+/// Expands a stored partial hash to a full-width hash.
 fn spread(tag: u32) -> u64 {
     u64::from(tag).wrapping_mul(0x9E37_79B9_7F4A_7C15)
 }

@@ -36,7 +36,8 @@ pub struct Source<'a> {
     pub options: ReadOptions,
     /// Functions to rename, each from the first name to the second.
     pub renames: &'a [(String, String)],
-    /// The folder for temporary files, if it is writable. Otherwise that of the system is used.
+    /// The folder for temporary files, if it is writable. Falls back to the system's temporary
+    /// folder.
     pub folder: &'a Path,
 }
 
@@ -238,7 +239,8 @@ fn has_key_and_answer(model: &Model, history: &History) -> bool {
         })
 }
 
-/// Adds the report on other keys. The first one with the worst verdict gives the explanation.
+/// Merges in the report on other keys. The first report with the worst verdict gives the
+/// explanation.
 fn merge(total: &mut Report, mut other: Report) {
     const KEYS_MAX: usize = 1000;
     if total.verdict.and(other.verdict) != total.verdict {

@@ -30,7 +30,7 @@ impl<Op> Object<Op> {
     }
 }
 
-/// The budget is checked once in this much decoded text.
+/// Bytes of decoded text between two budget checks.
 const CHECK_EVERY_BYTES: usize = 1 << 16;
 
 /// Shorter histories are decoded by one thread, because waking up others takes longer.
@@ -148,7 +148,7 @@ impl<M: Specification> Decoder<'_, M> {
         })
     }
 
-    /// The length of the argument and the answer as JSON. Small integers count as nothing.
+    /// The length of the argument and the answer as JSON. Small integers count as zero.
     fn text_bytes(&self, call: Call) -> usize {
         let rows = [Some(call.invoke as usize), call.completion()];
         let texts = rows.into_iter().flatten().map(|row| {

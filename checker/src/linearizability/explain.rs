@@ -258,7 +258,7 @@ fn shortened(value: &Value) -> String {
 }
 
 /// A failed operation whose value this operation returned, if no other operation has that value.
-/// The elements are those of the answer that matter; if there are none, all of them do.
+/// Only the given elements of the answer are considered, or all of them if none are given.
 fn failed_source(
     history: &History,
     calls: &Calls,

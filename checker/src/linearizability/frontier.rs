@@ -4,8 +4,7 @@
 //! The search walks through the history and keeps every possible configuration of the object: its
 //! state, and the set of open operations that have taken effect. When an operation returns,
 //! configurations in which it has not taken effect are dropped. If none is left, the history is not
-//! linearizable. This rests on nothing but the definition of linearizability; duplicates are all
-//! that is pruned.
+//! linearizable. This relies only on the definition of linearizability, and prunes only duplicates.
 
 use foldhash::fast::FixedState;
 use hashbrown::{HashMap, HashSet};

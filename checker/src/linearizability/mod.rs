@@ -10,7 +10,7 @@
 //! 5. If an object is not linearizable, [`shrink`] reduces its history to a few operations, and
 //!    [`explain`] describes them. [`replay`] proves valid verdicts.
 //!
-//! No engine knows the models: an object is a [`state_space`].
+//! The engines do not depend on the models: an object is a [`state_space`].
 
 mod context;
 mod decode;

@@ -28,7 +28,7 @@ pub(crate) struct Partition<T> {
     piece_starts: Vec<u32>,
 }
 
-/// The items that a chunk has of one key.
+/// The items of one key in one chunk.
 #[derive(Clone, Copy, Default)]
 struct Piece {
     chunk: u32,
@@ -93,7 +93,7 @@ impl<T: Copy + Send + Sync> Partition<T> {
             }
         }
         if keys.len() == 1 && chunks.len() > 1 {
-            // Joins the only key once, and not whenever its operations are needed.
+            // With a single key, joins its pieces once instead of on every access.
             let mut items = Vec::with_capacity(chunks.iter().map(|it| it.items.len()).sum());
             for chunk in chunks {
                 items.extend(chunk.items);

@@ -88,7 +88,7 @@ fn certificate(
     Ok(orders.into())
 }
 
-/// The reason of the first key with the verdict of the whole, and the number of the others.
+/// The reason of the first key whose verdict is the overall one, and the number of other such keys.
 fn reason(report: &Report) -> Option<String> {
     let mut keys = report
         .keys

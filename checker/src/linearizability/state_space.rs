@@ -50,7 +50,7 @@ pub(crate) enum Answer {
     /// The operations are linearizable in this order. It contains operations of unknown outcome
     /// only if they are needed.
     Linearizable(Vec<u32>),
-    /// They are not: in no order can this operation take effect before it returns.
+    /// The operations are not linearizable: in no order can this one take effect before it returns.
     Stuck(u32),
 }
 
@@ -81,8 +81,8 @@ pub(crate) trait StateSpace {
         None
     }
 
-    /// The operations that can affect these, directly or not, or be affected. If all operations
-    /// are linearizable, so are the others alone. None if that is not known.
+    /// The operations that can affect these or be affected by them, directly or indirectly. If the
+    /// whole history is linearizable, so is the rest without them. None if that is not known.
     fn related(&self, _operations: &[TimedOp], _to: &[u32]) -> Option<Vec<u32>> {
         None
     }

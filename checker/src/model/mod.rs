@@ -55,8 +55,8 @@ pub struct Model {
     /// True if the check depends on which operations overlapped. Models of transactions have levels
     /// with and without real time.
     pub needs_real_time: bool,
-    /// True if real time only tells whether the workload suits the model, so that uncertain times
-    /// cannot hide a violation.
+    /// True if real time only determines whether the workload suits the model, so that uncertain
+    /// times cannot hide a violation.
     pub(crate) tolerates_uncertain_times: bool,
     /// The model that takes over if the history has any of its operations.
     pub(crate) defers_to: Option<&'static Model>,
@@ -112,11 +112,11 @@ pub struct Finding {
 /// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Weight {
-    /// A violation, and a final one: found while the history is still being recorded, it will be
-    /// found in the whole history too.
+    /// A final violation: if it is found while the history is still being recorded, it will also be
+    /// found in the complete history.
     Final,
-    /// A violation in a complete history. Before the end later operations may still explain it: an
-    /// element that is missing from one read may be in the next.
+    /// A violation in a complete history. Until the history ends, later operations may still
+    /// explain it: an element that is missing from one read may be in the next.
     AtTheEnd,
     /// Reported, but not a violation.
     Remark,

@@ -2,7 +2,7 @@
 //!
 //! They may be of another workload, or a client may have answered in a form that the model does not
 //! know. A history with such an operation is never valid. It is invalid only if it has a violation
-//! that the operation cannot excuse, whatever it did: see [`independent_parts`].
+//! that the operation cannot explain, whatever it did: see [`independent_parts`].
 
 use hashbrown::HashMap;
 use serde_json::Value;

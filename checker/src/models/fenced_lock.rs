@@ -6,8 +6,8 @@
 //! lock for certain at the same time break mutual exclusion. An `acquire` of unknown outcome is
 //! ignored, because its token is unknown.
 //!
-//! Tokens must grow from one holder to the next in real time, and no two holders may have the same.
-//! After the protected resource has accepted a token it must refuse older ones.
+//! Tokens must grow from one holder to the next in real time, and no two holders may have the same
+//! token. After the protected resource has accepted a token it must refuse older ones.
 
 use hashbrown::HashMap;
 use serde_json::{Value, json};

@@ -1,7 +1,7 @@
-//! Transactions on lists: which isolation level was kept?
+//! Transactions on lists: finds the isolation levels that hold.
 //!
 //! Each key is a list. Transactions append unique elements and read whole lists, so that a read
-//! tells the order of all writes before it. See [`transactions`].
+//! shows the order of all writes before it. See [`transactions`].
 
 use super::{Model, Operation, Setting};
 use crate::model::operation::{Format, is_transaction_of};

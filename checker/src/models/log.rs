@@ -229,7 +229,7 @@ fn check_send_order(tally: &mut Tally, sends: &[(i64, Entry)]) {
     }
 }
 
-/// The offset that a send answered.
+/// The offset that a send returned.
 fn offset(tally: &Tally, send: &Entry) -> Option<i64> {
     tally
         .integer(send.answer)

@@ -1,7 +1,7 @@
 //! Long forks: two readers that see two independent writes in opposite orders.
 //!
 //! Each key is written once, by a transaction of its own, and reads ask for groups of keys.
-//! Snapshot isolation forbids one read to see write A without B while another sees B without A.
+//! Under snapshot isolation, one read cannot see write A without B while another sees B without A.
 //! Groups may overlap.
 
 use hashbrown::HashMap;

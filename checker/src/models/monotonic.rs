@@ -3,8 +3,7 @@
 //! For keys whose values only grow. Within one process
 //! - **monotonic reads**: no read is below an earlier read;
 //! - **read your writes**: no read is below what the process wrote before;
-//! - **monotonic writes**: no increment makes a value that is not above what the process saw
-//!   before.
+//! - **monotonic writes**: every increment returns a value above all that the process saw before.
 //!
 //! A process ends with a write of unknown outcome, so such a write is ignored.
 

@@ -1,6 +1,6 @@
-//! Transactions on registers: which isolation level was kept?
+//! Transactions on registers: finds the isolation levels that hold.
 //!
-//! Each write of a key has a value of its own, so that a read tells which write it saw. See
+//! Each write of a key has a value of its own, so that a read identifies the write that it saw. See
 //! [`transactions`].
 
 use serde_json::Value;

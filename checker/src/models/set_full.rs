@@ -3,7 +3,7 @@
 //! An element is *known* once its `add` is acknowledged, or once a read that saw it has ended.
 //! Every read that begins after that must see it. If the reads that begin last do not, the element
 //! is **lost**. If some do not, but later ones do, those were **stale**: some systems allow that,
-//! so it is reported and does not fail the check. The model [`set`](super::set) asks for
+//! so it is reported and does not fail the check. The model [`set`](super::set) checks
 //! linearizability.
 
 use hashbrown::HashMap;

@@ -1,4 +1,4 @@
-//! A counter: `add n`, `inc` and `dec`; `add-and-get n` and `read` answer its value.
+//! A counter: `add n`, `inc` and `dec`; `add-and-get n` and `read` return its value.
 
 use serde_json::Value;
 

@@ -1,4 +1,4 @@
-//! An append-only log: `append v` may answer its offset, `read` returns all values.
+//! An append-only log: `append v` may return its offset, `read` returns all values.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
 //! Objects that can be linearizable, each described by a sequential specification: what its
-//! operations do and answer when they happen one at a time.
+//! operations do and return when they happen one at a time.
 
 pub(crate) mod counter;
 pub(crate) mod elements;

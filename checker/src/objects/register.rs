@@ -1,7 +1,7 @@
 //! A register: `read`, `write v`, `cas [old, new]`.
 //!
-//! Registers are checked most and have the longest histories, so their operations are decoded by
-//! the column, into ids of values, without a [`Specification`](super::Specification).
+//! Registers are checked most often and have the longest histories, so their operations are decoded
+//! column by column, into ids of values, without a [`Specification`](super::Specification).
 //!
 //! A failed operation did not happen. But a `cas` that failed with the error `mismatch` observed
 //! that the register had a different value, and that is checked too.

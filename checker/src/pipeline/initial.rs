@@ -41,7 +41,7 @@ pub(super) fn suggest(history: &History, options: &Options, mut report: Report) 
         let preset = preset.into_iter().cloned();
         preset.map(|(key, value)| (name(key), value)).collect()
     } else if !is_everywhere {
-        // Other registers were empty at first, so this value came out of nowhere.
+        // Other registers were empty at first, so this value cannot be an initial value.
         return report;
     } else {
         report.notes.push(format!(

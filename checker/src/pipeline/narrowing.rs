@@ -24,9 +24,9 @@
 //!    Swapping two neighbours changes no order but their own. So `a` precedes `b` in the narrowed
 //!    history, and if that is valid, so is the real one.
 //!
-//! An `info` operation precedes nothing, so only its invocation moves. A failed operation is no
-//! constraint unless the failure tells something. A lease that is certainly held only gets longer
-//! by narrowing, since swapped ops keep their times.
+//! An `info` operation precedes nothing, so only its invocation moves. A failed operation is not a
+//! constraint unless the failure reveals something about the state. A lease that is certainly held
+//! only gets longer by narrowing, since swapped ops keep their times.
 //!
 //! The proof has one exception: `set-full` tells a lost element from a stale one by the read that
 //! began last. Of two reads that began within the uncertainty, either may count as the last.
@@ -153,7 +153,7 @@ fn narrow(
     Ok(narrowed)
 }
 
-/// False for a failure from which no model concludes anything that depends on its time.
+/// False for a failed operation whose timing does not matter to any model.
 fn matters(history: &History, options: &Options, call: Call) -> bool {
     let row = call.complete as usize;
     call.outcome(history) != Outcome::Fail

@@ -1,7 +1,7 @@
-//! The readers, fuzzed: recordings in every format, damaged in every way, packed and not.
+//! The readers, fuzzed: recordings in every format, damaged in every way, compressed or not.
 //!
 //! Whatever the bytes, nothing panics, no line is skipped silently, the fast reader of JSONL reads
-//! what `serde_json` reads, and what was read is read again when it is written, in either format.
+//! what `serde_json` reads, and every history survives a round trip through either format.
 //! `ORDEAL_ROUNDS` sets the number of recordings, `ORDEAL_SEED` repeats a run.
 
 use std::io::Write;

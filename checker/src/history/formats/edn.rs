@@ -320,7 +320,7 @@ impl<'a> Parser<'a> {
             return Ok(Value::from(integer));
         }
         if is_digits(unsigned.strip_suffix('N').unwrap_or(unsigned)) {
-            // As a float it would equal other integers.
+            // A float would round it, so that distinct integers compare equal.
             return Err(self.error(from, "an integer of 64 bits", token));
         }
         match token.strip_suffix('M').unwrap_or(token).parse::<f64>() {

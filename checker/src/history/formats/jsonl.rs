@@ -142,7 +142,7 @@ const FIELDS: [&str; 10] = [
 ];
 
 /// The position of the first integer of more than 64 bits. `serde_json` would read it as a float,
-/// equal to other integers.
+/// so that distinct integers compare equal.
 pub(super) fn long_integer(text: &[u8]) -> Option<usize> {
     let (mut at, mut quoted) = (0, false);
     while let Some(&byte) = text.get(at) {
@@ -177,7 +177,7 @@ struct Header {
     ordeal: String,
     version: u64,
     real_time: Option<bool>,
-    /// An op has one, a header does not.
+    /// Present in an op, absent in a header.
     process: Option<IgnoredAny>,
 }
 

@@ -57,8 +57,8 @@ impl Cell {
         }
     }
 
-    /// A value that was overwritten for good before a read began: its write had returned when
-    /// another began that had itself returned by then.
+    /// A value that was certainly overwritten before a read began: another write began after its
+    /// write returned, and returned before the read began.
     fn stale(&self, read_invoked: usize) -> Option<Value> {
         let before = self.writes.iter().filter(|it| it.returned < read_invoked);
         let overwriting = before.clone().map(|it| it.invoked).max()?;
@@ -163,7 +163,7 @@ impl Objects {
         let cell_value = self.cells[key].value.clone();
         let (f, argument) = match self.recipe.object {
             Object::Register if cas > 0.0 && self.rng.random_bool(cas) => {
-                // Half of them expect the current value, or few would succeed.
+                // Half of them expect the current value, because few would succeed otherwise.
                 let old = match self.recipe.values {
                     Some(few) if self.rng.random_bool(0.5) => {
                         json!(self.rng.random_range(0..few.max(1)))
@@ -184,7 +184,7 @@ impl Objects {
             Object::Stack if self.rng.random_bool(0.5) => ("pop", Value::Null),
             Object::Stack => ("push", json!(self.value())),
             Object::PriorityQueue if self.rng.random_bool(0.5) => ("extract", Value::Null),
-            // Spread, so that the order of priorities is not that of time.
+            // Scattered, so that priority order differs from insertion order.
             Object::PriorityQueue => (
                 "insert",
                 json!(self.value().wrapping_mul(2_654_435_761) & 0xffff_ffff),

@@ -119,7 +119,7 @@ impl History<'_> {
             };
             let reason = format!("the counter was at {side} {bound} when {answer} was returned");
             // Shows all operations that may have moved the counter towards the answer, and as many
-            // of those that surely moved it away as it takes.
+            // as needed of those that surely moved it away.
             let mut involved: Vec<u32> = (0..maybe as u32).collect();
             involved.retain(|&it| self.amount(it) * sign > 0);
             let mut closest =
@@ -306,7 +306,7 @@ impl History<'_> {
 struct Value {
     /// By invocation.
     reads: Vec<u32>,
-    /// The operation that moved the counter on, if it answered the next value.
+    /// The operation that advanced the counter, if it returned the next value.
     next_add: Option<u32>,
 }
 

@@ -6,8 +6,8 @@
 //! `append`s. If there is only one way to parse it, and it is known which operation wrote each
 //! text, then each `append` observed the string before its own text. So it is a `cas` from one
 //! string to a longer one, and [`zones`] decide the register. An `append` that no read shows leaves
-//! a string that nobody observed, as such a `put` does: it can take effect right before the next
-//! `put`, or at the end.
+//! a string that nobody observed, like a `put` that no read shows: it can take effect right before
+//! the next `put`, or at the end.
 //!
 //! If several operations wrote the same text, the writer may still be known: because the others
 //! returned too early or were invoked too late, or because they wrote another part of the strings.
@@ -57,7 +57,7 @@ const EMPTY: u32 = 0;
 /// No operation, or no text.
 const NONE: u32 = u32::MAX;
 
-/// The budget is checked once in this many bytes, or strings.
+/// Bytes, or strings, between two budget checks.
 const CHECK_EVERY: usize = 1 << 14;
 
 /// The texts of all `put`s, or of all `append`s.
@@ -262,7 +262,8 @@ impl<'a> Strings<'a> {
     }
 
     fn find_writers(&mut self, meter: &mut Meter<'_>) -> Result<(), NoOrder> {
-        // Each writer that is found excludes itself elsewhere, so the strings are visited again.
+        // A writer that is found for one text is ruled out for the others, so the strings are
+        // visited again.
         const ROUNDS_MAX: usize = 4;
         for value in 1..self.prefixes.len() as u32 {
             if let [writer] = self.writers_of(value)[..] {
@@ -361,7 +362,7 @@ impl<'a> Strings<'a> {
             .map(|it| self.prefixes[it as usize].writer)
     }
 
-    /// Adds the operations to a conflict that show which strings the involved ones wrote or read.
+    /// Extends a conflict with the operations that show which strings its operations wrote or read.
     fn conflict(&self, actions: &[Option<Action>], involved: &[u32]) -> NoOrder {
         let mut operations = involved.to_vec();
         let mut has_unique_texts = true;
@@ -526,7 +527,7 @@ mod tests {
             (0, 3, append("x")),
             (1, 2, get("x")),
             (4, 7, append("x")),
-            // The first one is the first x here, too.
+            // Here, too, the first append wrote the first x.
             (5, 6, get("xx")),
         ];
         let in_order = Ok(vec![0, 1, 2, 3]);

@@ -3,7 +3,7 @@
 //! # Method
 //!
 //! Every read must be a prefix of the longest one. The longest read and the offsets that were
-//! returned tell which `append` is at which offset. Offsets that are left get the remaining
+//! returned determine which `append` is at which offset. Offsets that are left get the remaining
 //! `append`s, first those that returned, then those of unknown outcome, each in order of
 //! invocation. Then the order of all operations is fixed. It is a linearization unless an operation
 //! returned before one that comes earlier was invoked, and those two contradict each other.

@@ -56,7 +56,7 @@ pub(crate) type Outcome = Result<Vec<u32>, NoOrder>;
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum NoOrder {
     Invalid(Evidence),
-    /// It takes a search to decide.
+    /// Only a search can decide.
     Undecided,
 }
 

@@ -62,7 +62,7 @@ pub(crate) fn search<S: StateSpace + ?Sized>(
     }
 }
 
-/// The memory is counted at every choice, and once in this many events.
+/// The number of events between two counts of the memory. It is also counted at every choice.
 const COUNT_MEMORY_EVERY: u32 = 256;
 
 /// One step of the order under construction.
@@ -313,7 +313,7 @@ impl<'a, S: StateSpace + ?Sized, const N: usize> Search<'a, S, N> {
         self.now.must_use_state = !self.observe() && is_optional;
     }
 
-    /// Lets all open observers take effect that can. Returns whether there were any.
+    /// Applies every open observer that can take effect. Returns whether there were any.
     fn observe(&mut self) -> bool {
         let mut any = false;
         for slot in self.observers.without(&self.now.taken).iter() {

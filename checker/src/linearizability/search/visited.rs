@@ -12,13 +12,13 @@ pub(super) struct Visited<const N: usize> {
     key: (u32, u32, BitSet<N>, bool),
     /// See [`Open::hidden`](super::Open::hidden).
     hidden: u32,
-    /// Its part of the uses of unknown classes.
+    /// Its range in the shared list of use counts of unknown classes.
     used: std::ops::Range<u32>,
 }
 
 impl<S: StateSpace + ?Sized, const N: usize> Search<'_, S, N> {
-    /// True if this configuration was visited before, or one that can do everything that it can.
-    /// Remembers it if not.
+    /// True if this configuration was visited before, or one that subsumes it. Otherwise records
+    /// it.
     pub(super) fn was_visited(&mut self) -> bool {
         let now = &self.now;
         let key = (now.event, now.state, now.taken, now.must_use_state);

@@ -65,7 +65,7 @@ fn counters_with_equal_amounts_are_decided_with_many_unknown_outcomes() {
         unknown: 0.05,
     };
     decide_both(&Counter { initial: 0 }, shape, &counter(&[1]), |random| {
-        // More than is sure, but less than others read before.
+        // Above the lower bound, but less than an earlier read.
         let reads = random.ops.iter_mut().rev();
         let mut reads = reads.filter_map(|op| match op {
             CounterOp::Read(value) => Some(value),

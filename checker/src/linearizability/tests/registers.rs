@@ -43,7 +43,7 @@ impl Specification for Register {
     }
 }
 
-/// Writes values below `values`. `writes` of ten operations are writes.
+/// Writes values below `values`. `writes` out of ten operations are writes.
 fn register(values: u32, writes: u32, has_mismatches: bool) -> Generator<Register> {
     Box::new(move |rng, &state, is_unknown| {
         let value = rng.random_range(0..values);

@@ -31,7 +31,7 @@
 //! A failed `cas` that observed another value only reads, so it is left out: a history that is
 //! invalid without it is invalid.
 //!
-//! **Limits.** It takes a search if a value was observed and written twice, or if everything but a
+//! **Limits.** A search is needed if a value was observed and written twice, or if everything but a
 //! failed `cas` is linearizable.
 
 mod slots;
@@ -47,7 +47,7 @@ use slots::Slots;
 pub(crate) enum Outcome {
     /// The register is linearizable: in this order, if one was asked for.
     Valid(Option<Vec<u32>>),
-    /// It is not. The conflict is between these operations.
+    /// The register is not linearizable. These operations conflict.
     Invalid(Vec<u32>),
     /// A value may have been written more than once.
     Ambiguous,
@@ -68,13 +68,13 @@ const INITIAL: u32 = u32::MAX - 1;
 /// Operations are added in batches, with one bit for each.
 const BATCH_LEN: usize = u64::BITS as usize;
 
-/// The operations on one value. Rows in `latest_invoke` are one too high, so that 0 means none.
+/// The operations on one value. Rows in `latest_invoke` are offset by one, so that 0 means none.
 #[derive(Clone, Copy)]
 struct Cluster {
     writer: u32,
     /// The `cas` that replaced the value.
     replacer: u32,
-    /// Of the reads.
+    /// The earliest return of a read of this value.
     earliest_return: u32,
     latest_invoke: u32,
     is_observed: bool,
@@ -91,7 +91,7 @@ const UNSEEN: Cluster = Cluster {
     is_rewritten: false,
 };
 
-/// The zone of a block. Rows are one too high, so that the initial value was written at 0.
+/// The zone of a block. Rows are offset by one, so that the initial value was written at 0.
 #[derive(Clone, Copy)]
 struct Zone {
     earliest_return: u32,
@@ -304,8 +304,8 @@ impl<'a> Zones<'a> {
             Action::Cas(old, _) => it.ret != NEVER && is_unwritten(old),
             _ => false,
         });
-        // If only operations of unknown outcome observed it, a search finds those that prove that
-        // they happened.
+        // If only operations of unknown outcome observed it, a search finds the operations that
+        // prove that these happened.
         Err(reader.map_or(Outcome::Ambiguous, |at| Outcome::Invalid(vec![at as u32])))
     }
 

@@ -6,7 +6,8 @@ use hashbrown::HashMap;
 use crate::objects::register::{Action, Operation};
 
 /// Values are ids: either small integers, which have the top bit set, or interned values. Each kind
-/// usually forms a dense range, so that a subtraction gives the slot. Otherwise a hash table does.
+/// usually forms a dense range, so that a subtraction gives the slot. Otherwise a hash table is
+/// used.
 pub(super) enum Slots {
     Dense {
         interned_min: u32,

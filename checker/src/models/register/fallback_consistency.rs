@@ -13,7 +13,7 @@
 //! A failed `cas` is ignored, so all this is about reads and writes.
 //!
 //! This does not affect the verdict, so it gets a small budget. Staleness takes
-//! O(n log n). The levels may need a search: if it does not end in time, the sentence says so.
+//! O(n log n). The levels may need a search: if it does not end in time, the report says so.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

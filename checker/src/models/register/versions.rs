@@ -1,8 +1,8 @@
 //! Registers whose values carry a version, as `[version, value]`.
 //!
-//! Jepsen's clients ask with `[null, value]` and answer with the version that the system gave. The
-//! values are checked without their versions, which must not decrease from one operation to a later
-//! one.
+//! Jepsen's clients invoke with `[null, value]` and complete with the version that the system
+//! assigned. The values are checked without their versions, which must not decrease from one
+//! operation to a later one.
 
 use serde_json::{Value, json};
 

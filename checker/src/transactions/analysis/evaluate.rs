@@ -43,7 +43,7 @@ impl Default for Goal {
 
 pub(crate) struct Evaluator<'a> {
     pub(crate) history: VersionedHistory<'a>,
-    /// For lists, only of transactions on cycles.
+    /// For lists, it contains only the transactions on cycles.
     pub(crate) graph: &'a Graph,
     pub(crate) components: &'a Components,
     /// True if the order of every key's versions is known.
@@ -70,8 +70,8 @@ impl Evaluator<'_> {
             violated: violated_by_cycles(self.graph, self.components, data, self.budget)?,
             ..Facts::default()
         };
-        // For lists a search is cheap, and what it proves needs no check. For registers it is the
-        // other way round.
+        // For lists, searching is cheap, and a level that it proves needs no separate check. For
+        // registers, the checks are cheaper and come first.
         if data == Data::Lists {
             self.prove()?;
         }

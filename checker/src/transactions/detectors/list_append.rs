@@ -146,7 +146,8 @@ impl ListChecker<'_> {
         }
     }
 
-    /// A transaction's appends to a key must be in its order, and none but the last ones missing.
+    /// A transaction's appends to a key must appear in program order, and only the last ones may be
+    /// missing.
     fn check_own_order(&self, txn: u32, findings: &mut Findings) {
         let ops = self.table.ops(txn);
         for (at, op) in ops.iter().enumerate() {

@@ -33,8 +33,8 @@ fn updates(table: &Table, txn: u32) -> impl Iterator<Item = (u32, u32)> {
 
 impl VersionedHistory<'_> {
     /// Finds updates of a version that another transaction had replaced already. If two
-    /// transactions updated the same version, one of them lost. A write without a read counts only
-    /// if the version order puts it in between.
+    /// transactions updated the same version, one of the updates is lost. A write without a read
+    /// counts only if the version order puts it in between.
     pub(crate) fn find_lost_updates(
         self,
         findings: &mut Findings,

@@ -275,7 +275,7 @@ impl Points<'_> {
         let is_whole_graph = self.scope.nodes.len() == graph.len();
         let snapshots = self.per_txn == 2;
         let expected = match (is_whole_graph, snapshots) {
-            (false, _) => 0, // few
+            (false, _) => 0, // few edges
             (true, false) => graph.edge_count(),
             (true, true) => graph.edge_count() + graph.len(),
         };
@@ -506,7 +506,7 @@ fn last_writes(history: VersionedHistory, scope: &Scope) -> (Vec<Write>, Pairs) 
     }
     let mut readers = Pairs::new();
     if table.data() == Data::Lists {
-        return (writes, readers); // there are none
+        return (writes, readers); // no read returned these appends
     }
     let mut by_version = vec![NONE; table.version_count()];
     for (number, write) in (0..).zip(&writes) {

@@ -219,7 +219,7 @@ impl Reporter<'_> {
         lost_writes::find_appends(self.table, budget).unwrap_or_default()
     }
 
-    /// A lost append explains a violation best, so it leads the reason if the proof shows it.
+    /// A lost append explains a violation best, so the reason starts with it if the proof shows it.
     fn add_lost_appends(&self, lost: &[LostWrite], proof: Option<&Anomaly>, report: &mut Report) {
         let Some(&first) = lost.first() else { return };
         let shown = proof.and_then(|proof| {

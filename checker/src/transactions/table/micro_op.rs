@@ -51,7 +51,7 @@ pub(crate) fn is_completion_of(invoked: &[ParsedOp], completed: &[ParsedOp]) -> 
         })
 }
 
-/// True if an invocation is the text of its completion with null for each answer. This implies
+/// True if an invocation equals the text of its completion with null for each answer. This implies
 /// [`is_completion_of`], and saves parsing the invocation. `ops` must be parsed from `completed`.
 pub(crate) fn is_blank_copy(
     data: Data,

@@ -77,7 +77,8 @@ pub(super) fn pair<'a>(
             return contradiction(vec![put, number], "taken before it was added");
         }
     }
-    // If the outcome of its put is unknown and nobody saw the element, it need not have been put.
+    // If the outcome of its put is unknown and nobody saw the element, the put may not have
+    // happened.
     elements.retain(|it| it.take.is_some() || !operations[it.put as usize].is_open());
     Ok(elements)
 }

@@ -10,10 +10,10 @@
 //!
 //! *Empty queue.* An operation that found the queue empty takes effect in a gap in which no element
 //! is surely present. Any such gap will do, and becomes a *cut*: elements whose put had returned by
-//! then leave before it, the others come after it. Neither must ever precede the other side: an
-//! element before the cut had been invoked to be put and to be taken by then, so everything that
-//! was put, or taken, entirely before it is before the cut, too. So the cuts divide the queue into
-//! independent queues.
+//! then leave before it, the others come after it. No element after the cut has to precede one
+//! before it: the put and the take of an element before the cut had both been invoked by then, so
+//! everything that was put, or taken, entirely before it is before the cut, too. So the cuts divide
+//! the queue into independent queues.
 //!
 //! *Takes of unknown outcome* are assigned to elements that nobody is known to have taken: the
 //! element whose put returned first gets the take that was invoked first, and so on. No other
@@ -194,7 +194,7 @@ fn sort<'a>(gaps: &Gaps, elements: &[Element<'a>]) -> Result<Vec<Element<'a>>, [
     // For each side, the place in `by_last` of the first element that is left.
     let mut next_last = [0_usize; 2];
     let mut is_removed = vec![false; elements.len()];
-    // The number of sides on which no element must precede this one.
+    // The number of sides (puts, takes) on which no element must precede this one.
     let mut free_sides = vec![0_u8; elements.len()];
     let mut removable = BinaryHeap::new();
     let mut order = Vec::with_capacity(elements.len());

@@ -7,8 +7,9 @@
 //!
 //! A take of unknown outcome may have removed any element, or none. For queues there is a best
 //! assignment. For the others, these takes are assigned to the elements that must have left first;
-//! if that does not lead to an order, nothing is claimed. A valid history stays valid without any
-//! of its elements, so contradictions between elements that others have taken hold in any case.
+//! if that does not lead to an order, the fast path leaves the object undecided. A valid history
+//! stays valid without any of its elements, so contradictions between elements that others have
+//! taken hold in any case.
 
 mod elements;
 mod fifo;

@@ -10,8 +10,8 @@
 //! first core begins, and taken after the last has ended. Any element that can do so may be the
 //! bottom: an order with another bottom turns into one with this bottom if its presence is
 //! extended, and the others are cut down to the time of the cores. If no element can, these
-//! elements contradict each other. Without the bottom, the remaining cores may fall apart into
-//! groups, which are handled in the same way. So an order is found if and only if there is one.
+//! elements contradict each other. Without the bottom, the remaining cores may split into groups,
+//! which are handled in the same way. So an order is found if and only if there is one.
 //!
 //! Takes of unknown outcome: if a group has no bottom, but an element that nobody is known to have
 //! taken, the first such element must have been taken. It gets the next take of unknown outcome.

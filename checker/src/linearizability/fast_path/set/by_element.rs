@@ -10,8 +10,8 @@
 //! A read of the whole set reads every element. If the history of one element is invalid with these
 //! reads, so is that of the set. If all are valid, the elements may still disagree on when a read
 //! took effect. So each read is pinned to one moment, the latest at which it takes effect for any
-//! element. If all elements are valid with these pins, the set is. If not, other pins may do, and
-//! it takes a search of the whole set.
+//! element. If all elements are valid with these pins, the set is. If not, other pins may work, and
+//! the whole set has to be searched.
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
