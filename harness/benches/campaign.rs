@@ -1,6 +1,6 @@
-//! Times the commands for a campaign of 10,000 runs, each beside its lower limit. Needs no lab.
+//! Times the commands for a campaign of 10,000 runs, each against a baseline. Needs no lab.
 //!
-//! The runs are made up, and have only `run.json` and `results.json`.
+//! The runs are synthetic, and have only `run.json` and `results.json`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -22,7 +22,7 @@ const ROUNDS: usize = 9;
 const READ: &str = "cat shard/*/*.json";
 const MERGE: &str = "ordeal runs merge shard --store merged";
 
-/// Each step, its command, and the command that is its limit.
+/// Each step, its command, and its baseline command.
 const STEPS: [[&str; 3]; 6] = [
     ["plan", "ordeal playbook lint big.yaml", "ordeal --version"],
     [

@@ -31,7 +31,7 @@ pub(crate) struct Trials {
 
 #[derive(Debug, Serialize)]
 pub(crate) struct Experiment {
-    /// The numbers of the faults that were injected.
+    /// The numbers that identify the injected faults.
     pub(crate) faults: Vec<usize>,
     #[serde(flatten)]
     pub(crate) trials: Trials,

@@ -243,7 +243,7 @@ fn an_interrupted_addition_says_how_to_continue() {
         .map_while(Result::ok)
         .any(|line| line.starts_with("after"));
     assert!(begun, "it shows the change before it makes it");
-    // Bit 1 of the signals that it handles is SIGINT.
+    // Bit 1 of the mask of caught signals is SIGINT.
     wait_until("Ctrl-C is handled", || {
         let status = std::fs::read_to_string(format!("/proc/{}/status", adding.id()));
         let status = status.expect("it runs");

@@ -86,7 +86,7 @@ fn commands_that_would_lose_the_quorum_are_refused() {
         .stderr;
     assert!(unconfirmed.contains("warning:") && unconfirmed.contains("nothing was changed"));
 
-    // The one that is down is the one to remove.
+    // Removing the node that is down is safe.
     lab.ordeal("members remove n1").exits(0);
     let gone = lab.ordeal("members remove n1").exits(1).stderr;
     assert_contains(&gone, &["n1 is not a member"]);

@@ -1,4 +1,4 @@
-//! `ordeal new` writes files that work at once, and `ordeal try` shows whether they do.
+//! `ordeal new` writes files that work out of the box, and `ordeal try` shows whether they do.
 
 mod support;
 

@@ -1,4 +1,5 @@
-//! `PostgreSQL` keeps the isolation level that it promises, and the checker knows the difference.
+//! `PostgreSQL` provides the isolation level that it promises, and the checker distinguishes the
+//! levels.
 //!
 //! Needs the packages `postgresql-15` and `python3-psycopg2`.
 

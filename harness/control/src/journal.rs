@@ -5,8 +5,8 @@
 //! them, and which daemons to start again. A running harness holds a lock on its journal, so that
 //! nobody heals a run in progress.
 //!
-//! The way to reach a host can be any local command, and a store can come from anyone. So the
-//! clusters of a user's own journals are remembered outside the store.
+//! A journal can name any local command as the way to reach a host, and a store can come from
+//! anyone. So the clusters of a user's own journals are remembered outside the store.
 
 use std::collections::BTreeMap;
 use std::fs::File;

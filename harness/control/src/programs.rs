@@ -1,4 +1,4 @@
-//! Where programs are installed, on this machine and on hosts.
+//! The locations of programs, on this machine and on hosts.
 
 use std::path::PathBuf;
 

@@ -1,7 +1,7 @@
 //! Secret parameters: their values are masked in everything that Ordeal prints or stores.
 //!
 //! Values are recognised by their text, wherever it comes from: an error message may quote a
-//! request, and a playbook contains its parameters. So the list of values belongs to the process.
+//! request, and a playbook contains its parameters. So the list of values is global to the process.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;

@@ -99,8 +99,8 @@ impl Nemesis {
                 agent
                     .note(id, &format!("resume {}", daemon.pidfile))
                     .await?;
-                // The plan cannot know this: the daemon may have crashed, or another fault stopped
-                // it.
+                // The plan cannot know this: the daemon may have crashed, or another fault may have
+                // stopped it.
                 if !daemon.pause(session).await? {
                     return Err(NemesisError::Busy {
                         host: host.to_owned(),
@@ -166,7 +166,7 @@ impl Nemesis {
         match agent.start_daemon(id, &daemon.pidfile).await {
             Ok(false) => notes.push(format!("another fault keeps {host} down")),
             Err(error) if error.is_connection() => return Err(error.into()),
-            // Any other error means that the daemon has ended at once.
+            // Any other error means that the daemon exited immediately.
             _ => {
                 if let Some(problem) = self.wait_upgraded(node, probes).await? {
                     *halted = Some(id);

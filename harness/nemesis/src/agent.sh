@@ -127,7 +127,7 @@ undo_start() { # PIDFILE
     ! is_held "down $1" || return 0
     exits=$(cat -- "$1.exits" 2>/dev/null)
     start_again "$1" && return
-    # If the daemon ran and ended at once, the fault is healed and the exit is the system's own.
+    # If the daemon started and exited at once, the fault is healed and the exit is blamed on the system.
     [ "$(cat -- "$1.exits" 2>/dev/null)" != "$exits" ] && tail -n 1 -- "$1.exits" | grep -qvx '12[67]'
 }
 
@@ -172,7 +172,7 @@ undo_rule() {
 }
 
 undo_thaw() { # PIDFILE
-    # Not if the trigger has not fired, or if a fault has paused the daemon since.
+    # Does nothing if the trigger has not fired, or if a fault has paused the daemon since.
     [ "$removed" != unfired ] && ! grep -qsxF -- "resume $1" "$home"/undo/* || return 0
     undo_resume "$1"
 }
@@ -187,7 +187,7 @@ run_command() { # FILE
 }
 
 # Succeeds if a user-defined fault is active. A process takes a moment to start or to end, so this
-# asks for a second until it gets the expected answer.
+# polls for up to a second until it gets the expected answer.
 verify_command() { # FILE active|healed
     for _ in 1 2 3 4 5; do
         run_command "$1" 2>/dev/null
@@ -458,7 +458,7 @@ shift_virtual_clock() { # RULE [MILLISECONDS]; a jump is verified with a process
 
 fill() { # FOLDER MB_MAX
     ! has_disk_layer || { locked inject '{"disk": {"full": true}}'; return; }
-    # Not in the data folder, where the system might stumble over the file.
+    # Not in the data folder, where the system might trip over the file.
     set -- "$(findmnt -no TARGET -T "$(existing "$1")" | tail -n 1)" "$2"
     free=$(df -Pm -- "$1" | awk 'NR == 2 {print $4}')
     [ "$free" ] && [ "$free" -le "$2" ] ||
@@ -682,7 +682,7 @@ command) # ID INSTALL VERIFY HEAL: quoted for a shell
     run_command "$home/commands/$id.install" || fail "the command to install the fault failed: $2"
     verify_command "$home/commands/$id.verify" active || fail "the fault has no effect, as this command says: $3"
     ;;
-clock) # ID RULE [MILLISECONDS]: the latter if the rule is only a jump
+clock) # ID RULE [MILLISECONDS]: MILLISECONDS is given if the rule is only a jump
     id=$1
     shift
     can clock

@@ -60,10 +60,10 @@ pub struct Properties {
     /// True if the fault may take effect although its installation failed or timed out. It then
     /// still excuses failed writes.
     pub acts_despite_failure: bool,
-    /// The words that `ordeal hunt` tries in place of the options. Empty if the fault destroys
-    /// data, because a correct system need not survive that on other nodes.
+    /// The targets or shapes that `ordeal hunt` tries in place of the options. Empty if the fault
+    /// destroys data, because a correct system need not survive that on other nodes.
     pub variants: &'static [&'static str],
-    /// The things that the injector counts as affected by the fault.
+    /// The name of the items that the injector counts as affected by the fault.
     pub affected_unit: &'static str,
 }
 
@@ -95,8 +95,8 @@ impl Properties {
 pub(super) trait FaultKind: Sync {
     /// Chooses the nodes and the actions on them.
     ///
-    /// All random choices are made here, and the fault stores them in itself: planned again, it
-    /// does the same to the same nodes.
+    /// All random choices are made here, and stored in the fault, so that planning it again gives
+    /// the same actions on the same nodes.
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError>;
 
     /// The nodes that the fault affects, if it has such an option.

@@ -169,8 +169,8 @@ impl Nemesis {
         Ok(())
     }
 
-    /// Checks that a host supports a command of the agent. A host without netem gets a program that
-    /// does the same.
+    /// Checks that a host supports a command of the agent. A host without netem gets the injector's
+    /// packet engine instead.
     async fn check_support(&self, host: &str, verb: &str) -> Result<(), NemesisError> {
         let checked = self.agent(host).check_support(verb).await;
         if verb != netem::COMMAND || checked.is_ok() {
@@ -243,7 +243,8 @@ impl Nemesis {
     /// Journals a plan and marks it as active, unless it conflicts with an active one.
     fn activate(&self, id: u64, plan: &Plan) -> Result<(), NemesisError> {
         let mut active = self.active.lock();
-        // Such a system's new member is wiped and started. A kill or a heal must not interfere.
+        // In such a system, adding a member wipes and starts it. A kill or a heal must not
+        // interfere.
         if self
             .system
             .as_deref()

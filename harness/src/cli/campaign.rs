@@ -318,8 +318,8 @@ pub(super) fn recorded(store: &Path, name: &str) -> anyhow::Result<Stored> {
     Ok(stored)
 }
 
-/// The worst result of all runs. A violation is bad only if it was not expected, and a run that should
-/// have found one is as bad as an unknown verdict.
+/// The worst result of all runs. A violation is bad only if it was not expected, and a run that
+/// missed an expected violation is as bad as an unknown verdict.
 fn exit(finished: &[CampaignRun], skipped: usize) -> Exit {
     let any = |is_bad: fn(&CampaignRun) -> bool| finished.iter().any(is_bad);
     if any(|run| run.verdict == Verdict::Invalid && run.expected != Verdict::Invalid) {

@@ -63,7 +63,7 @@ impl UsageError {
     }
 }
 
-/// A command that was refused, or whose answer is no. Nothing was changed. The exit code is 1.
+/// A refused command, or one with a negative result. Nothing was changed. The exit code is 1.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct Refused(pub String);

@@ -142,7 +142,7 @@ fn compile(
     Ok(Arc::new(compiled))
 }
 
-/// The system on a cluster: the one that was named, or remembered, or our own node.
+/// The system on a cluster: the one that was named, else the remembered one, else `raft-node`.
 pub(super) fn system_of(cluster: &Cluster, named: Option<&str>) -> String {
     let remembered = || fs::read_to_string(system_state_file(&cluster.selector)?).ok();
     let system = named.map(str::to_owned).or_else(remembered);

@@ -12,7 +12,7 @@ use serde_json::json;
 use crate::playbook::{FaultEntry, Faults, Playbook, When};
 use crate::runner::Plan;
 
-/// Faults may overlap this much even if the playbook's do not.
+/// This many faults may overlap, even if the playbook's do not.
 const AT_ONCE: usize = 3;
 const FAULTS_MAX: usize = 64;
 
@@ -42,7 +42,7 @@ impl Schedule {
         playbook.faults = Faults(self.faults.clone());
         playbook.faults_at_once = playbook.faults_at_once.max(AT_ONCE);
         if let Some(promise) = &mut playbook.expect.available {
-            // The promise covers the playbook's faults, not harsher ones.
+            // The availability promise covers the playbook's faults, not harsher ones.
             promise.despite.clear();
         }
         let factor = 2_f64.powi(self.load_doublings);

@@ -92,7 +92,7 @@ pub async fn log_bytes(session: &Session, daemon: &Daemon) -> u64 {
     size.unwrap_or(0)
 }
 
-/// The last lines that a daemon has written to its log since it had this length.
+/// The last lines of a daemon's log after this offset.
 pub async fn log_since(session: &Session, daemon: &Daemon, bytes: u64) -> String {
     let script = "tail -c \"+$2\" -- \"$1\" | tail -n 10";
     let call = Call::script(script, [daemon.log.clone(), (bytes + 1).to_string()]);

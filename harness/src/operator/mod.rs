@@ -197,7 +197,7 @@ impl<'a> Operator<'a> {
         Ok(self.session(host)?.attempt(found).await?.code != Some(0))
     }
 
-    /// The hosts of a command that names none: the members. If no node reports the members, all hosts
+    /// The default hosts of a command: the members. If no node reports the members, all hosts
     /// on which the system was started.
     pub async fn default_hosts(&self) -> anyhow::Result<Vec<&'a Host>> {
         if let Some(now) = self.configuration().await {

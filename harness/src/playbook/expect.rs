@@ -45,7 +45,7 @@ impl Expect {
         Expect {
             available: self.available.clone(),
             crashes: self.crashes.clone(),
-            // The default is stricter.
+            // Kept, because the default is stricter.
             clock_uncertainty: self.clock_uncertainty,
             ..Expect::default()
         }

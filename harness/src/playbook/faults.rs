@@ -128,7 +128,8 @@ struct ScheduledGroup<'a> {
     when: &'a When,
 }
 
-/// An unchanged group is written as a group: a list would have to fit the system entirely.
+/// An unchanged group is written as a group: in a list, the system would have to support every
+/// fault.
 impl Serialize for Faults {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         if let Some(FaultEntry { when, .. }) = self.first().filter(|it| it.is_of_group) {

@@ -116,7 +116,7 @@ struct Head {
 
 const HEAD_KEYS: [&str; 3] = ["include", "parameters", "secrets"];
 
-/// Adds the parameters of a playbook and of those that it includes. The first default counts. Also
+/// Adds the parameters of a playbook and of those that it includes. The first default wins. Also
 /// adds the included files.
 fn add_defaults(
     source: &Source,

@@ -84,7 +84,7 @@ struct RunOutcome {
     errors: Vec<String>,
     /// The clients did not work, so their history proves nothing about the system.
     clients_failed: bool,
-    /// An injector did not work, so the system may have seen anything.
+    /// An injector did not work, so the faults that the system saw are unknown.
     injector_failed: bool,
     faults: Vec<FaultRecord>,
     gauges: GaugeSeries,

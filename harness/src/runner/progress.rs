@@ -64,7 +64,8 @@ impl Progress {
         if self.bar.is_finished() {
             self.bar.reset();
         }
-        // Not earlier: it starts a thread, and then a lab without root can no longer be entered.
+        // Enabled only now, because it starts a thread, after which a rootless lab can no longer be
+        // entered.
         self.bar.enable_steady_tick(Duration::from_millis(100));
         let position = self.position.lock().expect("no holder panics");
         let prefix = [position.as_str(), name].join(" ");

@@ -16,8 +16,8 @@ use crate::verdict::{Figures, Latency, Outcomes};
 const ERRORS_MAX: usize = 32;
 
 /// The run fails if client programs end more often than this, and more often than once in
-/// [`OPERATIONS_PER_CLIENT_END`] operations. Any less is tolerated: a program may fail together with its
-/// node.
+/// [`OPERATIONS_PER_CLIENT_END`] operations. Fewer exits are tolerated: a program may fail together
+/// with its node.
 const CLIENT_ENDS_MAX: u64 = 10;
 const OPERATIONS_PER_CLIENT_END: u64 = 10;
 

@@ -1,4 +1,4 @@
-//! Tries every operation of a system, to see if its system file and its client are right.
+//! Tries every operation of a system, to see if its system file and its client are correct.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -155,7 +155,8 @@ fn page(store: &Path, path: &str, query: &Query) -> Result<Option<String>> {
                 return Ok(None);
             };
             let at = query.iter().find(|(name, _)| name == "at");
-            // Never the stored page: a store can come from elsewhere, with any script in it.
+            // The stored page is never served: a store can come from elsewhere, with any script in
+            // it.
             let report =
                 Report::read_at(run.path(), at.and_then(|(_, second)| second.parse().ok()))?;
             Ok(Some(report.hosted_html(Hosting::Server)?))

@@ -20,14 +20,14 @@ use rustix::fs::Mode;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// The folder for files that several runs have in common. Each is a hard link to those of the runs.
+/// The folder for files that several runs have in common. The runs have hard links to them.
 const SHARED: &str = ".files";
 
 /// The folder of a run.
 #[derive(Debug, Clone)]
 pub struct RunFolder {
     path: PathBuf,
-    /// Locked while the run is in progress, however the process ends.
+    /// Locked while the run is in progress, and released however the process ends.
     _lock: Option<Arc<File>>,
 }
 
@@ -271,7 +271,7 @@ pub fn merge(store: &Path, other: &Path) -> Result<usize> {
         let Some(name) = free_name(store, &run.name(), &record) else {
             continue;
         };
-        // Under a temporary name, so that an interrupted copy is not taken for a run.
+        // Under a temporary name, so that an interrupted copy is not mistaken for a run.
         let temporary = store.join(format!(".{name}.new"));
         let _ = fs::remove_dir_all(&temporary);
         copy(run.path(), &temporary, &store.join(SHARED), &mut digests)

@@ -73,7 +73,7 @@ pub struct Part {
     /// The workload's kind.
     pub kind: String,
     pub model: Model,
-    /// The isolation level that transactions must keep. None: the checker's default.
+    /// The isolation level that transactions must satisfy. Defaults to that of the checker.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub level: Option<Level>,
     /// The first of its slots.

@@ -45,8 +45,8 @@ impl Failure {
         results.properties.iter().any(|it| self.is_of(it))
     }
 
-    /// True if this is how a property failed: it has the same anomaly, and no level holds that did
-    /// not hold before.
+    /// True if this is how a property failed: it has the same anomaly, and every level that was
+    /// violated before is still violated.
     pub fn is_of(&self, property: &Property) -> bool {
         let mut anomalies = property.report.anomalies.iter();
         let has = |name: &String| anomalies.any(|anomaly| anomaly.name == *name);

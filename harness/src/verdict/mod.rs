@@ -1,8 +1,8 @@
 //! `results.json`: the verdict on a run, and what it is based on.
 //!
 //! A run passes only if the checked properties held, the coverage goals were met and the harness
-//! worked. A violation is reported even if coverage is short or the harness failed; anything else
-//! that is missing makes the verdict unknown.
+//! worked. A violation is reported even if coverage is insufficient or the harness failed; anything
+//! else that is missing makes the verdict unknown.
 
 pub mod failure;
 
@@ -63,7 +63,7 @@ pub const CRASHES: &str = "crashes";
 /// The name of the property that nodes at the same position of the log have the same data.
 pub const REPLICAS: &str = "replicas";
 
-/// The name of the property that the nodes keep Raft's invariants.
+/// The name of the property that the nodes maintain Raft's invariants.
 pub const INVARIANTS: &str = "invariants";
 
 /// The name of the property that writes succeed as the playbook promises.
@@ -188,7 +188,7 @@ pub struct Figures {
     pub errors: BTreeMap<String, u64>,
     /// How often a client program ended and had to be restarted.
     pub client_restarts: u64,
-    /// Daemons that ended by themselves.
+    /// Daemons that exited on their own.
     pub daemon_exits: Vec<DaemonExit>,
     /// Latencies of `ok` operations, by function.
     pub latency: BTreeMap<String, Latency>,

@@ -28,7 +28,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The maximum size of a response body.
 pub(crate) const BODY_MEBIBYTES_MAX: usize = 32;
-/// The size of all response bodies of more than 1 MiB together. Further ones wait.
+/// The maximum total size of all response bodies larger than 1 MiB. Further responses wait.
 const LONG_BODIES_MEBIBYTES_MAX: usize = 2 * BODY_MEBIBYTES_MAX;
 
 type BoxError = Box<dyn Error + Send + Sync>;
@@ -227,7 +227,7 @@ where
             continue;
         };
         if memory.is_none() && body.len() + data.remaining() > 1 << 20 {
-            // For the whole body at once: otherwise clients could wait for each other.
+            // Reserved for the whole body at once: otherwise clients could deadlock.
             let mebibytes = length.map_or(BODY_MEBIBYTES_MAX, |length| (length >> 20) as usize + 1);
             let mebibytes = mebibytes.min(BODY_MEBIBYTES_MAX) as u32;
             memory = Some(LONG_BODIES.acquire_many(mebibytes).await?);

@@ -1,4 +1,4 @@
-//! Lets busy clients take each step together.
+//! Runs busy clients in lockstep.
 //!
 //! An operation passes through templates, HTTP, the kernel and the recorder. Together, their code does
 //! not fit the processor's caches. If all clients that are ready take one step before any takes the next,

@@ -162,7 +162,8 @@ impl Drop for Load {
     fn drop(&mut self) {
         self.shared.stop.store(true, SeqCst);
         if let Some(thread) = self.thread.take() {
-            // Its panic has failed the test already, or would hide the one that has.
+            // If the thread panicked, the test has already failed. A second panic would hide the
+            // first.
             let _ = thread.join();
         }
     }

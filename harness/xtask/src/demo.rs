@@ -1,4 +1,4 @@
-//! `cargo demo`: from a fresh machine to a verdict on a sound cluster, then on a broken one.
+//! `cargo demo`: from a fresh machine to a verdict on a correct cluster, then on a broken one.
 
 use std::process::Command;
 
@@ -9,7 +9,7 @@ pub(crate) fn demo() -> bool {
     let ordeal = || Command::new(binaries("demo").join("ordeal"));
     let sound =
         "build --profile demo --package ordeal --package ordeal-node --package ordeal-injector";
-    // Built on its own, so that its features never reach the sound node, and after the first
+    // Built on its own, so that its features never reach the correct node, and after the first
     // verdict, so that nobody waits for it.
     let broken = "build --profile demo --bin ordeal-node-bugs --features ordeal-node/bugs";
     run("build", &mut cargo(sound)).ok

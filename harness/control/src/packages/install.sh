@@ -1,5 +1,5 @@
 # Installs Debian packages without starting or enabling their services. Arguments: the packages.
-# Everything that is new is noted in a file, for remove.sh.
+# Newly installed packages are recorded in a file, for remove.sh.
 set -eu
 noted=/var/lib/ordeal/packages
 policy=/usr/sbin/policy-rc.d

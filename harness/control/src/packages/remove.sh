@@ -1,4 +1,4 @@
-# Removes the packages that install.sh has installed, unless others need them by now. Prints
+# Removes the packages that install.sh has installed, unless other packages now need them. Prints
 # their names.
 set -eu
 noted=/var/lib/ordeal/packages

@@ -159,7 +159,7 @@ impl Daemon {
         self.script(session, "resume", []).await.map(drop)
     }
 
-    /// Waits until the daemon has ended by itself more than `seen` times since it was deployed.
+    /// Waits until the daemon has exited on its own more than `seen` times since it was deployed.
     /// Returns `None` if that does not happen within `seconds`.
     pub async fn exit(
         &self,

@@ -1,8 +1,8 @@
 # Manages one daemon. The pidfile holds the process id and the start time, so that another process
 # that reuses the id is never signalled.
 #
-# The daemon's parent is a shell that waits for it. If the daemon ends although no command of this
-# script ended it, the shell adds a line with its exit code to PIDFILE.exits.
+# The daemon's parent is a shell that waits for it. If the daemon exits and no command of this
+# script stopped it, the shell adds a line with its exit code to PIDFILE.exits.
 # Usage: COMMAND PIDFILE [...]; each command prints one line.
 set -u
 verb=$1
@@ -208,7 +208,7 @@ resume)
     wait_for 200 awake || fail "process $pid did not resume"
     echo "running $pid"
     ;;
-exits) # SEEN SECONDS LOG: waits until the daemon has ended by itself more than SEEN times, and prints
+exits) # SEEN SECONDS LOG: waits until the daemon has exited on its own more than SEEN times, and prints
     # the exit code and the end of the log
     left=$(($2 > 0 ? 10 : 0))
     until exits "$1"; do
@@ -217,7 +217,7 @@ exits) # SEEN SECONDS LOG: waits until the daemon has ended by itself more than 
         sleep "$(($2 / 10)).$(($2 % 10))"
     done
     echo "$code"
-    # 137 is SIGKILL: probably from the kernel, because memory was short.
+    # 137 is SIGKILL: probably from the kernel, because memory ran out.
     [ "$code" != 137 ] || dmesg --since "1 minute ago" 2>/dev/null | grep "Killed process" | tail -n 1
     tail -n 20 -- "$3"
     ;;

@@ -1,7 +1,8 @@
 //! Runs commands in containers, through `podman exec`, `docker exec` or `kubectl exec`.
 //!
-//! The exit code of these programs does not tell a failed command from a container that is gone: both can
-//! be 1. So a shell in the container appends the command's exit code to its standard error.
+//! The exit code of these programs does not distinguish a failed command from a container that is
+//! gone: both can be 1. So a shell in the container appends the command's exit code to its standard
+//! error.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::process::Stdio;

@@ -75,7 +75,7 @@ impl Use {
         match (self, mode) {
             (Self::Intervene, _) => "exclusive",
             (Self::Operate, _) => "exclusive operate",
-            // An operator may have come after this command took the lock.
+            // An operator may have started after this command took the lock.
             (_, RESUME) => "exclusive run",
             _ => "exclusive run operate intervene",
         }
@@ -158,8 +158,8 @@ impl ClusterLock {
             .collect();
         let (taken_over, lost) = watch::channel(None);
         let mut holding = JoinSet::new();
-        // Whoever gets the first host gets the others too. Otherwise two commands could refuse each
-        // other.
+        // The command that locks the first host gets the others too. Otherwise two commands could
+        // refuse each other.
         let (first, rest) = claims.split_at(claims.len().min(1));
         for claims in [first, rest] {
             let locking = claims.iter().map(|claim| claim.lock(mode));

@@ -118,8 +118,9 @@ impl Control {
         self.kind
     }
 
-    /// The factor by which to stretch the intervals of periodic commands. The nodes of a lab share this
-    /// machine's processors, and polling a hundred of them at the usual rate would take a whole one.
+    /// The factor by which to stretch the intervals of periodic commands. The nodes of a lab share
+    /// this machine's processors, and polling a hundred of them at the usual rate would take a
+    /// whole core.
     pub fn polling_factor(&self) -> u16 {
         match self.kind {
             Kind::Lab | Kind::Containers => self.sessions.len().div_ceil(20).max(1) as u16,

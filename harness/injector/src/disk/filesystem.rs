@@ -420,7 +420,7 @@ impl Filesystem for Disk {
     }
 
     fn flush(&self, _: &Request, _: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {
-        // The kernel then stops asking at each close.
+        // The kernel then stops sending this request on each close.
         reply.error(Errno::ENOSYS);
     }
 

@@ -38,7 +38,7 @@ pub(crate) struct Disks {
 
 impl Disks {
     pub(crate) fn mount(setup: &Setup, triggers: &Arc<Triggers>) -> Result<Disks> {
-        // The kernel has applied the caller's mask already.
+        // The kernel has applied the caller's umask already.
         rustix::process::umask(rustix::fs::Mode::empty());
         let gate = Arc::new(Gate::new(Arc::clone(triggers)));
         let mut config = Config::default();

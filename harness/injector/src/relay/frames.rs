@@ -5,7 +5,7 @@ use ordeal_injector::{Frame, Length};
 const MESSAGE_BYTES_MAX: u64 = 64 << 20;
 
 /// The length of the first message, if all of it has arrived. Without framing, all bytes are one
-/// message. The error is a length that cannot be right.
+/// message. Returns an invalid length as the error.
 pub(super) fn first_length(frame: Option<Frame>, received: &[u8]) -> Result<Option<usize>, u64> {
     let Some(frame) = frame else {
         return Ok((!received.is_empty()).then_some(received.len()));

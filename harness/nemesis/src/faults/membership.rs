@@ -192,7 +192,7 @@ impl FaultKind for Membership {
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
         let plan = self.choose_change(view, rng)?;
-        // `leader` stays: a replay changes whichever node leads then.
+        // The target `leader` is kept: a replay changes whichever node leads then.
         if self.on != Some(Target::Leader) {
             let target = plan.targets.first();
             self.on = target.map(|name| Target::Names(vec![name.clone()]));

@@ -63,7 +63,7 @@ impl Message {
         )
     }
 
-    /// Chooses the receivers. A single sender is not among them.
+    /// Chooses the receivers. Excludes the sender if there is only one.
     fn receivers(
         &mut self,
         from: &[String],

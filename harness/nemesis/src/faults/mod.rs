@@ -167,8 +167,8 @@ impl Fault {
         self.as_kind_mut().fill_defaults(system);
     }
 
-    /// Fits a fault of a group to a system. Where no minority exists, a single node is the target.
-    /// None if the system cannot have the fault at all.
+    /// Adapts a fault from a group to a system. Where no minority exists, a single node is the
+    /// target. None if the system cannot have the fault at all.
     #[must_use]
     pub fn fit(self, system: &System) -> Option<Self> {
         if self.obstacle(system).is_none() {

@@ -60,7 +60,7 @@ struct Finding {
     failure: String,
     /// The number of runs that each good commit passed.
     passed_runs: u32,
-    /// A lower bound of the probability that no bad commit was taken for a good one.
+    /// A lower bound of the probability that no bad commit was mistaken for a good one.
     confidence: f64,
 }
 

@@ -1,4 +1,4 @@
-//! `ordeal check`: decides whether a recorded history is consistent, whoever recorded it.
+//! `ordeal check`: decides whether a recorded history is consistent, whichever tool recorded it.
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -54,7 +54,7 @@ pub(super) struct Check {
           allow_hyphen_values = true)]
     initial: Value,
 
-    /// Every failed cas found another value, whatever its error
+    /// Assume that every failed cas found a different value, whatever its error
     #[arg(long)]
     failed_cas_differs: bool,
 
@@ -66,7 +66,7 @@ pub(super) struct Check {
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
     accounts: Option<Vec<String>>,
 
-    /// Bank accounts may be overdrawn
+    /// Allow bank accounts to be overdrawn
     #[arg(long)]
     negative_balances: bool,
 

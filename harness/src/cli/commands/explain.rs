@@ -88,7 +88,8 @@ impl Explain {
     }
 }
 
-/// Shortens a replayed plan to the faults that began before the proof, and returns those.
+/// Shortens a replayed plan to the faults that began before the violation was proven, and returns
+/// them.
 fn cut_after(
     proof: Duration,
     plan: &mut Plan,

@@ -38,7 +38,7 @@ pub(super) struct Heal {
     #[arg(long)]
     force: bool,
 
-    /// Also use journals of other users and machines, which can run any command here
+    /// Also use journals of other users and machines, which can run any command on this machine
     #[arg(long)]
     trust: bool,
 }

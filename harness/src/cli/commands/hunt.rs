@@ -206,7 +206,7 @@ impl Hunter<'_> {
         Ok((schedule, plan))
     }
 
-    /// Runs one schedule. Returns the error of the harness if that left it undecided.
+    /// Runs one schedule. Returns the harness error, if one left the run undecided.
     fn attempt(&mut self, launcher: &Launcher) -> anyhow::Result<Option<String>> {
         let (schedule, plan) = self.next_plan()?;
         let ran = launcher.run(plan)?;
@@ -215,7 +215,8 @@ impl Hunter<'_> {
         if launcher.is_interrupted() && failures.is_empty() {
             return Ok(None);
         }
-        // Not the run's verdict: some faults of a random schedule cannot be installed.
+        // The run's verdict is not used, because some faults of a random schedule cannot be
+        // installed.
         let has_held = results.harness.ok
             && results.figures.ok > 0
             && results

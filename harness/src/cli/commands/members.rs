@@ -377,7 +377,7 @@ impl Command<'_> {
         })
     }
 
-    /// Stops a node that was removed and deletes its data, or says how.
+    /// Stops a node that was removed and deletes its data, or prints how to do so.
     async fn retire(&self, node: &str, retire: bool) -> anyhow::Result<()> {
         let host = host(self.operator.cluster, node)?;
         let name = &host.name;

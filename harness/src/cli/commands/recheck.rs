@@ -60,7 +60,7 @@ impl Recheck {
         let properties = judge::judge(folder.path(), &parts)?;
         let results = results.with_properties(properties);
         let report = Report::new(folder.path(), record, results)?;
-        // The stored verdict is always about what the playbook demands.
+        // The stored verdict always refers to the playbook's own requirements.
         if self.model.is_none() && self.level.is_none() {
             folder.write_json("results.json", report.results())?;
             report.write()?;

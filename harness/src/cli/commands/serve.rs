@@ -17,7 +17,7 @@ use crate::stderr::note;
     ordeal serve --store /mnt/nightly --listen 127.0.0.1:9000\n  \
     ordeal serve --export public")]
 pub(super) struct Serve {
-    /// Address to listen on. Everyone who reaches it can read the store
+    /// Address to listen on. Anyone who can connect can read the store
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:8077")]
     listen: SocketAddr,
 

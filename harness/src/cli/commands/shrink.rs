@@ -47,7 +47,7 @@ pub(super) struct Effort {
     #[arg(long, default_value_t = 3)]
     pub(super) confirm: u32,
 
-    /// No smaller plan is tried after this.
+    /// No smaller plan is tried after this time.
     #[arg(skip)]
     pub(super) deadline: Option<Instant>,
 }
@@ -127,7 +127,7 @@ struct Failing {
 
 struct Search<'a> {
     launcher: &'a Launcher<'a>,
-    /// The remaining effort.
+    /// The remaining search budget.
     effort: Effort,
     smallest: Failing,
     /// The failure that every smaller run must have, too.
@@ -241,7 +241,7 @@ impl Search<'_> {
             return None;
         }
         let at = properties.iter().position(|it| self.failure.is_of(it))?;
-        // The properties that follow those of the workloads belong to none.
+        // The properties after those of the workloads do not belong to any workload.
         let load = loads.get(at)?;
         changed(&self.smallest.plan, |playbook| {
             playbook.workloads = vec![load.clone()];

@@ -1,7 +1,7 @@
 //! Keeps the rows that are nearest to the important moments of a run, within a budget of bytes.
 //!
-//! The page has one excerpt each of operations, messages and log lines. An excerpt knows for which
-//! periods it is complete, so the page can say what it left out.
+//! The page has one excerpt each of operations, messages and log lines. An excerpt records the
+//! periods for which it is complete, so the page can say what it left out.
 
 use std::collections::BinaryHeap;
 

@@ -90,7 +90,7 @@ fn timestamp(line: &[u8]) -> Option<SystemTime> {
         });
     let is_part = |byte: &u8| byte.is_ascii_digit() || b"-T:.".contains(byte);
     let mut time: Vec<u8> = time.take_while(is_part).collect();
-    // An offset such as -05:00 would be taken for a part of the time.
+    // An offset such as -05:00 would be mistaken for a part of the time.
     let end = time.iter().skip(11).position(|byte| *byte == b'-');
     time.truncate(end.map_or(time.len(), |end| end + 11));
     humantime::parse_rfc3339_weak(std::str::from_utf8(&time).ok()?).ok()

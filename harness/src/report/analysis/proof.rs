@@ -85,7 +85,7 @@ pub(crate) fn proofs(report: &Report, cluster: &Cluster) -> Vec<Proof> {
         // The counterexample is minimal: without its last response it would be valid. In a cycle, no
         // single operation is to blame.
         let last = last_response(report).filter(|_| proof.dependencies.is_null());
-        // Nor is a healthy node whose answer reveals that a cut-off one was wrong.
+        // A healthy node is not blamed either if its answer reveals that a cut-off node was wrong.
         let is_suspect = |op: &Op| op.type_ == Type::Ok && op.f == "read" && cluster.is_cut_off(op);
         let last = last.filter(|op| is_suspect(op) || !ops.iter().any(is_suspect));
         for bar in &mut proof.bars {

@@ -38,7 +38,7 @@ impl Suite {
 }
 
 impl Report {
-    /// `JUnit` XML. Each property, each coverage goal and the harness is a test case.
+    /// `JUnit` XML. Each property, each coverage goal and the harness get one test case each.
     pub fn junit(&self) -> String {
         let (results, mut suite) = (self.results(), Suite::default());
         for property in &results.properties {

@@ -54,7 +54,7 @@ const PLAYBOOK_BYTES_MAX: usize = 50_000;
 const PROOF_BYTES_MAX: usize = 400_000;
 const REASON_BYTES_MAX: usize = 500;
 
-/// Where a page is shown, which decides what it can link to.
+/// The place where a page is shown, which determines its links.
 #[derive(Clone, Copy, Debug, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Hosting {

@@ -1,10 +1,10 @@
 //! Watches the daemons during a run. If one crashes, the property `crashes` is violated.
 //!
-//! A crash is an error in the program: a panic, a failed assertion, a segmentation fault. A daemon can
-//! also end on purpose, or because its host has no memory left. That alone proves nothing about the
-//! system, so then the property is unknown. After a fault that a correct daemon may react to by ending,
-//! such as a full disk, its end does not count. Wrong clocks and removals from the cluster only explain
-//! an end while they last.
+//! A crash is an error in the program: a panic, a failed assertion, a segmentation fault. A daemon
+//! can also exit on purpose, or because its host has no memory left. That alone proves nothing
+//! about the system, so then the property is unknown. An exit does not count after a fault that may
+//! make a correct daemon exit, such as a full disk. Wrong clocks and removals from the cluster only
+//! explain an exit while they last.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,8 +22,8 @@ use crate::playbook::{Crashes, FaultEntry};
 use crate::runner::recorder::Recorder;
 use crate::verdict::{CRASHES, Coverage, DaemonExit, FaultRecord, Property};
 
-/// How long to wait on a host for a daemon to end, before asking again. The command on the host goes
-/// on for that long after the run.
+/// How long to wait on a host for a daemon to exit, before polling again. The command on the host
+/// may outlive the run by this time.
 const WATCH_SECONDS: u16 = 5;
 
 /// How long to wait after a host was unreachable.
@@ -36,7 +36,7 @@ const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
 /// time to notice.
 const GRACE_NS: u64 = 5_000_000_000;
 
-/// The end of a log that is shown with an exit.
+/// The length of the log tail that is shown with an exit.
 const LOG_LINES_SHOWN: usize = 5;
 const LOG_LINE_CHARS_MAX: usize = 300;
 
@@ -53,7 +53,7 @@ const ERRORS: [&str; 9] = [
     "^# A fatal error has been detected by the Java Runtime",
 ];
 
-/// Signals by which the kernel or the C library ends a faulty program.
+/// Signals by which the kernel or the C library terminates a faulty program.
 const ERROR_SIGNALS: [(u8, &str); 7] = [
     (4, "SIGILL"),
     (5, "SIGTRAP"),
@@ -64,7 +64,7 @@ const ERROR_SIGNALS: [(u8, &str); 7] = [
     (31, "SIGSYS"),
 ];
 
-/// Log messages that show a shortage on the host, in lower case.
+/// Log messages that show resource exhaustion on the host, in lower case.
 const SHORTAGES: [&str; 6] = [
     "out of memory",
     "outofmemory",
@@ -74,7 +74,7 @@ const SHORTAGES: [&str; 6] = [
     "no space left on device",
 ];
 
-/// Records the daemons that end by themselves, until the run is over.
+/// Records the daemons that exit on their own, until the run is over.
 pub(crate) async fn watch(
     deployment: Arc<Deployment>,
     recorder: Arc<Recorder>,
@@ -178,7 +178,8 @@ fn logged_between(searches: &[LogSearch], node: &str, index: usize) -> (u64, u64
     (from_ns, u64::MAX)
 }
 
-/// The regular expressions for errors in the nodes' logs. `own` has the system's texts.
+/// The regular expressions for errors in the nodes' logs. `own` has the strings from the system
+/// file.
 pub(crate) fn patterns(own: &[String]) -> Vec<String> {
     let mut patterns = ERRORS.map(str::to_owned).to_vec();
     for text in own {
@@ -210,13 +211,13 @@ struct Finding<'a> {
     verdict: Verdict,
     text: String,
     log: String,
-    /// The exit of the daemon, if it ended.
+    /// The exit of the daemon, if it exited.
     exit: Option<&'a DaemonExit>,
 }
 
 /// Decides if the system crashed.
 pub(crate) fn judge(expected: &Crashes, seen: &Evidence, faults: &[FaultRecord]) -> Property {
-    // The fault that explains why a daemon ended between two times.
+    // The fault that explains why a daemon exited between two times.
     let explained = |node: &String, from_ns: u64, until_ns: u64| {
         let causes = faults
             .iter()
@@ -303,7 +304,7 @@ pub(crate) fn judge(expected: &Crashes, seen: &Evidence, faults: &[FaultRecord])
 }
 
 /// Unmet goals for the nodes that never came back from a fault such as a power cut. A daemon may
-/// end when its disk fails, but must start again from the data that it had synced. `unready` has
+/// exit when its disk fails, but must start again from the data that it had synced. `unready` has
 /// the members that were not ready at the end of the run.
 pub(crate) fn never_recovered(unready: &[String], faults: &[FaultRecord]) -> Vec<Coverage> {
     let goal = |node: &String| {
@@ -317,7 +318,7 @@ pub(crate) fn never_recovered(unready: &[String], faults: &[FaultRecord]) -> Vec
     unready.iter().filter_map(goal).collect()
 }
 
-/// True if a correct daemon on this node may end because of the fault, at `from_ns` or later.
+/// True if a correct daemon on this node may exit because of the fault, at `from_ns` or later.
 fn may_end(fault: &FaultRecord, node: &String, from_ns: u64, all: &[FaultRecord]) -> bool {
     let excuse = Fault::excuse(&fault.kind);
     let applies = match change_of(fault) {

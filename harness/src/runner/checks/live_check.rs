@@ -1,10 +1,11 @@
 //! The check of a history while it is still being recorded, so that a run can end at the first
 //! violation.
 //!
-//! A thread of its own reads the history file behind the recorder. Whenever it can afford to, it runs
-//! the same check as at the end of the run on the operations recorded so far, where those that are
-//! still open count as operations of unknown outcome. Only a violation that no later operation can
-//! explain ends the run. The verdict is that of the check at the end, over the whole history.
+//! A dedicated thread follows the history file as the recorder writes it. As often as its time
+//! budget allows, it runs the same check as at the end of the run on the operations recorded so
+//! far, where those that are still open count as operations of unknown outcome. Only a violation
+//! that no later operation can explain ends the run. The verdict is that of the check at the end,
+//! over the whole history.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader};

@@ -79,7 +79,7 @@ pub(in crate::runner) async fn start(plan: &Plan, host: usize, logs: &Path) -> R
         .map_err(|why: String| anyhow::Error::msg(why))
 }
 
-/// Lets the workers read everything once more, and closes their connections.
+/// Runs the final reads, and closes the workers' connections.
 pub(super) async fn final_reads(plan: &Plan, mut workers: Vec<Worker>, sink: Arc<dyn Sink>) {
     for planned in plan.loads() {
         let own = workers

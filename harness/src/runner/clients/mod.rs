@@ -58,7 +58,7 @@ impl Clients {
         }
     }
 
-    /// Reads everything once more, and ends the clients.
+    /// Runs the final reads, and stops the clients.
     pub(super) async fn final_reads(self, plan: &Plan, recording: Arc<Recording>) {
         match self {
             Clients::Local(workers) => local::final_reads(plan, workers, recording).await,

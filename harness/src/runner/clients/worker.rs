@@ -45,7 +45,7 @@ pub(crate) struct Worker {
     /// Pause after the node was unavailable.
     pub(crate) rest: Duration,
     pub(crate) generator: Box<dyn Generator>,
-    /// Schedule of the operations. None means one after the other.
+    /// Schedule of the operations. None means a closed loop.
     pub(crate) pace: Option<Pace>,
     /// Number of operations left to invoke.
     pub(crate) left: u64,

@@ -178,7 +178,7 @@ impl<'a> FaultScheduler<'a> {
     /// Injects and heals the planned faults, until the time is over or the run ends early.
     ///
     /// On slow hosts, time can run out before each entry of the playbook has had a turn. Those entries
-    /// get overtime, which at most doubles the time.
+    /// get extra time, which at most doubles the fault phase.
     pub(crate) async fn run(&mut self) {
         let RunContext { plan, ending, .. } = self.context;
         let lasts = plan.loaded.playbook.time.during.0;

@@ -14,7 +14,7 @@ use crate::runner::recorder::Recorder;
 use crate::store::record::Membership;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// If the plan changes nothing, an operator still can.
+/// Even if the plan changes no members, an operator can.
 const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Polls the nodes until the result is dropped. Does nothing for a system without `members`.

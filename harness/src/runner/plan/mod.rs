@@ -154,7 +154,7 @@ impl Plan {
         let injected = results.faults.iter().filter_map(Plan::replayed_fault);
         loaded.playbook.faults = Faults(injected.collect());
         loaded.playbook.faults_at_once = FAULTS_MAX;
-        // Faults that were not injected then are not expected now.
+        // Faults that were not injected in the original run are not expected in the replay.
         let entries = loaded.playbook.faults.iter();
         let kinds: Vec<&str> = entries.map(|entry| entry.fault.kind()).collect();
         let expected = &mut loaded.playbook.expect.faults;
@@ -442,7 +442,7 @@ impl<'a> PlannedLoad<'a> {
     }
 }
 
-/// Nodes with made-up addresses, to check a plan before its hosts are known.
+/// Nodes with placeholder addresses, to check a plan before its hosts are known.
 fn placeholders(nodes: usize, founders: usize) -> Vec<Node> {
     let nodes = (1..=nodes as u64).map(|id| Node {
         name: format!("n{id}"),

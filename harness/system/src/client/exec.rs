@@ -416,7 +416,7 @@ impl Running {
 }
 
 impl OwnProgram {
-    /// Waits until the program has taken its first request from the pipe, or has ended.
+    /// Waits until the program has taken its first request from the pipe, or has exited.
     async fn wait_started(&mut self) {
         while ioctl_fionread(&self.stdin).is_ok_and(|unread| unread > 0)
             && matches!(self.child.try_wait(), Ok(None))

@@ -413,7 +413,7 @@ pub struct Operation {
     /// The operation is read-only, so an unknown outcome counts as `fail`.
     #[serde(default)]
     pub harmless: bool,
-    /// Rules for the outcome. The first match counts.
+    /// Rules for the outcome. The first match wins.
     #[serde(default)]
     pub outcome: Vec<Rule>,
 }

@@ -106,8 +106,8 @@ async fn script(session: &Session, words: &[&str], list: &[String]) -> Result<()
     Ok(())
 }
 
-/// True if the folders are on a whole ext4 or xfs file system apart from the root's, and the tool for
-/// shutting it down is installed.
+/// True if the folders are on a whole ext4 or xfs file system other than the root file system, and
+/// the tool for shutting it down is installed.
 async fn has_own_disk(session: &Session, folders: &[String]) -> Result<bool> {
     let script = "command -v xfs_io || exit 1
         for folder; do

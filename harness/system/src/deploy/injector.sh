@@ -29,7 +29,7 @@ clock) # PIDFILE: the daemon starts on the virtual clock from now on
     "$program" exec date >/dev/null && "$program" check || exit 1
     mkdir -p -- "${1%/*}" && ln -sf "$program" "$1.launcher"
     ;;
-redirect) # PORT ADDRESS:PORT...: sends connections to the relay, whose own ones have a mark
+redirect) # PORT ADDRESS:PORT...: sends connections to the relay, whose own connections are marked
     port=$1
     shift
     : >"$state/redirected" || exit 1

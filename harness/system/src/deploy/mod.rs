@@ -28,7 +28,7 @@ use crate::{Node, System};
 /// A daemon is killed if it does not exit within this time.
 const STOP_GRACE: Duration = Duration::from_secs(5);
 
-/// How long to wait on a host for a daemon to end, before asking again.
+/// How long to wait on a host for a daemon to exit, before polling again.
 const WATCH_SECONDS: u16 = 5;
 
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(300);
@@ -232,7 +232,7 @@ impl Deployment {
         join_all(stopping).await.into_iter().collect()
     }
 
-    /// Waits until a node's daemon has ended by itself more than `seen` times.
+    /// Waits until a node's daemon has exited on its own more than `seen` times.
     pub async fn exit(&self, node: &str, seen: usize, seconds: u16) -> Result<Option<Exit>> {
         let seconds = seconds * self.control.polling_factor();
         let exit = self.daemons[node].exit(self.session(node), seen, seconds);
@@ -347,8 +347,9 @@ impl Deployment {
     async fn sync(&self, node: &Node) -> Result<()> {
         let definition = &self.system.definition;
         let paths = definition.data.iter().chain(definition.files.keys());
-        // Power cuts need a disk apart from the root's. Syncing that one takes minutes on a busy host.
-        // A data folder can be a mount point: of its disk, or of FUSE over its parent's disk.
+        // Power cuts need a disk other than the root disk. Syncing the root disk takes minutes on a
+        // busy host. A data folder can be a mount point: of its disk, or of FUSE over its parent's
+        // disk.
         let script = "root=$(stat -c %d /)
             for path; do
                 for place in \"$path\" \"${path%/*}\"; do

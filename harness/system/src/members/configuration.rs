@@ -1,7 +1,8 @@
 //! The members of a cluster, and the effect of membership changes on its quorum.
 //!
-//! This is the only place that knows when a change is safe. The operator's commands, the nemesis and
-//! the conditions of playbooks use it. It is pure: [`Members`](crate::Members) talks to the nodes.
+//! This is the only place that decides whether a change is safe. The operator's commands, the
+//! nemesis and the conditions of playbooks use it. It is pure: [`Members`](crate::Members) talks to
+//! the nodes.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -352,7 +353,7 @@ mod tests {
         }
     }
 
-    /// The voters after a change and the objection to it, or why it is impossible.
+    /// The voters after a change and the reason why it is unsafe, or an error if it is impossible.
     fn change(
         before: &Configuration,
         change: Change,

@@ -183,7 +183,7 @@ impl Members {
     /// A node's response to the view's query, as expressions see it.
     async fn answer(&self, node: &Node) -> Result<Value, String> {
         let (response, variables) = self.probes.send(&self.view.query, node).await?;
-        // A command also runs if the daemon does not.
+        // A command works even if the daemon is down.
         if matches!(self.view.query, CompiledQuery::Command(_)) && !response.is_success {
             return Err(format!("the command failed with {}", response.summary()));
         }

@@ -77,7 +77,7 @@ impl Probes {
                     node.name
                 ));
             }
-            // Frequent probes would slow a slow start down even more.
+            // Frequent probes would further delay a node that is slow to start.
             let pause = (start.elapsed() / 8).clamp(PROBE_INTERVAL, PROBE_INTERVAL_MAX);
             tokio::time::sleep(pause).await;
         }

@@ -23,7 +23,8 @@ pub(crate) struct Engine {
 }
 
 impl Engine {
-    /// An engine for a running system. Fields that a response lacks are undefined, which is no error.
+    /// An engine for a running system. Fields that a response lacks are undefined, which is not an
+    /// error.
     pub(crate) fn new(parameters: &BTreeMap<String, serde_json::Value>) -> Engine {
         Engine::with(parameters, UndefinedBehavior::Chainable)
     }

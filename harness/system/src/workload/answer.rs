@@ -2,7 +2,7 @@
 //!
 //! An answer of another format is a mistake in the client program or in the system file. Taken as
 //! data, it would look like a violation: the text "3" is not the number 3 that was written. Only the
-//! format is checked here. If a well-formed value is wrong, the checker finds out.
+//! format is checked here. If a well-formed value is wrong, the checker detects it.
 //!
 //! These formats are stricter than those of the checker's models, which also read the histories of
 //! other tools. The manual's table of operations is generated from them.
@@ -53,7 +53,7 @@ impl Kind {
     /// result, that is the value which was sent, and the answer is ignored.
     ///
     /// # Errors
-    /// Returns the right format if the answer has another one.
+    /// Returns the expected format if the answer does not match it.
     pub fn result<'a>(
         self,
         invocation: &'a Invocation,

@@ -27,7 +27,7 @@ const BALANCES: Format = Format {
     accepts: |_, it| has_balances(it),
 };
 
-/// A missing account is not a matter of format: the system may have lost it.
+/// A missing account is not a format error: the system may have lost it.
 fn has_balances(answer: &Value) -> bool {
     let balances = answer.as_object();
     balances.is_some_and(|balances| balances.values().all(Value::is_i64))

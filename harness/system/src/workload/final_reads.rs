@@ -66,7 +66,7 @@ impl Reads {
 #[derive(Debug)]
 pub(super) struct Reader {
     reads: FinalReads,
-    /// The first read if no other is left, so that every node is read from.
+    /// The key to read first if no unread key is left, so that every node serves a read.
     fallback: Option<usize>,
     current: Option<usize>,
     attempts: u32,

@@ -47,7 +47,7 @@ pub struct Load {
     /// The checker's model. The default depends on the kind.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check: Option<String>,
-    /// The isolation level that transactions must keep. Defaults to `strict-serializable`.
+    /// The isolation level that transactions must satisfy. Defaults to `strict-serializable`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub level: Option<String>,
     /// Overrides of the system's parameters for this workload.

@@ -194,7 +194,7 @@ impl Kind {
             Kind::Append | Kind::RwTransactions => transaction::final_reads(context, invoked),
             Kind::Bank => vec![bank::read(&keys)],
             Kind::Queue => return processes.iter().copied().map(queue::drain).collect(),
-            // They store nothing that could be read.
+            // These workloads store nothing that could be read.
             Kind::UniqueIds | Kind::Lock => Vec::new(),
         });
         let generator = |context: &GeneratorContext<'_>| -> Box<dyn Generator> {

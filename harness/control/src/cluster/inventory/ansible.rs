@@ -1,6 +1,7 @@
 //! Ansible's inventories: INI files, and the output of `ansible-inventory --list`.
 //!
-//! Only what SSH needs is read: the hosts in their order, and the variables that say how to log in.
+//! Only the SSH settings are read: the hosts in their order, and the variables that say how to log
+//! in.
 
 use std::collections::{BTreeMap, BTreeSet};
 

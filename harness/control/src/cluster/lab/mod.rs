@@ -405,7 +405,7 @@ pub fn exec(name: &str, node: &str, command: &[String]) -> Result<(), ClusterErr
 /// Runs one step of starting a lab, for the hidden command `lab-init`.
 pub fn init(step: &str, name: &str, argument: &str) -> Result<(), ClusterError> {
     let lab = Lab::named(name)?;
-    // The nodes' programs expect the usual mask, whatever the caller's is.
+    // The nodes' programs expect the usual umask, whatever the caller's is.
     umask(Mode::S_IWGRP | Mode::S_IWOTH);
     let bad_argument = || ClusterError::failed(format!("lab-init {step}"), "bad argument");
     let number = argument.parse().map_err(|_| bad_argument())?;

@@ -169,7 +169,7 @@ fn namespace_name(pid: &str) -> Option<String> {
     link.into_os_string().into_string().ok()
 }
 
-/// The namespace that an earlier command noted, if a process still uses it.
+/// The namespace that an earlier command recorded, if a process still uses it.
 fn find_namespace(note: &Path, users: &IdMap) -> Option<File> {
     let noted = fs::read_to_string(note).ok()?;
     processes::pids()

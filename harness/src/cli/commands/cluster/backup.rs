@@ -190,7 +190,7 @@ impl Command<'_> {
         authorize(operator.cluster, &risks, self.force)?;
         daemon.kill(operator.session(host)?).await?;
         let output = make_only_voter(operator, host, &daemon).await?;
-        // Only now: if the survivor's data is unusable, the others are still needed.
+        // This comes last: if the survivor's data is unusable, the others are still needed.
         operator.set_aside(&others).await?;
         writeln!(std::io::stderr(), "{}", output.trim())?;
         operator.start(host, &daemon, true).await?;

@@ -75,7 +75,7 @@ impl<'a> Command<'a> {
         authorize(&target.cluster, &risks, self.force)?;
 
         let nodes: Vec<Node> = if join {
-            // The members are the cluster that it joins.
+            // A node joins the current members, not all hosts.
             let known = !now.voters.is_empty();
             let hosts = target.cluster.hosts.iter();
             let hosts = hosts.filter(|host| is_chosen(host) || !known || now.contains(&host.name));

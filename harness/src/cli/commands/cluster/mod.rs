@@ -121,7 +121,7 @@ enum Action {
         /// The backup
         file: PathBuf,
         /// The nodes of the new cluster. The one with the backup's number is restored [default: all
-        /// on which the system was started]
+        /// hosts on which the system was started]
         nodes: Vec<String>,
     },
     /// Continue with one survivor after a majority is lost for good (raft-node only)

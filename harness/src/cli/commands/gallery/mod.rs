@@ -50,14 +50,14 @@ const VERDICT_COLUMN: usize = 4;
     doctor --uninstall` removes them. The exit code is 0 if all results are as expected. To spread the \
     gallery over machines, use `ordeal run --matrix campaigns/gallery --shard 1/4 --seed 1`.")]
 pub(super) struct Gallery {
-    /// Run only the rows that have one of these words
+    /// Run only the rows that contain one of these words
     words: Vec<String>,
 
     /// Show the rows without running anything
     #[arg(long, conflicts_with_all = ["recorded", "output"])]
     list: bool,
 
-    /// Show the runs that the store has, without running anything
+    /// Show the stored runs, without running anything
     #[arg(long)]
     recorded: bool,
 

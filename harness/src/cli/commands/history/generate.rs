@@ -20,11 +20,11 @@ pub(super) struct Generate {
     /// Number of clients, each with one operation at a time
     #[arg(long, default_value_t = 10, value_parser = at_least_one)]
     clients: usize,
-    /// Share of time that clients are busy, above 0 to 1: operations overlap more with a higher one
-    /// [default: 1]
+    /// Share of time that clients are busy, above 0 and at most 1; higher values make operations
+    /// overlap more [default: 1]
     #[arg(long, value_parser = share)]
     contention: Option<f64>,
-    /// Number of keys; for transactions, of those in use at a time [default: 1; transactions: 10]
+    /// Number of keys; for transactions, the number in use at a time [default: 1; transactions: 10]
     #[arg(long, value_parser = at_least_one)]
     keys: Option<usize>,
     /// Share of operations with an unknown outcome, 0 to 1
@@ -36,7 +36,8 @@ pub(super) struct Generate {
     /// Share of cas operations, 0 to 1 [default: 0]
     #[arg(long, value_parser = share)]
     cas: Option<f64>,
-    /// Add one anomaly; stale-read and lost-write need registers, G0 and the following ones transactions
+    /// Add one anomaly; stale-read and lost-write need registers, G0 and those after it need
+    /// transactions
     #[arg(long, value_parser = PossibleValuesParser::new(anomalies()))]
     anomaly: Option<String>,
     /// Seed of the random generator

@@ -45,7 +45,7 @@ struct Figure {
 
 impl LabBench {
     pub(super) fn run(&self, context: &Context) -> anyhow::Result<()> {
-        // An interrupted measurement may have left it.
+        // An interrupted measurement may have left the lab running.
         lab::down(NAME)?;
         let progress = Progress::new(context.json);
         let mut rounds = Vec::new();
@@ -82,7 +82,7 @@ impl LabBench {
 async fn partition(cluster: &Cluster, round: &mut Round) -> anyhow::Result<()> {
     let control = timed(round, "open all SSH sessions", Control::connect(cluster)).await?;
     let control = Arc::new(control);
-    // The lower limit for any fault on all nodes.
+    // The baseline for any fault on all nodes.
     let nothing = try_join_all(control.sessions().map(|session| session.run(["true"])));
     timed(round, "run `true` on all nodes", nothing).await?;
 

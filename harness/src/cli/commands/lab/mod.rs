@@ -35,8 +35,8 @@ enum Action {
         /// Number of nodes
         #[arg(long, default_value_t = 5, value_name = "N")]
         nodes: u16,
-        /// Give each node its own disk of this size for /var/lib (needed for the faults full-disk
-        /// and power-cut)
+        /// Give each node its own disk of this size for /var/lib (lets the faults full-disk and
+        /// power-cut use a real disk instead of FUSE)
         #[arg(long, value_name = "MB")]
         disk: Option<u32>,
         #[command(flatten)]

@@ -44,7 +44,7 @@ pub(super) struct Invariants {
 }
 
 impl Invariants {
-    /// Declares that the disks seen so far are the nodes' first ones, and keep what is synced.
+    /// Declares that the disks seen so far are the nodes' first ones, and do not lose synced data.
     pub(super) fn trust_disks(&mut self) {
         for sample in self.groups.values().flat_map(|group| group.latest.values()) {
             if let Some(disk) = &sample.state.disk {
