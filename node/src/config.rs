@@ -105,13 +105,13 @@ pub(crate) struct Times {
 #[command(next_help_heading = "Limits")]
 pub(crate) struct Limits {
     /// Applied entries between two snapshots of a group; a state larger than its share of
-    /// --log-bytes-max also waits until the log has half its size
+    /// --log-bytes-max also waits until the log reaches half the size of the state
     #[arg(long, value_name = "N", default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) snapshot_entries: u64,
     /// Entries to keep in the log after a snapshot, for slow followers
     #[arg(long, value_name = "N", default_value_t = 20_000)]
     pub(crate) keep_entries: u64,
-    /// Size of the log of all groups together above which snapshots are taken earlier and fewer
+    /// Total log size of all groups above which snapshots are taken earlier and fewer
     /// entries are kept; a log smaller than its group's state never triggers this
     #[arg(long, value_name = "BYTES", default_value_t = 256 << 20)]
     pub(crate) log_bytes_max: usize,
@@ -202,7 +202,7 @@ pub(crate) enum ReadMode {
     Lease,
     /// Linearizable, served by the node that was asked
     Follower,
-    /// Whatever the node that was asked has applied
+    /// The local state of the node that was asked, which may be stale
     Stale,
 }
 

@@ -1,4 +1,4 @@
-//! A baseline for comparison: the least that a replicated log has to do.
+//! A baseline for comparison: the minimum work of a replicated log.
 //!
 //! The leader appends the clients' puts to its log and forwards them to two followers. It answers a
 //! put with one byte once two of the three logs have synced it. Nothing is parsed, elected, stored

@@ -123,7 +123,7 @@ impl Configuration {
         }
     }
 
-    /// True if a quorum takes a majority of the old voters and one of the new voters.
+    /// True if a quorum needs a majority of the old voters and a majority of the new voters.
     pub fn is_joint(&self) -> bool {
         !self.outgoing.is_empty()
     }

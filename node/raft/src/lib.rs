@@ -125,7 +125,7 @@
 //! it all earlier entries. It never commits entries of older terms by counting copies (Figure 8 of
 //! the Raft paper). Each leader therefore starts its term with a no-op.
 //!
-//! **Reads** write no entry. The leader proves that it still leads by a heartbeat that a majority
+//! **Reads** write no entry. The leader proves that it still leads with a heartbeat that a majority
 //! answers. All waiting reads share one heartbeat. The answers are also a lease: for an election
 //! timeout, these voters elect nobody else. A follower asks the leader which index its state
 //! machine must have applied.

@@ -5,8 +5,8 @@
 //!
 //! Adding or removing a single voter takes one entry, because every old majority shares a voter
 //! with every new one. Changing several voters at once goes through a *joint* configuration, in
-//! which elections, commits and reads need a majority of the old voters and one of the new voters.
-//! The leader leaves it automatically unless told to wait.
+//! which elections, commits and reads need a majority of the old voters and a majority of the new
+//! voters. The leader leaves it automatically unless told to wait.
 //!
 //! A node joins either as a voter at once ([`Change::AddVoter`]) or first as a learner, which
 //! receives the log without voting. A learner is promoted by the operator

@@ -48,7 +48,7 @@ impl Restored {
 /// Returns a hard state and a log entry. Write both to the disk of the surviving node while it is
 /// stopped. When it starts again, it elects itself and commits its whole log.
 ///
-/// If the node's term is impossible, the terms continue after that of the last log entry.
+/// If the node's term is invalid, the new term follows that of the last log entry.
 ///
 /// **This is unsafe.** Committed entries that never reached the survivor are lost, and entries on
 /// the survivor that were never committed take effect. Other members that still exist must never

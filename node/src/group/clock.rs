@@ -1,4 +1,4 @@
-//! The replicated time of a group, which leases and sessions expire by.
+//! The replicated time of a group, which determines when leases and sessions expire.
 //!
 //! It is not the wall clock: the leader advances it by its own monotonic clock, starting from the
 //! latest time in the log, and it stands still while there is no leader. So changing a node's clock

@@ -63,7 +63,7 @@ pub(crate) struct SharedGroup {
 }
 
 impl SharedGroup {
-    /// True if the group knows a member by another incarnation of its data directory.
+    /// True if the group has registered a different incarnation of a member's data directory.
     fn has_other_incarnation(&self, node: NodeId, incarnation: u64) -> bool {
         let state = self.state.read();
         let logged = self.registrations.iter();

@@ -19,7 +19,8 @@ use tokio::task::AbortHandle;
 
 /// A connection without a request for this long is closed.
 pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
-/// A connection is closed if its client has not read any counted answer for this long.
+/// A connection is closed if its client has not read any answer that counts against the memory
+/// limit for this long.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 /// Replaces [`ANSWER_TIMEOUT`] while little memory is left for answers.
 const ANSWER_TIMEOUT_LOW_MEMORY: Duration = Duration::from_secs(2);

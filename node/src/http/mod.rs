@@ -1,6 +1,6 @@
 //! The HTTP API.
 //!
-//! Requests are dispatched by hand on top of hyper: a framework for routes would cost as much as
+//! Requests are dispatched by hand on top of hyper: a routing framework would cost as much as
 //! the rest of the handler of a frequent request.
 
 mod admin;

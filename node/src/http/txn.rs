@@ -94,7 +94,7 @@ impl Api {
             .iter()
             .map(|(_, key, value)| key.len() + value.len())
             .sum();
-        // The results already take memory, so they must not wait for it.
+        // The results are already in memory, so do not wait for the reservation.
         let memory = request
             .connection
             .reserve(results_len + echoes_len, Duration::ZERO);

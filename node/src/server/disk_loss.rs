@@ -3,10 +3,10 @@
 //! A voter that lost its disk has forgotten its votes and the entries it acknowledged. If it kept
 //! on voting, it could elect a leader that lacks committed entries. So every data directory has a
 //! random *incarnation*, which the node registers in the replicated state of each group. A node
-//! with a new data directory first asks its peers whether they know it by another incarnation. It
-//! needs answers from enough of them to form a majority with itself, without which it could not win
-//! an election anyway. For a node that was started with `--join`, one answer is enough: the peers
-//! in its flags may have been removed since.
+//! with a new data directory first asks its peers whether they have a different incarnation
+//! registered for it. It needs answers from enough of them to form a majority with itself, without
+//! which it could not win an election anyway. For a node that was started with `--join`, one answer
+//! is enough: the peers in its flags may have been removed since.
 //!
 //! Limitation: a peer that answers may not have received the registration yet. This can only happen
 //! if other nodes lost their disks or lag behind at the same time.

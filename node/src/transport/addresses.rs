@@ -1,4 +1,4 @@
-//! The addresses to connect to a peer at.
+//! The addresses of a peer.
 //!
 //! A peer has up to two: the one that the configuration or the operator names, and the one that the
 //! peer itself advertises when it connects to this node. The second is the only one for a node that

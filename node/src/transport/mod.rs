@@ -57,7 +57,7 @@ pub(crate) struct TransportOptions {
     pub(crate) process: u64,
     /// See [`Transport::set_lineage`].
     pub(crate) lineage: Option<Lineage>,
-    /// Peers must know one of them.
+    /// Peers must know one of these secrets.
     pub(crate) secrets: Arc<Secrets>,
     /// Advertised to the peers.
     pub(crate) priority: Priority,

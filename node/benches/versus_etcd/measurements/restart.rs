@@ -1,5 +1,5 @@
-//! Recovery time of a node with a large state, compared with its limit: reading the node's files
-//! once. Both start without those files in the page cache.
+//! Recovery time of a node with a large state, compared with its lower bound: reading the node's
+//! files once. Both start without those files in the page cache.
 
 use crate::Options;
 use crate::client::http::Http;

@@ -1,4 +1,4 @@
-//! A leader replicates its log to all peers and commits what a quorum has on disk.
+//! A leader replicates its log to all peers and commits the entries that a quorum has on disk.
 
 use std::collections::BTreeMap;
 

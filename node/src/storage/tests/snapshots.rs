@@ -88,7 +88,7 @@ fn an_interrupted_transfer_is_resumed() {
     let snapshot = write(&sender, 3, 50, &content(1 << 20));
     let mut interruptions = 0;
     let received = loop {
-        // Like after a restart.
+        // As after a restart.
         let receiver = Snapshots::open(there.path()).expect("opens");
         let incoming = receiver.receive(3, 50, 1, snapshot.len, snapshot.digest);
         let mut incoming = incoming.expect("created");

@@ -130,7 +130,7 @@ impl GroupRecords {
     }
 
     fn truncate(&mut self, from: Index) {
-        // Every append comes here, and the search would miss the cache at each step.
+        // Every append takes this path, and a search would cause a cache miss at each step.
         if self
             .entries
             .back()

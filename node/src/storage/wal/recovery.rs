@@ -3,7 +3,8 @@
 //! Two cases look alike and must be distinguished. A crash may have torn the batch that was being
 //! written: it was never acknowledged, so it is removed. But if the disk lost acknowledged data,
 //! removing it would revoke a vote or an entry, so the node must not start. As [`record`] explains,
-//! only the batch with the next number can be torn, and [`synced`] tells if even that was complete.
+//! only the batch with the next number can be torn, and [`synced`] shows whether that batch was
+//! complete after all.
 
 use super::live_records::LiveRecords;
 use super::record::{self, ReadResult, Record};
