@@ -26,7 +26,7 @@ pub(super) fn plan(
     view: &View,
     rng: &mut dyn Rng,
 ) -> Result<Plan, NemesisError> {
-    Plan::on_each(on.settle(view, rng)?, effect, |name| {
+    Plan::on_each(on.resolve(view, rng)?, effect, |name| {
         let netem = netem.split(' ').map(str::to_owned);
         let arguments = netem.chain(["--".into()]).chain(view.others(name));
         Ok(Action::Agent(COMMAND, arguments.collect()))

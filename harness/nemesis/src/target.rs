@@ -90,7 +90,7 @@ impl Target {
     }
 
     /// Chooses the nodes, and replaces a random choice by its result.
-    pub(super) fn settle(
+    pub(super) fn resolve(
         &mut self,
         view: &View,
         rng: &mut dyn Rng,

@@ -29,7 +29,7 @@ impl FaultKind for Busy {
     }
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
-        let targets = self.on.settle(view, rng)?;
+        let targets = self.on.resolve(view, rng)?;
         Plan::on_each(targets, "busy with other work", |_| {
             Ok(Action::Agent("burn", vec![self.threads.to_string()]))
         })

@@ -96,7 +96,7 @@ impl FaultKind for Clock {
         };
         let mut arguments = vec![Rule::Clock(rule).to_json()];
         arguments.extend(self.is_only_jump().then(|| jump_ms.to_string()));
-        Plan::on_each(self.on.settle(view, rng)?, &self.describe(), |_| {
+        Plan::on_each(self.on.resolve(view, rng)?, &self.describe(), |_| {
             Ok(Action::Agent(COMMAND, arguments.clone()))
         })
     }

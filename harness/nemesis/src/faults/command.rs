@@ -96,7 +96,7 @@ impl FaultKind for Command {
     }
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
-        let targets = self.on.get_or_insert(Target::One).settle(view, rng)?;
+        let targets = self.on.get_or_insert(Target::One).resolve(view, rng)?;
         Plan::on_each(targets, &self.name, |host| {
             let commands = self.commands(view.system.as_deref(), host);
             let quoted = commands.and_then(|all| all.iter().map(|it| quote(it)).collect());

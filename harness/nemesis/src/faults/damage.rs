@@ -102,7 +102,7 @@ impl FaultKind for Damage {
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
         self.check_confined(view.data())
             .map_err(NemesisError::BadOptions)?;
-        let targets = self.on.settle(view, rng)?;
+        let targets = self.on.resolve(view, rng)?;
         let Self { files, how, by, .. } = &*self;
         let (verb, effect) = match how {
             DamageKind::Rollback => ("rollback", format!("{files} as it was {by} earlier")),

@@ -98,7 +98,7 @@ impl FaultKind for Disk {
             .map(|files| format!(" for {files}"))
             .unwrap_or_default();
         let effect = format!("with a faulty disk{scope}: {}", self.effects().join(", "));
-        Plan::on_each(self.on.settle(view, rng)?, &effect, |_| {
+        Plan::on_each(self.on.resolve(view, rng)?, &effect, |_| {
             Ok(Action::inject(&rule))
         })
     }

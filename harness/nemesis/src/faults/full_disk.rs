@@ -47,7 +47,7 @@ impl FaultKind for FullDisk {
     }
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
-        let targets = self.on.settle(view, rng)?;
+        let targets = self.on.resolve(view, rng)?;
         let folder = view.folder_or_data(self.folder.as_ref());
         let effect = format!("without free space in {folder}");
         Plan::on_each(targets, &effect, |_| {

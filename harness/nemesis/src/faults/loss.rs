@@ -28,7 +28,7 @@ impl FaultKind for Loss {
     }
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
-        let targets = self.on.settle(view, rng)?;
+        let targets = self.on.resolve(view, rng)?;
         let effect = format!("losing {} of incoming packets", self.share);
         Plan::on_each(targets, &effect, |name| {
             let control = view.control_of(name)?.to_string();

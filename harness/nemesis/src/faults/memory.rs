@@ -32,7 +32,7 @@ impl FaultKind for Memory {
     }
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
-        let targets = self.on.settle(view, rng)?;
+        let targets = self.on.resolve(view, rng)?;
         let effect = format!("with {} MB less memory", self.size_mb);
         Plan::on_each(targets, &effect, |_| {
             Ok(Action::Agent("memory", vec![self.size_mb.to_string()]))

@@ -77,7 +77,7 @@ impl Message {
         // `all` stays as it is, because the sender can differ in a replay.
         let mut to = match self.to {
             Target::All => view.nodes.clone(),
-            _ => self.to.settle(&view, rng)?,
+            _ => self.to.resolve(&view, rng)?,
         };
         to.retain(|receiver| from.iter().any(|sender| sender != receiver));
         if to.is_empty() {
@@ -114,7 +114,7 @@ impl FaultKind for Message {
     }
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
-        let from = self.from.settle(view, rng)?;
+        let from = self.from.resolve(view, rng)?;
         let to = self.receivers(&from, view, rng)?;
         let addresses = |names: &[String]| {
             names

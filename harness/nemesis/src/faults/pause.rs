@@ -31,7 +31,7 @@ impl FaultKind for Pause {
     }
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
-        let targets = self.0.settle(view, rng)?;
+        let targets = self.0.resolve(view, rng)?;
         Plan::on_each(targets, "paused", |_| Ok(Action::Pause))
     }
 }

@@ -66,7 +66,7 @@ impl FaultKind for PowerCut {
     }
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
-        let targets = self.on.settle(view, rng)?;
+        let targets = self.on.resolve(view, rng)?;
         let folder = view.folder_or_data(self.folder.as_ref());
         Plan::on_each(targets, "without power", |name| {
             let mut arguments = vec![

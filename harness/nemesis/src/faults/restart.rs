@@ -38,7 +38,7 @@ impl FaultKind for Restart {
     }
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
-        let targets = self.on.settle(view, rng)?;
+        let targets = self.on.resolve(view, rng)?;
         let mut next = Duration::ZERO;
         Plan::on_each(targets, "restarted one after the other", |_| {
             let after = next;

@@ -42,7 +42,7 @@ impl FaultKind for Slow {
     }
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
-        let targets = self.on.settle(view, rng)?;
+        let targets = self.on.resolve(view, rng)?;
         let paused = self.every.0.mul_f64(self.share.0);
         let running = self.every.0.saturating_sub(paused);
         let seconds = |span: Duration| format!("{:.3}", span.as_secs_f64());

@@ -26,7 +26,7 @@ impl FaultKind for Stop {
     }
 
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
-        let targets = self.0.settle(view, rng)?;
+        let targets = self.0.resolve(view, rng)?;
         Plan::on_each(targets, "stopped", |_| Ok(Action::Stop))
     }
 }

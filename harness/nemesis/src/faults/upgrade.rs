@@ -49,7 +49,7 @@ impl FaultKind for Upgrade {
         let targets = match self.on {
             // Nodes that are down get the change, too. They start with it when their fault is healed.
             Target::All => view.nodes.clone(),
-            _ => self.on.settle(view, rng)?,
+            _ => self.on.resolve(view, rng)?,
         };
         let changes = self
             .with

@@ -15,7 +15,7 @@ use ordeal_system::generator;
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
 
-use super::shrink::{Effort, Shrunk, shrink};
+use super::shrink::{SearchLimits, Shrunk, shrink};
 use crate::cli::arguments::{Set, Shard};
 use crate::cli::launch::{self, Launcher, changed};
 use crate::cli::{Context, Exit, UsageError};
@@ -263,14 +263,14 @@ impl Hunter<'_> {
     ) -> anyhow::Result<()> {
         let finding = &mut self.summary.findings[finding];
         let folder = self.context.open_run(&finding.runs[0])?;
-        let effort = Effort {
+        let limits = SearchLimits {
             tries: 1,
             runs: 30,
             confirm: self.options.confirm,
             deadline: Some(Instant::now() + time),
         };
         let failure = finding.failure.clone();
-        let (shrunk, _) = shrink(launcher, &folder, failure.clone(), effort)?;
+        let (shrunk, _) = shrink(launcher, &folder, failure.clone(), limits)?;
         if !launcher.is_interrupted() {
             let mut record: Record = folder.read_json(FILE)?;
             record.shrunk.push((failure, shrunk.clone()));

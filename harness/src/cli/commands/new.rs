@@ -20,11 +20,11 @@ use crate::playbook::lint::is_valid_name;
     adapt the requests.")]
 pub(super) struct New {
     #[command(subcommand)]
-    what: What,
+    command: NewCommand,
 }
 
 #[derive(Debug, Subcommand)]
-enum What {
+enum NewCommand {
     /// A system file, a playbook, and an example server to try them with
     System {
         /// Name of the system, such as my-db
@@ -95,12 +95,12 @@ ureq = { version = \"3\", default-features = false }
 
 impl New {
     pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
-        let What::System {
+        let NewCommand::System {
             name,
             http,
             exec,
             folder,
-        } = self.what;
+        } = self.command;
         let exec = if http { None } else { exec };
         if !is_valid_name(&name) {
             let rule = crate::playbook::lint::NAME_RULE;

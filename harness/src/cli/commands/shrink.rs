@@ -29,12 +29,12 @@ pub(super) struct Shrink {
     run: String,
 
     #[command(flatten)]
-    effort: Effort,
+    limits: SearchLimits,
 }
 
 /// The limits of a search.
 #[derive(Debug, Clone, Copy, Args)]
-pub(super) struct Effort {
+pub(super) struct SearchLimits {
     /// Number of attempts before a smaller plan is considered passing
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u32).range(1..))]
     pub(super) tries: u32,
@@ -64,8 +64,8 @@ impl Shrink {
         let plan = Plan::replay(&recorded)?;
         let launcher = Launcher::prepare(context, [&plan], false, progress)?;
         let before = size(&plan, &results);
-        let effort = self.effort;
-        let shrunk = shrink(&launcher, &recorded, failure, effort);
+        let limits = self.limits;
+        let shrunk = shrink(&launcher, &recorded, failure, limits);
         launcher.release()?;
         let (shrunk, plan) = shrunk?;
         let (run, size) = (&shrunk.run, &shrunk.size);
@@ -101,11 +101,11 @@ pub(super) fn shrink(
     launcher: &Launcher,
     recorded: &RunFolder,
     failure: Failure,
-    effort: Effort,
+    limits: SearchLimits,
 ) -> anyhow::Result<(Shrunk, Plan)> {
     let search = Search {
         launcher,
-        effort,
+        limits,
         failure,
         purpose: format!("shrink {}", recorded.name()),
         smallest: Failing {
@@ -128,7 +128,7 @@ struct Failing {
 struct Search<'a> {
     launcher: &'a Launcher<'a>,
     /// The remaining search budget.
-    effort: Effort,
+    limits: SearchLimits,
     smallest: Failing,
     /// The failure that every smaller run must have, too.
     failure: Failure,
@@ -152,7 +152,7 @@ impl Search<'_> {
             failed: 0,
             repeated: 0,
         };
-        while shrunk.repeated < self.effort.confirm && !self.launcher.is_interrupted() {
+        while shrunk.repeated < self.limits.confirm && !self.launcher.is_interrupted() {
             shrunk.repeated += 1;
             shrunk.failed += u32::from(self.try_once(plan)?.is_some());
         }
@@ -165,12 +165,12 @@ impl Search<'_> {
         let Some(smaller) = smaller else {
             return Ok(false);
         };
-        for _ in 0..self.effort.tries {
-            let is_late = self.effort.deadline.is_some_and(|it| it < Instant::now());
-            if self.effort.runs == 0 || is_late || self.launcher.is_interrupted() {
+        for _ in 0..self.limits.tries {
+            let is_late = self.limits.deadline.is_some_and(|it| it < Instant::now());
+            if self.limits.runs == 0 || is_late || self.launcher.is_interrupted() {
                 return Ok(false);
             }
-            self.effort.runs -= 1;
+            self.limits.runs -= 1;
             if let Some(failing) = self.try_once(&smaller)? {
                 progress.log(&format!("failed in the same way when {what}"));
                 self.smallest = failing;
