@@ -56,7 +56,7 @@ fn main() -> Result<()> {
         ensure!(merged == RUNS, "merged {merged} runs, expected {RUNS}");
         seconds(folder, "rm -r merged copied")?;
     }
-    println!("| step | median | limit | command of the limit |");
+    println!("| step | median | baseline | baseline command |");
     println!("| --- | ---: | ---: | --- |");
     for ([step, _, limit], both) in STEPS.into_iter().zip(times) {
         let [measured, least] = both.map(|mut rounds| {

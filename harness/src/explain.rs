@@ -105,7 +105,7 @@ impl<F: FnMut(&[usize]) -> Result<Trials>> Search<'_, F> {
         let unexplained = |why: &str| (false, vec![format!("{why}; use --times for more runs.")]);
         let all = self.with(self.all.clone())?;
         if all.failed == 0 {
-            return Ok(unexplained("The violation did not come back"));
+            return Ok(unexplained("The violation did not recur"));
         }
         let none = self.with(Vec::new())?;
         if none.failed > 0 {
@@ -210,6 +210,6 @@ mod tests {
     fn no_fault_is_blamed_without_evidence() {
         assert!(conclusions(|faults| u32::from(faults.contains(&2))).contains("beyond chance"));
         assert!(conclusions(|_| 1).contains("No fault is needed"));
-        assert!(conclusions(|_| 0).contains("did not come back"));
+        assert!(conclusions(|_| 0).contains("did not recur"));
     }
 }

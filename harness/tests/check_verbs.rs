@@ -93,7 +93,7 @@ fn errors_in_the_input_include_the_position() {
         (
             invoke.replace("invoke", "ok") + invoke,
             2,
-            "invoked nothing",
+            "no open invocation",
         ),
         (invoke.repeat(2), 2, "still open"),
         (String::new(), 2, "no operations"),

@@ -213,7 +213,11 @@ fn a_program_that_does_not_work_is_rolled_back() {
     let program = lab.folder.write_executable("ordeal-node", script);
     let mut upgrade = lab.ordeal("cluster upgrade");
     let message = upgrade.arg("--binary").arg(program).exits(3).text();
-    let expected = ["no such flag", "runs the old program again", "not upgraded"];
+    let expected = [
+        "no such flag",
+        "was rolled back to the old program",
+        "not upgraded",
+    ];
     assert_contains(&message, &expected);
     lab.ordeal("cluster health").exits(0);
 }

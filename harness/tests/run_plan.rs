@@ -173,7 +173,7 @@ fn a_very_long_line_is_cut_in_the_error() {
 #[test]
 fn a_duration_without_a_unit_is_an_error() {
     insta::assert_snapshot!(mistake(&format!("{HEAD}time: {{before: 3}}\n")), @r"
-    ./p.yaml:4:16: time.before: `3` has no unit; expected a span of time with its unit, such as `500ms`, `10s` or `2m`
+    ./p.yaml:4:16: time.before: `3` has no unit; expected a duration with its unit, such as `500ms`, `10s` or `2m`
       |
     4 | time: {before: 3}
       |                ^

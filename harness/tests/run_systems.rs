@@ -42,7 +42,10 @@ fn an_upgrade_that_ends_a_node_is_not_valid_and_spares_the_others() {
     lab.folder.write("upgrade.yaml", playbook);
     lab.ordeal("run upgrade.yaml --flight-recorder").exits(2);
     let results = lab.latest("results.json");
-    assert_contains(&results, &["n1 ended before it was ready; n2 was left out"]);
+    assert_contains(
+        &results,
+        &["n1 exited before it was ready; n2 was left out"],
+    );
     let command = lab.exec("n3", &["cat", "/run/ordeal/daemons/raft-node.pid.start"]);
     assert!(
         command.stdout.ends_with("--timeouts\0auto\0"),

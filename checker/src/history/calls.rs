@@ -299,7 +299,7 @@ impl History {
         let (index, op) = (self.index(row), self.row(row));
         let (process, f) = (op.process, op.f);
         let problem = match open.map(|call| self.op(call.invoke as usize)) {
-            None => "which had invoked nothing".to_owned(),
+            None => "which has no open invocation".to_owned(),
             Some(open) if self.begins(row) => format!("whose op {} is still open", open.index),
             Some(open) if open.f == f => format!("whose op {} has another key", open.index),
             Some(open) => format!("whose op {} invoked {:?}", open.index, open.f),

@@ -494,7 +494,7 @@ impl History {
             let (before, after, index) = (self.time[row], self.time[row + 1], self.index(row + 1));
             self.note(format!(
                 "time runs backwards at op {index}, from {before} to {after} ns ({times} times in \
-                 all): the order of the ops counts, not their times"
+                 all): the order of the ops is used, not their times"
             ));
         }
     }

@@ -18,7 +18,7 @@ pub(super) fn in_order(mut history: History) -> History {
         return reordered(
             &history,
             rows,
-            "the ops are not in the order of their indexes: they were put in that order",
+            "the ops are not in the order of their indexes: sorted them by index",
         );
     }
     if history.time_column().is_sorted() {
@@ -52,8 +52,7 @@ pub(super) fn in_order(mut history: History) -> History {
     reordered(
         &history,
         rows,
-        "the file has the ops of one client after those of another: they were put in the order of \
-         their times",
+        "the file groups its ops by client: sorted them by time",
     )
 }
 

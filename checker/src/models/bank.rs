@@ -38,7 +38,7 @@ pub const MODEL: Model = Model {
             "wrong-accounts",
             "a read has the accounts {accounts}, not {expected}",
         )
-        .plural("reads of other accounts"),
+        .plural("reads with the wrong accounts"),
     ],
     check: |history, options| check_keys(history, options, check_balances),
     needs_real_time: false,

@@ -81,7 +81,7 @@ pub(super) const GARBAGE_READ: Finding = Finding::violation(
 .plural("polls of records that nobody sent");
 pub(super) const LOST: Finding = Finding::at_the_end(
     "lost",
-    "value {value} is at offset {offset}; polls went on to {highest} and none delivered it",
+    "value {value} is at offset {offset}; polls reached {highest} without delivering it",
 )
 .plural("acknowledged records lost");
 

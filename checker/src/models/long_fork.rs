@@ -19,7 +19,7 @@ pub const MODEL: Model = Model {
     operations: &[Operation::transaction(STEPS)],
     findings: &[Finding::violation(
         "long-fork",
-        "one read saw the write of {one} and not that of {other}, and another saw it the other way",
+        "one read saw the write of {one} and not that of {other}, and another saw the opposite",
     )
     .plural("long forks")],
     spans_keys: true,

@@ -18,7 +18,7 @@ use crate::one_pass::{Tally, after_greatest, check_keys};
 /// `read`, `write` of a value greater than all before, `inc` that returns the new value.
 pub const MODEL: Model = Model {
     name: "monotonic",
-    summary: "no process sees a growing value go back",
+    summary: "no process sees an increasing value decrease",
     operations: &[
         Operation::new(&["read"])
             .answers(VALUE)
@@ -31,7 +31,7 @@ pub const MODEL: Model = Model {
             "non-monotonic-read",
             "process {process} read {before}, and later {after}, which is older",
         )
-        .plural("reads that went back"),
+        .plural("non-monotonic reads"),
         Finding::violation(
             "own-write-unread",
             "process {process} wrote {before}, and later read {after}, which is older",
@@ -41,7 +41,7 @@ pub const MODEL: Model = Model {
             "non-monotonic-write",
             "process {process} had seen {before}, and its later increment made {after}",
         )
-        .plural("increments that went back"),
+        .plural("non-monotonic increments"),
     ],
     tolerates_uncertain_times: true,
     check: |history, options| check_keys(history, options, check_sessions),

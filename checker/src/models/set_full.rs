@@ -127,7 +127,7 @@ fn check_elements(tally: &mut Tally, entries: &[Entry]) {
     if never_read > 0 {
         tally.count("never_read", never_read);
         tally.undecided(format!(
-            "{never_read} acknowledged elements were never looked for: no read began after them"
+            "{never_read} acknowledged elements were not checked: no read began after them"
         ));
     }
 }

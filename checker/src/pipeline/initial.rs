@@ -59,7 +59,7 @@ pub(super) fn suggest(history: &History, options: &Options, mut report: Report) 
     };
     let verdict = (model.check)(history, &again).map(|report| report.verdict);
     let advice = match verdict {
-        Ok(Verdict::Invalid) => "if the system began with it, see the violation with",
+        Ok(Verdict::Invalid) => "if this was its initial value, check again with",
         Ok(Verdict::Valid) => "the history is valid with",
         _ => "try",
     };

@@ -19,7 +19,7 @@ pub(super) fn check_again(history: &History, options: &Options, report: Report) 
     match fields.find(|(_, keyed)| is_legal(keyed)) {
         None => report,
         Some((field, _)) => report.without_verdict(format!(
-            "the field {field:?} is not known, and the history is legal if it names the object: rename it to \
+            "the field {field:?} is unknown, and the history is valid if it is the key: rename it to \
              \"key\", or remove it"
         )),
     }

@@ -312,7 +312,7 @@ fn fuzz(rng: &mut StdRng) -> usize {
     let torn = history
         .notes()
         .iter()
-        .filter(|note| note.contains("is torn"))
+        .filter(|note| note.contains("is truncated"))
         .count();
     let read = history.len() + header + torn;
     assert_eq!(

@@ -198,7 +198,7 @@ fn an_incomplete_last_line_is_skipped_with_a_note() {
 {"index":1,"time":9,"process":0,"type":"ok","f":"re"#;
     let history = read_text(whole);
     assert_eq!(history.len(), 1);
-    assert_noted(&history, "line 3 is torn");
+    assert_noted(&history, "line 3, which is truncated");
 }
 
 #[test]
@@ -377,7 +377,7 @@ fn objects_that_are_not_named_by_the_key() {
     let report = check_text(&legal);
     assert_misread(
         &report,
-        &["the field \"object\" is not known", "rename it to \"key\""],
+        &["the field \"object\" is unknown", "rename it to \"key\""],
     );
     let illegal = writes + &field("read", "x", NULL, json!(2));
     let report = check_text(&(illegal + &field("read", "y", NULL, json!(1))));
@@ -446,7 +446,7 @@ fn log_lines_may_have_any_prefix() {
 fn a_last_line_without_a_newline_counts_unless_it_may_be_cut() {
     let lines = "0 :invoke :write 12\n0 :ok :write 12\n1 :invoke :read nil\n1 :ok :read";
     assert_eq!(check_text(&format!("{lines} 3")).verdict, Verdict::Invalid);
-    assert_refused(&format!("{lines} 1"), "may be cut");
+    assert_refused(&format!("{lines} 1"), "may be truncated");
 }
 
 /// A write of 300 and a read, as a list of Jepsen's ops in Fressian.

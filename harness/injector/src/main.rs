@@ -28,7 +28,7 @@ usage: ordeal-injector COMMAND      (ordeal runs this program on the nodes)
   wait ID MILLISECONDS      print the event that fired a trigger, if there is one in time
   sync                      make all writes durable
   cut-power UNSYNCED SEED   undo unsynced writes: lost, torn or reordered; add `posix` for names, too
-  check                     fail if the injector has ended or has not worked correctly
+  check                     fail if the injector has exited or has not worked correctly
   packets QUEUE NETEM...    shape the packets of a netfilter queue; needs no `serve`";
 
 fn main() -> ExitCode {
@@ -59,7 +59,7 @@ fn main() -> ExitCode {
 }
 
 fn ask(socket: &str, request: &[&str]) -> Result<()> {
-    let server = UnixStream::connect(socket).context("the injector has ended")?;
+    let server = UnixStream::connect(socket).context("the injector has exited")?;
     let answer = server::ask(&server, request)?;
     if !answer.is_empty() {
         println!("{answer}");

@@ -30,7 +30,7 @@ pub(crate) fn ask(mut server: &UnixStream, request: &[&str]) -> Result<String> {
     server.write_all(&serde_json::to_vec(request)?)?;
     server.shutdown(Shutdown::Write)?;
     let answer: Result<String, String> =
-        serde_json::from_reader(BufReader::new(server)).context("the injector has ended")?;
+        serde_json::from_reader(BufReader::new(server)).context("the injector has exited")?;
     answer.map_err(anyhow::Error::msg)
 }
 

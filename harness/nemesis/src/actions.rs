@@ -191,7 +191,7 @@ impl Nemesis {
             while daemon.status(session).await? != State::Stopped {
                 sleep(STATUS_INTERVAL).await;
             }
-            Ok(Some(format!("{name} ended before it was ready")))
+            Ok(Some(format!("{name} exited before it was ready")))
         };
         tokio::select! {
             ready = probes.wait_ready(node) => Ok(ready.err()),

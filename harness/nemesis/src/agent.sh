@@ -444,7 +444,7 @@ queue() { # "NETEM-ARGUMENT..." ADDRESS...
 }
 
 inject() { # RULE [UNDO-STEP]
-    [ -d "$home/injector" ] || fail "unsupported: this fault only works in a run whose playbook has it"
+    [ -d "$home/injector" ] || fail "unsupported: this fault must be listed in the playbook of the run"
     note rule ${2+"$2"} && "$injector" add "$id" "$1"
 }
 
@@ -492,7 +492,7 @@ cut_power() { # PIDFILE FOLDER UNSYNCED SEED [posix]
         sh "$home/daemon" kill "$1" >/dev/null && "$injector" cut-power "$3" "$4" ${5+"$5"}
         return
     fi
-    [ $# = 4 ] || fail "unsupported: strict only works in a run whose playbook has it"
+    [ $# = 4 ] || fail "unsupported: strict must be set in the playbook of the run"
     [ "$3" = lost ] || fail "unsupported: $3 writes only work in a run whose playbook has them"
     can cut-power
     set -- "$1" $(df --output=source,target,fstype -- "$(existing "$2")" | tail -n 1)

@@ -13,9 +13,9 @@ pub enum NemesisError {
     /// Carries the target that matched no node.
     #[error("no node is available for `{0}`: it matches none, or other faults have stopped them")]
     NoTarget(String),
-    #[error("{nodes} nodes are too few for this partition")]
+    #[error("this partition needs more than {nodes} nodes")]
     TooFew { nodes: usize },
-    #[error("host {0}: ordeal has started no daemon there; deploy the system first")]
+    #[error("host {0}: no daemon was started by ordeal; deploy the system first")]
     NoDaemon(String),
     /// The host does not support the fault. The message says why, and what to do.
     #[error("host {host}: {reason}")]
@@ -24,7 +24,7 @@ pub enum NemesisError {
     #[error("host {host}: {reason}")]
     Busy { host: String, reason: String },
     /// The watchdog healed the fault because it lost contact, the injector died, or the host went down.
-    #[error("fault {id} was gone from {hosts} before it was healed")]
+    #[error("fault {id} disappeared from {hosts} before it was healed")]
     EndedEarly { id: u64, hosts: String },
     #[error(
         "the packet queue has overflowed and lost {0} packets; use a shorter delay, a higher rate or less load"
@@ -46,7 +46,7 @@ pub enum NemesisError {
     #[error("invalid fault: {0}")]
     BadOptions(String),
     #[error(
-        "the fault `{0}` is not possible in containers, because it would hit the machine that runs them; use virtual machines"
+        "the fault `{0}` is not possible in containers, because it would affect their host; use virtual machines"
     )]
     NotInContainers(&'static str),
     #[error("upgrade failed: {0}")]
@@ -57,7 +57,7 @@ pub enum NemesisError {
     Unsafe(String),
     #[error("membership change failed: {0}")]
     Members(String),
-    #[error("no active fault has the number {0}")]
+    #[error("there is no active fault with id {0}")]
     NoSuchFault(u64),
     #[error(transparent)]
     Control(#[from] ControlError),

@@ -244,7 +244,7 @@ pub(super) fn advice(now: &Configuration) -> Vec<String> {
     });
     let foreign_nodes = now.foreign_nodes.iter().map(|node| {
         format!(
-            "{node} has data of another cluster and may accept writes that the others never see; to \
+            "{node} has data from another cluster and may accept writes that the others never see; to \
              replace its data, run `ordeal cluster deploy --join {node} --force`"
         )
     });

@@ -210,13 +210,13 @@ pub enum ConfigError {
     InitiallyJoint,
     /// A message with a wrong term, or a damaged disk, has left the node in a term that no cluster
     /// reaches.
-    #[error("the restored term {term} is impossible")]
+    #[error("invalid restored term {term}")]
     ImpossibleTerm {
         /// The term.
         term: Term,
     },
     /// The restored entries are not contiguous, or do not follow the snapshot.
-    #[error("the restored log lacks entry {index}")]
+    #[error("entry {index} is missing from the restored log")]
     MissingEntry {
         /// Index of the missing entry.
         index: Index,

@@ -316,7 +316,7 @@ async fn transfer(
     let snapshot = spawn_blocking(move || opened.newest(group)).await??;
     let snapshot = snapshot
         .filter(|snapshot| snapshot.meta.index >= request.min_index)
-        .ok_or_else(|| anyhow::anyhow!("there is no recent enough snapshot"))?;
+        .ok_or_else(|| anyhow::anyhow!("no snapshot is recent enough"))?;
     let (mut offset, mut bytes) = (0, bytes::Bytes::new());
     loop {
         let piece = SnapshotPiece {

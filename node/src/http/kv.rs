@@ -68,7 +68,7 @@ impl Api {
             (Some(Json::Null), None) => Expect::Absent,
             (Some(value), None) => Expect::Value(Value::json(&value)),
             (None, Some(revision)) => Expect::Revision(revision),
-            _ => return Err(Error::bad_request("give either expect or revision")),
+            _ => return Err(Error::bad_request("specify either expect or revision")),
         };
         let value = Value::unless_null(&body.value);
         let group = self.router.group_of(&key);

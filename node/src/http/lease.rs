@@ -48,7 +48,7 @@ impl Api {
             ("renew", Some(token)) => Operation::Renew { name, owner, token },
             ("release", Some(token)) => Operation::Release { name, owner, token },
             ("renew" | "release", None) => {
-                return Err(Error::bad_request("missing the token of the lease"));
+                return Err(Error::bad_request("missing lease token"));
             }
             _ => return Err(usage()),
         };

@@ -170,8 +170,11 @@ const WHOLE_MAX: u64 = 4 << 30;
 /// The first bytes of files that are not supported, with an explanation.
 const NOT_SUPPORTED: [(&[u8], &str); 5] = [
     (b"PK\x03\x04", "a zip archive: unpack it first"),
-    (b"\xfd7zXZ\0", "a file packed with xz: unpack it first"),
-    (b"BZh", "a file packed with bzip2: unpack it first"),
+    (
+        b"\xfd7zXZ\0",
+        "a file compressed with xz: decompress it first",
+    ),
+    (b"BZh", "a file compressed with bzip2: decompress it first"),
     (b"\x7fELF", "a program"),
     (b"<", "a web page or XML"),
 ];

@@ -155,7 +155,7 @@ pub(crate) fn read(input: &mut dyn Read, history: &mut History) -> Result<bool, 
         }
     }
     if !header.is_empty() {
-        history.note("the last block is torn: left out".into());
+        history.note("ignored the last block, which is truncated".into());
     }
     Ok(false)
 }

@@ -62,7 +62,7 @@ impl Reader {
             match self.line(&last, history) {
                 // Complete JSON is not a torn write.
                 Err(error) if serde_json::from_slice::<Value>(&last).is_ok() => return Err(error),
-                Err(_) => history.note(format!("line {} is torn: left out", self.line)),
+                Err(_) => history.note(format!("ignored line {}, which is truncated", self.line)),
                 Ok(()) => {}
             }
             return Ok(false);

@@ -27,14 +27,14 @@ pub(crate) fn read(text: &[u8], mut limits: Limits) -> Result<History, ReadError
             |expected: &str, found: &str| Unexpected::new(expected, found).on_line(number, 1);
         let is_last = !line.ends_with('\n');
         if is_last && type_ == Type::Ok && may_be_cut(rest, &text) {
-            let found =
-                "a value that may be cut; add a newline if it is complete, or remove the line";
+            let found = "a value that may be truncated; add a newline if it is complete, \
+                         or remove the line";
             return Err(wrong("a newline at the end of the file", found));
         }
         let (value, error) = match value_and_error(rest) {
             Some(parsed) => parsed,
             None if is_last => {
-                history.note(format!("line {number} is torn: left out"));
+                history.note(format!("ignored line {number}, which is truncated"));
                 break;
             }
             // Jepsen prints strings without quotes.

@@ -306,7 +306,7 @@ impl<'a> Strings<'a> {
             before, first_read, ..
         } = self.prefixes[value as usize];
         if !self.is_put(value as usize) && self.with_prefixes(before).any(|it| it == other) {
-            let reason = "a read has a text twice that was appended once";
+            let reason = "a read contains a string twice that was appended only once";
             return Err(Contradiction::new(vec![first_read, writer], reason).into());
         }
         // The text was appended to two different strings.

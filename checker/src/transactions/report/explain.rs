@@ -31,16 +31,16 @@ pub(crate) fn explain(history: &History, table: &Table, anomaly: &Anomaly) -> Ve
     ];
     if anomaly.kind == AnomalyKind::DirtyUpdate {
         lines.push(
-            "Elle reports it from read-committed on; here an aborted write must leave no trace at any level.".into(),
+            "Elle reports it at read-committed and above; here an aborted write \
+             must leave no trace at any level."
+                .into(),
         );
     }
     let txns = explainer.txns.iter();
     lines.extend(txns.map(|&txn| explainer.introduce(txn, false)));
     explainer.evidence(&anomaly.evidence, &mut lines);
     if !anomaly.smallest {
-        lines.push(
-            "The search was not completed: there may be a smaller cycle of this kind.".into(),
-        );
+        lines.push("The search is incomplete: there may be a smaller cycle of this kind.".into());
     }
     lines
 }

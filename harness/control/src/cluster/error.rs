@@ -21,10 +21,7 @@ pub enum ClusterError {
     Yaml(#[from] YamlError),
     #[error("cannot use a lab without root: {why}; use sudo, or {fix}")]
     Unprivileged { why: String, fix: String },
-    #[error(
-        "cannot give the nodes disks of their own, as for the faults power-cut and full-disk: mounting \
-         them requires root; use sudo"
-    )]
+    #[error("cannot create separate disks for the nodes: mounting them requires root; use sudo")]
     DiskNeedsRoot,
     #[error("{0} is not installed; run `ordeal doctor --fix`")]
     MissingTool(&'static str),

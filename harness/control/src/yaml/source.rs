@@ -275,7 +275,7 @@ fn without_rust_terms(message: &str) -> String {
     for (theirs, ours) in [
         ("expected usize", "expected a whole number"),
         ("expected u64", "expected a whole number"),
-        ("expected u32", "expected a whole number, not negative"),
+        ("expected u32", "expected a non-negative integer"),
         ("expected a sequence", "expected a list"),
         ("invalid type: sequence", "invalid type: a list"),
         ("invalid type: map", "invalid type: a map"),

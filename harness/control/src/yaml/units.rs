@@ -70,7 +70,7 @@ impl<T> de::Visitor<'_> for Text<T> {
     }
 }
 
-/// A span of time.
+/// A duration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct Span(pub Duration);
 
@@ -93,7 +93,7 @@ impl FromStr for Span {
         match parse_duration(text.trim()) {
             Some(span) if span <= SPAN_MAX => Ok(Span(span)),
             Some(_) => Err(format!("`{text}` is longer than a week")),
-            None => Err(format!("`{text}` is not a span of time")),
+            None => Err(format!("`{text}` is not a duration")),
         }
     }
 }
@@ -130,12 +130,12 @@ impl fmt::Display for Span {
 quantity!(
     Span,
     "Span",
-    "a span of time with its unit, such as `500ms`, `10s` or `2m`",
+    "a duration with its unit, such as `500ms`, `10s` or `2m`",
     r"^\s*([0-9.]+\s*(ns|us|ms|s|m|min|h|d)\s*)+$|^0$",
     {"const": 0}
 );
 
-/// A span of time with uniform random jitter: `10s ± 5s`.
+/// A duration with uniform random jitter: `10s ± 5s`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct JitteredSpan {
     pub mean: Span,
@@ -152,7 +152,7 @@ impl FromStr for JitteredSpan {
             None => (text.parse::<Span>()?, Span::default()),
         };
         if jitter > mean {
-            return Err(format!("`{text}` varies by more than its mean"));
+            return Err(format!("`{text}` has more jitter than its mean"));
         }
         Ok(JitteredSpan { mean, jitter })
     }
@@ -170,7 +170,7 @@ impl fmt::Display for JitteredSpan {
 quantity!(
     JitteredSpan,
     "JitteredSpan",
-    "a span of time, optionally with jitter, such as `10s` or `10s ± 5s`",
+    "a duration, optionally with jitter, such as `10s` or `10s ± 5s`",
     r"^\s*[0-9.]+\s*[a-z]+(\s*(±|\+-)\s*[0-9.]+\s*[a-z]+)?\s*$",
     {"const": 0}
 );
@@ -221,7 +221,7 @@ impl FromStr for Share {
         match number {
             Ok(share) if (0.0..=1.0).contains(&share) => Ok(Share(share)),
             Ok(_) => Err(format!("`{text}` is not between 0% and 100%")),
-            Err(_) => Err(format!("`{text}` is not a share")),
+            Err(_) => Err(format!("`{text}` is not a percentage")),
         }
     }
 }
@@ -236,7 +236,7 @@ impl fmt::Display for Share {
 quantity!(
     Share,
     "Share",
-    "a share, such as `5%` or `0.05`",
+    "a percentage or a fraction, such as `5%` or `0.05`",
     r"^\s*[0-9.]+\s*%?\s*$",
     {"type": "number"}
 );

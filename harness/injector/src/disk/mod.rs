@@ -76,7 +76,7 @@ impl Disks {
     pub(crate) fn cut_power(&self, unsynced: Unsynced, seed: u64, strict: bool) -> Result<u64> {
         ensure!(
             !strict || self.mounts.iter().all(|(disk, _)| disk.logs_names),
-            "unsupported: `strict` only works in a run whose playbook has it"
+            "unsupported: `strict` must be set in the playbook of the run"
         );
         // This also writes pages that were changed through memory maps.
         self.drop_caches()?;

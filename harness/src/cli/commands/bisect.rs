@@ -150,7 +150,7 @@ impl Bisect {
     /// The commits from the good one to the bad one, including both.
     fn commits(&self) -> anyhow::Result<Vec<String>> {
         if !git(&["status", "--porcelain", "--untracked-files=no"])?.is_empty() {
-            bail!("the checkout has changes; commit or stash them first");
+            bail!("the working tree has uncommitted changes; commit or stash them first");
         }
         let resolve = |name: &str| {
             git(&[

@@ -151,14 +151,14 @@ fn heal_run(path: &Path, trust: bool) -> anyhow::Result<Option<Healed>> {
         if outstanding.faults.is_empty() {
             note(format!(
                 "skipped the untrusted journal {}: it has no faults, but its run may have left \
-                 daemons running; if you know where it comes from, use --trust",
+                 daemons running; if you trust its source, use --trust",
                 path.display()
             ));
             return Ok(None);
         }
         bail!(
             "untrusted journal: you have not used its cluster from this account, and it can run \
-             any command here; if you know where it comes from, use --trust"
+             any command on this machine; if you trust its source, use --trust"
         );
     }
     cluster::acquire_privileges(&outstanding.cluster.selector)?;

@@ -398,7 +398,7 @@ impl Command<'_> {
         let retired = async { self.operator.wipe(host, &daemon?).await };
         retired
             .await
-            .with_context(|| format!("{name} was removed, but is not wiped"))?;
+            .with_context(|| format!("{name} was removed, but its data could not be deleted"))?;
         self.log(
             "retired",
             &format!("{name} was stopped and its data deleted"),

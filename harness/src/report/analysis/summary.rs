@@ -277,7 +277,7 @@ fn client_figure(results: &Results) -> Option<Figure> {
     (restarts > 0).then(|| Figure {
         name: "Client restarts",
         value: count(restarts),
-        note: "programs that ended; see logs/client-*.log".into(),
+        note: "programs that exited; see logs/client-*.log".into(),
     })
 }
 

@@ -228,7 +228,7 @@ pub(crate) fn judge(expected: &Crashes, seen: &Evidence, faults: &[FaultRecord])
     for exit in &seen.exits {
         let seconds = exit.time_ns as f64 / 1e9;
         let how = describe(exit.code);
-        let text = format!("{} ended by itself at {seconds:.1} s: {how}", exit.node);
+        let text = format!("{} exited unexpectedly at {seconds:.1} s: {how}", exit.node);
         let (verdict, text) = match explained(&exit.node, exit.time_ns, exit.time_ns) {
             Some(fault) if !excuses_errors(fault, exit.time_ns) && is_error(exit.code) => {
                 let text = format!("{text}, after `{}`", fault.description);

@@ -123,7 +123,7 @@ impl Sink for Recording {
         let why = match failure {
             ClientFailure::Invalid(why) => why,
             ClientFailure::Ended(why) if self.tally.client_ended() => {
-                format!("client programs end too often; the last time, {why}")
+                format!("client programs exit too often; most recently, {why}")
             }
             ClientFailure::Ended(_) => return,
         };

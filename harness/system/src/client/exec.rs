@@ -434,7 +434,7 @@ async fn read_response(output: &mut (impl AsyncBufRead + Unpin)) -> Option<Strin
     match read {
         Ok(0) => None,
         Ok(_) if output.limit() == 0 => Some(format!(
-            "(more than {BODY_MEBIBYTES_MAX} MiB without an end)"
+            "(more than {BODY_MEBIBYTES_MAX} MiB without a newline)"
         )),
         Ok(_) => Some(String::from_utf8(response).unwrap_or_else(|error| format!("({error})"))),
         Err(error) => Some(format!("({error})")),

@@ -123,7 +123,7 @@ pub(super) async fn sync(session: &Session) -> Result<()> {
     Ok(())
 }
 
-/// Fails if the injector has ended or has not worked correctly.
+/// Fails if the injector has exited or has not worked correctly.
 pub(super) async fn check(session: &Session) -> Result<()> {
     let checked = script(session, &["check"], &[]).await;
     checked.with_context(|| format!("the injector failed on {}", session.name()))

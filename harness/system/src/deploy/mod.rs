@@ -396,7 +396,7 @@ impl Deployment {
                 bail!("{why}\nlast lines of its log:\n{log}");
             },
             Exit { code, log } = ended => {
-                bail!("{} ended on {name} with exit code {code}\nlast lines of its log:\n{log}", daemon.name);
+                bail!("{} exited on {name} with code {code}\nlast lines of its log:\n{log}", daemon.name);
             }
         }
         let settings = Settings::new(&self.system, node);

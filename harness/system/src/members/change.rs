@@ -116,7 +116,7 @@ impl Members {
             if Instant::now() >= deadline {
                 let lag = lag.map_or("an unknown number of".into(), |lag| lag.to_string());
                 return Err(format!(
-                    "{node} timed out after {within:?} catching up: it lacks {lag} entries"
+                    "{node} timed out after {within:?} catching up: it is {lag} entries behind"
                 ));
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -187,7 +187,7 @@ impl Members {
             return Ok(());
         }
         let deployment = self.deployment.as_ref();
-        let deployment = deployment.ok_or("nodes that are added cannot be started from here")?;
+        let deployment = deployment.ok_or("this command cannot start added nodes")?;
         let known = self.configuration().await.unwrap_or_default();
         let is_member = |node: &&Node| node.name == target || known.contains(&node.name);
         let members: Vec<&Node> = self.system.nodes.iter().filter(is_member).collect();

@@ -234,7 +234,7 @@ fn from_json(text: &str) -> Result<Value, Error> {
 fn unbase64(text: &str) -> Result<String, Error> {
     let error = |what| Error::new(ErrorKind::InvalidOperation, what);
     let bytes = BASE64.decode(text).map_err(|_| error("not base64"))?;
-    String::from_utf8(bytes).map_err(|_| error("not UTF-8 inside the base64"))
+    String::from_utf8(bytes).map_err(|_| error("the decoded base64 is not UTF-8"))
 }
 
 #[cfg(test)]

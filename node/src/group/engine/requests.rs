@@ -82,8 +82,8 @@ impl Engine {
             && let Some(node) = self.refused_member(change)
         {
             return waiter.answer(Err(Failure::Refused(format!(
-                "node {node} has data of another history of the cluster, from before it was recovered \
-                 or restored; stop the node, delete its data, and start it with --join"
+                "node {node} has data from before the cluster was recovered or restored; \
+                 stop the node, delete its data, and start it with --join"
             ))));
         }
         let replica = self.touch(group);

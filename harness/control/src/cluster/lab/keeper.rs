@@ -21,7 +21,7 @@ const SSHD_TIMEOUT: Duration = Duration::from_secs(60);
 /// Creates the namespaces, starts the keeper in them, and exits.
 pub(super) fn enter(lab: &Lab, nodes: u16) -> Result<(), ClusterError> {
     // The lab must outlive the terminal that started it.
-    setsid().map_err(ClusterError::io("cannot leave the terminal"))?;
+    setsid().map_err(ClusterError::io("cannot detach from the terminal"))?;
     make_namespaces()?;
     let mut keeper = processes::command(Step::Control, &lab.name, nodes)?;
     spawn_init(&mut keeper, "the lab's keeper")

@@ -71,7 +71,7 @@ pub(super) fn init(lab: &Lab, id: u16) -> Result<(), ClusterError> {
 
     nix::unistd::sethostname(node_name(id))
         .map_err(ClusterError::io("cannot set the host name"))?;
-    std::env::set_current_dir("/").map_err(ClusterError::io("cannot go to /"))?;
+    std::env::set_current_dir("/").map_err(ClusterError::io("cannot change directory to /"))?;
     // Kept open while the node runs, so that the loop device survives unmounting.
     let _disk = set_up_file_system(lab, id, record.disk_mb)?;
     for folder in ["/run/sshd", "/run/lock", ETC] {

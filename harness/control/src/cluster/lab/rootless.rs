@@ -83,7 +83,7 @@ pub(super) fn folder() -> Result<PathBuf, ClusterError> {
     if !found.is_dir() || found.uid() != geteuid().as_raw() || found.mode() & 0o777 != 0o700 {
         return Err(ClusterError::failed(
             format!("cannot use {}", folder.display()),
-            "it is not a private folder of this user; have it removed",
+            "it is not a private folder of this user; ask its owner to remove it",
         ));
     }
     Ok(folder)

@@ -413,7 +413,8 @@ async fn make_only_voter(
     daemon: &Daemon,
 ) -> anyhow::Result<String> {
     let program = daemon.argv.iter().find(|word| word.starts_with('/'));
-    let program = program.with_context(|| format!("the program on {} is unknown", host.name))?;
+    let program =
+        program.with_context(|| format!("cannot find the daemon's program on {}", host.name))?;
     let member = RaftNode::new(&operator.system, host)?.member();
     let data = data_of(operator)?;
     let argv = [program, "recover", data, "--member", &member, "--yes"];

@@ -39,7 +39,7 @@ impl<'a> Command<'a> {
     /// happens to the others.
     async fn daemons_on(&self, hosts: &[&'a Host]) -> anyhow::Result<Daemons<'a>> {
         let daemons = try_join_all(hosts.iter().map(|host| self.operator.daemon(host))).await;
-        let daemons = daemons.context("nothing was done; to leave a node out, name the others")?;
+        let daemons = daemons.context("nothing was changed; to skip a node, list the others")?;
         Ok(hosts.iter().copied().zip(daemons).collect())
     }
 
@@ -198,7 +198,7 @@ async fn replace_program(
         operator.act(Verb::Restart, host, daemon).await
     };
     match restored.await {
-        Ok(()) => bail!("{why}\n{name} runs the old program again"),
+        Ok(()) => bail!("{why}\n{name} was rolled back to the old program"),
         Err(error) => bail!("{why}\n{name} is down, and the old program fails, too: {error:#}"),
     }
 }
