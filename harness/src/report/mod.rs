@@ -87,6 +87,11 @@ impl Report {
         &self.folder.results
     }
 
+    /// The number of operations in the history.
+    pub(crate) fn operations(&self) -> u64 {
+        self.timeline.total().total()
+    }
+
     /// The same report with another failure of the harness.
     #[must_use]
     pub fn with_error(mut self, error: String) -> Self {

@@ -185,6 +185,20 @@ fn a_run_that_was_killed_can_be_reported_and_checked_but_is_never_valid() {
 }
 
 #[test]
+fn a_truncated_history_does_not_replace_the_stored_verdict() {
+    let folder = Plan::broken("truncated", Broken::StaleRead).write();
+    let file = folder.join("results.json");
+    let stored = std::fs::read_to_string(&file).expect("the fixture has results");
+    let stored = stored.replace(r#""figures":{}"#, r#""figures":{"ops":2}"#);
+    std::fs::write(&file, &stored).expect("the folder is ours");
+    let history = r#"{"index":0,"time":1,"process":0,"type":"invoke","f":"write","value":1}"#;
+    std::fs::write(folder.join("history.jsonl"), history).expect("the folder is ours");
+    let text = ordeal("recheck").arg(&folder).exits(3).text();
+    assert_contains(&text, &["only 1 of the 2 operations"]);
+    assert_eq!(std::fs::read_to_string(&file).ok(), Some(stored));
+}
+
+#[test]
 fn a_folder_without_a_run_is_a_usage_error() {
     let folder = env!("CARGO_TARGET_TMPDIR");
     let text = ordeal("report").arg(folder).exits(64).text();

@@ -1,6 +1,6 @@
 //! `ordeal recheck`: checks a recorded history again.
 
-use anyhow::bail;
+use anyhow::{bail, ensure};
 use clap::Args;
 use ordeal_checker::Model;
 use ordeal_checker::models::Setting;
@@ -60,6 +60,13 @@ impl Recheck {
         let properties = judge::judge(folder.path(), &parts)?;
         let results = results.with_properties(properties);
         let report = Report::new(folder.path(), record, results)?;
+        let (found, recorded) = (report.operations(), report.results().figures.ops);
+        ensure!(
+            found >= recorded,
+            "cannot recheck {}: its history has only {found} of the {recorded} operations that were \
+             recorded; restore the history, or use `ordeal check` on what is left",
+            folder.name()
+        );
         // The stored verdict always refers to the playbook's own requirements.
         if self.model.is_none() && self.level.is_none() {
             folder.write_json("results.json", report.results())?;
