@@ -152,6 +152,8 @@ fn manual_changes_are_recorded_in_the_history_and_the_report() {
     wait_until("the step begins", || {
         std::fs::read_to_string(&history).is_ok_and(|text| text.contains("start-manual"))
     });
+    let write = lab.ordeal("kv put k0 999999").envs(home).exits(1).stderr;
+    assert_contains(&write, &["a run is in progress"]);
     let mut unconfirmed = lab.ordeal("cluster kill n1 --force");
     unconfirmed.envs(home).input("no\n").exits(1);
     lab.ordeal("members add n3").envs(home).exits(0);

@@ -102,7 +102,7 @@ impl Drop for RunRegistration {
 }
 
 /// The folder of the run in progress on a cluster.
-fn running(cluster: &Cluster) -> Option<PathBuf> {
+pub fn running(cluster: &Cluster) -> Option<PathBuf> {
     let folder = fs::read_to_string(registration_file(cluster)?).ok()?;
     let folder = PathBuf::from(folder);
     let journal = File::open(folder.join(journal::FILE)).ok()?;

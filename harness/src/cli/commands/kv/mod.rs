@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, anyhow};
 use clap::{Args, Subcommand, ValueEnum};
 use http::Method;
+use ordeal_control::operator_log;
 use serde_json::{Value, json};
 
 use crate::cli::arguments::json_or_string;
@@ -156,6 +157,11 @@ impl Kv {
                 return until_interrupted(watched.watch(context, *every, node)).await;
             }
         };
+        if method != Method::GET && operator_log::running(&target.cluster).is_some() {
+            let why = "refused: a run is in progress, and its check would blame the system for a \
+                       write that is not in the history; wait until the run ends";
+            return Err(Refused(why.into()).into());
+        }
         let node = self.node(target).await?;
         match node.send(method.clone(), &path, body.as_ref()).await {
             Ok((200..300, answer)) => context.print(&answer, self.action.text(&answer)),
