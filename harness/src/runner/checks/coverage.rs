@@ -131,12 +131,15 @@ fn never_succeeded(loaded: &Loaded, counts: &Counts) -> Vec<Coverage> {
     goals
 }
 
-/// Goals for the playbook's fault entries that were planned, but never installed.
+/// Goals for the playbook's fault entries that were planned but never installed, or that are
+/// scheduled only after the time for faults.
 fn never_installed(loaded: &Loaded, faults: &[FaultRecord]) -> Vec<Coverage> {
     let mut goals = Vec::new();
     for (at, entry) in loaded.playbook.faults.iter().enumerate() {
         let mut planned = faults.iter().filter(|it| it.entry == Some(at)).peekable();
-        if planned.peek().is_some() && planned.all(|fault| !fault.installed) {
+        let (when, during) = (&entry.when, loaded.playbook.time.during);
+        let is_late = when.every.is_none() && when.at.iter().all(|at| at.0 >= during.0);
+        if is_late || (planned.peek().is_some() && planned.all(|fault| !fault.installed)) {
             // The playbook does not list the faults of a group, so a number would not help.
             let name = if entry.is_of_group {
                 json!(entry.fault).to_string()
@@ -181,19 +184,31 @@ mod tests {
 
     use super::*;
 
+    /// The names of the unmet goals of a playbook with these faults and ten seconds for them.
+    fn unmet(faults: &str, records: &[FaultRecord]) -> Vec<String> {
+        let text = format!(
+            "name: x\nsystem: {{use: raft-node}}\nworkloads: [{{kind: register}}]\n\
+             time: {{during: 10s}}\nfaults: {faults}\n"
+        );
+        let file = "x.yaml".into();
+        let loaded = crate::playbook::parse(Source { file, text }).unwrap();
+        let goals = never_installed(&loaded, records);
+        goals.into_iter().map(|goal| goal.name).collect()
+    }
+
     #[test]
     fn goals_distinguish_entries_of_one_kind() {
-        let text = "name: twice\nsystem: {use: raft-node}\nworkloads: [{kind: register}]\n\
-            faults: [{kill: n1, at: [1s]}, {kill: n2, at: [9s]}]\n";
-        let source = Source {
-            file: "twice.yaml".into(),
-            text: text.into(),
-        };
         let skipped = FaultRecord {
             entry: Some(1),
             ..FaultRecord::default()
         };
-        let goals = never_installed(&crate::playbook::parse(source).unwrap(), &[skipped]);
-        assert_eq!(goals[0].name, "kill (entry 2) installed at least once");
+        let goals = unmet("[{kill: n1, at: [1s]}, {kill: n2, at: [9s]}]", &[skipped]);
+        assert_eq!(goals, ["kill (entry 2) installed at least once"]);
+    }
+
+    #[test]
+    fn a_fault_that_is_scheduled_too_late_is_an_unmet_goal() {
+        let goals = unmet("[{kill: n1, at: [1s, 20s]}, {pause: n2, at: 10s}]", &[]);
+        assert_eq!(goals, ["pause installed at least once"]);
     }
 }

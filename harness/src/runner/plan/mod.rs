@@ -154,6 +154,13 @@ impl Plan {
         let injected = results.faults.iter().filter_map(Plan::replayed_fault);
         loaded.playbook.faults = Faults(injected.collect());
         loaded.playbook.faults_at_once = FAULTS_MAX;
+        // On a slow host, the original run may have extended the time for faults.
+        let planned = loaded.playbook.time.during.0;
+        let settled = results.faults.iter().filter_map(|it| it.settled.as_ref());
+        let late = settled.filter(|it| Duration::from_nanos(it.at_ns) >= planned);
+        if let Some(end_ns) = late.map(|it| it.at_ns + it.lasts_ns.max(1)).max() {
+            loaded.playbook.time.during = Span(Duration::from_nanos(end_ns));
+        }
         // Faults that were not injected in the original run are not expected in the replay.
         let entries = loaded.playbook.faults.iter();
         let kinds: Vec<&str> = entries.map(|entry| entry.fault.kind()).collect();
