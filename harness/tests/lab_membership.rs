@@ -142,6 +142,30 @@ fn an_entry_that_has_had_no_turn_gets_one_in_overtime() {
 }
 
 #[test]
+fn the_replicas_are_compared_without_a_node_that_an_operator_removed() {
+    let Some(lab) = Lab::up("removed", 3) else {
+        return;
+    };
+    let playbook = BY_HAND
+        .replace("founders: 2\n", "")
+        .replace("add n3", "remove n3");
+    let home = [("XDG_STATE_HOME", lab.folder.path())];
+    let run = lab
+        .run(&playbook.replace("voters: 3", "voters: 2"))
+        .envs(home)
+        .start();
+    let history = lab.folder.join("store/latest/history.jsonl");
+    wait_until("the step begins", || {
+        std::fs::read_to_string(&history).is_ok_and(|text| text.contains("start-manual"))
+    });
+    lab.ordeal("members remove n3").envs(home).exits(0);
+    finish(run).exits(0);
+    let results = lab.results();
+    let mut properties = results["properties"].as_array().expect("a list").iter();
+    assert!(properties.any(|it| it["name"] == "replicas"), "{results}");
+}
+
+#[test]
 fn manual_changes_are_recorded_in_the_history_and_the_report() {
     let Some(lab) = Lab::up("hands", 3) else {
         return;

@@ -26,7 +26,7 @@ use ordeal_checker::history::segments;
 use ordeal_control::Control;
 use ordeal_control::cluster::{Cluster, Kind};
 use ordeal_control::daemon::{Daemon, State};
-use ordeal_control::operator_log::RunRegistration;
+use ordeal_control::operator_log::{self, RunRegistration};
 use ordeal_system::{Deployment, Node, Probes};
 use tokio::sync::watch;
 
@@ -62,6 +62,11 @@ pub struct RunContext<'a> {
 }
 
 impl RunContext<'_> {
+    /// True if an operator has run a command on the cluster during this run.
+    fn has_operator_actions(&self) -> bool {
+        self.folder.file(operator_log::FILE).exists()
+    }
+
     /// True if another command uses the cluster now, and may have changed the data.
     fn is_taken_over(&self) -> bool {
         let is_taken = |cause: &Cause| matches!(cause, Cause::TakenOver(_));
@@ -393,7 +398,7 @@ async fn run_workloads(
     }
     enter("heal");
     scheduler.heal().await;
-    let members = injection.members(plan).await;
+    let mut members = injection.members(context).await;
     for (at, node) in nodes.iter().enumerate() {
         if members.iter().all(|member| member.name != node.name) {
             tally.exclude_from_recovery(at);
@@ -413,6 +418,9 @@ async fn run_workloads(
 
     enter("final");
     tally.enter(Period::Final);
+    if context.has_operator_actions() {
+        members = injection.members(context).await;
+    }
     if !ending.is_requested() {
         outcome.unready = wait_ready(probes, &members).await;
     }

@@ -16,7 +16,7 @@ use super::manual_steps::ManualSteps;
 use super::triggered::Triggered;
 use crate::playbook::{FaultEntry, Until};
 use crate::runner::recorder::Recorder;
-use crate::runner::{Deployed, Plan, RunContext};
+use crate::runner::{Deployed, RunContext};
 use crate::verdict::{FaultRecord, Settled};
 
 /// How often `after:` and `until:` conditions are checked.
@@ -129,11 +129,13 @@ impl Injection {
         Ok(())
     }
 
-    /// The nodes that are members of the cluster now.
-    pub(crate) async fn members<'a>(&self, plan: &'a Plan) -> Vec<&'a Node> {
+    /// The nodes that are members of the cluster now. The system is only asked if the plan or an
+    /// operator may have changed them: it must not drop a member on its own.
+    pub(crate) async fn members<'a>(&self, context: &RunContext<'a>) -> Vec<&'a Node> {
+        let plan = context.plan;
         let mut nodes = Vec::from_iter(&plan.system.nodes);
         if let Some(members) = &self.conditions.members
-            && plan.members_change()
+            && (plan.members_change() || context.has_operator_actions())
             && let Some(configuration) = members.configuration().await
         {
             nodes.retain(|node| configuration.contains(&node.name));
