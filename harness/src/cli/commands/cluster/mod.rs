@@ -102,7 +102,7 @@ enum Action {
         #[arg(long, value_name = "FILE")]
         binary: PathBuf,
     },
-    /// Kill nodes and delete their data
+    /// Kill nodes and delete their data. Without names, this includes former members
     #[command(after_help = "Examples:\n  ordeal cluster wipe n2 --force")]
     Wipe(Nodes),
     /// Copy all committed data into a file, while one node is paused (raft-node only)

@@ -120,11 +120,11 @@ impl<'a> Command<'a> {
         let now = seen
             .configuration
             .filter(|now| now.has_quorum() && seen.groups <= 1);
-        let mut needed = hosts;
+        let mut needed = hosts.clone();
         needed.retain(|host| now.as_ref().is_none_or(|now| now.contains(&host.name)));
         let mut risks = Vec::new();
         if !needed.is_empty() {
-            risks.push(format!("all data on {} will be deleted", names(&needed)));
+            risks.push(format!("all data on {} will be deleted", names(&hosts)));
             risks.extend(self.operator.objection(Verb::Kill, &needed).await);
         }
         authorize(self.operator.cluster, &risks, self.force)?;
