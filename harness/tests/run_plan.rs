@@ -201,6 +201,12 @@ fn an_unknown_parameter_is_an_error() {
 }
 
 #[test]
+fn more_readers_than_clients_are_an_error() {
+    let text = HEAD.replace("kind: register", "kind: register, clients: 6, readers: 9");
+    assert!(mistake(&text).contains("9 readers, but only 6 clients"));
+}
+
+#[test]
 fn a_coverage_goal_without_its_fault_is_an_error() {
     insta::assert_snapshot!(mistake(&format!("{HEAD}expect:\n  faults: {{kill: 1}}\n")), @r"
     ./p.yaml:5:12: this playbook has no fault `kill`; its faults: none

@@ -64,6 +64,11 @@ fn check_workloads(playbook: &Playbook, at: &Cursor) -> Result<(), YamlError> {
     for (index, load) in playbook.workloads.iter().enumerate() {
         check_load(load, &at.join(index))?;
         let here = load.clients.on(playbook.nodes);
+        let readers = load.readers.map_or(0, |it| it.on(playbook.nodes));
+        if readers > here {
+            let message = format!("{readers} readers, but only {here} clients, which include them");
+            return Err(at.join(index).join("readers").error(message));
+        }
         clients += here;
         keys += here * load.keys.unwrap_or(load.kind.keys());
         let at = at.join(index).join("clients");

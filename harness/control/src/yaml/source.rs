@@ -137,7 +137,9 @@ impl Source {
         let keys: BTreeMap<String, serde_yaml::Value> = self.parse()?;
         Ok(match () {
             () if keys.contains_key("playbooks") || keys.contains_key("runs") => Document::Matrix,
-            () if keys.contains_key("daemon") => Document::System,
+            () if keys.contains_key("daemon") || keys.contains_key("operations") => {
+                Document::System
+            }
             () => Document::Playbook,
         })
     }

@@ -430,6 +430,11 @@ impl Command<'_> {
 
     /// Moves leadership from the nodes that lead most groups to those that lead fewest.
     async fn rebalance(&self, target: &Target) -> anyhow::Result<()> {
+        if !target.system.parameters.contains_key("group") {
+            let system = &target.system.definition.name;
+            let why = format!("the system `{system}` does not support `rebalance`");
+            return Err(UsageError(why).into());
+        }
         let mut groups = Vec::new();
         let mut led: BTreeMap<String, usize> = BTreeMap::new();
         loop {

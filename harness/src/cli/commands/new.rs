@@ -129,7 +129,8 @@ impl New {
             .map(|(path, text)| (folder.join(rename(path)), rename(&text)))
             .collect();
         if let Some((file, _)) = files.iter().find(|(file, _)| file.exists()) {
-            bail!("{} exists; remove it, or use --folder", file.display());
+            let why = format!("{} exists; remove it, or use --folder", file.display());
+            bail!(UsageError(why));
         }
         for (file, text) in &files {
             write(file, text).with_context(|| format!("cannot write {}", file.display()))?;

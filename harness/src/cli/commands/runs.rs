@@ -24,8 +24,8 @@ pub(super) struct Runs {
     #[command(subcommand)]
     action: Option<Action>,
 
-    /// Show only runs with this verdict: valid, invalid, unknown, running or unfinished
-    #[arg(long)]
+    /// Show only runs with this verdict
+    #[arg(long, value_parser = ["valid", "invalid", "unknown", "running", "unfinished"])]
     verdict: Option<String>,
 
     /// Show only runs whose name contains this text

@@ -101,6 +101,8 @@ impl Command<'_> {
             ))
         );
         let operator = self.operator;
+        // Another system is a usage error, not a cluster without a leader.
+        RaftNode::new(&operator.system, &operator.cluster.hosts[0]).map_err(UsageError::wrap)?;
         let host = match node {
             Some(node) => host(operator.cluster, node)?,
             None => latest_follower(operator).await?,
