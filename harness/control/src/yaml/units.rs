@@ -186,7 +186,7 @@ impl FromStr for Rate {
         let number = text.trim().strip_suffix("/s").unwrap_or(text).trim();
         match number.parse::<f64>() {
             Ok(rate) if rate > 0.0 && rate <= 1e7 => Ok(Rate(rate)),
-            Ok(_) => Err(format!("`{text}` is not between 0 and 10000000 per second")),
+            Ok(_) => Err(format!("`{text}` must be above 0 and at most 10000000/s")),
             Err(_) => Err(format!("`{text}` is not a rate")),
         }
     }

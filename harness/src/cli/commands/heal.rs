@@ -19,6 +19,7 @@ use super::fault::MANUAL_JOURNALS;
 use crate::cli::context::block_on;
 use crate::cli::operate::{confirm, on_new_thread};
 use crate::cli::{Context, Exit, UsageError};
+use crate::report::many;
 use crate::stderr::note;
 
 /// Heal faults left behind by killed runs
@@ -256,9 +257,9 @@ fn text(healed: &[Healed]) -> String {
     } in healed
     {
         lines.push(format!(
-            "{what}: healed {} faults, undid {} changes on hosts",
-            faults.len(),
-            undone.len()
+            "{what}: healed {}, undid {} on hosts",
+            many(faults.len(), "fault"),
+            many(undone.len(), "change")
         ));
         lines.extend(faults.iter().map(|fault| format!("  healed: {fault}")));
         lines.extend(undone.iter().map(|change| format!("  undone: {change}")));

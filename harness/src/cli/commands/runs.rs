@@ -134,7 +134,7 @@ fn row(folder: &RunFolder) -> Row {
         verdict,
         seed: record.map_or(0, |record| record.seed),
         ops: results.as_ref().map_or(0, |it| it.figures.ops),
-        faults: results.map_or(0, |it| it.faults.len()),
+        faults: results.map_or(0, |it| it.faults.iter().filter(|it| it.installed).count()),
     }
 }
 

@@ -4,6 +4,7 @@ use ordeal_checker::Verdict;
 
 use crate::report::Report;
 use crate::report::analysis::summary::{Summary, shortfall};
+use crate::verdict::BY_HAND;
 
 const FAULTS_SHOWN: usize = 30;
 
@@ -51,7 +52,11 @@ impl Report {
             let (number, nodes) = (fault.number.to_string(), fault.targets.join(", "));
             let times_ns = [fault.start_ns, fault.end_ns - fault.start_ns];
             let [start, duration] = times_ns.map(|ns| format!("{:.1}", ns as f64 / 1e9));
-            lines.push(row(&[&number, &fault.kind, &nodes, &start, &duration]));
+            let name = match fault.kind.as_str() {
+                BY_HAND => format!("{BY_HAND}: {}", fault.description),
+                kind => kind.to_owned(),
+            };
+            lines.push(row(&[&number, &name, &nodes, &start, &duration]));
         }
         lines.push(format!(
             "\nTo repeat this run, use seed {} and the `playbook.yaml` in its folder.\n",

@@ -26,7 +26,8 @@ use generate::Generate;
     ordeal history filter latest --key k3\n  \
     ordeal history convert history.edn history.jsonl\n  \
     ordeal history generate --ops 5000 --cas 0.2 --seed 7\n  \
-    ordeal history generate --model list-append --anomaly G-single -o bad.jsonl")]
+    ordeal history generate --model list-append --anomaly G-single -o bad.jsonl\n\n\
+    Histories are printed as JSON Lines, also with --json.")]
 pub(super) struct HistoryCommand {
     #[command(subcommand)]
     action: Action,
