@@ -1,4 +1,4 @@
-//! The shards of a campaign together are the whole campaign.
+//! Campaigns in a lab: their shards, and several systems in a row.
 
 mod support;
 
@@ -47,4 +47,22 @@ fn all_shards_merged_are_the_whole_campaign() {
     // If they turn up again, the run counts once.
     std::fs::rename(lab.folder.join("lost"), &results).expect("renamed");
     assert_eq!(summary()["runs"].as_array().map(Vec::len), Some(4));
+}
+
+#[test]
+fn a_campaign_deletes_the_data_of_the_systems_that_it_has_finished() {
+    let Some(lab) = Lab::up("systems", 1) else {
+        return;
+    };
+    for system in ["example", "raft-node"] {
+        let playbook = format!(
+            "name: {system}\nsystem: {{use: {system}}}\nnodes: 1\n\
+             time: {{before: 0s, during: 1s, after: 0s}}\n\
+             workloads: [{{kind: register, mix: {{read: 1, write: 1}}}}]\n"
+        );
+        lab.folder.write(&format!("{system}.yaml"), &playbook);
+    }
+    lab.ordeal("run example.yaml raft-node.yaml").exits(0);
+    assert!(!lab.exec_ok("n1", &["test", "-e", "/var/lib/my-system/data"]));
+    assert!(lab.exec_ok("n1", &["test", "-e", "/var/lib/ordeal/data"]));
 }

@@ -1,5 +1,7 @@
 //! The [`Launcher`], through which every command starts its runs.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::Arc;
 
@@ -36,6 +38,8 @@ pub(super) struct Launcher<'a> {
     /// The lab that was started for the runs, and has to be stopped afterwards.
     started_lab: Option<String>,
     lock: ClusterLock,
+    /// The data folders of the systems that have run so far.
+    used_folders: RefCell<BTreeSet<String>>,
     /// The signal that interrupted the runs.
     interrupted: watch::Receiver<Option<&'static str>>,
     runtime: Runtime,
@@ -117,6 +121,7 @@ impl<'a> Launcher<'a> {
             cluster,
             started_lab: None,
             lock,
+            used_folders: RefCell::default(),
             interrupted,
             runtime,
         })
@@ -132,7 +137,10 @@ impl<'a> Launcher<'a> {
         self.progress
             .log(&format!("run {} with seed {}", folder.name(), plan.seed));
         let ending = Ending::default();
+        let own_folders = BTreeSet::from_iter(plan.system.definition.data.clone());
+        let earlier_folders = self.used_folders.replace_with(|used| &*used | &own_folders);
         let run = RunContext {
+            old_data: &earlier_folders - &own_folders,
             plan: &plan,
             cluster: &self.cluster,
             folder: &folder,

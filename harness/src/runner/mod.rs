@@ -15,6 +15,7 @@ mod recorder;
 mod tally;
 mod trial;
 
+use std::collections::BTreeSet;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::{Instant, SystemTime};
@@ -59,6 +60,8 @@ pub struct RunContext<'a> {
     pub folder: &'a RunFolder,
     pub progress: &'a Progress,
     pub ending: Ending,
+    /// The data folders of other systems, left by earlier runs of the same command.
+    pub old_data: BTreeSet<String>,
 }
 
 impl RunContext<'_> {
@@ -242,6 +245,7 @@ async fn execute(
     let probes = Probes::new(Arc::clone(&plan.system), Arc::clone(&control));
     let probes = Arc::new(probes.map_err(anyhow::Error::msg)?);
     stop_others(context).await?;
+    delete_old_data(context, &control).await?;
     progress.phase("deploy");
     let deployed = tokio::select! {
         deployed = deployment.up(&probes) => Some(deployed),
@@ -314,6 +318,23 @@ async fn stop_others(context: &RunContext<'_>) -> Result<()> {
         "{name} is running on {list}, which the run does not use, and could join the cluster under \
          test; stop it with `ordeal cluster stop {words} --force`"
     )
+}
+
+/// Frees the small disks of a lab, which a campaign over several systems would fill up.
+async fn delete_old_data(context: &RunContext<'_>, control: &Control) -> Result<()> {
+    if control.kind() != Kind::Lab || context.old_data.is_empty() {
+        return Ok(());
+    }
+    let remove = || {
+        let folders = context.old_data.iter().map(String::as_str);
+        ["rm", "-rf", "--one-file-system", "--"]
+            .into_iter()
+            .chain(folders)
+    };
+    let removing = control.sessions().map(|session| session.run(remove()));
+    let removed = futures::future::try_join_all(removing).await;
+    removed.context("cannot delete the data of earlier runs")?;
+    Ok(())
 }
 
 /// Tests the deployed system, and heals all faults whatever happens.
