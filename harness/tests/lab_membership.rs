@@ -139,6 +139,10 @@ fn an_entry_that_has_had_no_turn_gets_one_in_overtime() {
     let results = lab.results();
     let pauses = descriptions(&results, "pause");
     assert_eq!(pauses[1..], ["skipped: earlier faults took too long"]);
+
+    lab.ordeal("replay latest").exits(0);
+    let replayed = descriptions(&lab.results(), "pause");
+    assert_eq!(replayed, pauses[..1]);
 }
 
 #[test]
