@@ -3,7 +3,7 @@
 mod support;
 
 use serde_json::Value;
-use support::{Folder, Lab, Run, assert_contains, finish, read, wait_until};
+use support::{Folder, Lab, Run, assert_contains, finish, wait_until};
 
 const GROWS: &str = "\
 name: grows
@@ -87,6 +87,13 @@ faults:
   - {pause: n1, at: [2s, 4s], for: 100ms}
 ";
 
+fn wait_for_manual_step(lab: &Lab) {
+    let history = lab.folder.join("store/latest/history.jsonl");
+    wait_until("the step begins", || {
+        std::fs::read_to_string(&history).is_ok_and(|text| text.contains("start-manual"))
+    });
+}
+
 fn descriptions(results: &Value, kind: &str) -> Vec<String> {
     let faults = results["faults"].as_array().expect("faults");
     let of_kind = faults.iter().filter(|fault| fault["kind"] == kind);
@@ -158,10 +165,7 @@ fn the_replicas_are_compared_without_a_node_that_an_operator_removed() {
         .run(&playbook.replace("voters: 3", "voters: 2"))
         .envs(home)
         .start();
-    let history = lab.folder.join("store/latest/history.jsonl");
-    wait_until("the step begins", || {
-        std::fs::read_to_string(&history).is_ok_and(|text| text.contains("start-manual"))
-    });
+    wait_for_manual_step(&lab);
     lab.ordeal("members remove n3").envs(home).exits(0);
     finish(run).exits(0);
     let results = lab.results();
@@ -176,10 +180,7 @@ fn manual_changes_are_recorded_in_the_history_and_the_report() {
     };
     let home = [("XDG_STATE_HOME", lab.folder.path())];
     let run = lab.run(BY_HAND).envs(home).start();
-    let history = lab.folder.join("store/latest/history.jsonl");
-    wait_until("the step begins", || {
-        std::fs::read_to_string(&history).is_ok_and(|text| text.contains("start-manual"))
-    });
+    wait_for_manual_step(&lab);
     let write = lab.ordeal("kv put k0 999999").envs(home).exits(1).stderr;
     assert_contains(&write, &["a run is in progress"]);
     let mut unconfirmed = lab.ordeal("cluster kill n1 --force");
@@ -200,7 +201,7 @@ fn manual_changes_are_recorded_in_the_history_and_the_report() {
     let commands = faults.filter(|it| it["kind"] == "by hand");
     let installed: Vec<_> = commands.map(|it| &it["installed"]).collect();
     assert_eq!(installed, [false, true]);
-    let history = read(&history);
+    let history = lab.latest("history.jsonl");
     assert!(history.contains("start-by-hand") && history.contains("stop-by-hand"));
     assert_contains(&lab.latest("report.html"), &["members add n3"]);
 }

@@ -1,6 +1,6 @@
 //! Client for my-system. Replace the requests with calls to your system's own library.
 //!
-//! It reads one operation per line, and answers each with one line. Messages go to standard error.
+//! The client reads one operation per line, and answers each with one line. Logs go to stderr.
 
 use std::io::{Write, stdin, stdout};
 use std::time::Duration;
