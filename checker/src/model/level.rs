@@ -126,7 +126,7 @@ impl Level {
 }
 
 /// Other names of the same levels, those of Elle and Adya.
-const SYNONYMS: [(&str, Level); 10] = [
+const SYNONYMS: [(&str, Level); 13] = [
     ("PL-1", ReadUncommitted),
     ("PL-2", ReadCommitted),
     ("PL-CS", CursorStability),
@@ -136,6 +136,9 @@ const SYNONYMS: [(&str, Level); 10] = [
     ("PL-3", Serializable),
     ("PL-SS", StrictSerializable),
     ("conflict-serializable", Serializable),
+    ("view-serializable", Serializable),
+    ("1SR", Serializable),
+    ("session-serializable", StrongSessionSerializable),
     ("strong-serializable", StrictSerializable),
 ];
 

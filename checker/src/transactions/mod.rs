@@ -31,6 +31,7 @@ mod analysis;
 mod anomaly;
 mod detectors;
 mod graph;
+mod named_level;
 mod proof;
 #[cfg(test)]
 mod reference;
@@ -44,5 +45,6 @@ pub use crate::model::options::{Assume, Expect, Level};
 pub(crate) use analysis::analyze;
 pub(crate) use analysis::evaluate::Goal;
 pub(crate) use analysis::level_status::LevelStatus;
+pub use named_level::NamedLevel;
 pub(crate) use report::{check, violates};
 pub(crate) use table::{Data, Header, OpKind, ParsedOp, Status, Table, Token};

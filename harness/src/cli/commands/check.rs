@@ -7,7 +7,7 @@ use anyhow::{Context as _, bail};
 use clap::{Args, ValueEnum};
 use ordeal_checker::history::ReadError;
 use ordeal_checker::models::{Answers, Setting};
-use ordeal_checker::transactions::Level;
+use ordeal_checker::transactions::NamedLevel;
 use ordeal_checker::{Budget, Model, Options, Report, Task, Verdict, check_source, models};
 use serde::Serialize;
 use serde_json::Value;
@@ -43,7 +43,7 @@ pub(super) struct Check {
     /// Isolation level that transactions must satisfy [default: that of the run's playbook, or
     /// strict-serializable]
     #[arg(long)]
-    level: Option<Level>,
+    level: Option<NamedLevel>,
 
     /// Whether each key is an object, or all keys together are one
     #[arg(long, value_enum, default_value_t = By::Key)]
@@ -134,6 +134,9 @@ impl Check {
             }
             Err(error) => return Err(error),
         };
+        if let Some(level) = self.level {
+            reports = reports.into_iter().map(|it| level.judge(it)).collect();
+        }
         if let Some(Started { judge, .. }) = &started {
             if let Some(failure) = judge.failure() {
                 bail!(failure);
@@ -266,7 +269,9 @@ impl Check {
         if !self.initial.is_null() {
             options.initial = self.initial.clone();
         }
-        options.transactions.level = self.level.unwrap_or(options.transactions.level);
+        if let Some(level) = self.level {
+            options.transactions.level = level.to_check();
+        }
         options.failed_cas_differs = self.failed_cas_differs;
         options.bank.total = self.total.or(options.bank.total);
         options.bank.accounts.clone_from(&self.accounts);
