@@ -52,7 +52,7 @@ pub(super) fn examine(
             place,
             "ordeal-injector",
             found,
-            "cargo build --release --package ordeal-injector",
+            "cargo build --release --package ordeal",
         )];
     };
     let program = program.to_string_lossy().replace('\'', r"'\''");
