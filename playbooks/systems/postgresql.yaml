@@ -29,6 +29,9 @@ files:
     {% endif %}program=$bin/$1
     shift
     [ "${program##*/}" != initdb ] || chown $user /var/lib/ordeal/postgresql
+    # A power cut during a start can leave the lock file empty, and PostgreSQL leaves its removal to the operator.
+    lock=/var/lib/ordeal/postgresql/postmaster.pid
+    [ "${program##*/}" != postgres ] || [ -s $lock ] || rm -f $lock
     exec setpriv --reuid=$user --regid="$(id -g $user)" --clear-groups env HOME=/ "$program" "$@"
 
 prepare:
