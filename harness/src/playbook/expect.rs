@@ -36,6 +36,9 @@ pub struct Expect {
     /// The maximum share of operations that end as `fail`, as `info`, or with a named error.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub errors: BTreeMap<String, Share>,
+    /// How often client programs may exit and be restarted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub client_restarts: Option<u64>,
     /// Accepts this much uncertainty in the times that `client_hosts` record, although it may hide
     /// a violation. By default, the verdict is unknown if it may.
     #[serde(skip_serializing_if = "Option::is_none")]

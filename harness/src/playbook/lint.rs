@@ -114,6 +114,7 @@ fn check_commands(playbook: &Playbook, root: &Cursor) -> Result<(), YamlError> {
         (goal("recovery"), expect.recovery.is_some()),
         (goal("outage"), expect.outage.is_some()),
         (goal("available"), expect.available.is_some()),
+        (goal("client_restarts"), expect.client_restarts.is_some()),
     ];
     match of_clients.iter().find(|(_, is_set)| *is_set) {
         Some((at, _)) => Err(at.error("this key is about clients; add `workloads`, or remove it")),

@@ -477,6 +477,7 @@ impl Variant {
         expect.outage = own.outage.or(expect.outage);
         expect.available = own.available.or(expect.available.take());
         expect.errors.extend(own.errors);
+        expect.client_restarts = own.client_restarts.or(expect.client_restarts);
         expect.clock_uncertainty = own.clock_uncertainty.or(expect.clock_uncertainty);
         if !own.assertions.is_empty() {
             expect.assertions = own.assertions;

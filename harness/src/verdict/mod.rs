@@ -175,7 +175,15 @@ pub struct Coverage {
     pub line: Option<usize>,
 }
 
+/// Follows the fault in the name of the goal that each entry under `faults` has.
+pub(crate) const INSTALLED: &str = "installed at least once";
+
 impl Coverage {
+    /// True if this goal only asks that a fault was installed.
+    pub(crate) fn is_about_a_fault(&self) -> bool {
+        self.name.contains(INSTALLED)
+    }
+
     /// A goal of at least `wanted`.
     pub fn at_least(name: String, wanted: u64, got: u64, line: Option<usize>) -> Coverage {
         Coverage {

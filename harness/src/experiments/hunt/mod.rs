@@ -26,6 +26,7 @@ use super::shrink::{SearchLimits, Shrunk, shrink};
 use crate::exit::Exit;
 use crate::runner::{Plan, Progress};
 use crate::store::{self, RunFolder};
+use crate::verdict::Results;
 use crate::verdict::failure::Failure;
 use corpus::{Attempt, Corpus};
 use schedule::{Mutator, Schedule};
@@ -200,20 +201,13 @@ impl Hunter {
         if launcher.is_interrupted() && failures.is_empty() {
             return Ok(None);
         }
-        // The run's verdict is not used, because some faults of a random schedule cannot be
-        // installed.
-        let has_held = results.harness.ok
-            && results.figures.ok > 0
-            && results
-                .properties
-                .iter()
-                .all(|it| it.verdict == Verdict::Valid);
-        let outcome = match failures.first() {
-            Some(failure) => failure.to_string(),
-            None if has_held => "no violation".into(),
-            None => "undecided".into(),
+        let doubt = doubt(results);
+        let is_decided = doubt.is_none() || !failures.is_empty();
+        let outcome = match (failures.first(), doubt) {
+            (Some(failure), _) => failure.to_string(),
+            (None, Some(doubt)) => format!("undecided: {doubt}"),
+            (None, None) => "no violation".into(),
         };
-        let is_decided = has_held || !failures.is_empty();
         let behaviours = behaviours::of(results, &ran.folder.file("logs"));
         let record = Record {
             hunt: self.tracks[track].id.clone(),
@@ -267,6 +261,22 @@ impl Hunter {
     }
 }
 
+/// Why a run without a violation proves nothing. Its verdict does not tell, because some faults of a
+/// random schedule cannot be installed.
+fn doubt(results: &Results) -> Option<String> {
+    let (mut properties, mut goals) = (results.properties.iter(), results.coverage.iter());
+    if !results.harness.ok {
+        Some("the harness failed".into())
+    } else if let Some(goal) = goals.find(|it| !it.met && !it.is_about_a_fault()) {
+        Some(format!("{}: got {}", goal.name, goal.got))
+    } else if results.figures.ok == 0 {
+        Some("no operation succeeded".into())
+    } else {
+        let open = properties.find(|it| it.verdict != Verdict::Valid)?;
+        Some(format!("{} is unknown", open.name))
+    }
+}
+
 impl Summary {
     fn finding(&mut self, failure: &Failure) -> &mut Finding {
         let known = self.findings.iter().position(|it| it.failure == *failure);
@@ -314,5 +324,26 @@ impl fmt::Display for Summary {
             write!(f, "  repeat it:  ordeal replay {run}")?;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::verdict::{Coverage, Figures, INSTALLED};
+
+    #[test]
+    fn a_node_that_never_recovered_leaves_a_run_undecided_but_a_skipped_fault_does_not() {
+        let with_unmet = |name: String| {
+            let goals = vec![Coverage::at_least(name, 1, 0, None)];
+            let figures = Figures {
+                ok: 10,
+                ..Figures::default()
+            };
+            doubt(&Results::new(vec![], goals, vec![], figures, vec![], None))
+        };
+        assert_eq!(with_unmet(format!("kill {INSTALLED}")), None);
+        let doubt = with_unmet("n1 ready after its power cut".into());
+        assert_eq!(doubt.unwrap(), "n1 ready after its power cut: got 0");
     }
 }

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::playbook::Loaded;
 use crate::runner::tally::{Counts, Period};
-use crate::verdict::{Coverage, FaultRecord, Outcomes};
+use crate::verdict::{Coverage, FaultRecord, INSTALLED, Outcomes};
 
 /// The outcome of every goal. Some goals need not be in the playbook: every kind of operation must
 /// succeed once, and every entry under `faults` must be installed once.
@@ -84,6 +84,15 @@ pub(crate) fn measure(loaded: &Loaded, counts: &Counts, faults: &[FaultRecord]) 
         all.push(Coverage {
             got: json!(format!("{got:.1?}")),
             ..within(name, wanted, Some(got), line)
+        });
+    }
+    if let Some(wanted) = expect.client_restarts {
+        all.push(Coverage {
+            name: "client restarts".into(),
+            wanted: json!(format!("at most {wanted}")),
+            got: json!(counts.client_ends),
+            met: counts.client_ends <= wanted,
+            line: line(&["client_restarts"]),
         });
     }
     for (word, share) in &expect.errors {
@@ -196,9 +205,9 @@ fn never_installed(loaded: &Loaded, faults: &[FaultRecord]) -> Vec<Coverage> {
             let is_idle = |it: &FaultRecord| it.entry == Some(at) && it.affected == Some(0);
             let name = if faults.iter().any(is_idle) {
                 let unit = Fault::properties_of(entry.fault.kind()).affected_unit;
-                format!("{name} installed at least once (it touched none of the system's {unit})")
+                format!("{name} {INSTALLED} (it touched none of the system's {unit})")
             } else {
-                format!("{name} installed at least once")
+                format!("{name} {INSTALLED}")
             };
             let line = line_of(loaded, &["faults".into(), at.into()]);
             goals.push(Coverage::at_least(name, 1, 0, line));
