@@ -1,6 +1,5 @@
 //! Client programs that are broken: never the system's fault, and never valid.
 
-use super::exclusive_lab;
 use crate::support::{Lab, Run, assert_contains};
 
 const SYSTEM: &str = "\
@@ -36,7 +35,7 @@ fn always(answer: &str) -> String {
 
 #[test]
 fn a_client_program_that_does_not_work_is_a_failure_of_the_harness() {
-    let Some((_lock, lab)) = exclusive_lab("broken", 1) else {
+    let Some(lab) = Lab::up("broken", 1) else {
         return;
     };
     let table = [
@@ -68,7 +67,7 @@ fn a_client_program_that_does_not_work_is_a_failure_of_the_harness() {
 
 #[test]
 fn a_client_program_that_ends_now_and_then_is_restarted() {
-    let Some((_lock, lab)) = exclusive_lab("restarted", 1) else {
+    let Some(lab) = Lab::up("restarted", 1) else {
         return;
     };
     let script = r#"n=0
@@ -83,11 +82,13 @@ fn a_client_program_that_ends_now_and_then_is_restarted() {
     assert_contains(&text, &["Client restarts"]);
     let log = lab.latest("logs/client-0.log");
     assert!(log.starts_with("that is enough"), "{log}");
+    let strict = PLAYBOOK.replace("WORKLOAD", "unique-ids") + "expect: {client_restarts: 0}\n";
+    assert_contains(&lab.run(&strict).exits(2).stdout, &["client restarts"]);
 }
 
 #[test]
 fn an_answer_that_is_wrong_only_during_the_run_ends_it() {
-    let Some((_lock, lab)) = exclusive_lab("wrong-format", 1) else {
+    let Some(lab) = Lab::up("wrong-format", 1) else {
         return;
     };
     let right = r#"{"type":"ok","value":null}"#;
@@ -122,7 +123,7 @@ fn an_answer_that_is_wrong_only_during_the_run_ends_it() {
 
 #[test]
 fn a_system_that_refuses_all_writes_or_never_comes_back_is_not_valid() {
-    let Some((_lock, lab)) = exclusive_lab("refusing", 1) else {
+    let Some(lab) = Lab::up("refusing", 1) else {
         return;
     };
     let script = r#"n=0
