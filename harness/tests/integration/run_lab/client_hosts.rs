@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-use super::{exclusive_lab, is_cut, wait_until_cut};
-use crate::support::{Run, finish};
+use super::{is_cut, wait_until_cut};
+use crate::support::{Lab, Run, finish};
 
 const PLAYBOOK: &str = "\
 name: remote
@@ -19,7 +19,7 @@ expect: {clock_uncertainty: 1s}
 
 #[test]
 fn clients_on_several_hosts_pass_a_sound_cluster_and_catch_a_broken_one() {
-    let Some((_lock, lab)) = exclusive_lab("client-hosts", 5) else {
+    let Some(lab) = Lab::up("client-hosts", 5) else {
         return;
     };
     lab.run(PLAYBOOK).exits(0);
@@ -42,7 +42,7 @@ fn clients_on_several_hosts_pass_a_sound_cluster_and_catch_a_broken_one() {
 
 #[test]
 fn without_a_tolerance_only_several_hosts_can_leave_the_verdict_open() {
-    let Some((_lock, lab)) = exclusive_lab("narrowed", 5) else {
+    let Some(lab) = Lab::up("narrowed", 5) else {
         return;
     };
     let text = PLAYBOOK.replace("expect: {clock_uncertainty: 1s}\n", "");
@@ -65,7 +65,7 @@ fn without_a_tolerance_only_several_hosts_can_leave_the_verdict_open() {
 
 #[test]
 fn a_lost_client_host_leaves_a_consistent_history() {
-    let Some((_lock, lab)) = exclusive_lab("lost-client-host", 5) else {
+    let Some(lab) = Lab::up("lost-client-host", 5) else {
         return;
     };
     let mut run = lab.run(PLAYBOOK).arg("--set=during=10m").start();

@@ -1,7 +1,6 @@
 //! Nodes that crash.
 
-use super::exclusive_lab;
-use crate::support::Run;
+use crate::support::{Lab, Run};
 
 const SYSTEM: &str = "\
 name: crashing
@@ -22,7 +21,7 @@ expect: {crashes: CRASHES}
 
 #[test]
 fn a_node_that_crashes_makes_the_run_invalid_unless_that_is_allowed() {
-    let Some((_lock, lab)) = exclusive_lab("crashes", 1) else {
+    let Some(lab) = Lab::up("crashes", 1) else {
         return;
     };
     let panic = "echo thread \\'main\\' panicked at src/main.rs:1:2: oh no; exec sleep 1000";

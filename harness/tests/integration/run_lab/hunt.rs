@@ -2,8 +2,7 @@
 
 use serde_json::Value;
 
-use super::exclusive_lab;
-use crate::support::{Run, built, skip};
+use crate::support::{Lab, Run, built, skip};
 
 const FORGETFUL: &str = "\
 name: forgetful
@@ -19,7 +18,7 @@ fn a_hunt_finds_a_broken_invariant_and_resumes() {
     if !built("ordeal-node-bugs").is_file() {
         return skip("ordeal-node-bugs is not built");
     }
-    let Some((_lock, lab)) = exclusive_lab("hunt", 2) else {
+    let Some(lab) = Lab::up("hunt", 2) else {
         return;
     };
     let playbook = lab.folder.write("forgetful.yaml", FORGETFUL);

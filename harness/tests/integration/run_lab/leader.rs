@@ -2,7 +2,6 @@
 
 use serde_json::Value;
 
-use super::exclusive_lab;
 use crate::support::{Lab, Run, repository};
 
 const SYSTEM: &str = "\
@@ -52,7 +51,7 @@ fn run(lab: &Lab, follow: bool) -> [f64; 2] {
 
 #[test]
 fn clients_follow_the_leader_unless_that_is_disabled() {
-    let Some((_lock, lab)) = exclusive_lab("leader", 3) else {
+    let Some(lab) = Lab::up("leader", 3) else {
         return;
     };
     let [all, ok] = run(&lab, true);

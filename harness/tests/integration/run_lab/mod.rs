@@ -10,20 +10,10 @@ mod reported;
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::support::{Lab, Run, assert_contains, finish, kill, ordeal, signal, wait_until};
 use nix::sys::signal::Signal;
 use serde_json::Value;
-
-/// Allows one run at a time, because parallel runs would slow each other down.
-static ALONE: Mutex<()> = Mutex::new(());
-
-/// Starts a lab once no other test has one.
-fn exclusive_lab(test: &str, nodes: u16) -> Option<(MutexGuard<'static, ()>, Lab)> {
-    let lock = ALONE.lock().unwrap_or_else(PoisonError::into_inner);
-    Some((lock, Lab::up(test, nodes)?))
-}
 
 /// Starts a long run and waits for its partition.
 fn partitioned(lab: &Lab) -> Child {
@@ -60,7 +50,7 @@ faults:
 
 #[test]
 fn a_correct_cluster_is_valid() {
-    let Some((_lock, lab)) = exclusive_lab("sound", 5) else {
+    let Some(lab) = Lab::up("sound", 5) else {
         return;
     };
     // A slow test machine needs longer to recover.
@@ -93,7 +83,7 @@ expect: {faults: {kill: 1, partition: 1}}
 
 #[test]
 fn a_run_with_a_kill_and_a_partition_works_on_a_hundred_nodes() {
-    let Some((_lock, lab)) = exclusive_lab("hundred", 100) else {
+    let Some(lab) = Lab::up("hundred", 100) else {
         return;
     };
     lab.run(HUNDRED).exits(0);
@@ -101,7 +91,7 @@ fn a_run_with_a_kill_and_a_partition_works_on_a_hundred_nodes() {
 
 #[test]
 fn nodes_of_an_earlier_cluster_do_not_join_the_one_under_test() {
-    let Some((_lock, lab)) = exclusive_lab("earlier", 5) else {
+    let Some(lab) = Lab::up("earlier", 5) else {
         return;
     };
     lab.ordeal("cluster deploy").exits(0);
@@ -120,7 +110,7 @@ faults: [{partition: leader, at: 0s, for: 2s}]
 
 #[test]
 fn a_stale_read_ends_the_run_early() {
-    let Some((_lock, lab)) = exclusive_lab("proof", 5) else {
+    let Some(lab) = Lab::up("proof", 5) else {
         return;
     };
     // Would take ten minutes without a violation.
@@ -142,7 +132,7 @@ fn a_stale_read_ends_the_run_early() {
 
 #[test]
 fn an_interrupted_run_is_healed_and_checked_but_not_valid() {
-    let Some((_lock, lab)) = exclusive_lab("interrupted", 3) else {
+    let Some(lab) = Lab::up("interrupted", 3) else {
         return;
     };
     for kind in [Signal::SIGHUP, Signal::SIGINT, Signal::SIGTERM] {
@@ -162,7 +152,7 @@ fn an_interrupted_run_is_healed_and_checked_but_not_valid() {
 
 #[test]
 fn a_run_survives_a_closed_stderr() {
-    let Some((_lock, lab)) = exclusive_lab("pipe", 3) else {
+    let Some(lab) = Lab::up("pipe", 3) else {
         return;
     };
     // Closes the pipe after the first line, as `2>&1 | head -1` does.
@@ -180,7 +170,7 @@ fn a_run_survives_a_closed_stderr() {
 
 #[test]
 fn a_full_store_fails_the_run_and_its_faults_are_healed() {
-    let Some((_lock, lab)) = exclusive_lab("full", 3) else {
+    let Some(lab) = Lab::up("full", 3) else {
         return;
     };
     let store = lab.folder.join("store");
@@ -198,7 +188,7 @@ fn a_full_store_fails_the_run_and_its_faults_are_healed() {
 
 #[test]
 fn only_operators_may_use_the_cluster_of_a_run() {
-    let Some((_lock, lab)) = exclusive_lab("lock", 3) else {
+    let Some(lab) = Lab::up("lock", 3) else {
         return;
     };
     let mut run = partitioned(&lab);

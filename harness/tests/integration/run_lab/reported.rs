@@ -2,8 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::exclusive_lab;
-use crate::support::{Run, assert_contains, repository};
+use crate::support::{Lab, Run, assert_contains, repository};
 
 /// A client that uses the real SDK, which prints a banner into the stream of its answers.
 const CLIENT: &str = r#"
@@ -38,7 +37,7 @@ fn property<'a>(results: &'a Value, name: &str) -> &'a Value {
 
 #[test]
 fn a_daemons_assertion_that_fails_after_a_restart_is_a_violation() {
-    let Some((_lock, lab)) = exclusive_lab("daemon-asserts", 1) else {
+    let Some(lab) = Lab::up("daemon-asserts", 1) else {
         return;
     };
     for name in ["journal-store.yaml", "journal-store.py"] {
@@ -76,7 +75,7 @@ expect: {assertions: {required: all}}
 
 #[test]
 fn assertions_of_clients_and_commands_are_collected() {
-    let Some((_lock, lab)) = exclusive_lab("client-asserts", 1) else {
+    let Some(lab) = Lab::up("client-asserts", 1) else {
         return;
     };
     lab.folder.write("system.yaml", SYSTEM);
@@ -102,7 +101,7 @@ expect: {{assertions: {{required: [the client is sane]}}}}
 
 #[test]
 fn the_exit_code_of_a_command_is_a_property() {
-    let Some((_lock, lab)) = exclusive_lab("commands", 1) else {
+    let Some(lab) = Lab::up("commands", 1) else {
         return;
     };
     let system = SYSTEM.replace("python3, ./client.py], python: [antithesis==0.4.0]", "cat]");
