@@ -36,9 +36,7 @@ impl Report {
             let names = std::iter::once(fact.name).chain(std::iter::repeat(""));
             lines.extend(names.zip(&fact.lines).map(|(name, it)| row(&[name, it])));
         }
-        // An indented block has no fence that the command could close.
-        let command = plain(&summary.command);
-        lines.push(format!("\nTo repeat this run:\n\n    {command}\n"));
+        lines.push(self.repeat(&summary.command));
         lines.push("| | | |\n|---|---|---|".into());
         for part in &summary.parts {
             lines.push(row(&[part.mark, part.name, &part.status]));
@@ -64,6 +62,19 @@ impl Report {
         lines.extend(assertion_table(results));
         lines.extend(fault_table(&self.cluster.faults));
         lines.join("\n") + "\n"
+    }
+
+    /// This file is sent to other people, so it has no path of the machine that wrote it.
+    fn repeat(&self, command: &str) -> String {
+        let folder = self.folder.absolute();
+        let relative = command.replace(&*folder.to_string_lossy(), &self.folder.name());
+        let place = if relative == command {
+            ""
+        } else {
+            ", from the folder that contains it"
+        };
+        // An indented block has no fence that the command could close.
+        format!("\nTo repeat this run{place}:\n\n    {}\n", plain(&relative))
     }
 
     fn property_section(&self, property: &Property, in_banner: Option<&String>) -> Vec<String> {
