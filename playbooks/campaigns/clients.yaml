@@ -4,13 +4,13 @@ about: >-
   A test of the client programs that come with Ordeal. Each meets every standard fault that its cluster
   allows, and must neither exit nor cause a false alarm.
 playbooks:
-  - ../consul/store.yaml
   - ../etcd/watch.yaml
   - ../galera/transactions.yaml
   - ../mongodb/failover.yaml
   - ../nats/log.yaml
   - ../postgresql/transactions.yaml
   - ../rabbitmq/queue.yaml
+  - ../record/consul-paused-leader.yaml
   - ../record/etcd-leases.yaml
   - ../record/redis-waitaof.yaml
   - ../redis/durable.yaml
@@ -18,6 +18,6 @@ playbooks:
 axes:
   faults:
     standard:
-      time: {before: 2s, during: 60s, after: 12s}
-      faults: {use: standard, at: 0s, for: 5s}
+      time: {before: 2s, during: 36s, after: 14s}
+      faults: {use: standard, every: 1s, times: 1, for: 4s}
       expect: {client_restarts: 0}

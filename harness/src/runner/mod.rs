@@ -206,7 +206,7 @@ pub async fn run(context: RunContext<'_>) -> Result<(RunRecord, Results)> {
              {violation}"
         ));
     }
-    let mut coverage = coverage::measure(&plan.loaded, &counts, &outcome.faults);
+    let mut coverage = coverage::measure(plan, &counts, &outcome.faults);
     coverage.extend(crashes::never_recovered(&outcome.unready, &outcome.faults));
     let assertions = outcome.assertions.map(|it| (it.coverage, it.records));
     let (required, assertions) = assertions.unwrap_or_default();

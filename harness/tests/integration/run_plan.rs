@@ -21,6 +21,11 @@ fn every_playbook_is_valid_and_makes_the_same_plan_when_written_back() {
     for file in found {
         let plan = Plan::read(&file, &BTreeMap::new(), Some(7));
         let plan = plan.unwrap_or_else(|mistake| panic!("{mistake}"));
+        for (at, entry) in plan.loaded.playbook.faults.iter().enumerate() {
+            let has_turn = plan.faults.iter().any(|it| it.entry == at);
+            let name = file.display();
+            assert!(has_turn || entry.when.at.is_empty(), "{name}: fault {at}");
+        }
         let again = plan.loaded.written_again();
         let again = again.unwrap_or_else(|mistake| panic!("{}\n{mistake}", file.display()));
         let again = Plan::of(again, 7).unwrap();

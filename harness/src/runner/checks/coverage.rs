@@ -8,12 +8,14 @@ use ordeal_nemesis::Fault;
 use serde_json::json;
 
 use crate::playbook::Loaded;
+use crate::runner::plan::Plan;
 use crate::runner::tally::{Counts, Period};
 use crate::verdict::{Coverage, FaultRecord, INSTALLED, Outcomes};
 
 /// The outcome of every goal. Some goals need not be in the playbook: every kind of operation must
 /// succeed once, and every entry under `faults` must be installed once.
-pub(crate) fn measure(loaded: &Loaded, counts: &Counts, faults: &[FaultRecord]) -> Vec<Coverage> {
+pub(crate) fn measure(plan: &Plan, counts: &Counts, faults: &[FaultRecord]) -> Vec<Coverage> {
+    let loaded = &plan.loaded;
     let expect = &loaded.playbook.expect;
     let line = |keys: &[&str]| {
         let path = ["expect"].into_iter().chain(keys.iter().copied());
@@ -64,7 +66,7 @@ pub(crate) fn measure(loaded: &Loaded, counts: &Counts, faults: &[FaultRecord]) 
             line: None,
         });
     }
-    all.extend(never_installed(loaded, faults));
+    all.extend(never_installed(plan, faults));
     if let Some(wanted) = expect.recovery {
         let line = line(&["recovery"]);
         let got = counts.recovery();
@@ -186,15 +188,22 @@ fn workload_name(loaded: &Loaded, at: usize) -> String {
     entry_name(&kinds.collect::<Vec<_>>(), at)
 }
 
-/// Goals for the playbook's fault entries that were planned but never installed, or that are
-/// scheduled only after the time for faults.
-fn never_installed(loaded: &Loaded, faults: &[FaultRecord]) -> Vec<Coverage> {
-    let mut goals = Vec::new();
+/// Goals for the playbook's fault entries that were planned but never installed, or whose fixed
+/// times are all too late or taken by other faults.
+fn never_installed(plan: &Plan, faults: &[FaultRecord]) -> Vec<Coverage> {
+    let (loaded, mut goals) = (&plan.loaded, Vec::new());
     for (at, entry) in loaded.playbook.faults.iter().enumerate() {
         let mut planned = faults.iter().filter(|it| it.entry == Some(at)).peekable();
         let (when, during) = (&entry.when, loaded.playbook.time.during);
         let is_late = when.every.is_none() && when.at.iter().all(|at| at.0 >= during.0);
-        if is_late || (planned.peek().is_some() && planned.all(|fault| !fault.installed)) {
+        let is_crowded_out = !is_late
+            && !when.at.is_empty()
+            && when.chance.is_none()
+            && plan.faults.iter().all(|it| it.entry != at);
+        if is_late
+            || is_crowded_out
+            || (planned.peek().is_some() && planned.all(|fault| !fault.installed))
+        {
             // The playbook does not list the faults of a group, so a number would not help.
             let name = if entry.is_of_group {
                 json!(entry.fault).to_string()
@@ -206,6 +215,8 @@ fn never_installed(loaded: &Loaded, faults: &[FaultRecord]) -> Vec<Coverage> {
             let name = if faults.iter().any(is_idle) {
                 let unit = Fault::properties_of(entry.fault.kind()).affected_unit;
                 format!("{name} {INSTALLED} (it touched none of the system's {unit})")
+            } else if is_crowded_out {
+                format!("{name} {INSTALLED} (another fault has its time; see `faults_at_once`)")
             } else {
                 format!("{name} {INSTALLED}")
             };
@@ -253,7 +264,7 @@ mod tests {
         );
         let file = "x.yaml".into();
         let loaded = crate::playbook::parse(Source { file, text }).unwrap();
-        let goals = never_installed(&loaded, records);
+        let goals = never_installed(&Plan::of(loaded, 1).unwrap(), records);
         goals.into_iter().map(|goal| goal.name).collect()
     }
 
@@ -265,6 +276,13 @@ mod tests {
         };
         let goals = unmet("[{kill: n1, at: [1s]}, {kill: n2, at: [9s]}]", &[skipped]);
         assert_eq!(goals, ["kill (entry 2) installed at least once"]);
+    }
+
+    #[test]
+    fn a_fault_whose_time_is_taken_by_another_is_an_unmet_goal() {
+        let goals = unmet("[{kill: n1, at: 1s, for: 5s}, {pause: n2, at: 2s}]", &[]);
+        assert!(matches!(&goals[..], [it] if it.starts_with("pause installed")));
+        assert_eq!(unmet("{use: standard, at: 0s}", &[]).len(), 6);
     }
 
     #[test]

@@ -97,7 +97,7 @@ async fn run(kind: Kind, settings: &str, misbehaviour: Misbehaviour) -> Results 
     let counts = tally.counts();
     Results::new(
         judge::judge(folder.path(), &plan.parts()).unwrap(),
-        coverage::measure(&plan.loaded, &counts, &[]),
+        coverage::measure(&plan, &counts, &[]),
         recording.failure.get().cloned().into_iter().collect(),
         counts.figures(1.0),
         Vec::new(),
