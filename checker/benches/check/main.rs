@@ -51,6 +51,8 @@ disk register ops=20000000 keys=10000 clients=100 mb=500
 disk register ops=100000000 keys=10000 clients=100 anomaly=stale-read
 awdit rw-register ops=300000 keys=1000 clients=50 unknown=0 level=monotonic-atomic-view peer=read-committed
 awdit rw-register ops=300000 keys=1000 clients=50 unknown=0 level=read-atomic peer=read-atomic
+awdit rw-register ops=300000 keys=1000 clients=50 unknown=0 level=monotonic-atomic-view peer=read-committed sessions=false
+awdit rw-register ops=300000 keys=1000 clients=50 unknown=0 level=read-atomic peer=read-atomic sessions=false
 awdit rw-register ops=300000 keys=1000 clients=50 unknown=0 level=causal peer=causal
 porcupine register ops=1000000 keys=1000 clients=100
 porcupine register ops=1000000 keys=1000 clients=100 unknown=0

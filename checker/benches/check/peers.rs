@@ -19,7 +19,11 @@ pub(crate) fn awdit(row: &Row) -> String {
         return "SKIPPED awdit: ORDEAL_AWDIT is not set; see docs/checker-speed.md".into();
     };
     let file = tempfile::Builder::new().suffix(".txt").tempfile().unwrap();
-    std::fs::write(&file, as_text(&row.history())).unwrap();
+    std::fs::write(
+        &file,
+        as_text(&row.history(), row.get("sessions").unwrap_or(true)),
+    )
+    .unwrap();
     let (level, theirs): (String, String) = (row.get("level").unwrap(), row.get("peer").unwrap());
     let peer = [
         program,
@@ -36,8 +40,9 @@ pub(crate) fn awdit(row: &Row) -> String {
     ratios(&rounds)
 }
 
-/// The committed transactions in the text format of `PolySI`, one session after the other.
-fn as_text(history: &History) -> String {
+/// The committed transactions in the text format of `PolySI`, one session after the other. AWDIT's
+/// two weaker levels include the order of sessions, so they equal ours only without sessions.
+fn as_text(history: &History, has_sessions: bool) -> String {
     let mut txns: Vec<_> = history.rows().filter(|it| it.type_ == Type::Ok).collect();
     let session = |process| match process {
         Process::Client(session) => session,
@@ -46,18 +51,17 @@ fn as_text(history: &History) -> String {
     txns.sort_by_key(|it| session(it.process));
     let mut text = String::new();
     for (id, txn) in txns.iter().enumerate() {
+        let session = if has_sessions {
+            session(txn.process)
+        } else {
+            id as u32
+        };
         for step in history.values().value(txn.value).as_array().unwrap() {
             let (f, value) = (
                 step[0].as_str().unwrap(),
                 step[2].as_u64().map_or(0, |it| it + 1),
             );
-            writeln!(
-                text,
-                "{f}({},{value},{},{id})",
-                step[1],
-                session(txn.process)
-            )
-            .unwrap();
+            writeln!(text, "{f}({},{value},{session},{id})", step[1]).unwrap();
         }
     }
     text

@@ -16,6 +16,9 @@ use serde_json::Value;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ValueId(u32);
 
+/// The capacities at which the text grows eightfold.
+const FAST_GROWTH: std::ops::Range<usize> = 1 << 20..32 << 20;
+
 const INTEGER: u32 = 1 << 31;
 const SMALL: std::ops::Range<i64> = -(1 << 30)..(1 << 30);
 
@@ -105,6 +108,11 @@ impl Values {
     pub(crate) fn keep(&mut self, text: &[u8]) -> ValueId {
         let id = u32::try_from(self.ends.len()).expect("fewer than 2^31 distinct values");
         assert!(id < INTEGER, "fewer than 2^31 distinct values");
+        // Each move leaves a copy that stays resident for a while. Unused capacity is not resident.
+        let capacity = self.text.capacity();
+        if self.text.len() + text.len() > capacity && FAST_GROWTH.contains(&capacity) {
+            self.text.reserve(7 * capacity);
+        }
         self.text.extend_from_slice(text);
         self.ends.push(self.text.len());
         ValueId(id)
@@ -189,7 +197,8 @@ impl Values {
 
     /// Bytes of memory held.
     pub fn memory_bytes(&self) -> usize {
-        self.text.capacity() + self.ends.capacity() * 8 + self.table.capacity() * 9
+        let text = self.text.capacity().min(2 * self.text.len());
+        text + self.ends.capacity() * 8 + self.table.capacity() * 9
     }
 }
 

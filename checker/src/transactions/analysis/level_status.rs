@@ -53,7 +53,7 @@ pub(crate) struct Analysis {
 }
 
 impl Analysis {
-    pub(super) fn new(table: &Table) -> Self {
+    pub(crate) fn new(table: &Table) -> Self {
         Self {
             data: table.data(),
             strongest: if table.has_real_time() {
@@ -106,6 +106,11 @@ impl Analysis {
         }
     }
 
+    /// True if the levels above the expected one were not examined.
+    pub(crate) fn took_shortcut(&self) -> bool {
+        self.facts.weak_level_proven.is_some()
+    }
+
     /// Records an order that was replayed. The first one is the certificate.
     pub(super) fn add_proof(&mut self, level: Level, events: Vec<Event>) {
         self.facts.complete = true;
@@ -145,6 +150,8 @@ pub(crate) struct Facts {
     pub(crate) violated: Vec<Level>,
     /// Levels for which an order was replayed.
     pub(crate) replayed: Vec<Level>,
+    /// The level that was proven by [a shortcut](super::weak_levels), instead of all that follows.
+    pub(crate) weak_level_proven: Option<Level>,
     /// No transaction writes a key that it has read, so no update can be lost.
     pub(crate) has_no_updates: bool,
     /// The search for anomalies ended. Before that no level is known to hold.
@@ -164,6 +171,9 @@ pub(crate) struct Facts {
 impl Facts {
     /// True if a level holds, given that no violation was found.
     fn holds(&self, level: Level, unfinished_searches: &[AnomalyKind]) -> bool {
+        if let Some(proven) = self.weak_level_proven {
+            return proven.implies(level);
+        }
         if self.total_order && self.acyclic {
             return true;
         }

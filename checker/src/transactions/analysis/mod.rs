@@ -3,6 +3,7 @@
 pub(super) mod evaluate;
 pub(super) mod level_status;
 mod rollback;
+pub(super) mod weak_levels;
 
 use super::anomaly::{AnomalyKind, Findings};
 use super::detectors::{list_append, rw_register};
@@ -194,8 +195,15 @@ fn analyze_registers(
 ) -> Result<(), String> {
     let writers = Writers::new(table, budget)?;
     check_unique_writes(table, &writers)?;
+    rw_register::find_local_anomalies(table, &writers, &mut analysis.findings, budget)?;
+    if table.len() >= weak_levels::TRANSACTIONS_MIN
+        && weak_levels::proves(table, &writers, goal, analysis, budget)?
+    {
+        analysis.facts.complete = true;
+        analysis.facts.weak_level_proven = Some(goal.level);
+        return Ok(());
+    }
     let findings = &mut analysis.findings;
-    rw_register::find_local_anomalies(table, &writers, findings, budget)?;
     let mut strongest = None;
     if findings.is_empty() && goal.level == analysis.strongest {
         let half = budget.with_timeout(budget.time_left() / 2);

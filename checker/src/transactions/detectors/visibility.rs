@@ -18,6 +18,7 @@
 use hashbrown::HashMap;
 use smallvec::{SmallVec, smallvec};
 
+use super::constraints::Constraint;
 use super::vector_clock::{Clocks, Position};
 use crate::budget::{BudgetTracker, Exhausted, Meter};
 use crate::transactions::anomaly::{AnomalyKind, Dependency, Evidence, Findings, Step};
@@ -30,15 +31,6 @@ use crate::transactions::version_order::VersionedHistory;
 /// Transactions between two updates of the memory held.
 const HOLD_EVERY: usize = 1 << 12;
 
-/// A read, and a visible version of the same key that must not be later than the one returned.
-#[derive(Clone, Copy, Debug)]
-struct Constraint {
-    reader: u32,
-    /// The version that was read.
-    read: u32,
-    visible: u32,
-}
-
 pub(crate) struct Visibility<'a> {
     pub(crate) history: VersionedHistory<'a>,
     pub(crate) graph: &'a Graph,
@@ -48,12 +40,12 @@ pub(crate) struct Visibility<'a> {
 impl Visibility<'_> {
     /// Finds violations of monotonic atomic view and read atomic.
     pub(crate) fn check_atomic(&self, findings: &mut Findings) -> Result<(), Exhausted> {
-        let all = self.constraints_of_reads(false)?;
+        let all = self.history.constraints_of_reads(false, self.budget)?;
         self.check(AnomalyKind::FracturedRead, all, EdgeKinds::WR, findings)?;
         if !findings.has(AnomalyKind::FracturedRead) {
             return Ok(()); // the other constraints are among these
         }
-        let earlier = self.constraints_of_reads(true)?;
+        let earlier = self.history.constraints_of_reads(true, self.budget)?;
         self.check(
             AnomalyKind::NonMonotonicView,
             earlier,
@@ -81,93 +73,11 @@ impl Visibility<'_> {
         self.history.writers.writer(version)
     }
 
-    /// The key and the version of each read, without reads of the transaction's own writes.
-    fn reads(&self, txn: u32) -> impl Iterator<Item = (u32, u32)> {
-        let reads = self.table().reads(txn);
-        reads
-            .filter(|op| self.table().is_compatible(*op))
-            .map(|op| (op.key, self.table().version_read(op)))
-            .filter(move |(_, version)| self.writer(*version) != Some(txn))
-    }
-
     /// The last version of each key that a transaction wrote.
     fn last_writes(&self, txn: u32) -> impl Iterator<Item = (u32, u32)> {
         let ops = self.table().ops(txn).iter();
         let writes = ops.filter_map(|op| Some((op.key, op.written()?)));
         writes.filter(|(_, version)| !self.history.writers.is_intermediate(*version))
-    }
-
-    /// The constraints from transactions that the same transaction read from, with all its reads or
-    /// only with earlier ones.
-    fn constraints_of_reads(&self, only_earlier: bool) -> Result<Vec<Constraint>, Exhausted> {
-        let mut constraints = Vec::new();
-        let mut memory = Meter::new(self.budget, u64::MAX);
-        // Each with its position among the reads: the key and the version, and the writer.
-        let mut reads: Vec<(u32, usize, u32)> = Vec::new();
-        let mut sources: Vec<(u32, usize)> = Vec::new();
-        let (table, writers) = (self.table(), self.history.writers);
-        for (round, reader) in self.history.writers.effective_txns().enumerate() {
-            self.budget.check_round(round as u32)?;
-            if round.is_multiple_of(HOLD_EVERY) {
-                memory.hold(constraints.capacity() * size_of::<Constraint>())?;
-            }
-            if table.reads(reader).nth(1).is_none() {
-                continue;
-            }
-            reads.clear();
-            sources.clear();
-            for (at, (key, read)) in self.reads(reader).enumerate() {
-                reads.push((key, at, read));
-                sources.extend(writers.effective_writer(read).map(|source| (source, at)));
-            }
-            reads.sort_unstable();
-            sources.sort_unstable();
-            sources.dedup_by_key(|(source, _)| *source);
-            for &(source, since) in &sources {
-                for op in table.ops(source) {
-                    let Some(visible) = op.written() else {
-                        continue;
-                    };
-                    if op.shares_key && writers.is_intermediate(visible) {
-                        continue;
-                    }
-                    let first = (op.key, if only_earlier { since + 1 } else { 0 });
-                    let later = &reads[reads.partition_point(|it| (it.0, it.1) < first)..];
-                    let of_key = later.iter().take_while(|it| it.0 == op.key);
-                    constraints
-                        .extend(of_key.filter_map(|it| self.constraint(reader, it.2, visible)));
-                }
-            }
-        }
-        Ok(constraints)
-    }
-
-    /// A constraint, unless it is trivial or known to be satisfied.
-    fn constraint(&self, reader: u32, read: u32, visible: u32) -> Option<Constraint> {
-        if visible == read || self.writer(visible) == self.writer(read) {
-            return None;
-        }
-        let may_violate = match self.table().data() {
-            Data::Registers => {
-                let writers = self.history.writers;
-                writers.effective_writer(read).is_some() || self.table().is_initial(read)
-            }
-            Data::Lists => self.position(visible) > self.position(read),
-        };
-        may_violate.then_some(Constraint {
-            reader,
-            read,
-            visible,
-        })
-    }
-
-    /// A version's position in its list: 0 for the initial version, the highest for unread ones.
-    fn position(&self, version: u32) -> u64 {
-        if self.table().is_initial(version) {
-            0
-        } else {
-            u64::from(self.table().lists().position(version)) + 1
-        }
     }
 
     /// Adds the violated constraints to the findings. A visible transaction reached the reader
@@ -301,9 +211,9 @@ impl Visibility<'_> {
             }
             let clock = clocks.enter(txn);
             let process = table.process(txn);
-            for (key, read) in self.reads(txn) {
+            for (key, read) in self.history.foreign_reads(txn) {
                 let own = private.get(&(process, key));
-                constraints.extend(own.and_then(|&own| self.constraint(txn, read, own)));
+                constraints.extend(own.and_then(|&own| self.history.constraint(txn, read, own)));
                 let source = self.history.writers.effective_writer(read);
                 let source = source.filter(|_| is_register);
                 for ChainWrites { chain, versions } in &writes[key as usize] {
@@ -315,7 +225,7 @@ impl Visibility<'_> {
                     let (position, visible) = versions[last];
                     let precedes = |source| clocks.includes(source, (*chain, position));
                     if !source.is_some_and(precedes) {
-                        constraints.extend(self.constraint(txn, read, visible));
+                        constraints.extend(self.history.constraint(txn, read, visible));
                     }
                 }
             }

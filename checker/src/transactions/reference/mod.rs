@@ -15,11 +15,13 @@ mod rollbacks;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 
-use super::analysis::analyze;
 use super::analysis::evaluate::Goal;
 use super::analysis::level_status::{Analysis, LevelStatus};
+use super::analysis::{analyze, weak_levels};
 use super::anomaly::{AnomalyKind, Evidence};
+use super::detectors::rw_register::find_local_anomalies;
 use super::table::Data;
+use super::table::writers::Writers;
 use crate::budget::BudgetTracker;
 use crate::model::options::Level;
 use crate::random::{rounds, seed};
@@ -125,4 +127,32 @@ fn lists_agree_with_the_definitions() {
 fn registers_agree_with_the_definitions() {
     let violated = compare_analyses(Data::Registers);
     assert!(violated > 0.05, "too few violations: {violated}");
+}
+
+/// The test above compares the whole analysis with the definitions.
+#[test]
+fn the_shortcut_for_weak_levels_agrees_with_the_whole_analysis() {
+    let (seed, budget) = (seed(), BudgetTracker::unlimited());
+    let mut outcomes = [0, 0];
+    for round in 0..rounds(20_000) {
+        let txns = history(&mut ChaCha8Rng::seed_from_u64(seed.wrapping_add(round)));
+        let table = table(&txns, Data::Registers);
+        let writers = Writers::new(&table, &budget).unwrap();
+        let mut local = Analysis::new(&table);
+        find_local_anomalies(&table, &writers, &mut local.findings, &budget).unwrap();
+        let whole = analyze(&table, Goal::default(), &budget);
+        for level in &Level::ALL[..4] {
+            let goal = Goal {
+                level: *level,
+                ..Goal::default()
+            };
+            let is_proven = weak_levels::proves(&table, &writers, goal, &local, &budget).unwrap();
+            let holds = whole.status(*level) == LevelStatus::Holds;
+            let must_tell = local.findings.is_empty() && *level != Level::ReadUncommitted;
+            let agrees = is_proven == holds || (holds && !must_tell);
+            assert!(agrees, "round {round}: {level}\n{}", show(&txns));
+            outcomes[usize::from(is_proven)] += u64::from(must_tell);
+        }
+    }
+    assert!(outcomes.iter().all(|it| *it > 0), "lopsided: {outcomes:?}");
 }

@@ -65,6 +65,10 @@ fn check_in_pool(history: &History, options: &Options, data: Data) -> Report {
         let note = format!("the anomalies below violate only levels stronger than {level}");
         report.notes.push(note);
     }
+    if analysis.took_shortcut() {
+        let note = "stronger levels were not examined, because the history is long";
+        report.notes.push(note.to_owned());
+    }
     let is_strict = analysis.status(Level::StrictSerializable) == LevelStatus::Holds;
     if report.verdict == Verdict::Valid && !is_strict && !history.is_without_real_time() {
         // This is a single pass, and stronger levels may have used up the budget.

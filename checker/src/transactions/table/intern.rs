@@ -73,9 +73,7 @@ impl Interner {
     /// The id of a text within `scope`. New ids are assigned in order.
     pub(crate) fn intern(&mut self, scope: u32, token: Token) -> u32 {
         let Token { text, number } = token;
-        let numbers = self.numbers.get(scope as usize);
-        let entry = numbers.and_then(|numbers| numbers.ids.get(number as usize));
-        if let Some(id) = entry.and_then(|entry| entry.checked_sub(1)) {
+        if let Some(id) = self.entry(scope, token).checked_sub(1) {
             return id;
         }
         if let Some(&id) = self.find_by_hash(scope, text) {
@@ -89,6 +87,14 @@ impl Interner {
         let code = |&id: &u32| hash(state, scopes[id as usize], slice(ends, bytes, id));
         self.ids.insert_unique(code(&id), id, code);
         id
+    }
+
+    /// The id plus one, if the token is in the index of small numbers. Otherwise 0.
+    #[inline]
+    pub(super) fn entry(&self, scope: u32, token: Token) -> u32 {
+        let numbers = self.numbers.get(scope as usize);
+        let entry = numbers.and_then(|numbers| numbers.ids.get(token.number as usize));
+        entry.copied().unwrap_or(0)
     }
 
     /// A new id, even if the text has one. [`Interner::intern`] does not find it.

@@ -38,6 +38,7 @@ fn parse(history: &History, data: Data, budget: &BudgetTracker) -> Result<Table,
             has_real_time: !history.is_without_real_time(),
             ..Table::new(data)
         },
+        calls: calls.len(),
         batches: 0,
         memory: Meter::new(budget, 0),
     };
@@ -77,6 +78,7 @@ struct Loader<'a> {
     table: Table,
     /// The row of the last invocation of each process.
     last_invoked: HashMap<u32, u32>,
+    calls: usize,
     batches: usize,
     memory: Meter<'a>,
 }
@@ -84,13 +86,21 @@ struct Loader<'a> {
 impl Loader<'_> {
     fn add(&mut self, batch: &Batch) -> Result<(), String> {
         const HOLD_EVERY: usize = 8;
+        const PREFETCHED_OPS: usize = 256;
         self.memory.check()?;
         if self.batches.is_multiple_of(HOLD_EVERY) {
             self.memory.hold(self.table.memory())?;
         }
+        if self.batches == 1 {
+            self.table.reserve_for(self.calls);
+        }
         self.batches += 1;
-        let mut start = 0;
+        let (mut start, mut prefetched) = (0, 0);
         for &(mut header, row, end) in &batch.txns {
+            if end > prefetched {
+                prefetched = batch.ops.len().min(end + PREFETCHED_OPS);
+                self.table.prefetch(&batch.ops[start..prefetched]);
+            }
             // A transaction that timed out may commit after later ones of its process, so it
             // gets a session of its own.
             if header.status == Status::Unknown && self.last_invoked[&header.process] > row {

@@ -188,6 +188,27 @@ impl Table {
         Ok(())
     }
 
+    /// Makes room for this many transactions in all, if they are like those so far. A few long ones
+    /// at the start must not make it reserve more than the rest can use.
+    fn reserve_for(&mut self, txns: usize) {
+        const OPS_EACH_MAX: usize = 8;
+        let more = txns.saturating_sub(self.len());
+        let ops = more * self.ops.len() / self.len().max(1);
+        self.txns.reserve_exact(more);
+        self.ops
+            .reserve_exact((ops + ops / 16).min(more * OPS_EACH_MAX));
+    }
+
+    /// Loads what adding these micro-operations needs into the processor's cache. Here the loads
+    /// overlap, because no branch depends on their results.
+    pub(crate) fn prefetch(&self, ops: &[ParsedOp]) {
+        let entries = ops.iter().filter_map(|op| {
+            let key = self.keys.entry(0, op.key).wrapping_sub(1);
+            Some(self.values.entry(key, op.value?))
+        });
+        std::hint::black_box(entries.fold(0, u32::wrapping_add));
+    }
+
     /// Adds a micro-operation to the transaction that [`Table::end_txn`] will end.
     fn push_op(&mut self, kind: OpKind, key: u32, value: u32) {
         self.last_ops.resize(self.keys.len(), 0);

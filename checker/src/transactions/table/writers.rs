@@ -73,6 +73,9 @@ impl Writers {
             }
             return Ok(());
         }
+        if table.txns().all(|txn| table.status(txn) != Status::Unknown) {
+            return Ok(());
+        }
         for txn in table.txns() {
             budget.check_round(txn)?;
             for op in table.reads(txn) {
