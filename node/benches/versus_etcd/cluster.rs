@@ -16,7 +16,6 @@ use tokio::time::sleep;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum System {
     Ordeal,
-    /// etcd from Debian's package etcd-server.
     Etcd,
     Baseline,
 }

@@ -10,6 +10,7 @@
 mod baseline;
 mod client;
 mod cluster;
+mod etcd_program;
 mod figure;
 mod load;
 mod measurements;
@@ -45,8 +46,8 @@ struct Options {
     /// Additional argument for the nodes; repeat for several
     #[arg(long = "node-arg", global = true, allow_hyphen_values = true)]
     node_args: Vec<String>,
-    /// Path to etcd
-    #[arg(long, global = true, default_value = "etcd")]
+    /// Path to etcd, or a version from 3.5 on to build with Go
+    #[arg(long, global = true, default_value = "3.7.4")]
     etcd: PathBuf,
     /// Parent directory for the data directories, which are deleted afterwards
     #[arg(long, global = true, default_value_os_t = std::env::temp_dir())]
@@ -179,7 +180,15 @@ impl Options {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<()> {
-    let Cli { options, verb, .. } = Cli::parse();
+    let Cli {
+        mut options, verb, ..
+    } = Cli::parse();
+    if matches!(
+        verb,
+        Verb::Compare { alone: false, .. } | Verb::Reads | Verb::Open { .. }
+    ) {
+        options.etcd = etcd_program::resolve(&options.etcd)?;
+    }
     let mut terminated = signal(SignalKind::terminate())?;
     let mut interrupted = signal(SignalKind::interrupt())?;
     // Dropping the future kills the nodes and deletes their directories.
