@@ -93,7 +93,7 @@ fn tests(selection: &str) -> Command {
     if std::env::var_os("RUST_TEST_THREADS").is_none() {
         // Most tests wait for a cluster, so more of them run at once than there are cores.
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        command.env("RUST_TEST_THREADS", (cores + cores / 2).min(16).to_string());
+        command.env("RUST_TEST_THREADS", (2 * cores).min(16).to_string());
     }
     command
 }
