@@ -1,10 +1,14 @@
 //! Serialization of the state for snapshots.
 //!
 //! The format is a header, and for each table its length and length-prefixed records in key order.
-//! So at most one record is in memory besides the state itself. Checksums are added by `storage`.
+//! So only a few records are in memory besides the state itself. Checksums are added by `storage`.
 
+use std::collections::VecDeque;
 use std::fmt::Write as _;
 use std::io::{self, Read, Write};
+use std::ops::Range;
+use std::sync::mpsc::channel;
+use std::thread;
 
 use imbl::OrdMap;
 use ring::digest::{Context, SHA256};
@@ -18,6 +22,10 @@ use super::session::Sessions;
 const VERSION: u32 = 1;
 /// A longer record indicates damage; nothing is allocated for it.
 const RECORD_LEN_MAX: u32 = 256 << 20;
+/// Records are decoded in batches of about this length.
+const BATCH_LEN: usize = 512 << 10;
+/// More threads would only wait for the one that reads.
+const DECODERS_MAX: usize = 4;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SnapshotError {
@@ -69,16 +77,15 @@ impl State {
         if version > VERSION {
             return Err(SnapshotError::Newer(version));
         }
-        let mut scratch = Vec::new();
-        let (applied, clock_ms, revision) = read_record(input, &mut scratch)?;
-        let cleaned_ms = read_record(input, &mut scratch)?;
+        let (applied, clock_ms, revision) = read_record(input)?;
+        let cleaned_ms = read_record(input)?;
         let sessions = Sessions {
             cleaned_ms,
-            open: read_map(input, &mut scratch)?,
+            open: read_map(input)?,
         };
-        let incarnations = read_map(input, &mut scratch)?;
-        let leases = read_map(input, &mut scratch)?;
-        let records: OrdMap<super::Key, super::Record> = read_map(input, &mut scratch)?;
+        let incarnations = read_map(input)?;
+        let leases = read_map(input)?;
+        let records: OrdMap<super::Key, super::Record> = read_map(input)?;
         let size_bytes = records
             .iter()
             .map(|(key, record)| (key.len() + record.value.bytes().len()) as u64)
@@ -120,17 +127,76 @@ fn write_map<K: Serialize + Ord, V: Serialize>(
         .try_for_each(|entry| write_record(out, scratch, &entry))
 }
 
-fn read_map<K, V>(
-    input: &mut impl Read,
-    scratch: &mut Vec<u8>,
-) -> Result<OrdMap<K, V>, SnapshotError>
+/// Decodes a long table on several threads, because most of the time goes to the page faults of its
+/// values' memory.
+fn read_map<K, V>(input: &mut impl Read) -> Result<OrdMap<K, V>, SnapshotError>
 where
-    K: DeserializeOwned + Ord + Clone,
-    V: DeserializeOwned + Clone,
+    K: DeserializeOwned + Ord + Clone + Send,
+    V: DeserializeOwned + Clone + Send,
 {
-    (0..u64::from_le_bytes(read_array(input)?))
-        .map(|_| read_record(input, scratch))
-        .collect()
+    let mut left = u64::from_le_bytes(read_array(input)?);
+    let mut batch = Batch::default();
+    batch.read(input, &mut left)?;
+    let mut map: OrdMap<K, V> = batch.decode::<(K, V)>()?.into_iter().collect();
+    if left == 0 {
+        return Ok(map);
+    }
+    let threads = thread::available_parallelism().map_or(1, usize::from);
+    thread::scope(|scope| {
+        let start = |_| {
+            let ((batches, received), (decoded, results)) = (channel::<Batch>(), channel());
+            scope.spawn(move || {
+                let mut batches = received.into_iter();
+                batches.try_for_each(|it| decoded.send((it.decode::<(K, V)>(), it)).ok())
+            });
+            (batches, results)
+        };
+        let decoders: Vec<_> = (0..threads.min(DECODERS_MAX)).map(start).collect();
+        // Each has a second batch waiting. The results are taken in the order of the file.
+        let (mut turns, mut pending) = (decoders.iter().cycle(), VecDeque::new());
+        loop {
+            while left > 0 && pending.len() < 2 * decoders.len() {
+                batch.read(input, &mut left)?;
+                let (batches, results) = turns.next().expect("there is a decoder");
+                let sent = batches.send(std::mem::take(&mut batch));
+                sent.expect("decoders do not panic");
+                pending.push_back(results);
+            }
+            let Some(results) = pending.pop_front() else {
+                return Ok(map);
+            };
+            let (entries, used) = results.recv().expect("decoders do not panic");
+            map.extend(entries?);
+            batch = used;
+        }
+    })
+}
+
+/// Records that are not decoded yet.
+#[derive(Default)]
+struct Batch {
+    bytes: Vec<u8>,
+    records: Vec<Range<usize>>,
+}
+
+impl Batch {
+    /// Replaces the records by some of the `left` that follow in the input.
+    fn read(&mut self, input: &mut impl Read, left: &mut u64) -> Result<(), SnapshotError> {
+        self.bytes.clear();
+        self.records.clear();
+        while *left > 0 && self.bytes.len() + self.records.len() < BATCH_LEN {
+            let start = self.bytes.len();
+            append_record(input, &mut self.bytes)?;
+            self.records.push(start..self.bytes.len());
+            *left -= 1;
+        }
+        Ok(())
+    }
+
+    fn decode<T: DeserializeOwned>(&self) -> postcard::Result<Vec<T>> {
+        let records = self.records.iter().map(|it| &self.bytes[it.clone()]);
+        records.map(postcard::from_bytes).collect()
+    }
 }
 
 fn write_record<T: Serialize>(
@@ -145,19 +211,21 @@ fn write_record<T: Serialize>(
     Ok(())
 }
 
-fn read_record<T: DeserializeOwned>(
-    input: &mut impl Read,
-    scratch: &mut Vec<u8>,
-) -> Result<T, SnapshotError> {
+fn read_record<T: DeserializeOwned>(input: &mut impl Read) -> Result<T, SnapshotError> {
+    let mut bytes = Vec::new();
+    append_record(input, &mut bytes)?;
+    Ok(postcard::from_bytes(&bytes)?)
+}
+
+fn append_record(input: &mut impl Read, bytes: &mut Vec<u8>) -> Result<(), SnapshotError> {
     let length = u32::from_le_bytes(read_array(input)?);
     if length > RECORD_LEN_MAX {
         return Err(SnapshotError::Oversized(length));
     }
-    scratch.clear();
-    if input.take(u64::from(length)).read_to_end(scratch)? < length as usize {
+    if input.take(u64::from(length)).read_to_end(bytes)? < length as usize {
         return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
     }
-    Ok(postcard::from_bytes(scratch)?)
+    Ok(())
 }
 
 fn read_array<const N: usize>(input: &mut impl Read) -> io::Result<[u8; N]> {

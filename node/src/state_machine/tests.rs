@@ -378,6 +378,19 @@ fn a_newer_snapshot_format_is_rejected() {
 }
 
 #[test]
+fn a_snapshot_of_many_batches_is_read_whole_or_not_at_all() {
+    let mut driver = Driver::default();
+    for number in 0..400 {
+        let value = format!("\"{}\"", "x".repeat(100 * number));
+        driver.run(put(number.to_string().leak(), &value));
+    }
+    let mut bytes = Vec::new();
+    driver.state.write_to(&mut bytes).unwrap();
+    assert_eq!(round_trip(&driver.state).hash(), driver.state.hash());
+    assert!(State::read_from(&mut &bytes[..bytes.len() / 2]).is_err());
+}
+
+#[test]
 fn a_damaged_snapshot_causes_no_panic() {
     let mut driver = Driver::default();
     driver.run(Operation::OpenSession { id: Some(9) });
