@@ -16,7 +16,7 @@ const ROUNDS: usize = 5;
 /// `ORDEAL_AWDIT` names the program.
 pub(crate) fn awdit(row: &Row) -> String {
     let Some(program) = std::env::var_os("ORDEAL_AWDIT") else {
-        return "SKIPPED awdit: ORDEAL_AWDIT is not set; see docs/checker-speed.md".into();
+        return "SKIPPED awdit: ORDEAL_AWDIT is not set; see docs/peers.md".into();
     };
     let file = tempfile::Builder::new().suffix(".txt").tempfile().unwrap();
     std::fs::write(

@@ -39,7 +39,10 @@ async fn compare(options: &Options, title: &str, rows: &[(u32, usize)]) -> Resul
         sched_setaffinity(None, &chosen)?;
         puts(options, groups, clients).await
     };
-    table::run(options, title, rows, name, cell).await?;
+    let measured = table::run(options, title, rows, name, cell).await?;
+    for row in measured.iter().skip(1) {
+        table::print_ratios(row, &measured[0], "rate", |it| it.measured.rate());
+    }
     sched_setaffinity(None, &allowed)?;
     Ok(())
 }
