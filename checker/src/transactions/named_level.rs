@@ -125,10 +125,14 @@ impl FromStr for NamedLevel {
     type Err = String;
 
     fn from_str(name: &str) -> Result<Self, String> {
-        match LEVELS.iter().find(|level| level.names.contains(&name)) {
-            Some(level) => Ok(*level),
-            None => name.parse().map(|level| below(&[], level)),
+        if let Some(level) = LEVELS.iter().find(|level| level.names.contains(&name)) {
+            return Ok(*level);
         }
+        let own = name.parse().map(|level| below(&[], level));
+        own.map_err(|error| {
+            let others = LEVELS.map(|level| level.names[0]).join(", ");
+            format!("{error}; or of Elle's {others}")
+        })
     }
 }
 

@@ -66,7 +66,7 @@ enum Command {
     New(new::New),
     Try(try_system::Try),
     Report(report::ReportCommand),
-    Check(check::Check),
+    Check(Box<check::Check>),
     History(history::HistoryCommand),
     Playbook(playbook::Playbook),
     Runs(runs::Runs),
