@@ -109,6 +109,13 @@ impl JournalError {
     }
 }
 
+impl Drop for Journal {
+    /// Closing the file is not enough: a child process shares the lock until it executes its program.
+    fn drop(&mut self) {
+        let _ = self.file.unlock();
+    }
+}
+
 impl Journal {
     /// Creates and locks the journal in a run's folder.
     pub fn create(folder: &Path, cluster: &Cluster) -> Result<Self, JournalError> {
