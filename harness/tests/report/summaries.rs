@@ -56,9 +56,12 @@ fn every_format_names_what_was_tested() {
             "register, clients: 4n",
             "power-cut: {on: there}, after: {fsync: \"*.wal\"}, every: 3s (installed 1 time)",
             "partition: {shape: ring}, at: [5s] (never installed)",
-            &command,
+            "tested/playbook.yaml --seed 42",
         ],
     );
+    assert_contains(&report(&folder, "text"), &[&command]);
+    let markdown = report(&folder, "markdown");
+    assert!(!markdown.contains(&*folder.to_string_lossy()), "{markdown}");
 }
 
 #[test]
