@@ -56,7 +56,11 @@ fn status(txns: &[Txn]) -> LevelStatus {
 fn appends_of_unknown_outcome_may_be_rolled_back_after_a_read() {
     let (seed, rounds) = (seed(), rounds(2_000));
     let mut violated = 0;
-    for round in 0..rounds {
+    // Violations are so rare that some seeds need more rounds for the first.
+    for round in 0..100 * rounds {
+        if round >= rounds && violated > 0 {
+            break;
+        }
         let (txns, is_sound) = history(&mut ChaCha8Rng::seed_from_u64(seed.wrapping_add(round)));
         let unknown: Vec<usize> = (0..txns.len())
             .filter(|&it| txns[it].status == Status::Unknown)
