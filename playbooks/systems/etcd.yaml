@@ -134,6 +134,8 @@ members:
       m.peerURLs %}{{ m.ID }}{% endfor %}"}
   again: "'in sync' in text or 'started members' in text"
 
+promises: {with: {snapshot_count: 100}}    # so that short runs have snapshots
+
 client:
   http: {address: "http://{{ node.address }}:{{ client_port }}"}
   exec:                         # for watches, which are streams

@@ -92,7 +92,7 @@ promises:
   with: {snapshot_isolation: "ON", sync_wait: 15}
   nodes: [3]
   level: read-committed
-  workloads: [append]
+  workloads: [append, register]
   except: [kill, power-cut]
 
 client:

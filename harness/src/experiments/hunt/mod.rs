@@ -21,7 +21,7 @@ use ordeal_system::generator;
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
 
-use super::launcher::{Launcher, Place, changed};
+use super::launcher::{FinishedRun, Launcher, Place, changed};
 use super::shrink::{SearchLimits, Shrunk, shrink};
 use crate::exit::Exit;
 use crate::runner::{Plan, Progress};
@@ -49,7 +49,7 @@ struct Record {
 
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct Summary {
-    runs: usize,
+    pub(crate) runs: usize,
     undecided: usize,
     behaviours: usize,
     findings: Vec<Finding>,
@@ -84,23 +84,31 @@ pub(crate) struct Hunter {
     place: Place,
     /// They take turns. There is at least one.
     tracks: Vec<Track>,
+    /// The number of latest runs in which the harness failed.
+    harness_failures: u32,
     pub(crate) summary: Summary,
 }
 
 impl Hunter {
-    /// Reads the earlier runs of this hunt from the store.
-    pub(crate) fn resume(place: Place, plans: Vec<Plan>, options: Options) -> anyhow::Result<Self> {
+    /// A hunt that ignores earlier runs.
+    pub(crate) fn new(place: Place, plans: Vec<Plan>, options: Options) -> Self {
         let tracks = plans.into_iter().map(|plan| Track {
             id: format!("{} {}", plan.digest(), options.seed),
             plan,
             corpus: Corpus::default(),
         });
-        let mut hunter = Hunter {
+        Hunter {
             options,
             place,
             tracks: tracks.collect(),
+            harness_failures: 0,
             summary: Summary::default(),
-        };
+        }
+    }
+
+    /// Reads the earlier runs of this hunt from the store.
+    pub(crate) fn resume(place: Place, plans: Vec<Plan>, options: Options) -> anyhow::Result<Self> {
+        let mut hunter = Hunter::new(place, plans, options);
         for folder in store::list(&hunter.place.store)? {
             if let Ok(record) = folder.read_json::<Record>(FILE)
                 && let Some(track) = hunter.tracks.iter().position(|it| it.id == record.hunt)
@@ -118,10 +126,32 @@ impl Hunter {
         time: Duration,
         progress: Progress,
     ) -> anyhow::Result<anyhow::Result<()>> {
-        let plans = || self.tracks.iter().map(|track| &track.plan);
-        plans().try_for_each(|plan| self.place.check(plan))?;
-        let launcher = Launcher::prepare(&self.place, plans(), false, progress)?;
+        self.plans().try_for_each(|plan| self.place.check(plan))?;
+        let launcher = Launcher::prepare(&self.place, self.plans(), false, progress)?;
         Ok(self.hunt(&launcher, time).and(launcher.release()))
+    }
+
+    pub(crate) fn plans(&self) -> impl Iterator<Item = &Plan> {
+        self.tracks.iter().map(|track| &track.plan)
+    }
+
+    /// Searches until a violation has the symptom, and returns that run. The symptom only ends the
+    /// search, and does not guide it. Nothing is shrunk.
+    pub(crate) fn find(
+        &mut self,
+        launcher: &Launcher,
+        symptom: &str,
+        time: Duration,
+    ) -> anyhow::Result<Option<RunFolder>> {
+        let start = Instant::now();
+        while !launcher.is_interrupted() && start.elapsed() < time {
+            show_time_left(launcher, time.saturating_sub(start.elapsed()));
+            let ran = self.attempt(launcher)?;
+            if ran.report.results().has_symptom(symptom) {
+                return Ok(Some(ran.folder));
+            }
+        }
+        Ok(None)
     }
 
     /// Returns the number of new behaviours.
@@ -142,12 +172,9 @@ impl Hunter {
     /// Searches for failures. Up to a third of the time is spent on shrinking them.
     fn hunt(&mut self, launcher: &Launcher, time: Duration) -> anyhow::Result<()> {
         let start = Instant::now();
-        let mut harness_failures = 0;
         while !launcher.is_interrupted() {
             let left = time.saturating_sub(start.elapsed());
-            launcher
-                .progress
-                .set_position(&format!("{} left", Span::seconds(left.as_secs())));
+            show_time_left(launcher, left);
             let findings = &self.summary.findings;
             let open: Vec<usize> = (0..findings.len())
                 .filter(|at| findings[*at].smallest.is_none())
@@ -156,13 +183,8 @@ impl Hunter {
                 self.shrink(launcher, open[0], left / open.len() as u32)?;
             } else if left.is_zero() {
                 break;
-            } else if let Some(error) = self.attempt(launcher)? {
-                harness_failures += 1;
-                if harness_failures == HARNESS_FAILURES_MAX {
-                    bail!("the harness failed in {harness_failures} runs in a row: {error}");
-                }
             } else {
-                harness_failures = 0;
+                self.attempt(launcher)?;
             }
         }
         Ok(())
@@ -186,12 +208,14 @@ impl Hunter {
         let mut plan =
             plan.context("cannot vary the playbook: it would exceed a limit; use fewer clients")?;
         plan.purpose = Some("hunt".into());
-        plan.stop_on_violation = true;
+        // A failure that is easy to find must not keep cutting the other workloads short.
+        plan.stop_on_violation =
+            self.summary.findings.is_empty() || plan.loaded.playbook.workloads.len() == 1;
         Ok((schedule, plan))
     }
 
-    /// Runs one schedule. Returns the harness error, if one left the run undecided.
-    fn attempt(&mut self, launcher: &Launcher) -> anyhow::Result<Option<String>> {
+    /// Runs one schedule. Fails if the harness keeps failing.
+    fn attempt(&mut self, launcher: &Launcher) -> anyhow::Result<FinishedRun> {
         let runs = |track: &usize| self.tracks[*track].corpus.runs();
         let track = (0..self.tracks.len()).min_by_key(runs).unwrap_or_default();
         let (schedule, plan) = self.next_plan(&self.tracks[track])?;
@@ -199,7 +223,7 @@ impl Hunter {
         let results = ran.report.results();
         let failures = Failure::all(results);
         if launcher.is_interrupted() && failures.is_empty() {
-            return Ok(None);
+            return Ok(ran);
         }
         let doubt = doubt(results);
         let is_decided = doubt.is_none() || !failures.is_empty();
@@ -226,12 +250,15 @@ impl Hunter {
         launcher.progress.log(&format!(
             "{number:>4} {name}: {outcome}; new behaviours: {new}"
         ));
-        Ok(results
-            .harness
-            .errors
-            .first()
-            .filter(|_| !is_decided)
-            .cloned())
+        if let Some(error) = results.harness.errors.first().filter(|_| !is_decided) {
+            self.harness_failures += 1;
+            if self.harness_failures == HARNESS_FAILURES_MAX {
+                bail!("the harness failed in {HARNESS_FAILURES_MAX} runs in a row: {error}");
+            }
+        } else {
+            self.harness_failures = 0;
+        }
+        Ok(ran)
     }
 
     fn shrink(
@@ -259,6 +286,11 @@ impl Hunter {
         finding.smallest = Some(shrunk);
         Ok(())
     }
+}
+
+fn show_time_left(launcher: &Launcher, left: Duration) {
+    let text = format!("{} left", Span::seconds(left.as_secs()));
+    launcher.progress.set_position(&text);
 }
 
 /// Why a run without a violation proves nothing. Its verdict does not tell, because some faults of a
@@ -289,6 +321,10 @@ impl Summary {
             self.findings.len() - 1
         });
         &mut self.findings[at]
+    }
+
+    pub(crate) fn failures(&self) -> impl Iterator<Item = &Failure> {
+        self.findings.iter().map(|finding| &finding.failure)
     }
 
     pub(crate) fn exit(&self) -> Exit {

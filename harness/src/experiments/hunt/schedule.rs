@@ -13,7 +13,7 @@ use crate::playbook::{FaultEntry, Faults, Playbook, When};
 use crate::runner::Plan;
 
 /// This many faults may overlap, even if the playbook's do not.
-const AT_ONCE: usize = 3;
+pub(super) const AT_ONCE: usize = 3;
 const FAULTS_MAX: usize = 64;
 
 /// The parts of a playbook that a hunt varies.

@@ -9,6 +9,7 @@ use ordeal_system::System;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::schedule::AT_ONCE;
 use crate::playbook::{self, FaultEntry, system_parameters};
 use crate::runner::{Plan, placeholders};
 
@@ -99,7 +100,8 @@ pub(crate) fn plans(name: &str, set: &BTreeMap<String, String>, seed: u64) -> Re
     let smallest = promises.nodes.iter().copied().min().unwrap_or(1);
     let largest = promises.nodes.iter().copied().max().unwrap_or(3);
     let reference = json!({"use": std::path::absolute(&source.file)?, "with": with});
-    let keys = json!({"name": "hunt", "system": reference, "nodes": largest, "time": parts.time});
+    let keys = json!({"name": "hunt", "system": reference, "nodes": largest, "time": parts.time,
+        "faults_at_once": AT_ONCE});
     let draft = Draft { keys, seed };
     let draft = draft.with("workloads", workloads(&system, &parts.workloads, &draft)?);
 
@@ -110,21 +112,25 @@ pub(crate) fn plans(name: &str, set: &BTreeMap<String, String>, seed: u64) -> Re
             Size::Replicas if largest == 1 => continue,
             Size::Largest | Size::Replicas => largest,
         };
-        let is_promised = |fault: &&Value| !promises.except.iter().any(|it| it == kind_of(fault));
-        let mut faults: Vec<Value> = scenario
-            .faults
-            .iter()
-            .filter(is_promised)
-            .cloned()
-            .collect();
-        if faults.is_empty() && !scenario.faults.is_empty() {
-            continue;
-        }
+        let draft = draft.with("name", format!("hunt-{}", scenario.name));
+        let draft = draft.with("nodes", nodes);
+        let mut faults = scenario.faults.clone();
         if system.definition.leader.is_none() {
             faults.iter_mut().for_each(without_leader);
         }
-        let draft = draft.with("name", format!("hunt-{}", scenario.name));
-        plans.push(draft.with("nodes", nodes).with("faults", faults).plan()?);
+        // A system may lack what a fault needs, such as a way to change its members.
+        faults.retain(|fault| {
+            !promises.except.iter().any(|it| it == kind_of(fault))
+                && draft.with("faults", vec![fault.clone()]).plan().is_ok()
+        });
+        if !faults.is_empty() || scenario.faults.is_empty() {
+            plans.push(draft.with("faults", faults).plan()?);
+        }
+    }
+    if !promises.faults.is_empty() {
+        let draft = draft.with("name", "hunt-own-faults");
+        let plan = draft.with("faults", promises.faults.clone()).plan();
+        plans.push(plan.map_err(|error| invalid("faults", error.message))?);
     }
     Ok(plans)
 }
@@ -214,6 +220,8 @@ mod tests {
         };
         assert!(has(&standard("etcd"), "power-cut") && has(&standard("etcd"), "partition"));
         assert!(!has(&standard("patroni"), "power-cut"));
+        assert!(has(&standard("etcd"), "membership") && !has(&standard("pysyncobj"), "membership"));
+        assert!(has(&standard("nats"), "damage") && !has(&standard("etcd"), "damage"));
         for plan in standard("postgresql") {
             let playbook = plan.loaded.playbook;
             assert_eq!(playbook.nodes, 1);

@@ -25,7 +25,10 @@ scenarios:
   - name: power-cuts-at-syncs
     on: smallest
     faults:
-      - {power-cut: {on: there}, after: {fsync: "*"}, every: 2s ± 500ms, for: 200ms}
+      - {power-cut: {on: there}, after: {fsync: "*"}, at: [0s, 2s, 4s], for: 200ms}
+      # A slow sync leaves time for an answer that does not wait for it.
+      - {disk: {stall-fsync: 100ms, on: all}, at: 6s, for: 10s}
+      - {power-cut: {on: all}, at: [7s, 11s, 15s], for: 200ms}
   - name: long-pauses
     on: replicas
     faults:
@@ -53,3 +56,23 @@ scenarios:
     faults:
       - {power-cut: {on: all}, every: 6s ± 2s, for: 500ms}
       - {stop: one, every: 8s ± 3s, for: 1s}
+  - name: lagging-nodes
+    on: replicas
+    faults:
+      # The others restart meanwhile, so that they have no old entries in memory, and send a snapshot.
+      - {kill: n3, at: 0s, for: 7s}
+      - {kill: [n1, n2], at: 3s, for: 200ms}
+      - {disk: {stall-fsync: 300ms, on: n3}, at: 6s, for: 6s}
+      - {kill: there, after: {log: "(?i)(apply|install|receiv)[a-z]* [a-z ]*snapshot"}, watch: n3, at: 6500ms, for: 6s}
+  - name: members
+    on: replicas
+    faults:
+      - {membership: transfer, at: 1s}
+      - {membership: remove, at: 4s}
+      - {membership: add, at: 9s}
+  - name: clocks-and-clients
+    on: largest
+    faults:
+      - {clock: {on: one, by: 1min}, every: 8s ± 2s, for: 3s}
+      - {client: {do: lose-answers, share: 20%}, every: 8s ± 2s, for: 2s}
+      - {client: {do: delay, by: 3s}, every: 8s ± 2s, for: 2s}

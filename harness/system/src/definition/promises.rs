@@ -19,4 +19,7 @@ pub struct Promises {
     pub level: Option<String>,
     /// The kinds of faults that it need not survive, such as `power-cut`.
     pub except: Vec<String>,
+    /// Further faults that it must survive, written as in a playbook.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub faults: Vec<serde_json::Value>,
 }

@@ -1,6 +1,7 @@
 //! `ordeal gallery`: tests real databases, and compares the results with what they promise, or with
 //! their published bugs.
 
+mod hunts;
 mod rows;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,13 +11,14 @@ use anyhow::Context as _;
 use clap::Args;
 use comfy_table::presets;
 use ordeal_checker::Verdict;
+use ordeal_control::yaml::units::Span;
 use serde_json::json;
 
 use crate::campaign::CampaignRun;
 use crate::cli::campaign;
 use crate::cli::{Context, Exit, UsageError, table};
 use crate::experiments::campaign::Campaign;
-use crate::playbook::matrix::{self, Cell};
+use crate::playbook::matrix::{self, Cell, LoadedMatrix};
 use crate::stderr::note;
 
 type Labels = BTreeMap<String, String>;
@@ -47,9 +49,12 @@ impl Sheet {
         }
     }
 
+    fn matrix(self) -> anyhow::Result<LoadedMatrix> {
+        matrix::read(&Path::new("campaigns").join(self.name())).map_err(UsageError::wrap)
+    }
+
     fn cells(self, seed: u64) -> anyhow::Result<Vec<Cell>> {
-        let file = Path::new("campaigns").join(self.name());
-        let cells = matrix::read(&file).and_then(|it| it.cells(&BTreeMap::new(), seed));
+        let cells = self.matrix()?.cells(&BTreeMap::new(), seed);
         cells.map_err(UsageError::wrap)
     }
 
@@ -73,6 +78,7 @@ impl Sheet {
     ordeal gallery zookeeper\n  \
     ordeal gallery 14370                 # a published bug and its control, by number or version\n  \
     ordeal gallery --bugs --list\n  \
+    ordeal gallery 14370 --hunt 10m      # find it without the playbook that was written for it\n  \
     ordeal gallery --repeat 3 --output gallery.html\n  \
     ordeal gallery --safe --repeat 20\n  \
     ordeal gallery --recorded --output gallery.md\n\n\
@@ -103,6 +109,10 @@ pub(super) struct Gallery {
     /// Only the rows that are expected to be invalid
     #[arg(long, conflicts_with = "safe")]
     broken: bool,
+
+    /// Search for each published bug for this long as `ordeal hunt --system` does, without its playbook
+    #[arg(long, value_name = "TIME", conflicts_with_all = ["list", "recorded", "safe", "repeat", "output"])]
+    hunt: Option<Span>,
 
     /// Run each row N times, with consecutive seeds
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=1_000))]
@@ -152,6 +162,9 @@ impl Gallery {
             list(sheet, &rows, context)?;
             return Ok(Exit::Valid);
         }
+        if let Some(time) = self.hunt {
+            return hunts::run(&sheet.matrix()?.matrix.runs, &rows, time.0, context);
+        }
         let mut cells = Vec::new();
         for round in 0..self.repeat {
             for row in &rows {
@@ -177,7 +190,7 @@ impl Gallery {
 
     /// The sheet that the words mean, with all its rows.
     fn sheet(&self, seed: u64) -> anyhow::Result<(Sheet, Vec<Cell>)> {
-        if self.bugs {
+        if self.bugs || self.hunt.is_some() {
             return Ok((Sheet::Bugs, Sheet::Bugs.cells(seed)?));
         }
         let (settings, bugs) = (Sheet::Settings.cells(seed)?, Sheet::Bugs.cells(seed)?);
