@@ -6,6 +6,7 @@ about: >-
 playbooks:
   - ../etcd/watch.yaml
   - ../galera/transactions.yaml
+  - ../kafka/log.yaml
   - ../mongodb/failover.yaml
   - ../nats/log.yaml
   - ../postgresql/transactions.yaml

@@ -9,6 +9,16 @@ runs:
   - playbook: ../etcd/register.yaml
     set: {system.release: trixie}
     labels: {system: etcd, package: etcd-server, setting: "default, from Debian 13", promise: linearizable}
+  - playbook: ../etcd/register.yaml
+    set: {system.version: 3.6.18}
+    labels: {system: etcd, version: 3.6.18, setting: default, promise: linearizable}
+  - playbook: ../etcd/members.yaml
+    set: {system.version: 3.7.5}
+    labels: {system: etcd, version: 3.7.5, setting: members change, promise: linearizable}
+  - playbook: ../canary/etcd-serializable.yaml
+    set: {system.version: 3.7.5}
+    labels: {system: etcd, version: 3.7.5, setting: serializable reads, promise: reads can be old}
+    verdict: invalid
   - playbook: ../etcd/upgrade.yaml
     labels: {system: etcd, package: etcd-server, setting: rolling upgrade to 3.5, promise: linearizable}
   - playbook: ../canary/etcd-serializable.yaml
@@ -200,6 +210,31 @@ runs:
     labels: {system: SOFAJRaft, setting: reads without a read index, promise: reads can be old}
     verdict: invalid
 
+  - playbook: ../raft-rs/register.yaml
+    labels: {system: raft-rs, setting: safe reads, promise: linearizable}
+  - playbook: ../canary/raft-rs-lease-reads.yaml
+    labels: {system: raft-rs, setting: "lease reads, and a frozen leader", promise: linearizable with sound clocks}
+    verdict: invalid
+
+  - playbook: ../kafka/log.yaml
+    labels: {system: Kafka, setting: acks=all, promise: nothing acknowledged is lost}
+  - playbook: ../canary/kafka-lost-records.yaml
+    labels: {system: Kafka, setting: acks=1, promise: records can be lost in a failover}
+    verdict: invalid
+  - playbook: ../kafka/log.yaml
+    set: {system.transactions: true}
+    labels: {system: Kafka, setting: "transactions, read_committed", promise: no aborted record is read}
+  - playbook: ../canary/kafka-aborted-records.yaml
+    labels: {system: Kafka, setting: "transactions, read_uncommitted", promise: aborted records are read}
+    verdict: invalid
+
+  - playbook: ../hashicorp-raft/members.yaml
+    set: {system.version: 1.7.3}
+    labels: {system: hashicorp/raft, version: 1.7.3, setting: "Barrier before each read, members change", promise: linearizable}
+  - playbook: ../canary/hashicorp-raft-stale-reads.yaml
+    set: {system.version: 1.7.3}
+    labels: {system: hashicorp/raft, version: 1.7.3, setting: VerifyLeader before each read, promise: the node still leads}
+    verdict: invalid
   - playbook: ../hashicorp-raft/register.yaml
     labels:
       system: hashicorp/raft

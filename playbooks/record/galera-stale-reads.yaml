@@ -5,8 +5,10 @@ about: >-
 
 system: {use: galera, with: {snapshot_isolation: "ON"}}
 nodes: 3
-time: {before: 0s, during: 25s, after: 0s}
+time: {before: 0s, during: 40s, after: 0s}
 workloads:
-  - {kind: register, clients: 2n, readers: 1n, keys: 2, rate: 400/s, mix: {read: 1, write: 2}}
+  - {kind: register, clients: 2n, readers: 1n, keys: 2, rate: 200/s, mix: {read: 1, write: 2}}
+  # These keep the nodes busy applying each other's transactions.
+  - {kind: append, clients: 4n, keys: 100, level: read-committed}
 expect:
   ok: {during: {read: 100, write: 100}}

@@ -36,8 +36,8 @@ daemon:
     - "-http={{ node.address }}:{{ http_port }}"
     - "-peer={{ node.peer_address }}:{{ peer_port }}"
     - >-
-      -peers={% for n in nodes %}{{ n.peer_address }}:{{ peer_port }}{{ "" if loop.last else "," }}{%
-      endfor %}
+      -peers={% for n in founders if not node.joins %}{{ n.peer_address }}:{{ peer_port }}{{ "" if loop.last else ","
+      }}{% endfor %}
     - -data=/var/lib/ordeal/hashicorp-raft
     - "-reads={{ reads }}"
   log: /var/log/ordeal-hashicorp-raft.log
@@ -56,6 +56,20 @@ gauges:
     term: json.stats.term | int
     commit: json.stats.commit_index | int
     applied: json.stats.applied_index | int
+raft:
+  http: {path: /status}
+  groups: "[json]"
+  answers: {id: item.id, term: item.stats.term | int, leader: item.id if item.leads else none, commit: item.stats.commit_index | int}
+
+members:
+  starts: when-added            # a node that is removed shuts down
+  view: {http: {path: /status}, voters: json.voters, learners: json.learners, version: json.stats.commit_index | int}
+  add: {method: POST, path: "/members/add/{{ target.peer_address }}:{{ peer_port }}"}
+  add-learner: {method: POST, path: "/members/add-learner/{{ target.peer_address }}:{{ peer_port }}"}
+  promote: {method: POST, path: "/members/add/{{ target.peer_address }}:{{ peer_port }}"}
+  demote: {method: POST, path: "/members/demote/{{ target.peer_address }}:{{ peer_port }}"}
+  remove: {method: POST, path: "/members/remove/{{ target.peer_address }}:{{ peer_port }}"}
+  transfer: {method: POST, path: "/members/transfer/{{ target.peer_address }}:{{ peer_port }}"}
 
 client:
   http: {address: "http://{{ node.address }}:{{ http_port }}"}

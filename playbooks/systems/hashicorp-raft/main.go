@@ -4,7 +4,8 @@
 //	POST /kv/KEY    {"op": "put", "value": 5}
 //	                {"op": "cas", "old": 5, "value": 6}; 409 if the value is not `old`
 //	                {"op": "append", "value": 5} adds an element to a list
-//	GET  /status    returns the leader's address, statistics and the version of the library
+//	GET  /status    returns the leader's address, the members, statistics and the version of the library
+//	POST /members/add|add-learner|demote|remove|transfer/ADDRESS
 //
 // Nodes that are not the leader answer 421, with the leader's address.
 package main
@@ -100,6 +101,7 @@ type server struct {
 	store *store
 	raft  *raft.Raft
 	reads string
+	id    raft.ServerID
 }
 
 func (s *server) read(key string) (any, error) {
@@ -148,6 +150,29 @@ func (s *server) kv(w http.ResponseWriter, r *http.Request) {
 			err = s.write(c)
 		}
 	}
+	s.answer(w, value, err)
+}
+
+func (s *server) members(w http.ResponseWriter, r *http.Request) {
+	verb, peer, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/members/"), "/")
+	id, address := raft.ServerID(peer), raft.ServerAddress(peer)
+	err := errNotFound
+	switch verb {
+	case "add":
+		err = s.raft.AddVoter(id, address, 0, 0).Error()
+	case "add-learner":
+		err = s.raft.AddNonvoter(id, address, 0, 0).Error()
+	case "demote":
+		err = s.raft.DemoteVoter(id, 0, 0).Error()
+	case "remove":
+		err = s.raft.RemoveServer(id, 0, 0).Error()
+	case "transfer":
+		err = s.raft.LeadershipTransferToServer(id, address).Error()
+	}
+	s.answer(w, nil, err)
+}
+
+func (s *server) answer(w http.ResponseWriter, value any, err error) {
 	switch err {
 	case nil:
 		reply(w, http.StatusOK, map[string]any{"value": value})
@@ -163,8 +188,20 @@ func (s *server) kv(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *server) status(w http.ResponseWriter, _ *http.Request) {
+	// The library reads its values one by one. The node has led a term if it led between two readings of it.
+	before := s.raft.Stats()
+	leads := s.raft.State() == raft.Leader
+	stats := s.raft.Stats()
+	members := map[raft.ServerSuffrage][]raft.ServerID{raft.Voter: {}, raft.Nonvoter: {}}
+	if future := s.raft.GetConfiguration(); future.Error() == nil {
+		for _, member := range future.Configuration().Servers {
+			members[member.Suffrage] = append(members[member.Suffrage], member.ID)
+		}
+	}
 	reply(w, http.StatusOK, map[string]any{
-		"leader": s.raft.Leader(), "stats": s.raft.Stats(), "version": libraryVersion,
+		"leader": s.raft.Leader(), "stats": stats, "version": libraryVersion,
+		"id": s.id, "leads": leads && before["term"] == stats["term"],
+		"voters": members[raft.Voter], "learners": members[raft.Nonvoter],
 	})
 }
 
@@ -177,7 +214,7 @@ func reply(w http.ResponseWriter, status int, answer any) {
 func main() {
 	address := flag.String("http", "127.0.0.1:8000", "address for clients")
 	peer := flag.String("peer", "127.0.0.1:8100", "address for the other nodes")
-	peers := flag.String("peers", "127.0.0.1:8100", "peer addresses of all nodes, with commas")
+	peers := flag.String("peers", "127.0.0.1:8100", "peer addresses of the founders, with commas")
 	data := flag.String("data", ".", "folder for the log and the snapshots")
 	reads := flag.String("reads", "barrier", "before a read: barrier, verify, or local for nothing")
 	flag.Parse()
@@ -193,15 +230,18 @@ func main() {
 	transport := must(raft.NewTCPTransport(*peer, nil, 3, time.Second, os.Stderr))
 	entries := must(raftboltdb.NewBoltStore(filepath.Join(*data, "raft.db")))
 	snapshots := must(raft.NewFileSnapshotStore(*data, 2, os.Stderr))
-	err := raft.BootstrapCluster(config, entries, entries, snapshots, transport, members)
-	if err != nil && err != raft.ErrCantBootstrap { // the node was started before
-		log.Fatal(err)
+	if *peers != "" { // a node that joins later has none
+		err := raft.BootstrapCluster(config, entries, entries, snapshots, transport, members)
+		if err != nil && err != raft.ErrCantBootstrap { // the node was started before
+			log.Fatal(err)
+		}
 	}
 	state := &store{values: map[string]any{}}
 	node := must(raft.NewRaft(config, state, entries, entries, snapshots, transport))
 
-	s := &server{state, node, *reads}
+	s := &server{state, node, *reads, config.LocalID}
 	http.HandleFunc("/kv/", s.kv)
+	http.HandleFunc("/members/", s.members)
 	http.HandleFunc("/status", s.status)
 	log.Fatal(http.ListenAndServe(*address, nil))
 }

@@ -208,9 +208,8 @@ impl Hunter {
         let mut plan =
             plan.context("cannot vary the playbook: it would exceed a limit; use fewer clients")?;
         plan.purpose = Some("hunt".into());
-        // A failure that is easy to find must not keep cutting the other workloads short.
-        plan.stop_on_violation =
-            self.summary.findings.is_empty() || plan.loaded.playbook.workloads.len() == 1;
+        // The failure of one workload must not cut the others short.
+        plan.stop_on_violation = plan.loaded.playbook.workloads.len() == 1;
         Ok((schedule, plan))
     }
 

@@ -29,6 +29,9 @@ struct Parts {
 struct Scenario {
     name: String,
     on: Size,
+    /// These take the place of the usual ones of the same kind.
+    #[serde(default)]
+    workloads: Vec<Value>,
     faults: Vec<Value>,
 }
 
@@ -106,6 +109,11 @@ pub(crate) fn plans(name: &str, set: &BTreeMap<String, String>, seed: u64) -> Re
     let draft = draft.with("workloads", workloads(&system, &parts.workloads, &draft)?);
 
     let mut plans = Vec::new();
+    if !promises.faults.is_empty() {
+        let draft = draft.with("name", "hunt-own-faults");
+        let plan = draft.with("faults", promises.faults.clone()).plan();
+        plans.push(plan.map_err(|error| invalid("faults", error.message))?);
+    }
     for scenario in &parts.scenarios {
         let nodes = match scenario.on {
             Size::Smallest => smallest,
@@ -113,7 +121,11 @@ pub(crate) fn plans(name: &str, set: &BTreeMap<String, String>, seed: u64) -> Re
             Size::Largest | Size::Replicas => largest,
         };
         let draft = draft.with("name", format!("hunt-{}", scenario.name));
-        let draft = draft.with("nodes", nodes);
+        let mut draft = draft.with("nodes", nodes);
+        if !scenario.workloads.is_empty() {
+            let candidates = [&scenario.workloads[..], &parts.workloads].concat();
+            draft = draft.with("workloads", workloads(&system, &candidates, &draft)?);
+        }
         let mut faults = scenario.faults.clone();
         if system.definition.leader.is_none() {
             faults.iter_mut().for_each(without_leader);
@@ -126,11 +138,6 @@ pub(crate) fn plans(name: &str, set: &BTreeMap<String, String>, seed: u64) -> Re
         if !faults.is_empty() || scenario.faults.is_empty() {
             plans.push(draft.with("faults", faults).plan()?);
         }
-    }
-    if !promises.faults.is_empty() {
-        let draft = draft.with("name", "hunt-own-faults");
-        let plan = draft.with("faults", promises.faults.clone()).plan();
-        plans.push(plan.map_err(|error| invalid("faults", error.message))?);
     }
     Ok(plans)
 }

@@ -15,7 +15,7 @@ workloads:
   - {kind: bank, clients: 4, rate: 50/s}
   - {kind: monotonic, clients: 2n, rate: 50/s}
   - {kind: unique-ids, clients: 1n, rate: 30/s}
-  - {kind: watch, clients: 2n, rate: 50/s}
+  - {kind: watch, clients: 2n, rate: 100/s}
 
 time: {before: 1s, during: 16s, after: 4s}
 
@@ -29,22 +29,43 @@ scenarios:
       # A slow sync leaves time for an answer that does not wait for it.
       - {disk: {stall-fsync: 100ms, on: all}, at: 6s, for: 10s}
       - {power-cut: {on: all}, at: [7s, 11s, 15s], for: 200ms}
-  - name: long-pauses
+  - name: stalled-disks
     on: replicas
     faults:
-      - {pause: leader, every: 7s ± 1s, for: 5s}
+      - {disk: {stall-fsync: 6s, on: leader}, at: [0s, 9s], for: 6s}
+      # A leader that waits for its disk may not notice that it is cut off.
+      - {partition: leader, at: 9s, for: 6s}
   - name: crashes
     on: largest
     faults:
       - {kill: all, every: 4s ± 1s, for: 200ms}
       - {kill: leader, every: 8s ± 3s, for: 1s}
-  - name: stalled-disks
+  # While a node is away, the others restart. They then have no old entries in memory, and send it a snapshot.
+  - name: lagging-nodes
+    on: replicas
+    workloads:
+      # A compaction would end the watches on that node.
+      - {kind: watch, clients: 7n, readers: 6n, keys: 4, rate: 160/s, mix: {write: 20, watch: 1}}
+    faults:
+      - {partition: {shape: groups, groups: [[n3], [n1, n2]]}, at: 1s, for: 6s}
+      - {kill: [n1, n2], at: 4500ms, for: 200ms}
+      - {disk: {stall-fsync: 700ms, on: n3}, at: 6s, for: 6s}
+  - name: long-pauses
     on: replicas
     faults:
-      - {disk: {stall-fsync: 6s, on: leader}, every: 8s ± 1s, for: 6s}
-  - name: no-faults
-    on: smallest
-    faults: []
+      - {pause: leader, every: 7s ± 1s, for: 5s}
+  - name: slow-links
+    on: replicas
+    faults:
+      - {delay: {on: all, by: 40ms}, at: 0s, for: 16s}
+      - {message: {do: hold, from: leader}, every: 3500ms ± 500ms, for: 1500ms}
+  - name: kills-at-snapshots
+    on: replicas
+    faults:
+      - {kill: n3, at: 0s, for: 6s}
+      - {kill: [n1, n2], at: 3s, for: 200ms}
+      - {disk: {stall-fsync: 700ms, on: n3}, at: 5s, for: 7s}
+      - {kill: there, after: {log: "(?i)(apply|install)ing [a-z ]*snapshot"}, watch: n3, at: 5500ms, for: 7s}
   - name: partitions
     on: replicas
     faults:
@@ -56,14 +77,6 @@ scenarios:
     faults:
       - {power-cut: {on: all}, every: 6s ± 2s, for: 500ms}
       - {stop: one, every: 8s ± 3s, for: 1s}
-  - name: lagging-nodes
-    on: replicas
-    faults:
-      # The others restart meanwhile, so that they have no old entries in memory, and send a snapshot.
-      - {kill: n3, at: 0s, for: 7s}
-      - {kill: [n1, n2], at: 3s, for: 200ms}
-      - {disk: {stall-fsync: 300ms, on: n3}, at: 6s, for: 6s}
-      - {kill: there, after: {log: "(?i)(apply|install|receiv)[a-z]* [a-z ]*snapshot"}, watch: n3, at: 6500ms, for: 6s}
   - name: members
     on: replicas
     faults:
@@ -76,3 +89,6 @@ scenarios:
       - {clock: {on: one, by: 1min}, every: 8s ± 2s, for: 3s}
       - {client: {do: lose-answers, share: 20%}, every: 8s ± 2s, for: 2s}
       - {client: {do: delay, by: 3s}, every: 8s ± 2s, for: 2s}
+  - name: no-faults
+    on: smallest
+    faults: []

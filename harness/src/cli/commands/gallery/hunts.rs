@@ -36,15 +36,20 @@ pub(super) fn run(
     time: Duration,
     context: &Context,
 ) -> anyhow::Result<Exit> {
-    let mut hunts = Vec::new();
+    let (place, mut hunts) = (context.place(), Vec::new());
     for cell in cells {
         let row = rows.iter().find(|row| row.labels == cell.labels);
         if let Some((row, symptom)) = row.zip(cell.symptom.as_deref()) {
-            hunts.push((cell, symptom, hunter(row, cell, context)?));
+            let options = Options {
+                seed: cell.seed,
+                shard: 1,
+                confirm: 0,
+            };
+            let hunter = Hunter::new(place.clone(), plans(row, cell)?, options);
+            hunts.push((cell, symptom, hunter));
         }
     }
     let plans: Vec<&Plan> = hunts.iter().flat_map(|it| it.2.plans()).collect();
-    let place = context.place();
     plans.iter().try_for_each(|plan| place.check(plan))?;
     let launcher = Launcher::prepare(&place, plans, false, Progress::brief(context.json))?;
     let (planned, mut results, mut ended) = (hunts.len(), Vec::new(), Ok(()));
@@ -80,18 +85,12 @@ pub(super) fn run(
     context.conclude(exit, ended)
 }
 
-fn hunter(row: &SingleRun, cell: &Cell, context: &Context) -> anyhow::Result<Hunter> {
+fn plans(row: &SingleRun, cell: &Cell) -> anyhow::Result<Vec<Plan>> {
     let plan = Plan::of(cell.loaded.clone(), cell.seed).map_err(UsageError::wrap)?;
     let file = plan.system.source.file.to_string_lossy();
     let set = row.set.iter();
     let set = set.map(|(name, value)| (name.clone(), value.to_string()));
-    let plans = standard::plans(&file, &set.collect(), cell.seed)?;
-    let options = Options {
-        seed: cell.seed,
-        shard: 1,
-        confirm: 0,
-    };
-    Ok(Hunter::new(context.place(), plans, options))
+    standard::plans(&file, &set.collect(), cell.seed)
 }
 
 fn described(labels: &BTreeMap<String, String>) -> [String; 4] {
@@ -112,4 +111,25 @@ fn table(results: &[Hunted]) -> Table {
         table.add_row([described(&hunted.labels), figures].concat());
     }
     table
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Sheet;
+    use super::*;
+
+    #[test]
+    fn a_hunt_gets_the_settings_of_a_row_but_not_those_of_its_playbook() {
+        let rows = Sheet::Bugs.matrix().unwrap().matrix.runs;
+        let is_wanted = |row: &SingleRun| row.labels["bug"] == "ZOOKEEPER-1675";
+        let at = rows.iter().position(is_wanted).unwrap();
+        let cell = &Sheet::Bugs.cells(1).unwrap()[at];
+        assert!(cell.loaded.playbook.system.with.contains_key("tick_ms"));
+        let plans = plans(&rows[at], cell).unwrap();
+        let with = serde_json::json!(plans[0].loaded.playbook.system.with);
+        assert_eq!(
+            with,
+            serde_json::json!({"reads": "sync", "version": "3.9.4"})
+        );
+    }
 }
