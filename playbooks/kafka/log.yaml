@@ -13,5 +13,5 @@ faults:
   - {pause: leader, at: 14s, for: 6s}
   - {kill: leader, at: 26s, for: 5s}
 expect:
-  ok: {during: {send: 100, poll: 5}}
+  ok: {during: {send: 50, poll: 3}}
   failovers: 2

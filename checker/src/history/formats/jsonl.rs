@@ -213,23 +213,21 @@ fn scan_line(line: &[u8], next: u64, history: &mut History, scratch: &mut Vec<u8
     let (mut error, mut node, mut revision) = (None, None, None);
     loop {
         fields += 1;
-        let name = scan.plain_bytes()?;
-        scan.expect(b':')?;
-        match name {
+        match field_name(&mut scan)? {
             b"index" => index = Some(scan.unsigned()?),
             b"time" => time = Some(scan.unsigned()?),
             b"process" if scan.peek() == Some(b'"') => {
-                process = Some((scan.plain_string()? == "nemesis").then_some(Process::NEMESIS)?);
+                process = Some((scan.plain_bytes()? == b"nemesis").then_some(Process::NEMESIS)?);
             }
             b"process" => {
                 let number = u32::try_from(scan.unsigned()?).ok()?;
                 process = Some((number != Process::NEMESIS).then_some(number)?);
             }
             b"type" => type_ = Some(Type::from_name(scan.plain_bytes()?)?),
-            b"f" => f = Some(scan.plain_string()?),
+            b"f" => f = Some(scan.plain_bytes()?),
             b"key" => key = Some(scan.value(history.values_mut(), scratch)?),
             b"value" => {
-                let steps = (f == Some("txn")).then(|| scan.steps(history.values_mut()));
+                let steps = (f == Some(b"txn")).then(|| scan.steps(history.values_mut()));
                 value = match steps.flatten() {
                     None => Some(scan.value(history.values_mut(), scratch)?),
                     steps => steps,
@@ -258,7 +256,11 @@ fn scan_line(line: &[u8], next: u64, history: &mut History, scratch: &mut Vec<u8
     let (process, type_, f) = (process?, type_?, f?);
     let distinct = found.iter().chain(&rare).filter(|it| **it).count() + 3;
     (distinct == fields).then_some(())?;
-    let f = history.function(f)?;
+    let known = history.functions().iter().position(|it| it.as_bytes() == f);
+    let f = match known {
+        Some(number) => number as u16,
+        None => history.function(std::str::from_utf8(f).ok()?)?,
+    };
     let (key, value) = (key.unwrap_or_default(), value.unwrap_or_default());
 
     let row = history.push_row(time.unwrap_or(next), process, type_, f, key, value);
@@ -273,6 +275,21 @@ fn scan_line(line: &[u8], next: u64, history: &mut History, scratch: &mut Vec<u8
         history.set_revision(row, revision);
     }
     Some(())
+}
+
+/// Reads the name of a field and its colon. The usual ones are compared as a whole.
+#[inline]
+fn field_name<'a>(scan: &mut Scanner<'a>) -> Option<&'a [u8]> {
+    if scan.literal(b"\"f\":").is_some() {
+        Some(b"f")
+    } else if scan.literal(b"\"key\":").is_some() {
+        Some(b"key")
+    } else if scan.literal(b"\"value\":").is_some() {
+        Some(b"value")
+    } else {
+        let name = scan.plain_bytes()?;
+        scan.expect(b':').map(|()| name)
+    }
 }
 
 /// The first fields of each line in our own recordings.

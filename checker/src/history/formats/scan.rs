@@ -15,6 +15,28 @@ fn digits(text: &[u8], from: usize) -> Option<usize> {
     (length <= DIGITS_MAX).then_some(from + length)
 }
 
+/// A word whose eight bytes all have this value.
+const fn repeated(byte: u8) -> u64 {
+    u64::from_le_bytes([byte; 8])
+}
+
+/// Sets the high bit of the first byte that is below `limit`, and of no earlier byte.
+const fn first_below(word: u64, limit: u8) -> u64 {
+    word.wrapping_sub(repeated(limit)) & !word & repeated(0x80)
+}
+
+/// The number of bytes before the first that is not zero.
+const fn bytes_before(marks: u64) -> usize {
+    marks.trailing_zeros() as usize / 8
+}
+
+/// The number whose eight decimal digits are the bytes of a word, the highest digit first.
+const fn decimal(digits: u64) -> u64 {
+    let pairs = (digits.wrapping_mul(10) + (digits >> 8)) & 0x00ff_00ff_00ff_00ff;
+    let fours = (pairs.wrapping_mul(100) + (pairs >> 16)) & 0x0000_ffff_0000_ffff;
+    fours.wrapping_mul(10_000).wrapping_add(fours >> 32) & 0xffff_ffff
+}
+
 pub(super) struct Scanner<'a> {
     text: &'a [u8],
     at: usize,
@@ -61,18 +83,25 @@ impl<'a> Scanner<'a> {
         found.then_some(())
     }
 
-    /// A string of printable ASCII without escapes.
+    /// The next eight bytes. Looking at them together avoids a loop whose length is hard to predict.
     #[inline]
-    pub(super) fn plain_string(&mut self) -> Option<&'a str> {
-        std::str::from_utf8(self.plain_bytes()?).ok()
+    fn word(&self) -> Option<u64> {
+        let bytes = self.text.get(self.at..)?.first_chunk()?;
+        Some(u64::from_le_bytes(*bytes))
     }
 
+    /// A string of printable ASCII without escapes.
     #[inline]
     pub(super) fn plain_bytes(&mut self) -> Option<&'a [u8]> {
         self.expect(b'"')?;
         let rest = &self.text[self.at..];
         let is_plain = |byte: u8| (0x20..0x80).contains(&byte) && byte != b'"' && byte != b'\\';
-        let len = rest.iter().position(|&byte| !is_plain(byte))?;
+        let known = self.word().map_or(0, |word| {
+            let first = |byte| first_below(word ^ repeated(byte), 1);
+            let others = first_below(word, 0x20) | word & repeated(0x80);
+            bytes_before(first(b'"') | first(b'\\') | others)
+        });
+        let len = known + rest[known..].iter().position(|&byte| !is_plain(byte))?;
         self.at += len + 1;
         (rest[len] == b'"').then_some(&rest[..len])
     }
@@ -83,6 +112,12 @@ impl<'a> Scanner<'a> {
         self.peek()?;
         let from = self.at;
         let mut number = 0u64;
+        if let Some(digits) = self.word().map(|word| word ^ repeated(b'0')) {
+            let above_nine = digits.wrapping_add(repeated(0x80 - 10)) | digits;
+            let count = bytes_before(above_nine & repeated(0x80));
+            number = decimal(digits.checked_shl(64 - 8 * count as u32)?);
+            self.at += count;
+        }
         while let Some(digit) = self.text.get(self.at).filter(|it| it.is_ascii_digit()) {
             number = number
                 .wrapping_mul(10)
