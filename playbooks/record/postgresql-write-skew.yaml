@@ -5,7 +5,7 @@ about: >-
 
 system: {use: postgresql, with: {fsync: "off"}}
 nodes: 1
-time: {before: 0s, during: 60s, after: 0s}
+time: {before: 0s, during: 180s, after: 0s}
 workloads:
   - {kind: append, clients: 10, level: serializable}
 expect:

@@ -5,11 +5,11 @@ about: >-
 
 system: {use: pysyncobj}
 nodes: 3
-time: {before: 1s, during: 50s, after: 6s}
+time: {before: 1s, during: 100s, after: 6s}
 workloads:
   - {kind: set, clients: 4n, rate: 30/s}
 faults:
-  - {delay: {on: all, by: 40ms}, at: 0s, for: 50s}
+  - {delay: {on: all, by: 40ms}, at: 0s, for: 100s}
   - {message: {do: hold, from: leader}, every: 3500ms ± 500ms, for: 1500ms}
 faults_at_once: 2
 expect:

@@ -2,16 +2,16 @@ name: zookeeper-sync
 about: >-
   The leader is cut off, and the others restart, so that they elect a new one before it has noticed. `sync()` asks no
   quorum, so the old leader answers with old values, as ZooKeeper documents. With `--set system.reads=quorum` it
-  cannot. Only n1 and n2 have writers, because `sync()` waits for a leader's pending writes.
+  cannot. `sync()` waits for a leader's pending writes, so the only writer is on n1, which hardly ever leads.
 
 system: {use: zookeeper, with: {reads: sync, tick_ms: 8000}}
 nodes: 3
-time: {before: 3s, during: 20s, after: 10s}
+time: {before: 3s, during: 26s, after: 10s}
 workloads:
-  - {kind: register, clients: 5, readers: 3, keys: 1, rate: 30/s, mix: {read: 1, write: 4}}
+  - {kind: register, clients: 4, readers: 3, keys: 1, rate: 30/s, mix: {read: 1, write: 4}}
 faults:
-  - {partition: {shape: groups, groups: [[n3], [n1, n2]]}, at: 0s, for: 18s}    # n3 leads: it has the highest ID
-  - {kill: [n1, n2], at: 0s, for: 200ms}
+  - {partition: leader, at: 0s, for: 24s}
+  - {kill: followers, at: 0s, for: 200ms}
 faults_at_once: 2
 expect:
   ok: {during: {write: 5}}

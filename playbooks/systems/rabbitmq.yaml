@@ -63,6 +63,8 @@ members:                        # the cluster has no leader; each quorum queue h
   remove: [/var/lib/ordeal/bin/rabbitmq-members, remove, "rabbit@{{ node.peer_address }}", "rabbit@{{ target.peer_address }}"]
   within: 5m
 
+promises: {workloads: [queue]}    # its sets are streams, which are not synced
+
 client:
   exec:
     argv:

@@ -156,6 +156,8 @@ members:
     headers: {content-type: application/json}
     body: '{"changes":[{"readmit":{{ target.id }}}]}'
 
+promises: {checks: {watch: watch-latest}}    # its watchers poll
+
 client:
   http: {address: "http://{{ node.address }}:{{ http_port }}"}
   timeout: 2s

@@ -102,7 +102,7 @@ members:
   again: "true"                 # a change is refused until the new server has connected
   within: 60s
 
-promises: {with: {reads: quorum}, nodes: [3]}
+promises: {with: {reads: quorum}, nodes: [3], checks: {watch: watch-latest}}
 
 client:
   exec:

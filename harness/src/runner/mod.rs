@@ -524,7 +524,9 @@ fn start_live_checks(
     let (plan, ending, mut checks) = (context.plan, &context.ending, Vec::new());
     if plan.stop_on_violation {
         let history = context.folder.file(segments::FILE);
-        checks.push(live_check::start(history, plan.parts(), ending.clone())?);
+        let symptom = plan.mark.as_ref().and_then(|mark| mark.symptom.clone());
+        let check = live_check::start(history, plan.parts(), symptom, ending.clone());
+        checks.push(check?);
         checks.extend(assertions.map(|inbox| inbox.end_on_failure(ending)));
     }
     Ok(checks)

@@ -57,6 +57,20 @@ impl Property {
         let violations = self.violations().into_iter().take(named);
         violations.map(|finding| finding.name).collect()
     }
+
+    /// True if a regular expression matches a violation, written as `ID: EXPLANATION` on one line.
+    pub fn has_symptom(&self, symptom: &str) -> bool {
+        let Ok(symptom) = regex_lite::Regex::new(symptom) else {
+            return false;
+        };
+        self.violations().into_iter().any(
+            |Finding {
+                 id, explanation, ..
+             }| {
+                symptom.is_match(&format!("{id}: {}", explanation.join(" ")).replace('\n', " "))
+            },
+        )
+    }
 }
 
 impl Results {
@@ -78,19 +92,9 @@ impl Results {
         Some(first_ns as f64 / 1e9)
     }
 
-    /// True if a regular expression matches a violation, written as `ID: EXPLANATION` on one line.
+    /// See [`Property::has_symptom`].
     pub fn has_symptom(&self, symptom: &str) -> bool {
-        let Ok(symptom) = regex_lite::Regex::new(symptom) else {
-            return false;
-        };
-        let mut violations = self.properties.iter().flat_map(Property::violations);
-        violations.any(
-            |Finding {
-                 id, explanation, ..
-             }| {
-                symptom.is_match(&format!("{id}: {}", explanation.join(" ")).replace('\n', " "))
-            },
-        )
+        self.properties.iter().any(|it| it.has_symptom(symptom))
     }
 
     /// The first violated property in a few words, for a table.

@@ -162,13 +162,18 @@ fn workloads(system: &System, standard: &[Value], draft: &Draft) -> Result<Vec<V
             continue;
         }
         errors.remove(&kind);
-        if let Some(level) = promises
-            .level
-            .as_ref()
-            .filter(|_| WITH_LEVELS.contains(&&*kind))
-        {
-            load["level"] = level.as_str().into();
-            let at = ["promises".into(), "level".into()];
+        let level = promises.level.as_ref();
+        for (key, promise, value) in [
+            (
+                "level",
+                "level",
+                level.filter(|_| WITH_LEVELS.contains(&&*kind)),
+            ),
+            ("check", "checks", promises.checks.get(&kind)),
+        ] {
+            let Some(value) = value else { continue };
+            load[key] = value.as_str().into();
+            let at = ["promises".into(), promise.into()];
             plan(&load).map_err(|error| system.source.error(&at, error.message))?;
         }
         chosen.push(load);
@@ -180,6 +185,12 @@ fn workloads(system: &System, standard: &[Value], draft: &Draft) -> Result<Vec<V
     {
         let at = ["promises".into(), "workloads".into()];
         return Err(system.source.error(&at, error.message).into());
+    }
+    let is_chosen = |kind: &&String| chosen.iter().any(|it| it["kind"] == **kind);
+    if let Some(kind) = promises.checks.keys().find(|kind| !is_chosen(kind)) {
+        let at = ["promises".into(), "checks".into()];
+        let why = format!("the hunt has no workload `{kind}`; name it in `workloads`");
+        return Err(system.source.error(&at, why).into());
     }
     if chosen.is_empty() {
         let why = errors.remove("register").map(|error| error.message);
@@ -229,6 +240,10 @@ mod tests {
         assert!(!has(&standard("patroni"), "power-cut"));
         assert!(has(&standard("etcd"), "membership") && !has(&standard("pysyncobj"), "membership"));
         assert!(has(&standard("nats"), "damage") && !has(&standard("etcd"), "damage"));
+        for plan in standard("zookeeper") {
+            let loads = serde_json::to_string(&plan.loaded.playbook.workloads).unwrap();
+            assert!(loads.contains("watch-latest"), "{loads}");
+        }
         for plan in standard("postgresql") {
             let playbook = plan.loaded.playbook;
             assert_eq!(playbook.nodes, 1);

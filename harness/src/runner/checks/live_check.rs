@@ -21,6 +21,7 @@ use super::judge::{self, Check};
 use crate::runner::ending::{Cause, Ending};
 use crate::runner::monitors::lifecycle::Monitor;
 use crate::store::record::Part;
+use crate::verdict::Property;
 
 /// How long to wait when there is nothing new to read.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -37,20 +38,24 @@ const CHECK_TIME_MAX: Duration = Duration::from_secs(5);
 /// The size at which checking stops, so that a long run needs no more memory.
 const HISTORY_BYTES_MAX: usize = 256 << 20;
 
-/// Starts a thread that checks until the monitor ends. The first violation ends the run.
+/// Starts a thread that checks until the monitor ends. The first violation ends the run; if a campaign
+/// expects a `symptom`, the first that has it.
 pub(crate) fn start(
     history: PathBuf,
     parts: Vec<Part>,
+    symptom: Option<String>,
     ending: Ending,
 ) -> std::io::Result<Monitor<()>> {
     let (run, violation) = oneshot::channel();
     let thread = std::thread::Builder::new().name("live-check".into());
-    thread.spawn(move || match follow(&history, &parts, &run) {
-        Ok(None) => {}
-        // Fails if the run has ended meanwhile.
-        Ok(Some(reason)) => drop(run.send(reason)),
-        Err(error) => tracing::warn!(%error, "cannot check the history during the run"),
-    })?;
+    thread.spawn(
+        move || match follow(&history, &parts, symptom.as_deref(), &run) {
+            Ok(None) => {}
+            // Fails if the run has ended meanwhile.
+            Ok(Some(reason)) => drop(run.send(reason)),
+            Err(error) => tracing::warn!(%error, "cannot check the history during the run"),
+        },
+    )?;
     Ok(Monitor::until_stopped(async move {
         if let Ok(reason) = violation.await {
             ending.add(Cause::Violation(reason));
@@ -78,7 +83,7 @@ impl Workload {
     }
 
     /// Checks the operations so far. Returns the reason if no later ones can make them valid.
-    fn check(&mut self) -> Option<String> {
+    fn check(&mut self, symptom: Option<&str>) -> Option<String> {
         if self.history.len() == self.checked {
             return None;
         }
@@ -86,10 +91,12 @@ impl Workload {
         let violation = self.checks.iter().find_map(|it| {
             let mut options = judge::options(&self.part, it.model);
             options.threads = Some(1);
-            options.explain = false;
+            options.explain = symptom.is_some();
             options.budget.time = CHECK_TIME_MAX;
             let report = check(&self.history, &options);
-            let is_final = it.model.is_final(&report) || set_full::has_lasting_loss(&report);
+            let is_wanted = |it| Property::from_report("", report.clone()).has_symptom(it);
+            let is_final = it.model.is_final(&report) && symptom.is_none_or(is_wanted)
+                || set_full::has_lasting_loss(&report);
             is_final.then(|| report.reason.unwrap_or_default())
         });
         // A program may only work for a complete history.
@@ -102,7 +109,12 @@ impl Workload {
 }
 
 /// Reads and checks a history until a violation is found, or until `run` is closed.
-fn follow(file: &Path, parts: &[Part], run: &Sender<String>) -> std::io::Result<Option<String>> {
+fn follow(
+    file: &Path,
+    parts: &[Part],
+    symptom: Option<&str>,
+    run: &Sender<String>,
+) -> std::io::Result<Option<String>> {
     let folder = file.parent().unwrap_or(file);
     let mut workloads: Vec<Workload> = parts.iter().map(|it| Workload::new(folder, it)).collect();
     let mut input = BufReader::new(File::open(file)?);
@@ -123,7 +135,7 @@ fn follow(file: &Path, parts: &[Part], run: &Sender<String>) -> std::io::Result<
         }
         let started = Instant::now();
         if started >= next_check {
-            if let Some(reason) = workloads.iter_mut().find_map(Workload::check) {
+            if let Some(reason) = workloads.iter_mut().find_map(|it| it.check(symptom)) {
                 return Ok(Some(reason));
             }
             let bytes = workloads.iter().map(|it| it.history.memory_bytes());
@@ -147,17 +159,34 @@ mod tests {
 
     use super::*;
 
+    fn registers() -> Part {
+        let part = serde_json::json!({
+            "kind": "register", "model": "register", "first": 0, "clients": 2, "all": 2,
+        });
+        serde_json::from_value(part).unwrap()
+    }
+
+    #[test]
+    fn a_violation_with_another_symptom_does_not_end_the_run() {
+        for (symptom, ends) in [("^stale-read:", true), ("^lost:", false)] {
+            let mut workload = Workload::new(Path::new("."), &registers());
+            for (f, value) in [("write", 1), ("write", 2), ("read", 1)] {
+                let argument = Some(value).filter(|_| f == "write");
+                let history = &mut workload.history;
+                history.push(&Op::new(0, Type::Invoke, f, argument));
+                history.push(&Op::new(0, Type::Ok, f, value));
+            }
+            assert_eq!(workload.check(Some(symptom)).is_some(), ends, "{symptom}");
+        }
+    }
+
     #[tokio::test]
     async fn a_violation_is_found_while_the_history_is_written() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("history.jsonl");
         let mut file = File::create(&path).unwrap();
-        let part = serde_json::json!({
-            "kind": "register", "model": "register", "first": 0, "clients": 2, "all": 2,
-        });
-        let part = serde_json::from_value(part).unwrap();
         let ending = Ending::default();
-        let _live_check = start(path, vec![part], ending.clone()).unwrap();
+        let _live_check = start(path, vec![registers()], None, ending.clone()).unwrap();
         let mut write = |op: Op| {
             let line = serde_json::to_string(&op).unwrap();
             writeln!(file, "{line}").unwrap();

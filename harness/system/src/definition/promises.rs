@@ -15,6 +15,9 @@ pub struct Promises {
     pub nodes: Vec<usize>,
     /// The workloads that it must pass. The default is all those whose operations it defines.
     pub workloads: Vec<String>,
+    /// For a workload, the model that checks it in place of the usual one.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub checks: BTreeMap<String, String>,
     /// The isolation level of its transactions. The default is `strict-serializable`.
     pub level: Option<String>,
     /// The kinds of faults that it need not survive, such as `power-cut`.
