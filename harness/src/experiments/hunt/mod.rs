@@ -295,7 +295,7 @@ fn show_time_left(launcher: &Launcher, left: Duration) {
 /// Why a run without a violation proves nothing. Its verdict does not tell, because some faults of a
 /// random schedule cannot be installed.
 fn doubt(results: &Results) -> Option<String> {
-    let (mut properties, mut goals) = (results.properties.iter(), results.coverage.iter());
+    let (properties, mut goals) = (results.properties.iter(), results.coverage.iter());
     if !results.harness.ok {
         Some("the harness failed".into())
     } else if let Some(goal) = goals.find(|it| !it.met && !it.is_about_a_fault()) {
@@ -303,8 +303,9 @@ fn doubt(results: &Results) -> Option<String> {
     } else if results.figures.ok == 0 {
         Some("no operation succeeded".into())
     } else {
-        let open = properties.find(|it| it.verdict != Verdict::Valid)?;
-        Some(format!("{} is unknown", open.name))
+        let open = properties.filter(|it| it.verdict != Verdict::Valid);
+        let open = Vec::from_iter(open.map(|it| format!("{}: {}", it.name, it.reason)));
+        (!open.is_empty()).then(|| open.join("; "))
     }
 }
 
