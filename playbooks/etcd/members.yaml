@@ -8,21 +8,21 @@ about: >-
 system: {use: etcd}
 nodes: 4
 founders: 1
-time: {before: 2s, during: 36s, after: 4s}
+time: {before: 2s, during: 72s, after: 4s}
 workloads:
   - {kind: register, clients: 2n, keys: 10, mix: {read: 5, write: 4, cas: 1}}
 faults:
   - membership: add               # joins as a learner, then votes
-    at: [1s, 6s, 24s]
+    at: [1s, 14s, 50s]            # from 3.6 on, a new member can take 6 s more to answer
   - kill: one                     # one of the voters
-    at: 11s
+    at: 28s
     for: 2s
   - membership: {do: replace, join: vote-at-once}
-    at: 19s
+    at: 36s
   - membership: transfer
-    at: 28s
+    at: 63s
   - membership: {do: remove, on: leader}
-    at: 31s
+    at: 67s
 faults_at_once: 2
 expect:
   ok: {before: {read: 5, write: 5}, during: {read: 100, write: 100}, after: {read: 20, write: 20}}
