@@ -7,9 +7,10 @@
 //! ignored, because its token is unknown.
 //!
 //! Tokens must grow from one holder to the next in real time, and no two holders may have the same
-//! token. After the protected resource has accepted a token it must refuse older ones.
+//! token. A client that acquires a lock again, without an acknowledged `release`, may get its token
+//! again. After the protected resource has accepted a token it must refuse older ones.
 
-use hashbrown::HashMap;
+use hashbrown::{HashMap, HashSet};
 use serde_json::{Value, json};
 
 use super::{Finding, Model, Operation};
@@ -107,6 +108,8 @@ struct Hold<'a> {
     renewals: Vec<Entry<'a>>,
     /// The row at which its `release` began.
     released: u32,
+    /// Its acknowledged `release`.
+    release: Option<Entry<'a>>,
     /// The time at which the lease may have ended.
     until_ns: u64,
 }
@@ -115,6 +118,8 @@ struct Hold<'a> {
 fn check_tokens<'a>(tally: &mut Tally, entries: &[Entry<'a>]) -> Vec<Hold<'a>> {
     let mut holds: Vec<Hold> = Vec::new();
     let mut by_token: HashMap<i64, usize> = HashMap::new();
+    // The invocations that gave a holder its own token again.
+    let mut repeats: HashSet<u32> = HashSet::new();
     for entry in entries {
         match entry.f {
             "acquire" if entry.is_ok() => {
@@ -122,8 +127,15 @@ fn check_tokens<'a>(tally: &mut Tally, entries: &[Entry<'a>]) -> Vec<Hold<'a>> {
                     continue;
                 };
                 if let Some(earlier) = by_token.insert(token, holds.len()) {
-                    let calls = [holds[earlier].acquire, *entry];
-                    tally.found("token-twice", &calls, || json!({"token": token}));
+                    let earlier = &mut holds[earlier];
+                    if earlier.acquire.process == entry.process && earlier.release.is_none() {
+                        earlier.released = earlier.released.min(entry.invoked);
+                        repeats.insert(entry.invoked);
+                    } else {
+                        let mut calls = vec![earlier.acquire, *entry];
+                        calls.extend(earlier.release.filter(|it| it.process == entry.process));
+                        tally.found("token-twice", &calls, || json!({"token": token}));
+                    }
                 }
                 let until_ns = lease_end(tally, entry, entry);
                 holds.push(Hold {
@@ -131,6 +143,7 @@ fn check_tokens<'a>(tally: &mut Tally, entries: &[Entry<'a>]) -> Vec<Hold<'a>> {
                     acquire: *entry,
                     renewals: Vec::new(),
                     released: Call::OPEN,
+                    release: None,
                     until_ns,
                 });
             }
@@ -145,14 +158,16 @@ fn check_tokens<'a>(tally: &mut Tally, entries: &[Entry<'a>]) -> Vec<Hold<'a>> {
             "release" => {
                 let hold = token(tally, entry.argument).and_then(|token| by_token.get(&token));
                 if let Some(&hold) = hold {
-                    holds[hold].released = holds[hold].released.min(entry.invoked);
+                    let hold = &mut holds[hold];
+                    hold.released = hold.released.min(entry.invoked);
+                    hold.release = hold.release.or(Some(*entry).filter(Entry::is_ok));
                 }
             }
             _ => {}
         }
     }
     tally.count("holders", holds.len() as u64);
-    check_order(tally, &holds);
+    check_order(tally, &holds, &repeats);
     check_fence(tally, entries);
     holds
 }
@@ -241,13 +256,13 @@ fn describe_lease(ttl_ms: u64, is_renewed: bool, since_ns: u64, taken_ns: u64) -
 const HOLDING_MAX: usize = 16;
 
 /// Tokens must increase in real-time order.
-fn check_order(tally: &mut Tally, holds: &[Hold]) {
+fn check_order(tally: &mut Tally, holds: &[Hold], repeats: &HashSet<u32>) {
     let tokens: Vec<(i64, Entry)> = holds
         .iter()
         .map(|hold| (hold.token, hold.acquire))
         .collect();
     for [(earlier, first), (later, second)] in after_greatest(&tokens) {
-        if earlier >= later {
+        if earlier > later || (earlier == later && !repeats.contains(&second.invoked)) {
             let details = || json!({"earlier": earlier, "later": later});
             tally.found("token-order", &[first, second], details);
         }
