@@ -304,7 +304,9 @@ fn doubt(results: &Results) -> Option<String> {
         Some("no operation succeeded".into())
     } else {
         let open = properties.filter(|it| it.verdict != Verdict::Valid);
-        let open = Vec::from_iter(open.map(|it| format!("{}: {}", it.name, it.reason)));
+        let open: Vec<String> = open
+            .map(|it| format!("{}: {}", it.name, it.reason))
+            .collect();
         (!open.is_empty()).then(|| open.join("; "))
     }
 }

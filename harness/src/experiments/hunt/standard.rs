@@ -69,11 +69,29 @@ impl Draft {
 
 /// One plan for each scenario that the system should survive. `set` has values for its parameters.
 pub(crate) fn plans(name: &str, set: &BTreeMap<String, String>, seed: u64) -> Result<Vec<Plan>> {
+    let source = ordeal_system::find(name, Path::new(".")).map_err(|why| anyhow!(why))?;
+    plans_of(&source, set, seed)
+}
+
+/// Finds the mistakes in the faults and checks that a system file promises.
+pub(crate) fn lint(source: &Source, set: &BTreeMap<String, String>) -> Result<()> {
+    let system = compiled(source)?;
+    let promises = &system.definition.promises;
+    if !promises.faults.is_empty() || !promises.checks.is_empty() {
+        plans_of(source, set, 1)?;
+    }
+    Ok(())
+}
+
+fn compiled(source: &Source) -> Result<System, YamlError> {
+    let fewest = ordeal_system::nodes_needed(source, &BTreeMap::new(), 1);
+    ordeal_system::compile(source, &BTreeMap::new(), placeholders(fewest, fewest))
+}
+
+fn plans_of(source: &Source, set: &BTreeMap<String, String>, seed: u64) -> Result<Vec<Plan>> {
     let (file, text) = ("standard.yml".into(), PARTS.to_owned());
     let parts: Parts = Source { file, text }.parse()?;
-    let source = ordeal_system::find(name, Path::new(".")).map_err(|why| anyhow!(why))?;
-    let fewest = ordeal_system::nodes_needed(&source, &BTreeMap::new(), 1);
-    let system = ordeal_system::compile(&source, &BTreeMap::new(), placeholders(fewest, fewest))?;
+    let system = compiled(source)?;
     let mut with = system.definition.promises.with.clone();
     with.extend(system_parameters(set));
     ordeal_system::check_parameters(&system.definition, &with).map_err(|(_, why)| anyhow!(why))?;
@@ -106,9 +124,17 @@ pub(crate) fn plans(name: &str, set: &BTreeMap<String, String>, seed: u64) -> Re
     let keys = json!({"name": "hunt", "system": reference, "nodes": largest, "time": parts.time,
         "faults_at_once": AT_ONCE});
     let draft = Draft { keys, seed };
-    let draft = draft.with("workloads", workloads(&system, &parts.workloads, &draft)?);
+    let draft = draft.with(
+        "workloads",
+        workloads(source, &system, &parts.workloads, &draft)?,
+    );
 
     let mut plans = Vec::new();
+    for (index, fault) in promises.faults.iter().enumerate() {
+        let at = ["promises".into(), "faults".into(), index.into()];
+        let plan = draft.with("faults", vec![fault.clone()]).plan();
+        plan.map_err(|error| source.error(&at, error.message))?;
+    }
     if !promises.faults.is_empty() {
         let draft = draft.with("name", "hunt-own-faults");
         let plan = draft.with("faults", promises.faults.clone()).plan();
@@ -124,7 +150,10 @@ pub(crate) fn plans(name: &str, set: &BTreeMap<String, String>, seed: u64) -> Re
         let mut draft = draft.with("nodes", nodes);
         if !scenario.workloads.is_empty() {
             let candidates = [&scenario.workloads[..], &parts.workloads].concat();
-            draft = draft.with("workloads", workloads(&system, &candidates, &draft)?);
+            draft = draft.with(
+                "workloads",
+                workloads(source, &system, &candidates, &draft)?,
+            );
         }
         let mut faults = scenario.faults.clone();
         if system.definition.leader.is_none() {
@@ -143,7 +172,12 @@ pub(crate) fn plans(name: &str, set: &BTreeMap<String, String>, seed: u64) -> Re
 }
 
 /// The workloads that the system promises to pass, or else all that it has the operations for.
-fn workloads(system: &System, standard: &[Value], draft: &Draft) -> Result<Vec<Value>> {
+fn workloads(
+    source: &Source,
+    system: &System,
+    standard: &[Value],
+    draft: &Draft,
+) -> Result<Vec<Value>> {
     let promises = &system.definition.promises;
     let is_promised = |load: &&Value| {
         promises.workloads.is_empty() || promises.workloads.iter().any(|it| load["kind"] == **it)
@@ -174,7 +208,7 @@ fn workloads(system: &System, standard: &[Value], draft: &Draft) -> Result<Vec<V
             let Some(value) = value else { continue };
             load[key] = value.as_str().into();
             let at = ["promises".into(), promise.into()];
-            plan(&load).map_err(|error| system.source.error(&at, error.message))?;
+            plan(&load).map_err(|error| source.error(&at, error.message))?;
         }
         chosen.push(load);
     }
@@ -184,13 +218,13 @@ fn workloads(system: &System, standard: &[Value], draft: &Draft) -> Result<Vec<V
         .find_map(|kind| errors.remove(kind))
     {
         let at = ["promises".into(), "workloads".into()];
-        return Err(system.source.error(&at, error.message).into());
+        return Err(source.error(&at, error.message).into());
     }
     let is_chosen = |kind: &&String| chosen.iter().any(|it| it["kind"] == **kind);
     if let Some(kind) = promises.checks.keys().find(|kind| !is_chosen(kind)) {
         let at = ["promises".into(), "checks".into()];
         let why = format!("the hunt has no workload `{kind}`; name it in `workloads`");
-        return Err(system.source.error(&at, why).into());
+        return Err(source.error(&at, why).into());
     }
     if chosen.is_empty() {
         let why = errors.remove("register").map(|error| error.message);
@@ -227,6 +261,29 @@ mod tests {
                 name == "example-objects" || !standard(name).is_empty(),
                 "{name}"
             );
+        }
+    }
+
+    #[test]
+    fn a_mistake_in_the_promises_is_shown_at_its_line() {
+        let with = |promises: &str| {
+            let text = format!("extends: etcd\npromises:\n{promises}");
+            let folder = tempfile::tempdir().unwrap();
+            let file = folder.path().join("mine.yaml");
+            std::fs::write(&file, &text).unwrap();
+            lint(&Source { file, text }, &BTreeMap::new()).map_err(|error| error.to_string())
+        };
+        assert_eq!(with("  checks: {watch: watch-latest}"), Ok(()));
+        for (promises, line) in [
+            ("  checks: {watch: watch-lastest}", 3),
+            ("  checks: {wach: watch-latest}", 3),
+            (
+                "  faults:\n  - {kill: one, at: 1s}\n  - {kill: n9, at: 9s}",
+                5,
+            ),
+        ] {
+            let error = with(promises).unwrap_err();
+            assert!(error.contains(&format!("mine.yaml:{line}:")), "{error}");
         }
     }
 

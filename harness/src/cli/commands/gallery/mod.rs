@@ -44,7 +44,7 @@ impl Sheet {
     /// The labels that `--list` shows.
     fn labels(self) -> &'static [&'static str] {
         match self {
-            Sheet::Settings => &["system", "setting", "promise"],
+            Sheet::Settings => &["system", "version", "setting", "promise"],
             Sheet::Bugs => &["bug", "system", "version", "setting", "report"],
         }
     }
@@ -153,7 +153,11 @@ impl Gallery {
         if rows.is_empty() {
             let message = format!(
                 "no {} has the word {}; run `ordeal gallery --list`, or `ordeal gallery --bugs --list`",
-                if self.safe { "safe row" } else { "row" },
+                match (sheet, self.safe) {
+                    (Sheet::Bugs, _) => "published bug",
+                    (Sheet::Settings, true) => "safe row",
+                    (Sheet::Settings, false) => "row",
+                },
                 self.words.join(" or ")
             );
             return Err(UsageError(message).into());
@@ -163,6 +167,9 @@ impl Gallery {
             return Ok(Exit::Valid);
         }
         if let Some(time) = self.hunt {
+            if time.0.is_zero() {
+                return Err(UsageError("expected a time above 0 for --hunt".into()).into());
+            }
             return hunts::run(&sheet.matrix()?.matrix.runs, &rows, time.0, context);
         }
         let mut cells = Vec::new();
@@ -252,7 +259,11 @@ fn list(sheet: Sheet, cells: &[Cell], context: &Context) -> anyhow::Result<()> {
     for cell in cells {
         let label = |name: &&str| cell.labels.get(*name).map_or("", String::as_str);
         let playbook = cell.loaded.playbook.name.as_str();
-        let others = [cell.expected.name(), playbook];
+        // As `ordeal playbook copy` takes it.
+        let file = cell.loaded.source.file.with_extension("");
+        let folder = file.ancestors().nth(2).unwrap_or(Path::new(""));
+        let name = file.strip_prefix(folder).unwrap_or(&file).to_string_lossy();
+        let others = [cell.expected.name(), &*name];
         table.add_row(sheet.labels().iter().map(label).chain(others));
         let mut row =
             json!({"labels": cell.labels, "expected": cell.expected, "playbook": playbook});

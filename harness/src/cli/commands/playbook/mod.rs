@@ -15,6 +15,7 @@ use crate::cli::arguments::Set;
 use crate::cli::table::table;
 use crate::cli::{Context, Exit, UsageError};
 use crate::experiments::campaign::distinct_plans;
+use crate::experiments::hunt::standard;
 use crate::playbook::{matrix, named, operations, schema};
 use crate::runner::Plan;
 
@@ -164,6 +165,7 @@ fn lint(
             // The other names are those of the playbooks that are checked along with it.
             set.retain(|name, _| name.starts_with("system."));
             Plan::check_system_with(file, &crate::playbook::system_parameters(&set))?;
+            standard::lint(&Source::read(file)?, &set)?;
             Vec::new()
         }
     };
