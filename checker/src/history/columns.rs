@@ -28,6 +28,12 @@ impl<T: Copy> Sparse<T> {
             .map(|at| self.values[at])
     }
 
+    fn append(&mut self, other: &Sparse<T>, first_row: usize, map: impl Fn(&T) -> T) {
+        let rows = other.rows.iter().map(|row| row + first_row as u32);
+        self.rows.extend(rows);
+        self.values.extend(other.values.iter().map(map));
+    }
+
     fn memory_bytes(&self) -> usize {
         self.rows.capacity() * 4 + self.values.capacity() * size_of::<T>()
     }
@@ -169,6 +175,30 @@ impl History {
         self.key.push(key);
         self.value.push(value);
         row
+    }
+
+    /// Appends the ops of another history, without its notes and ignored fields. None, and no new op, if
+    /// there would be too many ops or names.
+    pub(super) fn append(&mut self, other: &History) -> Option<()> {
+        let first = self.len();
+        (!other.is_empty() && first + other.len() < u32::MAX as usize / 2).then_some(())?;
+        let functions = other.functions.iter().map(|name| self.function(name));
+        let functions: Vec<u16> = functions.collect::<Option<_>>()?;
+        let tag = |tag: &u16| functions[usize::from(tag >> 2)] << 2 | tag & 3;
+        let id = self.values.adopt(&other.values);
+        self.answering.take();
+        self.time.extend(&other.time);
+        self.process.extend(&other.process);
+        self.tag.extend(other.tag.iter().map(tag));
+        self.key.extend(other.key.iter().map(&id));
+        self.value.extend(other.value.iter().map(&id));
+        self.error.append(&other.error, first, &id);
+        self.node.append(&other.node, first, &id);
+        self.revision.append(&other.revision, first, u64::clone);
+        for &row in [0].iter().chain(&other.index.rows) {
+            self.set_index(first + row as usize, other.index(row as usize));
+        }
+        Some(())
     }
 
     pub(crate) fn set_value(&mut self, row: usize, value: ValueId) {

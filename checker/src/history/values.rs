@@ -118,6 +118,22 @@ impl Values {
         ValueId(id)
     }
 
+    /// Stores the values of another history in their order. Returns a function from their ids there to
+    /// those here.
+    pub(super) fn adopt(&mut self, other: &Values) -> impl Fn(&ValueId) -> ValueId + use<> {
+        let mut is_interned = vec![false; other.len()];
+        for &(_, id) in &other.table {
+            is_interned[id as usize] = true;
+        }
+        let mut ids = vec![ValueId::NULL];
+        ids.extend((1..other.len()).map(|id| match other.stored(id as u32) {
+            text if is_interned[id] => self.canonical(text),
+            text => self.keep(text),
+        }));
+        // Small integers are beyond the list.
+        move |id| ids.get(id.0 as usize).copied().unwrap_or(*id)
+    }
+
     /// The id of a value. None if it does not occur.
     pub fn find(&self, value: &Value) -> Option<ValueId> {
         if value.is_null() {

@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::segments::{self, Segment};
 use crate::budget::Limits;
 use crate::history::formats::{
-    bincode, blocks, cobra, edn, fields, jepsen, json, jsonl, polysi, text, tuples,
+    bincode, blocks, cobra, edn, fields, jepsen, json, jsonl_pieces, polysi, text, tuples,
 };
 use crate::history::order::in_order;
 use crate::history::{History, Op, Process, ReadError, Type};
@@ -18,7 +18,7 @@ use crate::history::{History, Op, Process, ReadError, Type};
 /// The format of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// Ordeal's own format, see [`jsonl`].
+    /// Ordeal's own format, see [`jsonl`](crate::history::jsonl).
     Jsonl,
     /// Jepsen's format, see [`edn`].
     Edn,
@@ -241,7 +241,7 @@ fn parse(
     if format == Format::Blocks {
         input.skip_until(b'\n')?;
     }
-    let mut lines = jsonl::Reader::default();
+    let mut lines = jsonl_pieces::Pieces::default();
     let (mut has_more, mut is_split) = (matches!(format, Format::Jsonl | Format::Blocks), false);
     while has_more {
         limits.check()?;

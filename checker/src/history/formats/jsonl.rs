@@ -49,6 +49,16 @@ pub(crate) struct Reader {
 }
 
 impl Reader {
+    pub(super) fn ops(&self) -> u64 {
+        self.ops
+    }
+
+    /// Counts lines with one op each that were read elsewhere.
+    pub(super) fn skip(&mut self, lines: u64) {
+        self.line += lines;
+        self.ops += lines;
+    }
+
     /// Appends the lines of one buffer to a history. Returns false at the end of the input.
     pub(crate) fn advance(
         &mut self,
@@ -88,7 +98,7 @@ impl Reader {
 
     fn line(&mut self, line: &[u8], history: &mut History) -> Result<(), ReadError> {
         self.line += 1;
-        if scan_line(line, self.ops, history, &mut self.scratch).is_some() {
+        if scan_line(line, Some(self.ops), history, &mut self.scratch).is_some() {
             self.ops += 1;
             return Ok(());
         }
@@ -196,8 +206,14 @@ impl Header {
     }
 }
 
-/// Reads an ordinary line into the columns. Returns None, without a change, for any other.
-fn scan_line(line: &[u8], next: u64, history: &mut History, scratch: &mut Vec<u8>) -> Option<()> {
+/// Reads an ordinary line into the columns. Returns None, without a change, for any other. `next` is
+/// the index and the time of an op that has none.
+pub(super) fn scan_line(
+    line: &[u8],
+    next: Option<u64>,
+    history: &mut History,
+    scratch: &mut Vec<u8>,
+) -> Option<()> {
     let mut scan = Scanner::new(line);
     let (mut index, mut time, mut process, mut type_) = (None, None, None, None);
     // Our own recordings always begin with the same fields.
@@ -256,6 +272,7 @@ fn scan_line(line: &[u8], next: u64, history: &mut History, scratch: &mut Vec<u8
     let (process, type_, f) = (process?, type_?, f?);
     let distinct = found.iter().chain(&rare).filter(|it| **it).count() + 3;
     (distinct == fields).then_some(())?;
+    let (index, time) = (index.or(next)?, time.or(next)?);
     let known = history.functions().iter().position(|it| it.as_bytes() == f);
     let f = match known {
         Some(number) => number as u16,
@@ -263,8 +280,8 @@ fn scan_line(line: &[u8], next: u64, history: &mut History, scratch: &mut Vec<u8
     };
     let (key, value) = (key.unwrap_or_default(), value.unwrap_or_default());
 
-    let row = history.push_row(time.unwrap_or(next), process, type_, f, key, value);
-    history.set_index(row, index.unwrap_or(next));
+    let row = history.push_row(time, process, type_, f, key, value);
+    history.set_index(row, index);
     if let Some(error) = error {
         history.set_error(row, error);
     }

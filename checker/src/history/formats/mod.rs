@@ -13,6 +13,7 @@ mod fressian;
 pub(super) mod jepsen;
 pub(super) mod json;
 pub mod jsonl;
+pub(super) mod jsonl_pieces;
 pub(super) mod polysi;
 mod scan;
 mod sessions;

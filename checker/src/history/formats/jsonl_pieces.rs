@@ -1,0 +1,145 @@
+//! Reads a long JSONL recording on several threads.
+//!
+//! Each thread scans a piece into a history of its own, up to the first line that is not ordinary.
+//! The reader appends these histories and reads what is left, so the result and the errors are those
+//! of one thread. No thread outlives a call: a process that joins a user namespace may have only one.
+
+use std::io::{BufRead, Read};
+use std::thread;
+
+use super::jsonl::{Reader, scan_line};
+use crate::history::{History, ReadError};
+
+/// A shorter history is not worth a thread.
+const OPS_MIN: u64 = 20_000;
+const PIECE_BYTES: usize = 1 << 20;
+/// More threads would only wait for the one that reads.
+const THREADS_MAX: usize = 8;
+
+#[derive(Default)]
+pub(crate) struct Pieces {
+    reader: Reader,
+    threads: Option<usize>,
+    bytes: Vec<u8>,
+}
+
+impl Pieces {
+    /// Appends some lines to a history. Returns false at the end of the input.
+    pub(crate) fn advance(
+        &mut self,
+        input: &mut dyn BufRead,
+        history: &mut History,
+    ) -> Result<bool, ReadError> {
+        self.bytes.clear();
+        if self.reader.ops() >= OPS_MIN {
+            let cores = || thread::available_parallelism().map_or(1, usize::from);
+            let threads = self.threads.get_or_insert_with(cores);
+            let length = PIECE_BYTES * THREADS_MAX.min(*threads);
+            Read::take(&mut *input, length as u64).read_to_end(&mut self.bytes)?;
+        }
+        if self.bytes.is_empty() {
+            return self.reader.advance(input, history);
+        }
+        read(&mut self.reader, &self.bytes, PIECE_BYTES, history).map(|()| true)
+    }
+}
+
+fn read(
+    reader: &mut Reader,
+    mut bytes: &[u8],
+    piece_bytes: usize,
+    history: &mut History,
+) -> Result<(), ReadError> {
+    let mut pieces = std::iter::from_fn(|| {
+        let beyond = bytes.get(piece_bytes..).unwrap_or_default();
+        let end = memchr::memchr(b'\n', beyond).map_or(bytes.len(), |at| piece_bytes + at + 1);
+        bytes.split_off(..end).filter(|piece| !piece.is_empty())
+    });
+    thread::scope(|scope| {
+        // The first piece may continue a line.
+        let mut first = pieces.next().unwrap_or_default();
+        let start = |piece| thread::Builder::new().spawn_scoped(scope, move || scan(piece));
+        let others: Vec<_> = pieces.map(|piece| (piece, start(piece).ok())).collect();
+        reader.advance(&mut first, history)?;
+        for (mut rest, helper) in others {
+            let scanned = helper.map(|it| it.join().expect("the scanner does not panic"));
+            if let Some((part, length)) = scanned
+                && history.append(&part).is_some()
+            {
+                reader.skip(part.len() as u64);
+                rest = &rest[length..];
+            }
+            if !rest.is_empty() {
+                reader.advance(&mut rest, history)?;
+            }
+        }
+        Ok(())
+    })
+}
+
+/// The ordinary lines at the beginning of a piece, and their length.
+fn scan(piece: &[u8]) -> (History, usize) {
+    let (mut history, mut scratch, mut length) = (History::new(), Vec::new(), 0);
+    for end in memchr::memchr_iter(b'\n', piece) {
+        if scan_line(&piece[length..end], None, &mut history, &mut scratch).is_none() {
+            break;
+        }
+        length = end + 1;
+    }
+    (history, length)
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::{RngExt, SeedableRng};
+    use rand_chacha::ChaCha8Rng;
+
+    use super::*;
+
+    fn line(number: u32, random: &mut ChaCha8Rng) -> String {
+        let (key, value) = (random.random_range(0..4), random.random_range(0..9));
+        let index = if random.random_ratio(1, 9) { 0 } else { number };
+        let head = format!(r#""index":{index},"time":{number},"#);
+        let (head, rest) = match random.random_range(0..200) {
+            0 => return "{".into(),
+            1..5 => return String::new(),
+            5..10 => ("", r#""f":"read""#.into()),
+            10..15 => (&*head, r#""f":"write","value":{"a":1},"other":2"#.into()),
+            15..50 => (&*head, format!(r#""f":"txn","value":[["r",{key},null]]"#)),
+            50..90 => (&*head, format!(r#""f":"f{key}","error":"e{value}""#)),
+            90..130 => (
+                &*head,
+                format!(r#""f":"f","node":"n{key}","revision":{value}"#),
+            ),
+            _ => (
+                &*head,
+                format!(r#""f":"f","key":"k{key}","value":[{value}]"#),
+            ),
+        };
+        format!(r#"{{{head}"process":{key},"type":"ok",{rest}}}"#)
+    }
+
+    #[test]
+    fn pieces_give_the_ops_and_the_errors_of_one_thread() {
+        let mut outcomes = [0, 0];
+        for seed in 0..200 {
+            let mut random = ChaCha8Rng::seed_from_u64(seed);
+            let lines: Vec<String> = (0..60).map(|it| line(it, &mut random)).collect();
+            let text = lines.join("\n");
+            let whole = |piece_bytes| {
+                let (mut reader, mut history) = (Reader::default(), History::new());
+                let mut chunks = text.as_bytes().chunks(2_000);
+                chunks
+                    .try_for_each(|it| read(&mut reader, it, piece_bytes, &mut history))
+                    .and_then(|()| reader.advance(&mut &[][..], &mut history))
+                    .map_err(|error| error.to_string())?;
+                let ids = [history.key_column(), history.value_column()].concat();
+                Ok::<_, String>((Vec::from_iter(history.ops()), ids))
+            };
+            let expected = whole(text.len());
+            assert_eq!(whole(random.random_range(0..900)), expected, "seed {seed}");
+            outcomes[usize::from(expected.is_ok())] += 1;
+        }
+        assert!(outcomes.iter().all(|count| *count > 20), "{outcomes:?}");
+    }
+}
