@@ -9,7 +9,13 @@ import uuid
 from typing import Any
 
 import ordeal_client
-from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
+from confluent_kafka import (
+    Consumer,
+    KafkaError,
+    KafkaException,
+    Producer,
+    TopicPartition,
+)
 
 PORT, ACKS, TRANSACTIONS, ISOLATION = sys.argv[1], sys.argv[2], json.loads(sys.argv[3]), sys.argv[4]
 TOPIC = "log"

@@ -134,7 +134,7 @@ mod tests {
                     .and_then(|()| reader.advance(&mut &[][..], &mut history))
                     .map_err(|error| error.to_string())?;
                 let ids = [history.key_column(), history.value_column()].concat();
-                Ok::<_, String>((Vec::from_iter(history.ops()), ids))
+                Ok::<_, String>((history.ops().collect::<Vec<_>>(), ids))
             };
             let expected = whole(text.len());
             assert_eq!(whole(random.random_range(0..900)), expected, "seed {seed}");
