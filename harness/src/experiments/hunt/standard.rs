@@ -73,25 +73,21 @@ pub(crate) fn plans(name: &str, set: &BTreeMap<String, String>, seed: u64) -> Re
     plans_of(&source, set, seed)
 }
 
-/// Finds the mistakes in the faults and checks that a system file promises.
+/// Finds the mistakes in the faults and checks that a system file promises. Those that it only
+/// inherits matter to nobody until a hunt.
 pub(crate) fn lint(source: &Source, set: &BTreeMap<String, String>) -> Result<()> {
-    let system = compiled(source)?;
-    let promises = &system.definition.promises;
-    if !promises.faults.is_empty() || !promises.checks.is_empty() {
+    let keys: Value = source.parse().unwrap_or_default();
+    if !keys["promises"]["faults"].is_null() || !keys["promises"]["checks"].is_null() {
         plans_of(source, set, 1)?;
     }
     Ok(())
 }
 
-fn compiled(source: &Source) -> Result<System, YamlError> {
-    let fewest = ordeal_system::nodes_needed(source, &BTreeMap::new(), 1);
-    ordeal_system::compile(source, &BTreeMap::new(), placeholders(fewest, fewest))
-}
-
 fn plans_of(source: &Source, set: &BTreeMap<String, String>, seed: u64) -> Result<Vec<Plan>> {
     let (file, text) = ("standard.yml".into(), PARTS.to_owned());
     let parts: Parts = Source { file, text }.parse()?;
-    let system = compiled(source)?;
+    let fewest = ordeal_system::nodes_needed(source, &BTreeMap::new(), 1);
+    let system = ordeal_system::compile(source, &BTreeMap::new(), placeholders(fewest, fewest))?;
     let mut with = system.definition.promises.with.clone();
     with.extend(system_parameters(set));
     ordeal_system::check_parameters(&system.definition, &with).map_err(|(_, why)| anyhow!(why))?;
@@ -220,8 +216,13 @@ fn workloads(
         let at = ["promises".into(), "workloads".into()];
         return Err(source.error(&at, error.message).into());
     }
-    let is_chosen = |kind: &&String| chosen.iter().any(|it| it["kind"] == **kind);
-    if let Some(kind) = promises.checks.keys().find(|kind| !is_chosen(kind)) {
+    let is_known = |kind: &&String| {
+        standard
+            .iter()
+            .chain(&chosen)
+            .any(|it| it["kind"] == **kind)
+    };
+    if let Some(kind) = promises.checks.keys().find(|kind| !is_known(kind)) {
         let at = ["promises".into(), "checks".into()];
         let why = format!("the hunt has no workload `{kind}`; name it in `workloads`");
         return Err(source.error(&at, why).into());
@@ -273,7 +274,8 @@ mod tests {
             std::fs::write(&file, &text).unwrap();
             lint(&Source { file, text }, &BTreeMap::new()).map_err(|error| error.to_string())
         };
-        assert_eq!(with("  checks: {watch: watch-latest}"), Ok(()));
+        let unused = "  checks: {watch: watch-latest}\n  workloads: [register]";
+        assert_eq!(with(unused), Ok(()));
         for (promises, line) in [
             ("  checks: {watch: watch-lastest}", 3),
             ("  checks: {wach: watch-latest}", 3),
