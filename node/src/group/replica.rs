@@ -94,7 +94,13 @@ impl Replica {
 
     /// Stamps a command with the replicated time and proposes it.
     pub(super) fn propose(&mut self, mut command: BytesMut, waiter: Waiter<Answer>) {
-        if !set_time(&mut command, self.clock.now_ms()) {
+        // Raft can lead before `role_changed` resets the clock, which may have run ahead of the log.
+        let now_ms = if self.leads {
+            self.clock.now_ms()
+        } else {
+            self.applied_ms
+        };
+        if !set_time(&mut command, now_ms) {
             return waiter.answer(Err(Failure::Refused("the command is too short".into())));
         }
         match self.raft.propose(command.freeze()) {
@@ -354,6 +360,23 @@ mod tests {
         replica.applied(2, 0);
         flush(&mut replica);
         assert!(replica.has_caught_up(), "later commits do not count");
+    }
+
+    #[test]
+    fn the_first_proposal_of_a_new_leader_does_not_shorten_leases() {
+        let config = Config::new(1, Configuration::of_voters([1]));
+        let raft = Raft::new(config, Restored::default()).unwrap();
+        let mut replica = Replica::new(0, raft, Arc::default());
+        replica.clock = Clock::new(9_000);
+        replica.applied(0, 5_000);
+        replica.raft.campaign();
+        while let Some(write) = replica.raft.ready().write {
+            replica.raft.persisted(write.tag);
+        }
+        replica.propose(BytesMut::zeroed(8), Waiter::Local(oneshot::channel().0));
+        let entries = replica.raft.ready().write.unwrap().entries;
+        let stamped = Payload::Command(5_000_u64.to_le_bytes().to_vec().into());
+        assert_eq!(entries.last().unwrap().payload, stamped);
     }
 
     #[test]
