@@ -8,13 +8,12 @@ use std::time::{Duration, Instant};
 use comfy_table::Table;
 use serde::Serialize;
 
+use super::rows::OF_BUGS;
 use crate::cli::{Context, Exit, UsageError, table};
 use crate::experiments::hunt::{Hunter, Options, standard};
 use crate::experiments::launcher::Launcher;
 use crate::playbook::matrix::{Cell, SingleRun};
 use crate::runner::{Plan, Progress};
-
-const LABELS: [&str; 4] = ["bug", "system", "version", "setting"];
 
 /// The result of the search for one bug.
 #[derive(Debug, Serialize)]
@@ -94,12 +93,12 @@ fn plans(row: &SingleRun, cell: &Cell) -> anyhow::Result<Vec<Plan>> {
 }
 
 fn described(labels: &BTreeMap<String, String>) -> [String; 4] {
-    LABELS.map(|name| labels.get(name).cloned().unwrap_or_default())
+    OF_BUGS.map(|name| labels.get(name).cloned().unwrap_or_default())
 }
 
 fn table(results: &[Hunted]) -> Table {
     let figures = ["result", "runs", "time", "all failures"];
-    let mut table = table::table([LABELS, figures].concat());
+    let mut table = table::table([OF_BUGS, figures].concat());
     for hunted in results {
         let result = hunted.found_in.as_ref();
         let figures = [

@@ -10,7 +10,7 @@ use crate::report::render_template;
 
 /// The columns that describe a row. They show the labels with these names.
 const OF_SETTINGS: [&str; 4] = ["system", "version", "setting", "promise"];
-const OF_BUGS: [&str; 4] = ["bug", "system", "version", "setting"];
+pub(super) const OF_BUGS: [&str; 4] = ["bug", "system", "version", "setting"];
 
 const RESULTS: [&str; 4] = ["verdict", "found", "proven after", "seed"];
 
