@@ -90,6 +90,22 @@ pub(crate) fn after_greatest<'a, N: Copy + Ord>(
     })
 }
 
+/// Numbers that operations show from some row on, to look up the greatest before a row.
+pub(crate) struct Greatest<'a, N>(Vec<(u32, N, Entry<'a>)>);
+
+impl<'a, N: Copy + Ord> Greatest<'a, N> {
+    pub(crate) fn new(mut numbers: Vec<(u32, N, Entry<'a>)>) -> Self {
+        numbers.order_by_number(|(row, ..)| *row);
+        numbers.dedup_by(|later, earlier| later.1 <= earlier.1);
+        Greatest(numbers)
+    }
+
+    pub(crate) fn before(&self, row: u32) -> Option<(N, Entry<'a>)> {
+        let earlier = &self.0[..self.0.partition_point(|it| it.0 < row)];
+        earlier.last().map(|&(_, number, entry)| (number, entry))
+    }
+}
+
 /// The findings of a check so far.
 pub(crate) struct Tally<'a> {
     pub(crate) history: &'a History,

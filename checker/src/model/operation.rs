@@ -299,11 +299,16 @@ pub(crate) const IGNORED: Format = Format::any("ignored", "null").with(Content::
 pub(crate) const ANY: Format = Format::any("any value", "1").with(Content::Data);
 
 /// The operation that empties a register or a string.
-pub(crate) const DELETE: Operation = Operation::new(&["delete"]).takes(Format::new(
+pub(crate) const DELETE: Operation = Operation::new(&["delete"]).takes(NOTHING);
+
+/// The operation that empties a queue or a log.
+pub(crate) const PURGE: Operation = Operation::new(&["purge"]).takes(NOTHING);
+
+const NOTHING: Format = Format::new(
     "no argument, and the name of an object in the field \"key\"",
     "null",
     Value::is_null,
-));
+);
 
 pub(crate) const INTEGER: Format = Format::new("an integer of at most 64 bits", "3", Value::is_i64);
 

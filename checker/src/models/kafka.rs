@@ -364,7 +364,7 @@ impl<'a> Client<'a> {
             earlier.invoked < self.assigned
                 && history.has_ignored_field("seek-to-beginning?", self.assigned)
         };
-        let skipped = log.record_between(before, after);
+        let skipped = log.record_between(before, after, entry.ended);
         let name = match (access.is_send, after <= before) {
             (true, true) => "nonmonotonic-send",
             (false, true) if !was_rebalanced() && !has_sought() => "nonmonotonic-poll",

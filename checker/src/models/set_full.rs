@@ -1,4 +1,4 @@
-//! Grow-only sets: is every acknowledged element still there?
+//! Sets: is every acknowledged element still there, and every removed one gone?
 //!
 //! An element is *known* once its `add` is acknowledged, or once a read that saw it has ended.
 //! Every read that begins after that must see it. If the last read does not, the element is
@@ -7,9 +7,14 @@
 //! element, they were **stale**: some systems allow that, so it is reported and does not fail the
 //! check. The model [`set`](super::set) checks linearizability.
 //!
+//! A `remove` that may have happened ends that duty, until an acknowledged `add` follows it. In the
+//! same way, reads must lack an element from an acknowledged `remove` until an `add` may follow it.
+//! If the last read or a final read has it, it is **resurrected**; other reads may be stale.
+//!
 //! The *final read* of a node is its last one with Jepsen's flag `final?`. In a history without that
-//! flag, it is the node's last read if that began after all adds.
+//! flag, it is the node's last read if that began after all adds and removes.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use hashbrown::{HashMap, HashSet};
@@ -22,12 +27,13 @@ use crate::model::operation::{ANY, LIST_OR_NULL, list};
 use crate::one_pass::{Tally, check_keys};
 use crate::report::Report;
 
-/// `add` one element, `read` all of them.
+/// `add` or `remove` one element, `read` all of them.
 pub const MODEL: Model = Model {
     name: "set-full",
     summary: "every element that is added to a set stays there",
     operations: &[
         Operation::new(&["add"]).takes(ANY).confirmed(),
+        Operation::new(&["remove"]).takes(ANY).confirmed(),
         Operation::new(&["read"])
             .answers(LIST_OR_NULL)
             .null_means("the set was empty"),
@@ -49,7 +55,7 @@ const UNACKNOWLEDGED: &str = "lost-unacknowledged";
 const READ_AND_GONE: &str =
     "element {element} was read and is missing at the end; its add was never acknowledged";
 
-const fn findings(unacknowledged: Finding) -> [Finding; 6] {
+const fn findings(unacknowledged: Finding) -> [Finding; 8] {
     [
         Finding::at_the_end(
             "lost",
@@ -62,6 +68,11 @@ const fn findings(unacknowledged: Finding) -> [Finding; 6] {
             "element {element} was added but is missing from the final read of {replica}",
         )
         .plural("acknowledged elements missing on some nodes"),
+        Finding::at_the_end(
+            "resurrected",
+            "element {element} was removed but is in the last read of {replica}",
+        )
+        .plural("removed elements came back"),
         Finding::violation(
             "unexpected",
             "element {element} was read before anyone began to add it",
@@ -71,9 +82,14 @@ const fn findings(unacknowledged: Finding) -> [Finding; 6] {
             .plural("duplicated elements"),
         Finding::remark(
             "stale",
-            "element {element} was missing from a read {after_ms} ms after it was added, but appeared later",
+            "element {element} was missing from a read {after_ms} ms after it was added, but {+later} later",
         )
         .plural("elements missing from stale reads"),
+        Finding::remark(
+            "stale-removal",
+            "element {element} was in a read {after_ms} ms after it was removed",
+        )
+        .plural("removed elements in stale reads"),
     ]
 }
 
@@ -98,6 +114,29 @@ struct Element<'a> {
     known: u32,
     /// The numbers of the reads that saw it.
     seen: Vec<u32>,
+    /// Its adds and removes that may have happened, if it has any remove.
+    writes: Vec<Entry<'a>>,
+}
+
+/// The reads that begin after one row and end before another must all have an element, or lack it.
+#[derive(Clone, Copy)]
+struct Period<'a> {
+    write: Entry<'a>,
+    from: u32,
+    until: u32,
+}
+
+impl Period<'_> {
+    fn covers(&self, read: &Entry) -> bool {
+        self.from < read.invoked && read.ended < self.until
+    }
+
+    /// The numbers of the reads that begin in it.
+    fn reads(&self, reads: &[Entry]) -> Range<usize> {
+        let [first, end] = [self.from, self.until.max(self.from)]
+            .map(|row| reads.partition_point(|read| read.invoked < row));
+        first..end
+    }
 }
 
 /// The elements that may have been added, with the reads that saw them.
@@ -117,7 +156,18 @@ fn elements<'a>(tally: &mut Tally, entries: &[Entry<'a>], reads: &[Entry]) -> Ve
                 add,
                 known: add.ended,
                 seen: Vec::new(),
+                writes: Vec::new(),
             }),
+        }
+    }
+    let writes = entries
+        .iter()
+        .filter(|it| it.f != "read" && it.may_have_happened());
+    let removes = writes.clone().filter(|it| it.f == "remove");
+    let removed: HashSet<ValueId> = removes.map(|it| it.argument).collect();
+    for write in writes.filter(|it| removed.contains(&it.argument)) {
+        if let Some(&place) = places.get(&write.argument) {
+            elements[place].writes.push(*write);
         }
     }
     for (number, &read) in (0..).zip(reads) {
@@ -141,9 +191,45 @@ fn elements<'a>(tally: &mut Tally, entries: &[Entry<'a>], reads: &[Entry]) -> Ve
     elements
 }
 
-impl Element<'_> {
+impl<'a> Element<'a> {
     fn is_in(&self, read: usize) -> bool {
         self.seen.binary_search(&(read as u32)).is_ok()
+    }
+
+    /// Those of these reads that saw it.
+    fn seen_by(&self, reads: &Range<usize>) -> &[u32] {
+        let [from, to] = [reads.start, reads.end]
+            .map(|read| self.seen.partition_point(|&it| (it as usize) < read));
+        &self.seen[from..to]
+    }
+
+    /// The periods from each acknowledged write of one kind until one of the other kind may follow.
+    fn periods(&self, f: &str) -> Vec<Period<'a>> {
+        let mut others = self.writes.iter().filter(|it| it.f != f).peekable();
+        let mut periods = Vec::new();
+        if f == "add" {
+            let until = others.peek().map_or(Call::OPEN, |it| it.invoked);
+            periods.push(Period {
+                write: self.add,
+                from: self.known,
+                until,
+            });
+        }
+        for &write in self.writes.iter().filter(|it| it.f == f && it.is_ok()) {
+            while others.next_if(|it| it.ended < write.invoked).is_some() {}
+            let until = others.peek().map_or(Call::OPEN, |it| it.invoked);
+            let period = Period {
+                write,
+                from: write.ended,
+                until,
+            };
+            match periods.last_mut().filter(|last| last.until == until) {
+                Some(last) if period.from < last.from => *last = period,
+                Some(_) => {}
+                None => periods.push(period),
+            }
+        }
+        periods
     }
 }
 
@@ -166,8 +252,8 @@ fn replicas(tally: &Tally, entries: &[Entry]) -> Vec<Replica> {
     };
     let reads = || entries.iter().filter(|entry| entry.f == "read");
     let has_flags = reads().any(is_flagged);
-    let adds = entries.iter().filter(|entry| entry.f == "add");
-    let last_add = adds.flat_map(Entry::rows).max();
+    let writes = entries.iter().filter(|entry| entry.f != "read");
+    let last_write = writes.flat_map(Entry::rows).max();
     let mut replicas: Vec<Replica> = Vec::new();
     let mut places: HashMap<Result<ValueId, u32>, usize> = HashMap::new();
     let mut number = 0;
@@ -176,7 +262,7 @@ fn replicas(tally: &Tally, entries: &[Entry]) -> Vec<Replica> {
         let is_final = if has_flags {
             is_flagged(read)
         } else {
-            node.is_some() && Some(read.invoked) > last_add
+            node.is_some() && Some(read.invoked) > last_write
         };
         let name = node.ok_or(if is_final { read.process } else { u32::MAX });
         if !read.is_ok() {
@@ -206,63 +292,50 @@ fn node_of(tally: &Tally, entry: &Entry) -> Option<ValueId> {
     rows.find_map(|row| tally.history.node(row as usize))
 }
 
+/// The successful reads, in the order in which they began.
+struct Reads<'a> {
+    all: Vec<Entry<'a>>,
+    replicas: Vec<Replica>,
+    /// True if every node that served an operation has served a read.
+    have_all_read: bool,
+}
+
+impl Reads<'_> {
+    fn finals(&self) -> impl Iterator<Item = (usize, &Replica)> {
+        let replicas = self.replicas.iter();
+        replicas.filter_map(|it| Some((it.final_read?, it)))
+    }
+
+    /// The period that covers a read.
+    fn covering<'a>(&self, periods: &[Period<'a>], read: usize) -> Option<(Period<'a>, usize)> {
+        let period = periods.iter().find(|it| it.covers(&self.all[read]));
+        period.map(|period| (*period, read))
+    }
+}
+
 fn check_elements(tally: &mut Tally, entries: &[Entry]) {
     let is_read = |entry: &&Entry| entry.f == "read" && entry.is_ok();
-    let reads: Vec<Entry> = entries.iter().filter(is_read).copied().collect();
-    let elements = elements(tally, entries, &reads);
+    let all: Vec<Entry> = entries.iter().filter(is_read).copied().collect();
+    let elements = elements(tally, entries, &all);
     let replicas = replicas(tally, entries);
     let served = entries.iter().filter(|entry| entry.is_ok());
     let nodes: HashSet<Option<ValueId>> = served.map(|it| node_of(tally, it)).collect();
     let have_all_read = nodes.len() <= replicas.len();
     tally.count("elements", elements.len() as u64);
-    tally.count("reads", reads.len() as u64);
+    tally.count("reads", all.len() as u64);
+    let last_read = all.last().map(|read| read.invoked);
+    let reads = Reads {
+        all,
+        replicas,
+        have_all_read,
+    };
     let mut never_read = 0_u64;
-    for element in elements.iter().filter(|it| it.known != Call::OPEN) {
-        // The reads from this one on must see it.
-        let first = reads.partition_point(|read| read.invoked < element.known);
-        never_read += u64::from(first == reads.len() && element.seen.is_empty());
-        let seen = &element.seen[element.seen.partition_point(|&it| (it as usize) < first)..];
-        if seen.len() == reads.len() - first {
-            continue;
-        }
-        let last = reads.len() - 1;
-        let finals = || replicas.iter().filter_map(|it| Some((it.final_read?, it)));
-        let lacking = finals().filter(|(read, _)| *read >= first && !element.is_in(*read));
-        let lacking = lacking.min_by_key(|(_, replica)| replica.is_in_doubt);
-        let is_kept = element.is_in(last) || finals().any(|(read, _)| element.is_in(read));
-        let (name, miss) = match lacking {
-            Some((read, replica)) if is_kept && !replica.is_in_doubt => ("not-replicated", read),
-            Some((read, _)) if is_kept => {
-                let replica = replica_name(tally, &reads[read]);
-                tally.undecided(format!(
-                    "the last read of {replica} lacks elements, and its later reads failed"
-                ));
-                ("stale", read)
-            }
-            _ if element.is_in(last) => {
-                let in_a_row = (first as u32..).zip(seen);
-                let in_a_row = in_a_row.take_while(|(read, it)| read == *it);
-                ("stale", first + in_a_row.count())
-            }
-            _ => ("lost", last),
-        };
-        let is_acknowledged = element.add.is_ok();
-        if name == "lost" && is_acknowledged {
-            let since = seen.last().map_or(first, |&read| read as usize + 1);
-            let [from, to] = [since, last].map(|read| tally.time_ns(reads[read].invoked));
-            let is_everywhere = have_all_read && replicas.iter().all(|it| it.last >= since);
-            let lasting = if is_everywhere {
-                LASTING
-            } else {
-                LASTING_WITHOUT_A_NODE
-            };
-            if Duration::from_nanos(to.saturating_sub(from)) >= lasting {
-                tally.count("lasting_losses", 1);
-            }
-        }
-        let is_gone = name != "stale" && !is_acknowledged;
-        let name = if is_gone { UNACKNOWLEDGED } else { name };
-        report_missing(tally, name, element, &reads, miss);
+    for element in &elements {
+        let is_unread = |row: u32| row != Call::OPEN && last_read < Some(row);
+        let is_new = is_unread(element.known) && element.seen.is_empty();
+        never_read += u64::from(is_new || element.writes.iter().any(|it| is_unread(it.ended)));
+        check_present(tally, element, &reads);
+        check_absent(tally, element, &reads);
     }
     if never_read > 0 {
         tally.count("never_read", never_read);
@@ -270,6 +343,91 @@ fn check_elements(tally: &mut Tally, entries: &[Entry]) {
             "{never_read} acknowledged elements were not checked: no read began after them"
         ));
     }
+}
+
+/// Reports an element that is missing from reads that must have it.
+fn check_present(tally: &mut Tally, element: &Element, reads: &Reads) {
+    let periods = element.periods("add");
+    let first_miss = periods.iter().find_map(|period| {
+        let due = period.reads(&reads.all);
+        let mut due = (element.seen_by(&due).len() < due.len()).then_some(due)?;
+        let miss = due.find(|&it| !element.is_in(it) && period.covers(&reads.all[it]));
+        Some((*period, miss?))
+    });
+    let Some(first_miss) = first_miss else { return };
+    let miss = |read| {
+        reads
+            .covering(&periods, read)
+            .filter(|_| !element.is_in(read))
+    };
+    let last = reads.all.len() - 1;
+    let lacking = reads
+        .finals()
+        .filter_map(|(read, it)| Some((miss(read)?, it.is_in_doubt)));
+    let lacking = lacking.min_by_key(|(_, is_in_doubt)| *is_in_doubt);
+    let is_kept = miss(last).is_none() || reads.finals().any(|(read, _)| element.is_in(read));
+    let (name, (period, read)) = match (lacking, miss(last)) {
+        (Some((miss, false)), _) if is_kept => ("not-replicated", miss),
+        (Some((miss, true)), _) if is_kept => {
+            let replica = replica_name(tally, &reads.all[miss.1]);
+            tally.undecided(format!(
+                "the last read of {replica} lacks elements, and its later reads failed"
+            ));
+            ("stale", miss)
+        }
+        (_, None) => ("stale", first_miss),
+        (_, Some(miss)) => ("lost", miss),
+    };
+    let is_acknowledged = period.write.is_ok();
+    if name == "lost" && is_acknowledged {
+        let due = period.reads(&reads.all);
+        let since = element
+            .seen_by(&due)
+            .last()
+            .map_or(due.start, |&it| it as usize + 1);
+        let since = since.min(last);
+        let [from, to] = [since, last].map(|read| tally.time_ns(reads.all[read].invoked));
+        let is_everywhere = reads.have_all_read && reads.replicas.iter().all(|it| it.last >= since);
+        let lasting = if is_everywhere {
+            LASTING
+        } else {
+            LASTING_WITHOUT_A_NODE
+        };
+        if Duration::from_nanos(to.saturating_sub(from)) >= lasting {
+            tally.count("lasting_losses", 1);
+        }
+    }
+    let is_gone = name != "stale" && !is_acknowledged;
+    let name = if is_gone { UNACKNOWLEDGED } else { name };
+    report(tally, name, element, period, &reads.all, read);
+}
+
+/// Reports an element that is in reads that must lack it.
+fn check_absent(tally: &mut Tally, element: &Element, reads: &Reads) {
+    let periods = element.periods("remove");
+    let first = periods.iter().find_map(|period| {
+        let mut seen = element.seen_by(&period.reads(&reads.all)).iter();
+        let read = seen.find(|&&it| period.covers(&reads.all[it as usize]));
+        Some((*period, *read? as usize))
+    });
+    let Some(first) = first else { return };
+    let finals = reads.finals().map(|(read, it)| (read, it.is_in_doubt));
+    let having = finals
+        .chain([(reads.all.len() - 1, false)])
+        .filter(|it| element.is_in(it.0));
+    let having = having.filter_map(|(read, it)| Some((reads.covering(&periods, read)?, it)));
+    let (name, (period, read)) = match having.min_by_key(|(_, is_in_doubt)| *is_in_doubt) {
+        Some((read, false)) => ("resurrected", read),
+        Some((read, true)) => {
+            let replica = replica_name(tally, &reads.all[read.1]);
+            tally.undecided(format!(
+                "the last read of {replica} has removed elements, and its later reads failed"
+            ));
+            ("stale-removal", read)
+        }
+        None => ("stale-removal", first),
+    };
+    report(tally, name, element, period, &reads.all, read);
 }
 
 /// The node of a read, or else its process.
@@ -280,26 +438,42 @@ fn replica_name(tally: &Tally, read: &Entry) -> String {
     }
 }
 
-/// Reports an element that is missing from read number `miss`.
-fn report_missing(tally: &mut Tally, name: &str, element: &Element, reads: &[Entry], miss: usize) {
-    let known_ns = tally.time_ns(element.known);
-    let missed_ns = tally.time_ns(reads[miss].invoked);
+/// Reports that read number `wrong` contradicts the write that began a period.
+fn report(
+    tally: &mut Tally,
+    name: &str,
+    element: &Element,
+    period: Period,
+    reads: &[Entry],
+    wrong: usize,
+) {
+    let known_ns = tally.time_ns(period.from);
+    let missed_ns = tally.time_ns(reads[wrong].invoked);
     let value = tally.value(element.add.argument);
-    let replica = replica_name(tally, &reads[miss]);
-    let mut proof = vec![element.add, reads[miss]];
-    if element.add.ended > reads[miss].invoked {
+    let replica = replica_name(tally, &reads[wrong]);
+    let mut proof = vec![period.write, reads[wrong]];
+    if period.write.ended > reads[wrong].invoked {
         // Only an earlier read shows that the element was present.
         let mut readers = element.seen.iter().map(|&read| reads[read as usize]);
-        proof.extend(readers.find(|read| read.ended == element.known));
+        proof.extend(readers.find(|read| read.ended == period.from));
     }
     tally.found(name, &proof, || {
-        json!({
+        let mut details = json!({
             "element": value,
             "replica": replica,
             "known_ns": known_ns,
             "missed_ns": missed_ns,
             "after_ms": missed_ns.saturating_sub(known_ns) / 1_000_000,
-            "acknowledged": element.add.is_ok(),
-        })
+            "acknowledged": period.write.is_ok(),
+        });
+        if name == "stale" {
+            let is_removed = period.until != Call::OPEN;
+            details["later"] = json!(if is_removed {
+                "may have been removed"
+            } else {
+                "appeared"
+            });
+        }
+        details
     });
 }

@@ -3,6 +3,11 @@
 //! An item whose `enqueue` has an unknown outcome may come out or not. A `dequeue` of unknown
 //! outcome may have removed one item, a `drain` any number of them. The report says how many
 //! missing items are **forgiven** for that reason.
+//!
+//! A `purge` may remove every item whose enqueue began before it ended; one of unknown outcome never
+//! ends. An item that comes out after a purge has certainly removed it is **resurrected**.
+
+use std::collections::BTreeMap;
 
 use hashbrown::HashMap;
 use serde_json::{Value, json};
@@ -10,11 +15,11 @@ use serde_json::{Value, json};
 use super::{Finding, Model, Operation};
 use crate::history::ValueId;
 use crate::history::entry::Entry;
-use crate::model::operation::{ANY, LIST, list};
-use crate::one_pass::{Tally, check_keys};
+use crate::model::operation::{ANY, LIST, PURGE, list};
+use crate::one_pass::{Greatest, Tally, check_keys};
 use crate::sort::Sort;
 
-/// `enqueue`, `dequeue` one item, `drain` all that are left.
+/// `enqueue`, `dequeue` one item, `drain` all that are left, or `purge` them.
 pub const MODEL: Model = Model {
     name: "total-queue",
     summary: "every item that is enqueued is dequeued once, in any order",
@@ -25,6 +30,7 @@ pub const MODEL: Model = Model {
             .null_means("the queue was empty")
             .fails_with(&[("empty", "the queue was empty")]),
         Operation::new(&["drain"]).answers(LIST),
+        PURGE,
     ],
     findings: &[
         Finding::at_the_end(
@@ -42,6 +48,11 @@ pub const MODEL: Model = Model {
             "item {item} came out {taken} times, more often than it was enqueued",
         )
         .plural("items delivered too often"),
+        Finding::violation(
+            "resurrected",
+            "item {item} was enqueued before a purge, and came out after it",
+        )
+        .plural("purged items delivered"),
         Finding::remark(
             "forgiven",
             "item {item} never came out, but a dequeue of unknown outcome may have taken it",
@@ -52,59 +63,97 @@ pub const MODEL: Model = Model {
     ..Model::DEFAULT
 };
 
+struct Queue<'a> {
+    items: HashMap<ValueId, Item<'a>>,
+    /// The row at which the last purge ended.
+    purged_until: Option<u32>,
+    /// The rows at which the acknowledged purges began.
+    purges: Greatest<'a, u32>,
+    /// If there are purges, the enqueues of each item that have begun and that no dequeue has used,
+    /// by the rows at which they ended and began.
+    waiting: HashMap<ValueId, BTreeMap<(u32, u32), Entry<'a>>>,
+}
+
 #[derive(Default)]
 struct Item<'a> {
     /// The rows at which enqueues of it began, in order.
     began: Vec<u32>,
-    acknowledged: usize,
+    /// Its acknowledged enqueues that no purge can have removed, and the first of them.
+    due: usize,
+    first_due: Option<Entry<'a>>,
     taken: usize,
+    /// The times that it came out before the last purge ended.
+    taken_early: usize,
     enqueue: Option<Entry<'a>>,
     dequeue: Option<Entry<'a>>,
 }
 
 fn check_items(tally: &mut Tally, entries: &[Entry]) {
-    let mut items: HashMap<ValueId, Item> = HashMap::new();
-    let is_enqueue = |entry: &&Entry| entry.f == "enqueue" && entry.may_have_happened();
-    for entry in entries.iter().filter(is_enqueue) {
-        let item = items.entry(entry.argument).or_default();
+    let of = |f| {
+        entries
+            .iter()
+            .filter(move |it| it.f == f && it.may_have_happened())
+    };
+    let purged_until = of("purge").map(|it| it.ended).max();
+    let acknowledged = of("purge").filter(|it| it.is_ok());
+    let mut queue = Queue {
+        items: HashMap::new(),
+        purged_until,
+        purges: Greatest::new(acknowledged.map(|it| (it.ended, it.invoked, *it)).collect()),
+        waiting: HashMap::new(),
+    };
+    for entry in of("enqueue") {
+        let item = queue.items.entry(entry.argument).or_default();
         item.began.push(entry.invoked);
-        item.acknowledged += usize::from(entry.is_ok());
         item.enqueue = item.enqueue.filter(Entry::is_ok).or(Some(*entry));
+        if entry.is_ok() && Some(entry.invoked) > purged_until {
+            item.due += 1;
+            item.first_due.get_or_insert(*entry);
+        }
     }
+    let mut enqueues = of("enqueue").filter(|_| purged_until.is_some()).peekable();
     // In the order in which they ended: an enqueue that began too late for one dequeue may have
     // been in time for the next.
     let mut takes: Vec<&Entry> = entries.iter().filter(|entry| entry.is_ok()).collect();
     takes.order_by_number(|entry| entry.ended);
     for entry in takes {
+        while let Some(it) = enqueues.next_if(|it| it.invoked < entry.ended) {
+            queue
+                .waiting
+                .entry(it.argument)
+                .or_default()
+                .insert((it.ended, it.invoked), *it);
+        }
         match entry.f {
             "dequeue" if !entry.answer.is_null() => {
-                take(tally, &mut items, *entry, Some(entry.answer), &Value::Null);
+                take(tally, &mut queue, *entry, Some(entry.answer), &Value::Null);
             }
             "drain" => {
                 for value in list(&tally.value(entry.answer)) {
                     let id = tally.history.values().find(value);
-                    take(tally, &mut items, *entry, id, value);
+                    take(tally, &mut queue, *entry, id, value);
                 }
             }
             _ => {}
         }
     }
-    check_missing(tally, entries, &items);
+    check_missing(tally, entries, &queue.items);
 }
 
 fn take<'a>(
     tally: &mut Tally,
-    items: &mut HashMap<ValueId, Item<'a>>,
+    queue: &mut Queue<'a>,
     by: Entry<'a>,
     id: Option<ValueId>,
     value: &Value,
 ) {
-    let item = id.and_then(|id| items.get_mut(&id));
+    let item = id.and_then(|id| queue.items.get_mut(&id));
     let Some(item) = item.filter(|item| item.began[0] < by.ended) else {
         let value = id.map_or_else(|| value.clone(), |id| tally.value(id));
         return tally.found("unexpected", &[by], || json!({"item": value}));
     };
     item.taken += 1;
+    item.taken_early += usize::from(Some(by.ended) < queue.purged_until);
     if item.taken > item.began.partition_point(|began| *began < by.ended) {
         let value = tally.value(id.expect("the item is known"));
         let involved = item.enqueue.into_iter().chain(item.dequeue).chain([by]);
@@ -113,16 +162,33 @@ fn take<'a>(
         tally.found("duplicated", &involved, details);
     }
     item.dequeue = Some(by);
+    let Some(waiting) = id.and_then(|id| queue.waiting.get_mut(&id)) else {
+        return;
+    };
+    // It uses the enqueue that ended first of those that can have survived the purges before it.
+    let purge = queue.purges.before(by.invoked);
+    let survivor = waiting.range((purge.map_or(0, |it| it.0), 0)..).next();
+    if let Some((&rows, _)) = survivor {
+        waiting.remove(&rows);
+    } else if let Some(((_, purge), (_, enqueue))) = purge.zip(waiting.pop_last()) {
+        let value = tally.value(enqueue.argument);
+        tally.found(
+            "resurrected",
+            &[enqueue, purge, by],
+            || json!({"item": value}),
+        );
+    }
 }
 
 /// Decides whether acknowledged items that were never dequeued are lost.
 fn check_missing(tally: &mut Tally, entries: &[Entry], items: &HashMap<ValueId, Item>) {
-    let missing = |item: &Item| item.acknowledged.saturating_sub(item.taken);
+    let missing = |item: &Item| item.due.saturating_sub(item.taken - item.taken_early);
     let count: usize = items.values().map(missing).sum();
     tally.count("items", items.len() as u64);
     tally.count("missing", count as u64);
     let examples = items.values().filter(|item| missing(item) > 0);
-    let examples = examples.filter_map(|it| Some((it.enqueue?, it.acknowledged, it.taken)));
+    let examples =
+        examples.filter_map(|it| Some((it.first_due?, it.due, it.taken - it.taken_early)));
     let Some((enqueue, put, taken)) = examples.min_by_key(|(enqueue, ..)| enqueue.invoked) else {
         return;
     };

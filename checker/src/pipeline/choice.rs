@@ -5,7 +5,7 @@ use crate::history::{History, Process, Type};
 use crate::model::Model;
 use crate::model::operation::is_transaction_of;
 use crate::model::survey::Survey;
-use crate::models::{ALL, register};
+use crate::models::{ALL, register, set_full};
 use crate::report::Report;
 
 /// Stricter or weaker forms of other models, which have to be asked for.
@@ -46,7 +46,11 @@ pub(crate) fn choose(history: &History, needs_levels: bool) -> Result<Model, Str
     }
     let models = ALL.iter().filter(|it| !it.operations.is_empty());
     let models: Vec<&Model> = models.filter(|it| !VARIANTS.contains(&it.name)).collect();
-    let fitting = models.iter().filter(|it| understands(it, history));
+    // A history that removes elements is one of the linearizable `set`.
+    let yields = |model: &Model| *model == set_full::MODEL && names.contains(&"remove");
+    let fitting = models
+        .iter()
+        .filter(|it| !yields(it) && understands(it, history));
     match fitting.copied().collect::<Vec<&Model>>()[..] {
         [only] => Ok(*only),
         // The other operations are reported as not understood.

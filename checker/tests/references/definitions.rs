@@ -20,7 +20,7 @@ impl Expected {
         if self
             .found
             .iter()
-            .any(|name| !["stale", "forgiven"].contains(name))
+            .any(|name| !["stale", "stale-removal", "forgiven"].contains(name))
         {
             Verdict::Invalid
         } else if self.undecided || self.not_understood {
@@ -63,41 +63,58 @@ pub(crate) fn set(calls: &[Call]) -> Expected {
             adds.any(|add| add.invoked < read.ended())
         };
         let saw = |read: &&Call| read.numbers().contains(&element) && begun(read);
-        let acknowledged = ok(calls, "add").filter(|add| add.argument == element);
-        let lost = match acknowledged.clone().next() {
-            Some(_) => "lost",
-            None => "lost-unacknowledged",
+        let writes = |f| of(calls, f).filter(move |it| it.argument == element);
+        // An acknowledged write precedes the read, and no opposite one can lie between them.
+        let follows = |read: &Call, f, opposite| {
+            writes(f).any(|write| {
+                let is_outside =
+                    |it: &Call| it.ended() < write.invoked || it.invoked > read.ended();
+                write.ended() < read.invoked && writes(opposite).all(is_outside)
+            })
         };
         let seen = ok(calls, "read").filter(saw);
-        let known = acknowledged.chain(seen.clone()).map(Call::ended).min();
-        let Some(known) = known else { continue };
-        let later_reads = || ok(calls, "read").filter(|read| read.invoked > known);
-        if later_reads().next().is_none() && seen.clone().next().is_none() {
-            expected.undecided = true;
-        }
-        let last_seen = seen.map(|read| read.invoked).max();
-        let last_missed = later_reads()
-            .filter(|read| !saw(read))
-            .map(|read| read.invoked)
-            .max();
-        match (last_missed, last_seen) {
-            (Some(missed), Some(seen)) if seen > missed => expected.found.insert("stale"),
-            (Some(_), _) => expected.found.insert(lost),
-            (None, _) => continue,
+        let is_due = |read: &&Call| {
+            let was_seen = seen.clone().any(|it| it.ended() < read.invoked);
+            follows(read, "add", "remove")
+                || was_seen && writes("remove").all(|it| it.invoked > read.ended())
         };
+        let last = ok(calls, "read").map(|read| read.invoked).max();
+        let is_unread = |write: &Call| write.is_ok() && last < Some(write.ended());
+        let mut acknowledged = writes("add").filter(|it| it.is_ok()).peekable();
+        let lost = acknowledged
+            .peek()
+            .map_or("lost-unacknowledged", |_| "lost");
+        expected.undecided |= match writes("remove").next() {
+            Some(_) => writes("add").chain(writes("remove")).any(is_unread),
+            None => {
+                acknowledged.peek().is_some()
+                    && acknowledged.all(is_unread)
+                    && seen.clone().count() == 0
+            }
+        };
+        let missed = ok(calls, "read").filter(is_due).filter(|read| !saw(read));
+        let returned = seen.clone().filter(|read| follows(read, "remove", "add"));
+        for (read, names) in [
+            (missed.last(), ["stale", lost]),
+            (returned.last(), ["stale-removal", "resurrected"]),
+        ] {
+            let name = read.map(|read| names[usize::from(Some(read.invoked) == last)]);
+            expected.found.extend(name);
+        }
     }
     expected
 }
 
-/// True if each take can be matched with an enqueue of its own that began before the take ended.
-fn matches(takes: &[usize], enqueues: &[usize]) -> bool {
-    let Some((end, rest)) = takes.split_first() else {
-        return true;
+/// The greatest number of takes that can each be matched with an enqueue of its own.
+fn matched(takes: &[&Call], enqueues: &[&Call], fits: &dyn Fn(&Call, &Call) -> bool) -> usize {
+    let Some((take, rest)) = takes.split_first() else {
+        return 0;
     };
-    (0..enqueues.len()).any(|at| {
+    let counts = (0..enqueues.len()).filter_map(|at| {
         let mut left = enqueues.to_vec();
-        left.remove(at) < *end && matches(rest, &left)
-    })
+        fits(left.remove(at), take).then(|| 1 + matched(rest, &left, fits))
+    });
+    counts.fold(matched(rest, enqueues, fits), usize::max)
 }
 
 pub(crate) fn queue(calls: &[Call]) -> Expected {
@@ -106,43 +123,46 @@ pub(crate) fn queue(calls: &[Call]) -> Expected {
             .any(|call| !call.answer.is_null() && call.answer != call.argument),
         ..Expected::default()
     };
-    let mut takes: BTreeMap<i64, Vec<usize>> = BTreeMap::new();
+    let mut takes: BTreeMap<i64, Vec<&Call>> = BTreeMap::new();
     for call in ok(calls, "dequeue").chain(ok(calls, "drain")) {
         for item in call.answer.as_i64().into_iter().chain(call.numbers()) {
-            takes.entry(item).or_default().push(call.ended());
+            takes.entry(item).or_default().push(call);
         }
     }
-    for (item, ends) in &takes {
-        let enqueues = of(calls, "enqueue").filter(|call| call.argument == *item);
-        let began: Vec<usize> = enqueues.map(|call| call.invoked).collect();
-        if ends.iter().any(|end| began.iter().all(|began| began > end)) {
-            expected.found.insert("unexpected");
-        }
-        let known: Vec<usize> = ends
-            .iter()
-            .copied()
-            .filter(|end| began.iter().any(|began| began < end))
+    let has_begun = |enqueue: &Call, take: &Call| enqueue.invoked < take.ended();
+    let has_survived = |enqueue: &Call, take: &Call| {
+        let is_between = |it: &Call| enqueue.ended() < it.invoked && it.ended() < take.invoked;
+        has_begun(enqueue, take) && !ok(calls, "purge").any(is_between)
+    };
+    for (item, takes) in &mut takes {
+        let enqueues: Vec<&Call> = of(calls, "enqueue")
+            .filter(|it| it.argument == *item)
             .collect();
-        if !matches(&known, &began) {
-            expected.found.insert("duplicated");
+        let all = takes.len();
+        takes.retain(|take| enqueues.iter().any(|it| has_begun(it, take)));
+        let distinct = matched(takes, &enqueues, &has_begun);
+        for (name, is_found) in [
+            ("unexpected", takes.len() < all),
+            ("duplicated", distinct < takes.len()),
+            (
+                "resurrected",
+                matched(takes, &enqueues, &has_survived) < distinct,
+            ),
+        ] {
+            expected.found.extend(is_found.then_some(name));
         }
     }
     let mut missing: Vec<i64> = Vec::new();
     let items: BTreeSet<i64> = ok(calls, "enqueue")
         .filter_map(|call| call.argument.as_i64())
         .collect();
+    let is_after_purges = |time: usize| of(calls, "purge").all(|it| it.ended() < time);
     for item in items {
-        let put = ok(calls, "enqueue")
-            .filter(|call| call.argument == item)
-            .count();
-        let began = |end: &&usize| {
-            let mut all = of(calls, "enqueue").filter(|call| call.argument == item);
-            all.any(|call| call.invoked < **end)
-        };
-        let out = takes
-            .get(&item)
-            .map_or(0, |ends| ends.iter().filter(began).count());
-        missing.extend((out..put).map(|_| item));
+        let put =
+            ok(calls, "enqueue").filter(|it| it.argument == item && is_after_purges(it.invoked));
+        let out = takes.get(&item).into_iter().flatten();
+        let out = out.filter(|it| is_after_purges(it.ended()));
+        missing.extend((out.count()..put.count()).map(|_| item));
     }
     if missing.is_empty() {
         return expected;

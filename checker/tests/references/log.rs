@@ -22,58 +22,105 @@ const OFFSET_MAX: u64 = 18;
 struct Broker {
     records: Vec<Value>,
     offset: u64,
-    /// The number of records that polls have reached.
-    delivered: usize,
+    /// The offset that polls have reached.
+    delivered: u64,
+    /// True if it acknowledges removals and ignores them.
+    keeps_all: bool,
+}
+
+fn offset(record: &Value) -> u64 {
+    record[0].as_u64().unwrap()
+}
+
+/// True if the call is a removal that names this offset.
+fn names(call: &Call, offset: u64) -> bool {
+    match call.f {
+        "delete" => call.argument == offset,
+        "trim" => Some(offset) < call.argument.as_u64(),
+        f => f == "purge",
+    }
 }
 
 impl Service for Broker {
     fn choose(&self, calls: &[Call], rng: &mut ChaCha8Rng) -> (&'static str, Value) {
-        if rng.random_bool(0.6) {
-            ("send", json!(calls.len()))
-        } else {
-            ("poll", Value::Null)
+        match rng.random_range(0..20) {
+            0 => ("delete", json!(rng.random_range(1..5))),
+            1 => ("trim", json!(rng.random_range(2..7))),
+            2 => ("purge", Value::Null),
+            3..13 => ("send", json!(calls.len())),
+            _ => ("poll", Value::Null),
         }
     }
 
     fn serve(&mut self, call: &mut Call, _: usize, rng: &mut ChaCha8Rng) {
         if call.f == "poll" {
-            let from = rng.random_range(0..=self.delivered);
-            let until = self.records.len().min(from + rng.random_range(1..5));
-            self.delivered = self.delivered.max(until);
-            (call.type_, call.answer) = (Type::Ok, json!(self.records[from..until]));
-        } else if draw_outcome(call, rng) {
+            let next = self
+                .records
+                .partition_point(|it| offset(it) <= self.delivered);
+            let from = rng.random_range(0..=next);
+            let records =
+                &self.records[from..self.records.len().min(from + rng.random_range(1..5))];
+            self.delivered = records.iter().map(offset).fold(self.delivered, u64::max);
+            (call.type_, call.answer) = (Type::Ok, json!(records));
+        } else if !draw_outcome(call, rng) {
+        } else if call.f == "send" {
             self.offset += rng.random_range(1..=2);
             self.records.push(json!([self.offset, call.argument]));
             call.answer = json!(self.offset);
+        } else {
+            self.records
+                .retain(|it| self.keeps_all || !names(call, offset(it)));
         }
     }
 }
 
-/// True if each poll is a slice of the log, the polls leave no gap, and acknowledged sends are in order.
+/// True if each poll is a slice of the log without its removed records, the polls leave no gap, and
+/// the offsets grow.
 fn fits(calls: &[Call], log: &BTreeMap<u64, &Call>) -> bool {
-    let mut delivered = Vec::new();
-    let are_slices = calls.iter().filter(|it| it.f == "poll").all(|poll| {
-        let records = poll.answer.as_array().unwrap();
-        let offsets = records.iter().map(|it| it[0].as_u64().unwrap());
-        delivered.extend(offsets.clone());
-        let slice = log.range(offsets.min().unwrap_or(0)..).take(records.len());
-        let slice = slice.filter(|(_, send)| send.invoked < poll.ended());
-        slice
-            .map(|(offset, send)| json!([offset, send.argument]))
-            .eq(records.iter().cloned())
-    });
-    let reached = delivered.iter().copied().max().unwrap_or(0);
-    let acknowledged: Vec<&&Call> = log.values().filter(|it| it.is_ok()).collect();
-    let is_in_order = |at: usize| {
-        acknowledged[at..]
-            .iter()
-            .all(|it| it.ended() > acknowledged[at].invoked)
+    let polls = || calls.iter().filter(|it| it.f == "poll");
+    let offsets =
+        |poll: &Call| -> Vec<u64> { poll.answer.as_array().unwrap().iter().map(offset).collect() };
+    let highest_before = |time: usize| {
+        let sent = log.iter().filter(|it| it.1.ended() < time).map(|it| *it.0);
+        sent.chain(polls().filter(|it| it.ended() < time).flat_map(offsets))
+            .max()
     };
-    are_slices
-        && log
-            .range(..reached)
-            .all(|(offset, _)| delivered.contains(offset))
-        && (0..acknowledged.len()).all(is_in_order)
+    let removals = |offset| {
+        calls
+            .iter()
+            .filter(move |it| it.may_have_happened() && names(it, offset))
+    };
+    let may_be_gone = |offset, time| {
+        removals(offset).any(|it| log[&offset].invoked < it.ended() && it.invoked < time)
+    };
+    let is_gone = |offset, time| {
+        removals(offset).any(|it| it.ended() < time && highest_before(it.invoked) >= Some(offset))
+    };
+    let is_slice = |poll: &Call| {
+        let returned = offsets(poll);
+        let (Some(&first), Some(&last)) = (returned.iter().min(), returned.iter().max()) else {
+            return true;
+        };
+        let slice = log.range(first..=last).filter(|(offset, send)| {
+            if returned.contains(offset) {
+                send.invoked < poll.ended() && !is_gone(**offset, poll.invoked)
+            } else {
+                !may_be_gone(**offset, poll.ended())
+            }
+        });
+        json!(
+            slice
+                .map(|(offset, send)| json!([offset, send.argument]))
+                .collect::<Vec<_>>()
+        ) == poll.answer
+    };
+    let delivered: Vec<u64> = polls().flat_map(offsets).collect();
+    let reached = delivered.iter().copied().max().unwrap_or(0);
+    log.iter().all(|(&offset, send)| {
+        let is_missed = offset < reached && !delivered.contains(&offset);
+        highest_before(send.invoked) < Some(offset)
+            && (!is_missed || may_be_gone(offset, usize::MAX))
+    }) && polls().all(is_slice)
 }
 
 fn is_possible<'a>(calls: &[Call], sends: &[&'a Call], log: &BTreeMap<u64, &'a Call>) -> bool {
@@ -96,9 +143,13 @@ fn the_model_agrees_with_trying_every_log() {
     let mut invalid = 0;
     for round in 0..rounds {
         let mut rng = ChaCha8Rng::seed_from_u64(seed.wrapping_add(round));
-        let mut calls = Broker::default().calls(CALLS, &mut rng);
-        let is_correct = round % 4 == 0;
-        if !is_correct {
+        let (is_correct, keeps_all) = (round % 4 == 0, round % 4 == 1);
+        let mut calls = Broker {
+            keeps_all,
+            ..Broker::default()
+        }
+        .calls(CALLS, &mut rng);
+        if !is_correct && !keeps_all {
             corrupt(&mut calls[rng.random_range(0..CALLS)].answer, &mut rng);
         }
         if calls.iter().filter(|it| it.type_ == Type::Info).count() > 2 {
@@ -118,5 +169,5 @@ fn the_model_agrees_with_trying_every_log() {
         );
         invalid += u64::from(is_invalid);
     }
-    assert!(invalid > rounds / 10, "only {invalid} violations");
+    assert!(invalid > rounds / 15, "only {invalid} violations");
 }

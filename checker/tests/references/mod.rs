@@ -50,7 +50,7 @@ const CASES: [Case; 7] = [
 /// True if the answers to writes were corrupted so that they may have a meaning, or be one constant
 /// acknowledgement. The definitions know neither.
 fn has_answered_writes(calls: &[Call]) -> bool {
-    let is_write = |it: &&Call| it.is_ok() && matches!(it.f, "add" | "enqueue" | "write");
+    let is_write = |it: &&Call| it.is_ok() && matches!(it.f, "add" | "enqueue" | "write" | "purge");
     let mut writes = calls.iter().filter(is_write);
     writes.any(|it| it.answer != it.argument && !it.answer.is_null())
 }

@@ -269,8 +269,10 @@ impl Simulation {
 
     pub(crate) fn set() -> Self {
         Self::of(
-            |simulation, rng| match rng.random_range(0..2) {
-                0 => ("add", simulation.fresh(rng)),
+            |simulation, rng| match rng.random_range(0..12) {
+                0..4 => ("add", simulation.fresh(rng)),
+                4 => ("add", json!(1)),
+                5 | 6 => ("remove", json!(rng.random_range(1..=2))),
                 _ => ("read", Value::Null),
             },
             |simulation, call, rng| {
@@ -280,7 +282,9 @@ impl Simulation {
                     return json!(simulation.state[usize::from(behind)..]);
                 }
                 let element = call.argument.as_i64().expect("a number");
-                if !simulation.state.contains(&element) {
+                if call.f == "remove" {
+                    simulation.state.retain(|it| *it != element);
+                } else if !simulation.state.contains(&element) {
                     simulation.state.push(element);
                 }
                 call.argument.clone()
@@ -291,7 +295,9 @@ impl Simulation {
 
     pub(crate) fn queue() -> Self {
         Self::of(
-            |simulation, rng| match rng.random_range(0..10) {
+            |simulation, rng| match rng.random_range(0..12) {
+                10 => ("purge", Value::Null),
+                11 => ("enqueue", json!(1)),
                 0..5 => ("enqueue", simulation.fresh(rng)),
                 5..8 => ("dequeue", Value::Null),
                 _ => ("drain", Value::Null),
@@ -302,6 +308,10 @@ impl Simulation {
                         .state
                         .push(call.argument.as_i64().expect("a number"));
                     call.argument.clone()
+                }
+                "purge" => {
+                    simulation.state.clear();
+                    Value::Null
                 }
                 "dequeue" if simulation.state.is_empty() => Value::Null,
                 "dequeue" => json!(

@@ -5,6 +5,7 @@
 //! - **aborted-read**, **garbage-read**: a value whose `send` failed, or that nobody sent;
 //! - **lost**: a `send` was acknowledged, and polls returned higher offsets but never this one;
 //! - **order**: a send got a lower offset than one that ended before it began;
+//! - **offset-rewind**: the same, where only a poll shows one of the two offsets;
 //! - **poll-order**: the offsets of one poll do not grow;
 //! - **poll-hole**: one poll leaves out a record between two that it returns;
 //! - **purged**, **not-replicated**: an acknowledged record is missing from the final read through
@@ -16,7 +17,9 @@
 //!
 //! A consumer that goes back or skips records between two polls may have been reassigned, so that
 //! is only a remark, except in [`STRICT`]. Offsets may have gaps. A `send` of unknown outcome may
-//! be in the log or not.
+//! be in the log or not. Clients may also `delete`, `trim` and `purge` records.
+
+mod removals;
 
 use std::collections::BTreeMap;
 
@@ -26,10 +29,11 @@ use serde_json::{Value, json};
 use super::{Finding, Model, Operation};
 use crate::history::entry::Entry;
 use crate::history::{Outcome, Process, Type, ValueId};
-use crate::model::operation::{ANY, Format, is_list_of, list};
-use crate::one_pass::{Tally, after_greatest, check_keys};
+use crate::model::operation::{ANY, Format, INTEGER, PURGE, is_list_of, list};
+use crate::one_pass::{Greatest, Tally, after_greatest, check_keys};
+use crate::sort::Sort;
 
-/// `send` a value, `poll` some of them with their offsets.
+/// `send` a value, `poll` some of them with their offsets, or remove some.
 pub const MODEL: Model = Model {
     name: "log",
     summary: "a log with offsets keeps what is sent, in one order",
@@ -38,6 +42,9 @@ pub const MODEL: Model = Model {
         Operation::new(&["poll"])
             .answers(RECORDS)
             .null_means("there was nothing to deliver"),
+        Operation::new(&["delete"]).takes(INTEGER).confirmed(),
+        Operation::new(&["trim"]).takes(INTEGER).confirmed(),
+        PURGE,
     ],
     findings: &findings(
         Finding::remark("poll-back", WENT_BACK),
@@ -63,7 +70,9 @@ const WENT_BACK: &str =
 const SKIPPED: &str = "process {process} polled up to offset {before}, and then from {after} on, \
                        without the records between them";
 
-const fn findings(back: Finding, skip: Finding) -> [Finding; 12] {
+const POLLED_AFTER_REMOVAL: &str = "offset {offset} was polled after a {+removal} had removed it";
+
+const fn findings(back: Finding, skip: Finding) -> [Finding; 15] {
     [
         INCONSISTENT_OFFSET,
         DUPLICATE,
@@ -75,6 +84,11 @@ const fn findings(back: Finding, skip: Finding) -> [Finding; 12] {
             "a send got offset {earlier}, and one that began after it got {later}",
         )
         .plural("sends out of order"),
+        Finding::violation(
+            "offset-rewind",
+            "a client saw offset {earlier}, and a send that began after that got {later}",
+        )
+        .plural("offsets that went back"),
         Finding::violation(
             "poll-order",
             "one poll delivered offset {before} and then {after}",
@@ -97,6 +111,8 @@ const fn findings(back: Finding, skip: Finding) -> [Finding; 12] {
              through node {node}",
         )
         .plural("acknowledged records missing on some nodes"),
+        Finding::at_the_end("resurrected", POLLED_AFTER_REMOVAL).plural("removed records came back"),
+        Finding::remark("stale-removal", POLLED_AFTER_REMOVAL).plural("removed records in stale polls"),
         back.plural("polls that went back"),
         skip.plural("polls that skipped records"),
     ]
@@ -162,10 +178,35 @@ fn check_log(tally: &mut Tally, entries: &[Entry]) {
             is_from_beginning: tally.value(entry.argument)["from"] == "beginning",
         });
     }
+    let sends = acknowledged
+        .iter()
+        .map(|&(offset, send)| (send.ended, offset, send));
+    let polled = polls
+        .iter()
+        .filter_map(|it| Some((it.entry.ended, *it.offsets.iter().max()?, it.entry)));
+    let seen = Greatest::new(sends.chain(polled).collect());
+    let records = log.records();
+    let removals = removals::of(tally, entries);
+    log.removable = removals::possible(&removals, &records);
+    let reads = final_reads(&polls);
     check_consumers(tally, &log, &polls);
     log.check_lost(tally);
-    check_final_reads(tally, &acknowledged, &polls);
-    check_send_order(tally, &acknowledged);
+    check_send_order(tally, &acknowledged, &records, &seen);
+    acknowledged.retain(|(offset, _)| !log.removable.contains_key(offset));
+    check_final_reads(tally, &acknowledged, &polls, &reads);
+    removals::check(
+        tally,
+        &removals::certain(&removals, &records, &seen),
+        &polls,
+        &reads,
+    );
+}
+
+struct Record<'a> {
+    offset: i64,
+    send: Entry<'a>,
+    /// The send, or the poll that returned its offset.
+    shown: Entry<'a>,
 }
 
 struct Poll<'a> {
@@ -192,7 +233,7 @@ fn check_consumers(tally: &mut Tally, log: &Log, polls: &[Poll]) {
             let Some((before, earlier)) = last.insert(process, (after, poll)) else {
                 continue;
             };
-            let skipped = log.record_between(before, after);
+            let skipped = log.record_between(before, after, poll.entry.ended);
             let name = match (std::ptr::eq(earlier, poll), after <= before) {
                 (true, true) => "poll-order",
                 (true, false) if skipped.is_some() && is_sorted => "poll-hole",
@@ -230,9 +271,12 @@ struct FullRead<'a> {
 impl<'a> FullRead<'a> {
     /// The poll that proves that the read lacks an acknowledged record.
     fn miss(&self, offset: i64, send: &Entry) -> Option<Entry<'a>> {
-        if send.ended > self.first.entry.invoked {
-            return None;
-        }
+        self.lacks(offset)
+            .filter(|_| send.ended < self.first.entry.invoked)
+    }
+
+    /// The poll that passed an offset, or reached the end, without returning it.
+    fn lacks(&self, offset: i64) -> Option<Entry<'a>> {
         match self.polled.range(offset..).next() {
             Some((polled, _)) if *polled == offset => None,
             Some((_, poll)) => Some(*poll),
@@ -276,8 +320,12 @@ fn final_reads<'a>(polls: &'a [Poll<'a>]) -> Vec<FullRead<'a>> {
 }
 
 /// Every acknowledged record must be in the final read of every node.
-fn check_final_reads(tally: &mut Tally, acknowledged: &[(i64, Entry)], polls: &[Poll]) {
-    let reads = final_reads(polls);
+fn check_final_reads(
+    tally: &mut Tally,
+    acknowledged: &[(i64, Entry)],
+    polls: &[Poll],
+    reads: &[FullRead],
+) {
     if reads.is_empty() {
         return;
     }
@@ -330,6 +378,8 @@ pub(super) struct Log<'a> {
     sends: HashMap<Value, Entry<'a>>,
     /// The poll that returned each offset first.
     polled: BTreeMap<i64, Entry<'a>>,
+    /// The first operation that may have removed each offset.
+    removable: HashMap<i64, Entry<'a>>,
 }
 
 impl<'a> Log<'a> {
@@ -399,10 +449,32 @@ impl<'a> Log<'a> {
         (send.invoked > row).then_some([send, *poll])
     }
 
-    /// An operation that shows a record above `low` and below `high`.
-    pub(super) fn record_between(&self, low: i64, high: i64) -> Option<Entry<'a>> {
-        let (offset, (_, entry)) = self.at.range(low.checked_add(1)?..).next()?;
-        (*offset < high).then_some(*entry)
+    /// The records whose offsets are known, in the order of their sends.
+    fn records(&self) -> Vec<Record<'a>> {
+        let records = self.offsets.iter().filter_map(|(value, &(offset, shown))| {
+            let send = self.sender(value).filter(Entry::may_have_happened)?;
+            Some(Record {
+                offset,
+                send,
+                shown,
+            })
+        });
+        let mut records: Vec<Record> = records.collect();
+        records.order_by_number(|it| it.send.invoked);
+        records
+    }
+
+    /// An operation that shows a record above `low` and below `high`, which nobody began to remove
+    /// before a row.
+    pub(super) fn record_between(&self, low: i64, high: i64, row: u32) -> Option<Entry<'a>> {
+        let mut between = self
+            .at
+            .range(low.checked_add(1)?..)
+            .take_while(|it| *it.0 < high);
+        let is_kept = |offset| self.removable.get(offset).is_none_or(|it| it.invoked > row);
+        between
+            .find(|it| is_kept(it.0))
+            .map(|(_, (_, entry))| *entry)
     }
 
     /// Reports records that were never polled, although a later one was.
@@ -413,6 +485,7 @@ impl<'a> Log<'a> {
         for (offset, (value, send)) in &self.at {
             match self.polled.range(offset..).next() {
                 Some((polled, _)) if polled == offset => {}
+                _ if self.removable.contains_key(offset) => {}
                 Some((_, poll)) => {
                     let details = || json!({"value": value, "offset": offset, "highest": highest});
                     tally.found("lost", &[*send, *poll], details);
@@ -427,11 +500,32 @@ impl<'a> Log<'a> {
 }
 
 /// Offsets must increase in real-time order.
-fn check_send_order(tally: &mut Tally, sends: &[(i64, Entry)]) {
+fn check_send_order(
+    tally: &mut Tally,
+    sends: &[(i64, Entry)],
+    records: &[Record],
+    seen: &Greatest<i64>,
+) {
+    let mut reported = HashSet::new();
     for [(earlier, first), (later, second)] in after_greatest(sends) {
         if earlier > later {
             let details = || json!({"earlier": earlier, "later": later});
             tally.found("order", &[first, second], details);
+            reported.insert(second.invoked);
+        }
+    }
+    for &Record {
+        offset: later,
+        send,
+        shown,
+    } in records
+    {
+        if let Some((earlier, first)) = seen.before(send.invoked)
+            && earlier > later
+            && !reported.contains(&send.invoked)
+        {
+            let details = || json!({"earlier": earlier, "later": later});
+            tally.found("offset-rewind", &[first, send, shown], details);
         }
     }
 }
