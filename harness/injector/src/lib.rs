@@ -7,6 +7,7 @@
 //! This crate is internal to `ordeal`: any release may change its API.
 
 mod clock;
+pub mod crash;
 mod disk;
 mod packets;
 mod processes;
@@ -33,8 +34,10 @@ pub struct Setup {
     pub other_logs: Vec<String>,
     /// The folders to mount the file system over.
     pub folders: Vec<String>,
-    /// Log changes of names, so that a power cut with `strict: posix` can undo them.
-    pub logs_names: bool,
+    /// Also keep what a power cut with `strict: posix` needs.
+    pub is_strict: bool,
+    /// The file for a [recording](crash::Recording) of all changes to the folders.
+    pub recording: Option<String>,
     /// The local port to which connections to other nodes are redirected.
     pub relay_port: Option<u16>,
     pub frame: Option<Frame>,
@@ -90,6 +93,9 @@ pub struct DiskRule {
     pub slow: Duration,
     pub stall_fsync: Duration,
     pub fail: Option<Call>,
+    pub error: DiskError,
+    /// Only the call with this number fails, counted from 1 among those that would.
+    pub nth: Option<u64>,
     pub full: bool,
     pub lie: bool,
     /// The share of reads that return a wrong bit.
@@ -97,12 +103,31 @@ pub struct DiskRule {
 }
 
 /// A kind of call to a file system.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
+)]
 #[serde(rename_all = "kebab-case")]
 pub enum Call {
     Read,
     Write,
     Fsync,
+    /// Of a file, a folder or a link.
+    Create,
+    Truncate,
+    Rename,
+    /// Of a file or a folder.
+    Remove,
+}
+
+/// The error of a call that fails.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum DiskError {
+    /// An I/O error.
+    #[default]
+    Eio,
+    /// No space is left.
+    Enospc,
 }
 
 /// The effect of a power cut on unsynced writes.
@@ -155,22 +180,50 @@ pub enum MessageAction {
     Reorder,
 }
 
-/// Fires at the first event that matches.
+/// Fires when some events have happened, one after the other.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Trigger {
-    pub source: Source,
-    pub pattern: Pattern,
-    /// Stop the daemon at the event, and hold the fsync or message until the trigger is removed.
+    #[serde(flatten)]
+    pub first: Event,
+    #[serde(default)]
+    pub then: Vec<Event>,
+    /// Stop the daemon at the last event, and hold the call or message until the trigger is removed.
     pub freeze: bool,
 }
 
-/// A kind of event. The pattern is applied to the line, the file's path or the message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Event {
+    pub source: Source,
+    pub pattern: Pattern,
+    /// The number of matching events that do not count.
+    #[serde(default)]
+    pub skip: u64,
+}
+
+/// A kind of event. The pattern is applied to the line, the message or the paths of the call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Source {
     Log,
-    Fsync,
     Message,
+    /// A write that spans pages has written the first of them. A kill can end it there.
+    MidWrite,
+    #[serde(untagged)]
+    Call(Call),
+}
+
+impl Source {
+    pub fn is_on_disk(self) -> bool {
+        matches!(self, Source::MidWrite | Source::Call(_))
+    }
+}
+
+/// The name in playbooks.
+impl std::fmt::Display for Source {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let name = serde_json::to_value(self).expect("a source is plain data");
+        f.write_str(name.as_str().unwrap_or_default())
+    }
 }
 
 /// A regular expression.

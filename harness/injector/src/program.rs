@@ -10,7 +10,7 @@ use std::process::{Command, ExitCode};
 
 use anyhow::{Context, Result};
 
-use crate::{clock, packets, server};
+use crate::{clock, crash, packets, server};
 
 const USAGE: &str = "\
 usage: ordeal-injector COMMAND      (ordeal runs this program on the nodes)
@@ -20,9 +20,11 @@ usage: ordeal-injector COMMAND      (ordeal runs this program on the nodes)
   remove ID                 end it, and print how many calls or messages it affected
   wait ID MILLISECONDS      print the event that fired a trigger, if there is one in time
   sync                      make all writes durable
-  cut-power UNSYNCED SEED   undo unsynced writes: lost, torn or reordered; add `posix` for names, too
+  cut-power UNSYNCED SEED   undo unsynced changes: lost, torn or reordered; add `posix` or `keep-names`
   check                     fail if the injector has exited or has not worked correctly
-  packets QUEUE NETEM...    shape the packets of a netfilter queue; needs no `serve`";
+  packets QUEUE NETEM...    shape the packets of a netfilter queue; needs no `serve`
+  compare RECORDING         print how the recorded folders differ from the real ones; needs no `serve`
+  rebuild RECORDING         put the recorded folders into the states on stdin; needs no `serve`";
 
 /// Runs the program.
 pub fn main() -> ExitCode {
@@ -34,10 +36,11 @@ pub fn main() -> ExitCode {
         ["serve", setup] => server::serve(socket, setup),
         ["exec", program, ref arguments @ ..] => exec(socket, program, arguments),
         ["packets", queue, ref netem @ ..] => packets::run(queue, netem),
-        ["add" | "wait" | "cut-power", _, _]
-        | ["cut-power", _, _, "posix"]
-        | ["remove", _]
-        | ["sync" | "check"] => ask(socket, &arguments),
+        ["compare", recording] => crash::compare(recording),
+        ["rebuild", recording] => crash::serve(recording),
+        ["add" | "wait", _, _] | ["cut-power", _, _, ..] | ["remove", _] | ["sync" | "check"] => {
+            ask(socket, &arguments)
+        }
         _ => {
             eprintln!("{USAGE}");
             return ExitCode::from(64);

@@ -13,6 +13,7 @@ use crate::{Call, Rule, Setup, Source};
 use anyhow::{Context, Result, bail, ensure};
 
 use crate::clock::Clock;
+use crate::crash::Cut;
 use crate::disk::Disks;
 use crate::relay::Relay;
 use crate::triggers::Triggers;
@@ -91,10 +92,13 @@ impl Server {
             ["add", id, rule] => self.add(id, serde_json::from_str(rule)?)?,
             ["remove", id] => return self.remove(id),
             ["wait", id, ms] => return self.triggers.wait(id, Duration::from_millis(ms.parse()?)),
-            ["cut-power", unsynced, seed] | ["cut-power", unsynced, seed, "posix"] => {
-                let strict = request.ends_with(&["posix"]);
+            ["cut-power", unsynced, seed, ref options @ ..] => {
                 let unsynced = serde_json::from_value(unsynced.into())?;
-                let lost = self.disks()?.cut_power(unsynced, seed.parse()?, strict)?;
+                let cut = Cut {
+                    is_strict: options.contains(&"posix"),
+                    keeps_names: options.contains(&"keep-names"),
+                };
+                let lost = self.disks()?.cut_power(cut, unsynced, seed.parse()?)?;
                 return Ok(describe_losses(lost));
             }
             ["sync"] => self.disks.iter().for_each(Disks::sync),
@@ -104,6 +108,7 @@ impl Server {
                 if let Some(failure) = self.clock.failure.get().or(relay) {
                     bail!("{failure}");
                 }
+                self.disks.iter().try_for_each(Disks::check)?;
             }
             _ => bail!("unknown request"),
         }
@@ -114,7 +119,7 @@ impl Server {
         match rule {
             Rule::Disk(rule) => {
                 let hits_reads = rule.flip > 0.0 || rule.fail == Some(Call::Read);
-                self.disks()?.gate.rules.add(id, rule);
+                self.disks()?.gate.rules.add(id, rule.into());
                 if hits_reads {
                     self.disks()?.drop_caches()?;
                 }
@@ -128,9 +133,9 @@ impl Server {
                 relay.rules.add(id, rule);
             }
             Rule::Trigger(trigger) => {
-                let is_visible = match trigger.source {
+                let is_visible = match trigger.first.source {
                     Source::Log => true,
-                    Source::Fsync => self.disks.is_some(),
+                    Source::Call(_) | Source::MidWrite => self.disks.is_some(),
                     Source::Message => self.relay.is_some(),
                 };
                 ensure!(
@@ -145,9 +150,9 @@ impl Server {
 
     fn remove(&self, id: &str) -> Result<String> {
         if let Some(disks) = &self.disks
-            && let Some((rule, affected)) = disks.gate.rules.remove(id)
+            && let Some((active, affected)) = disks.gate.rules.remove(id)
         {
-            if rule.flip > 0.0 {
+            if active.rule.flip > 0.0 {
                 disks.drop_caches()?;
             }
             return Ok(format!("affected {affected}"));

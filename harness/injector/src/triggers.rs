@@ -1,16 +1,16 @@
-//! Triggers: wait for a log line, an fsync or a message, and freeze the daemon at that moment.
+//! Triggers: wait for a log line, a call to the disk or a message, and freeze the daemon at that moment.
 //!
 //! The harness then has time to install any fault. The daemon sees both at the same instant.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read, Seek, SeekFrom};
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::sync::Arc;
-use std::thread::spawn;
+use std::thread::{sleep, spawn};
 use std::time::Duration;
 
-use crate::{Setup, Source, Trigger};
+use crate::{Call, Event, Setup, Source, Trigger};
 use anyhow::{Context, Result};
 use parking_lot::{Condvar, Mutex};
 use rustix::fs::inotify::{self, CreateFlags, WatchFlags};
@@ -23,6 +23,9 @@ const LINE_BYTES_MAX: usize = 64 << 10;
 const QUOTE_CHARS_MAX: usize = 200;
 /// How soon the reader of a silent log notices that its trigger was removed.
 const REMOVAL_INTERVAL: Duration = Duration::from_millis(200);
+/// How long the daemon keeps running with a disk that stands still. An answer that does not wait for the
+/// held call gets out in this time.
+const HOLD_BEFORE_FREEZE: Duration = Duration::from_millis(50);
 
 pub(crate) struct Triggers {
     pidfile: String,
@@ -32,9 +35,36 @@ pub(crate) struct Triggers {
 }
 
 struct Armed {
-    trigger: Trigger,
+    /// The events that have yet to happen.
+    awaited: VecDeque<Event>,
+    freezes: bool,
+    holds_disk: bool,
     /// The event that has fired it.
     event: Option<String>,
+}
+
+impl Armed {
+    /// Counts an event. Returns its matching subject if it was the last one.
+    fn count(&mut self, source: Source, subjects: impl Fn() -> Vec<String>) -> Option<String> {
+        let next = self.awaited.front_mut().filter(|it| it.source == source)?;
+        let subject = subjects().into_iter().find(|it| next.pattern.matches(it))?;
+        match next.skip.checked_sub(1) {
+            Some(skip) => next.skip = skip,
+            None => _ = self.awaited.pop_front(),
+        }
+        self.awaited.is_empty().then_some(subject)
+    }
+}
+
+fn describe(source: Source, subject: &str) -> String {
+    let quote: String = subject.chars().take(QUOTE_CHARS_MAX).collect();
+    match source {
+        Source::Log => format!("logged {quote:?}"),
+        Source::Message => "had a matching message in transit".into(),
+        Source::MidWrite => format!("was in the middle of a write to {quote:?}"),
+        Source::Call(Call::Fsync) => format!("began to sync {quote:?}"),
+        Source::Call(_) => format!("began to {source} {quote:?}"),
+    }
 }
 
 impl Triggers {
@@ -52,13 +82,18 @@ impl Triggers {
     }
 
     pub(crate) fn add(self: &Arc<Self>, id: &str, trigger: Trigger) -> Result<()> {
-        let logs = self.logs.iter().filter(|_| trigger.source == Source::Log);
+        let logs = self
+            .logs
+            .iter()
+            .filter(|_| trigger.first.source == Source::Log);
         let logs = logs.map(|log| Tail::open(log).with_context(|| format!("cannot follow {log}")));
         let logs = logs.collect::<Result<Vec<Tail>>>()?;
         self.armed.lock().insert(
             id.to_owned(),
             Armed {
-                trigger,
+                awaited: [trigger.first].into_iter().chain(trigger.then).collect(),
+                freezes: trigger.freeze,
+                holds_disk: false,
                 event: None,
             },
         );
@@ -96,36 +131,50 @@ impl Triggers {
         Ok(armed.event.clone().unwrap_or_default())
     }
 
-    /// Reports an fsync or a message. Returns the ID of a trigger that holds it back.
-    pub(crate) fn observe(&self, source: Source, subject: impl Fn() -> String) -> Option<String> {
+    /// Reports a call or a message. Returns the ID of a trigger that it has fired, and that holds it back.
+    pub(crate) fn observe(
+        self: &Arc<Self>,
+        source: Source,
+        subjects: impl Fn() -> Vec<String>,
+    ) -> Option<String> {
         let mut holder = None;
         for (id, armed) in &mut *self.armed.lock() {
-            let is_waiting = armed.trigger.source == source && armed.event.is_none();
-            if is_waiting && self.fire(armed, &subject()) && armed.trigger.freeze {
-                holder = Some(id.clone());
+            let Some(subject) = armed.count(source, &subjects) else {
+                continue;
+            };
+            let event = describe(source, &subject);
+            holder = armed.freezes.then(|| id.clone()).or(holder);
+            armed.holds_disk = armed.freezes && source.is_on_disk();
+            if !armed.holds_disk {
+                self.fire(armed, event);
+                continue;
             }
+            let (triggers, id) = (Arc::clone(self), id.clone());
+            spawn(move || {
+                sleep(HOLD_BEFORE_FREEZE);
+                if let Some(armed) = triggers.armed.lock().get_mut(&id) {
+                    triggers.fire(armed, event);
+                }
+            });
         }
         holder
     }
 
-    /// Fires a trigger if its pattern matches.
-    fn fire(&self, armed: &mut Armed, subject: &str) -> bool {
-        if !armed.trigger.pattern.matches(subject) {
-            return false;
-        }
-        if armed.trigger.freeze {
+    /// The ID of a trigger that holds a call. Later calls wait as well, so that the disk stays as it is.
+    pub(crate) fn holder_of_disk(&self) -> Option<String> {
+        let armed = self.armed.lock();
+        let holder = armed.iter().find(|(_, armed)| armed.holds_disk);
+        holder.map(|(id, _)| id.clone())
+    }
+
+    fn fire(&self, armed: &mut Armed, event: String) {
+        if armed.freezes {
             for daemon in processes::daemons(&self.pidfile) {
                 processes::freeze(daemon);
             }
         }
-        let quote: String = subject.chars().take(QUOTE_CHARS_MAX).collect();
-        armed.event = Some(match armed.trigger.source {
-            Source::Log => format!("logged {quote:?}"),
-            Source::Fsync => format!("began to sync {quote:?}"),
-            Source::Message => "had a matching message in transit".into(),
-        });
+        armed.event = Some(event);
         self.changed.notify_all();
-        true
     }
 
     fn follow(&self, id: &str, mut log: Tail) {
@@ -135,8 +184,10 @@ impl Triggers {
             let Some(armed) = armed.get_mut(id).filter(|it| it.event.is_none()) else {
                 return;
             };
-            if line.is_some_and(|line| self.fire(armed, &line)) {
-                return;
+            if let Some(line) =
+                line.and_then(|line| armed.count(Source::Log, || vec![line.clone()]))
+            {
+                return self.fire(armed, describe(Source::Log, &line));
             }
         }
     }

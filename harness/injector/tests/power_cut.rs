@@ -118,7 +118,7 @@ fn all_ways_to_sync_a_file_count() {
     };
     let write = "cd data
         echo kept | dd of=dsync oflag=dsync
-        echo old >replaced; echo kept >new; mv new replaced
+        echo old >replaced; echo kept >new; mv new replaced; sync .
         echo kept >appended; echo 1234 >mapped; sync appended mapped; echo lost >>appended
         python3 -c 'import mmap, os
 m = mmap.mmap(os.open(\"mapped\", os.O_RDWR), 0); m[:4] = b\"kept\"; m.flush(); m[:4] = b\"lost\"'";

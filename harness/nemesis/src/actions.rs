@@ -18,7 +18,7 @@ use super::{Action, Nemesis, NemesisError, Notes, Plan};
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The deployed system, for upgrades.
+/// The deployed system, for upgrades and chores.
 #[derive(Debug)]
 pub(super) struct Upgrader {
     deployment: Arc<Deployment>,
@@ -28,7 +28,7 @@ pub(super) struct Upgrader {
 }
 
 impl Nemesis {
-    /// Adds the deployed system, which the fault `upgrade` needs.
+    /// Adds the deployed system, which the faults `upgrade` and `chore` need.
     #[must_use]
     pub fn with_deployment(mut self, deployment: Arc<Deployment>, probes: Arc<Probes>) -> Self {
         self.upgrader = Some(Upgrader {
@@ -47,6 +47,11 @@ impl Nemesis {
         }
         if let (Some(effect), Some(system)) = (plan.clients, &self.system) {
             system.gate.add(id, plan.targets.clone(), effect);
+        }
+        if let Some(name) = &plan.chore {
+            for host in &plan.targets {
+                self.do_chore(name, host).await?;
+            }
         }
         let (actions, role) = (plan.actions.iter(), plan.role.as_deref());
         let mut notes = Notes::default();
@@ -75,6 +80,18 @@ impl Nemesis {
             .texts
             .push(format!("after: {after}; took {took:.2} s"));
         Ok(notes)
+    }
+
+    /// A chore that fails is left out: the node may be down, or busy with another one.
+    async fn do_chore(&self, name: &str, host: &str) -> Result<(), NemesisError> {
+        let no_daemon = || NemesisError::NoDaemon(host.to_owned());
+        let deployed = self.upgrader.as_ref().ok_or_else(no_daemon)?;
+        let node = deployed.deployment.system().node(host);
+        let done = deployed.probes.do_chore(name, node.ok_or_else(no_daemon)?);
+        done.await.map_err(|why| NemesisError::Busy {
+            host: host.to_owned(),
+            reason: format!("the chore `{name}` failed: {why}"),
+        })
     }
 
     /// Fails unless a fault on the disk of a folder can only hit the system.

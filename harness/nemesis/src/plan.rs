@@ -27,6 +27,8 @@ pub(crate) struct Plan {
     pub(crate) role: Option<String>,
     /// The effect on the connections of clients to the targets.
     pub(crate) clients: Option<Effect>,
+    /// The name of a chore that the targets do.
+    pub(crate) chore: Option<String>,
 }
 
 impl Plan {

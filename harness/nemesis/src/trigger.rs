@@ -1,4 +1,4 @@
-//! Triggers: the injector on a node waits for a log line, an fsync or a message.
+//! Triggers: the injector on a node waits for a log line, a call to the disk or a message.
 //!
 //! A trigger can freeze the daemon, so it is journaled and healed like a fault.
 
@@ -24,7 +24,7 @@ impl Nemesis {
     /// the daemons that it has frozen.
     pub async fn arm(&self, trigger: Trigger, nodes: Vec<String>) -> Result<u64, NemesisError> {
         self.prepare().await?;
-        let waiting = format!("waiting for `{}`", trigger.pattern.as_str());
+        let waiting = format!("waiting for `{}`", trigger.first.pattern.as_str());
         let freezes = trigger.freeze;
         let rule = Rule::Trigger(trigger).to_json();
         let plan = Plan::on_each(nodes, &waiting, |node| {

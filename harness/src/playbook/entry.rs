@@ -63,6 +63,32 @@ pub struct When {
     /// The nodes on which an event of `after` or `until` counts. Defaults to all.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub watch: Option<Target>,
+    /// Give the fault a single turn, which begins at this moment and not with `time.during`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub from: Option<Cue>,
+    /// With `from`: the clients pause during the fault, and read everything back before they go on.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub read_back: bool,
+}
+
+/// The moment at which the single turn of a fault begins.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Cue {
+    /// Before the daemons start for the first time. The fault waits for the call in its `after`.
+    Start,
+    /// When the entry before this one has struck.
+    Previous,
+    /// When `time.during` and the earlier entries are over, the system has recovered, and it has taken a write.
+    Recovery,
+}
+
+impl FaultEntry {
+    /// True if the daemon stays frozen from its `after` event until the fault is installed.
+    pub fn freezes_at_event(&self) -> bool {
+        let is_call = matches!(self.when.after, Some(Until::Call(_)));
+        self.fault.works_when_frozen() && (is_call || self.fault.targets_there())
+    }
 }
 
 /// Accepts a single item in place of a list.
@@ -73,8 +99,17 @@ fn or_one(schema: &mut Schema) {
 }
 
 impl When {
-    pub(super) const KEYS: [&str; 8] = [
-        "every", "at", "for", "chance", "times", "after", "until", "watch",
+    pub(super) const KEYS: [&str; 10] = [
+        "every",
+        "at",
+        "for",
+        "chance",
+        "times",
+        "after",
+        "until",
+        "watch",
+        "from",
+        "read_back",
     ];
 
     /// A single occurrence of a fixed duration.
@@ -111,6 +146,8 @@ impl When {
             "after" => self.after = Some(map.next_value()?),
             "until" => self.until = Some(map.next_value()?),
             "watch" => self.watch = Some(map.next_value()?),
+            "from" => self.from = Some(map.next_value()?),
+            "read_back" => self.read_back = map.next_value()?,
             _ => unreachable!("the caller checks the key"),
         }
         Ok(())

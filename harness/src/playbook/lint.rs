@@ -8,7 +8,7 @@ use ordeal_nemesis::{Fault, Target};
 use ordeal_system::System;
 use ordeal_system::workload::Load;
 
-use super::{FaultEntry, Playbook, Until};
+use super::{Cue, FaultEntry, Playbook, Until};
 
 const NODES_MAX: usize = ordeal_control::cluster::lab::NODES_MAX as usize;
 
@@ -184,7 +184,9 @@ fn check_schedules(playbook: &Playbook, at: &Cursor) -> Result<(), YamlError> {
     let mut faults = 0.0;
     for (index, FaultEntry { when, .. }) in playbook.faults.iter().enumerate() {
         let at = at.join(index);
-        if let Some(every) = when.every {
+        if when.from.is_some() || when.read_back {
+            check_single_turn(playbook, index, &at)?;
+        } else if let Some(every) = when.every {
             if every.mean.0.as_millis() < 10 {
                 let message = "expected an interval of at least 10ms";
                 return Err(at.join("every").error(message));
@@ -201,6 +203,71 @@ fn check_schedules(playbook: &Playbook, at: &Cursor) -> Result<(), YamlError> {
         }
     }
     Ok(())
+}
+
+/// Checks an entry with `from`.
+fn check_single_turn(playbook: &Playbook, index: usize, at: &Cursor) -> Result<(), YamlError> {
+    let FaultEntry {
+        fault,
+        when,
+        is_of_group,
+    } = &playbook.faults[index];
+    let Some(cue) = when.from else {
+        return Err(at.join("read_back").error("`read_back` needs `from`"));
+    };
+    let previous = index.checked_sub(1).map(|it| &playbook.faults[it].when);
+    let (is_start, is_call) = (
+        cue == Cue::Start,
+        matches!(when.after, Some(Until::Call(_))),
+    );
+    let single = "an entry with `from` has a single turn, of a fixed length";
+    let mistakes = [
+        ("every", when.every.is_some(), single),
+        ("times", when.times.is_some(), single),
+        ("chance", when.chance.is_some(), single),
+        ("until", when.until.is_some(), single),
+        ("at", when.at.len() > 1, single),
+        ("from", *is_of_group, "a group of faults has no single turn"),
+        (
+            "from",
+            matches!(fault, Fault::Manual(_)),
+            "a manual step has no `from`",
+        ),
+        (
+            "from",
+            is_start && !is_call,
+            "`from: start` needs a call in `after`, such as `{rename: \"*.tmp\"}`",
+        ),
+        (
+            "at",
+            is_start && !when.at.is_empty(),
+            "`from: start` waits for its call at once",
+        ),
+        (
+            "watch",
+            is_start && when.watch.as_ref().is_some_and(Target::needs_leader),
+            "there is no leader before the start",
+        ),
+        (
+            "from",
+            cue == Cue::Previous && previous.is_none_or(|it| it.from.is_none()),
+            "`from: previous` must follow an entry with `from`",
+        ),
+        (
+            "after",
+            when.after.as_ref().is_some_and(|it| !it.is_event()),
+            "an entry with `from` can only wait for an event on a node",
+        ),
+        (
+            "read_back",
+            when.read_back && !playbook.client_hosts.is_empty(),
+            "`read_back` does not work with `client_hosts`",
+        ),
+    ];
+    match mistakes.into_iter().find(|(_, is_made, _)| *is_made) {
+        Some((key, _, why)) => Err(at.join(key).error(why)),
+        None => Ok(()),
+    }
 }
 
 /// The operations of all workloads.

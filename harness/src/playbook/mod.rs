@@ -4,6 +4,7 @@
 //! [`load()`] reads a file, replaces its parameters and checks the result.
 
 pub mod bundle;
+mod call_event;
 mod commands;
 mod condition;
 mod entry;
@@ -30,7 +31,7 @@ use serde::{Deserialize, Serialize};
 
 pub use commands::{TestCommand, Timing};
 pub use condition::Until;
-pub use entry::{FaultEntry, When};
+pub use entry::{Cue, FaultEntry, When};
 pub use expect::{Availability, Expect, ExpectedAssertions, MinimumOk, Required, Tolerance};
 pub use faults::Faults;
 pub use lint::FAULTS_MAX;

@@ -11,6 +11,7 @@ use ordeal_control::cluster::Kind;
 use ordeal_control::daemon::{Daemon, State};
 use ordeal_control::{Control, names};
 use ordeal_nemesis::Strain;
+use ordeal_system::injector::Layer;
 use ordeal_system::{Deployment, Probes};
 use tokio::sync::watch;
 
@@ -21,10 +22,12 @@ use super::faults::launchers::Launchers;
 use super::monitors::flight_recorder::FlightRecorder;
 use super::observations::Observations;
 use super::tally::Tally;
-use super::{Deployed, RunContext, phases, setup};
+use super::{Deployed, RunContext, calls, first_start, phases, setup};
 use crate::clock::clock_offset_ms;
 use crate::store::record::RunRecord;
 use crate::verdict::TurnOutcome;
+
+const NOT_DEPLOYED: &str = "cannot deploy the system";
 
 /// Deploys the system, runs the workloads and faults, and stops the system again.
 pub(super) async fn execute(
@@ -46,7 +49,9 @@ pub(super) async fn execute(
     }
     let mut deployment = Deployment::new(Arc::clone(&plan.system), Arc::clone(&control))?;
     let messages = FlightRecorder::start(plan, &mut deployment).await?;
-    let deployment = Arc::new(deployment.with_layers(plan.loaded.playbook.faults.layers()));
+    let mut layers = plan.loaded.playbook.faults.layers();
+    layers.extend(plan.records_calls.then_some(Layer::Recording));
+    let deployment = Arc::new(deployment.with_layers(layers));
     record.digests = plan.upload_digests(control.kind(), &mut deployment.digests.clone())?;
     let probes = Probes::new(Arc::clone(&plan.system), Arc::clone(&control));
     let probes = Arc::new(probes.map_err(anyhow::Error::msg)?);
@@ -55,27 +60,21 @@ pub(super) async fn execute(
     let launchers = Launchers::candidates(plan, &probes).await;
     progress.phase("deploy");
     let collector = Collector::start(context, &control).await?;
-    let up = tokio::select! {
-        up = deployment.up(&probes) => Some(up),
-        () = context.ending.wait() => None,
+    let deployed = Deployed {
+        control: Arc::clone(&control),
+        deployment: Arc::clone(&deployment),
+        probes,
+        tally: Arc::clone(tally),
+        assertions: collector.as_ref().map(|it| it.inbox.clone()),
     };
+    let installed = context.ending.unless(deployment.install()).await;
     record.versions.extend(deployment.package_versions().await);
-    let is_up = matches!(up, Some(Ok(())));
-    let result = match up {
-        Some(Ok(())) => {
-            seen.collect(setup::record_deployed(plan, &probes, folder).await);
-            let deployed = Deployed {
-                control: Arc::clone(&control),
-                deployment: Arc::clone(&deployment),
-                probes,
-                tally: Arc::clone(tally),
-                assertions: collector.as_ref().map(|it| it.inbox.clone()),
-            };
-            test(context, &deployed, launchers, record, seen).await
-        }
-        Some(Err(error)) => Err(error.context("cannot deploy the system")),
+    let result = match installed {
+        Some(Ok(())) => test(context, &deployed, launchers, record, seen).await,
+        Some(Err(error)) => Err(error.context(NOT_DEPLOYED)),
         None => Ok(()),
     };
+    let is_up = seen.has_been_ready;
     if context.is_taken_over() {
         // The daemons belong to another command now.
         return result;
@@ -92,6 +91,9 @@ pub(super) async fn execute(
     seen.collect(deployment.fetch_logs(&folder.file("logs")).await);
     seen.collect(messages.finish(context, &deployment, record).await);
     seen.collect(deployment.down().await);
+    if plan.records_calls && result.is_ok() && seen.errors.is_empty() {
+        seen.collect(calls::fetch(&control, folder).await);
+    }
     if let Some(collector) = collector {
         let judged = collector.finish(&plan.loaded, seen.began).await;
         seen.assertions = seen.collect(judged).filter(|_| is_up);
@@ -99,7 +101,7 @@ pub(super) async fn execute(
     result
 }
 
-/// Tests the deployed system, and heals all faults whatever happens.
+/// Starts the installed system and tests it, and heals all faults whatever happens.
 async fn test(
     context: &RunContext<'_>,
     deployed: &Deployed,
@@ -107,9 +109,21 @@ async fn test(
     record: &mut RunRecord,
     seen: &mut Observations,
 ) -> Result<()> {
-    let hosts = deployed.deployment.incarnations().await;
-    let mut injection = Injection::new(context, deployed, launchers)?;
-    let running = phases::run(context, deployed, record, &mut injection, seen);
+    let (mut injection, mut hosts) = (
+        Injection::new(context, deployed, launchers)?,
+        BTreeMap::new(),
+    );
+    let running = async {
+        let booting = first_start::boot(deployed, &mut injection.single_turns, seen);
+        let booted = context.ending.unless(booting).await.transpose();
+        seen.has_been_ready = booted.context(NOT_DEPLOYED)? == Some(true);
+        if !seen.has_been_ready {
+            return Ok(());
+        }
+        seen.collect(setup::record_deployed(context.plan, &deployed.probes, context.folder).await);
+        hosts = deployed.deployment.incarnations().await;
+        phases::run(context, deployed, record, &mut injection, seen).await
+    };
     let result = AssertUnwindSafe(running).catch_unwind().await;
     let (faults, errors) = injection.close().await;
     seen.faults.extend(faults);
@@ -148,7 +162,8 @@ async fn search_for_crashes(
     if seen.began.is_none() {
         // The clients did not start, so nothing has watched the daemons.
         let (_, over) = watch::channel(true);
-        seen.crashes.exits = crashes::watch_exits(Arc::clone(deployment), None, over).await;
+        let exits = crashes::watch_exits(Arc::clone(deployment), None, over).await;
+        seen.crashes.exits.extend(exits);
     }
     let patterns = crashes::patterns(&deployment.system().definition.crash_log());
     let errors = seen.collect(deployment.search_logs(&patterns).await);

@@ -46,6 +46,14 @@ impl Ending {
         let _ = causes.wait_for(|causes| !causes.is_empty()).await;
     }
 
+    /// Runs something, unless there is a cause first.
+    pub(super) async fn unless<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            done = work => Some(done),
+            () = self.wait() => None,
+        }
+    }
+
     /// Sleeps, but not longer than until the first cause.
     pub async fn sleep(&self, time: Duration) {
         let _ = tokio::time::timeout(time, self.wait()).await;

@@ -5,12 +5,14 @@
 
 mod assertions;
 mod bench;
+pub(crate) mod calls;
 pub(crate) mod checks;
 mod clients;
 mod commands;
 mod deployment;
 mod ending;
 mod faults;
+mod first_start;
 #[cfg(test)]
 mod misbehaviours;
 mod monitors;
@@ -18,6 +20,7 @@ mod observations;
 mod phases;
 mod plan;
 mod progress;
+pub(crate) mod rebuilt;
 mod recorder;
 mod recovery;
 mod setup;
@@ -45,7 +48,7 @@ pub use trial::{TriedOperation, try_operations};
 
 use crate::store::RunFolder;
 use crate::store::record::RunRecord;
-use crate::verdict::{Figures, Property, REPLICAS, Results};
+use crate::verdict::{Figures, Property, RECOVERY, REPLICAS, Results};
 use assertions::Inbox;
 use checks::{coverage, judge};
 use observations::Observations;
@@ -189,7 +192,9 @@ async fn check(
     if seen.why_unreliable().is_some() || !segments::exists(&path) {
         // What the nodes did wrong by themselves stands, even without working clients.
         observed.retain(|it| {
-            seen.disturbance.is_none() && it.verdict == Verdict::Invalid && it.needs_no_clients()
+            let is_of_first_start = !seen.has_been_ready && it.name == RECOVERY;
+            seen.disturbance.is_none()
+                && (is_of_first_start || it.verdict == Verdict::Invalid && it.needs_no_clients())
         });
         return observed;
     }

@@ -14,6 +14,8 @@ use crate::verdict::{FaultRecord, GaugeSeries, Property, excuses};
 #[derive(Debug, Default)]
 pub(super) struct Observations {
     pub(super) errors: Vec<String>,
+    /// True once the system has come up.
+    pub(super) has_been_ready: bool,
     /// The clients did not work, so their history proves nothing about the system.
     pub(super) clients_failed: bool,
     /// Something outside the plan that happened to the nodes. They are not to blame for anything then.

@@ -13,6 +13,7 @@ use super::checks::recovery::Observed;
 use super::checks::{coverage, invariants, live_check, replicas};
 use super::clients::Clients;
 use super::clients::final_reads::Sources;
+use super::clients::pauses::Pauses;
 use super::clients::worker::Recording;
 use super::commands::Repeating;
 use super::ending::{Cause, Ending};
@@ -25,12 +26,15 @@ use super::recorder::Recorder;
 use super::recovery::{self, Recovery};
 use super::tally::Period;
 use super::{Deployed, RunContext, setup};
-use crate::playbook::Time;
+use crate::playbook::{Cue, Time};
 use crate::store::record::{Phases, RunRecord};
-use crate::verdict::{DaemonExit, FaultRecord, GaugeSeries, Property};
+use crate::verdict::{DaemonExit, FaultRecord, GaugeSeries, Outcomes, Property};
 
 /// How often a phase in overtime looks at its goals.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The least time for which a run waits for the event of a fault with `from`, after `time.during`.
+const SINGLE_TURN_WAIT_MIN: Duration = Duration::from_secs(10);
 
 pub(super) async fn run(
     context: &RunContext<'_>,
@@ -53,7 +57,8 @@ pub(super) async fn run(
         recording: Recording::new(recorder, &deployed.tally),
     };
     let watchers = Watchers::start(&run, registration).await?;
-    let load = Load::start(&run, clients)?;
+    injection.single_turns.set_recorder(recorder);
+    let load = Load::start(&run, clients, injection)?;
     let phases = &mut record.phases;
 
     run.enter(phases, "before", Period::Before);
@@ -68,10 +73,10 @@ pub(super) async fn run(
 
     run.enter(phases, "heal", Period::During);
     scheduler.heal().await;
+    let unrecovered = run.take_single_turns(injection, &load).await;
+    injection.heal_rest().await;
     let mut members = Membership::ask(context, injection).await;
-    let within = (context, deployed, &**recorder);
-    let mut recovery =
-        Recovery::begin(within, members.configuration.as_ref(), injection.records()).await;
+    let mut recovery = run.begin_recovery(&members, injection).await;
     let healed_ns = recorder.now_ns();
 
     run.enter(phases, "after", Period::After);
@@ -83,7 +88,10 @@ pub(super) async fn run(
         members = Membership::ask(context, injection).await;
         recovery.keep(&members.nodes);
     }
-    seen.recovery = recovery.wait(|| load.is_working()).await;
+    seen.recovery = match unrecovered {
+        Some(observed) => Some(observed),
+        None => recovery.wait(|| load.is_working()).await,
+    };
     seen.departed = members.departed(context);
     run.meet_goals(Period::After, &load, || false).await;
     let (clients, commands) = load.finish(&run, seen).await?;
@@ -132,7 +140,7 @@ struct Run<'a> {
     recording: Arc<Recording>,
 }
 
-impl Run<'_> {
+impl<'a> Run<'a> {
     fn enter(&self, phases: &mut Phases, name: &str, period: Period) {
         phases.enter(name, self.recorder.now_ns());
         self.deployed.tally.enter(period);
@@ -152,6 +160,55 @@ impl Run<'_> {
         let lacks_write =
             || will_write && self.deployed.tally.read(|it| it.first_write_ns.is_none());
         self.meet_goals(Period::Before, load, lacks_write).await;
+    }
+
+    async fn begin_recovery(
+        &self,
+        members: &Membership<'_>,
+        injection: &mut Injection,
+    ) -> Recovery<'a> {
+        let within = (self.context, self.deployed, &**self.recorder);
+        Recovery::begin(within, members.configuration.as_ref(), injection.records()).await
+    }
+
+    /// Waits for the faults with `from`, and cues those that follow a recovery. Returns a recovery that has
+    /// failed: no further fault strikes then.
+    async fn take_single_turns(&self, injection: &mut Injection, load: &Load) -> Option<Observed> {
+        let (ending, cues) = (&self.context.ending, injection.single_turns.cues());
+        let limit =
+            Time::overtime(self.context.plan.loaded.playbook.time.during).max(SINGLE_TURN_WAIT_MIN);
+        for at in (0..cues.len()).filter(|at| cues[*at] == Some(Cue::Recovery)) {
+            if !ending
+                .unless(injection.single_turns.finish_first(at, limit))
+                .await?
+            {
+                return None;
+            }
+            let members = Membership::ask(self.context, injection).await;
+            let recovery = self.begin_recovery(&members, injection).await;
+            let writes = || self.deployed.tally.read(|it| it.workload_writes.clone());
+            let observed = recovery.wait(|| load.is_working()).await?;
+            if !observed.problems.is_empty() {
+                return Some(observed);
+            }
+            let (before, deadline) = (writes(), Instant::now() + limit);
+            let has_written = |(workload, now): (usize, Outcomes)| {
+                before.get(&workload).is_none_or(|it| now.ok > it.ok)
+            };
+            while (before.is_empty() || !writes().into_iter().all(has_written))
+                && self.context.plan.has_writers()
+                && load.is_working()
+                && !ending.is_requested()
+                && Instant::now() < deadline
+            {
+                ending.sleep(POLL_INTERVAL).await;
+            }
+            injection.single_turns.cue(at);
+        }
+        ending
+            .unless(injection.single_turns.finish_first(cues.len(), limit))
+            .await;
+        None
     }
 
     /// Goes into overtime while a period has had too few successful operations, or `lacks_more` is true.
@@ -209,7 +266,7 @@ struct Membership<'a> {
 }
 
 impl<'a> Membership<'a> {
-    async fn ask(context: &RunContext<'a>, injection: &Injection) -> Self {
+    async fn ask(context: &RunContext<'a>, injection: &mut Injection) -> Self {
         let configuration = injection.configuration(context).await;
         let all = &context.plan.system.nodes;
         let nodes = recovery::members(all, configuration.as_ref(), injection.records());
@@ -252,7 +309,7 @@ struct Load {
 }
 
 impl Load {
-    fn start(run: &Run<'_>, clients: Clients) -> Result<Load> {
+    fn start(run: &Run<'_>, clients: Clients, injection: &Injection) -> Result<Load> {
         let Run {
             context,
             deployed,
@@ -260,8 +317,13 @@ impl Load {
             recording,
         } = run;
         let total = context.plan.loaded.playbook.time.total().0;
+        let pauses = Pauses {
+            plan: context.plan.clone(),
+            probes: Arc::clone(&deployed.probes),
+            turns: injection.single_turns.board(),
+        };
         Ok(Load {
-            working: Monitor::start(|stop| clients.run(Arc::clone(recording), stop)),
+            working: Monitor::start(|stop| clients.run(Arc::clone(recording), pauses, stop)),
             commands: Repeating::start(context, recorder, deployed.assertions.as_ref())?,
             gauges: gauges::start(context, &deployed.probes, recorder),
             showing: Monitor::until_stopped(context.progress.show_counts(
@@ -344,7 +406,7 @@ impl Watchers {
             seen.invariants = Some(invariants.finish().await?);
         }
         seen.crashes.searches = self.searches.finish().await?;
-        seen.crashes.exits = self.exits.finish().await?;
+        seen.crashes.exits.extend(self.exits.finish().await?);
         seen.faults.extend(self.actions.finish().await?);
         self.membership_log.finish().await?;
         self.syncing.finish().await

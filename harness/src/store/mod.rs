@@ -218,7 +218,7 @@ pub fn is_running(run: &Path) -> bool {
 
 /// From now on, only the owner can read what this process stores: runs contain logs and parameters
 /// of the tested system.
-fn keep_private() {
+pub(crate) fn keep_private() {
     rustix::process::umask(Mode::RWXG | Mode::RWXO);
 }
 

@@ -102,6 +102,7 @@ fn compile_merged(
         check.deployment(&root)?;
         check.probes(&root)?;
         check.faults(&root)?;
+        check.chores(&root.join("chores"))?;
         check.client(&root.join("client"))?;
         check.operations(&root.join("operations"))
     })?;
@@ -399,14 +400,30 @@ impl Check<'_> {
         }
         let change = self.with_names(&MEMBER);
         for (name, query) in members.changes() {
-            match query {
-                Query::Http(request) => {
-                    change.request(request, &at.join(name))?;
-                    if let Some(address) = &request.address {
-                        self.address(address, &at.join(name))?;
-                    }
-                }
-                Query::Command(command) => change.command(command, &at.join(name))?,
+            change.step(query, &at.join(name))?;
+        }
+        Ok(())
+    }
+
+    /// Checks a query that is written as a request or as a command, without a key around it.
+    fn step(&self, query: &Query, at: &Cursor) -> Result<(), YamlError> {
+        match query {
+            Query::Http(request) => self.probe_request(request, at),
+            Query::Command(command) => self.command(command, at),
+        }
+    }
+
+    fn chores(&self, at: &Cursor) -> Result<(), YamlError> {
+        for (name, steps) in &self.system.definition.chores {
+            let (at, later) = (at.join(name.as_str()), self.with_names(&PROBE));
+            let (first, rest) = at.check(
+                steps
+                    .split_first()
+                    .ok_or("expected a request or a command".to_owned()),
+            )?;
+            self.step(first, &at.join(0))?;
+            for (index, step) in rest.iter().enumerate() {
+                later.step(step, &at.join(index + 1))?;
             }
         }
         Ok(())

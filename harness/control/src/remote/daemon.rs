@@ -77,7 +77,9 @@ pub struct Activity {
     pub wait_ms: u64,
     /// The number of threads that wait for a disk now.
     pub blocked: u64,
-    pub log_bytes: u64,
+    /// Changes when the log has something new. A message that only repeats, such as the answer to a
+    /// probe, is not new.
+    pub log_digest: u64,
 }
 
 impl Daemon {
@@ -303,9 +305,9 @@ impl Daemon {
                 run_ms,
                 wait_ms,
                 blocked,
-                log_bytes,
+                log_digest,
             } = &mut sum;
-            for (total, number) in [run_ms, wait_ms, blocked, log_bytes]
+            for (total, number) in [run_ms, wait_ms, blocked, log_digest]
                 .into_iter()
                 .zip(output.split_whitespace())
             {
@@ -325,6 +327,19 @@ impl Daemon {
             files.extend([part.log.clone(), format!("{}.exits", part.pidfile)]);
         }
         self.remove(session, files).await
+    }
+
+    /// Deletes only the record of its exits.
+    pub async fn forget_exits(&self, session: &Session) -> Result<(), ControlError> {
+        let files = self
+            .parts()
+            .into_iter()
+            .map(|(_, it)| format!("{}.exits", it.pidfile));
+        let argv = ["rm", "-f", "--"]
+            .map(str::to_owned)
+            .into_iter()
+            .chain(files);
+        session.run(argv).await.map(drop)
     }
 
     /// Prevents restarts until the daemon is redeployed.

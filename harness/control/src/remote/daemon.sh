@@ -88,6 +88,7 @@ begun_or_ended() { begun || ! lives "$parent"; }
 gone() { [ -z "$(processes)" ] && ! is_watched; }
 paused() { [ -z "$(processes T)" ]; }
 awake() { find_daemon && [ "$state" != T ] && [ "$state" != t ]; }
+awake_or_ended() { awake || ! find_daemon; }
 
 # Succeeds if the shell that waits for the daemon is still there.
 is_watched() { grep -qsF -- "$pidfile" "/proc/$parent/cmdline"; }
@@ -178,16 +179,17 @@ processes) # the ids of the daemon's processes, and of the shell that waits for 
     echo $parent $(processes)
     ;;
 activity) # LOG: the milliseconds that its threads have run and have waited for a processor, the number
-    # of those that wait for a disk, and the size of the log
+    # of those that wait for a disk, and a checksum of the log's last messages without their times
     find_daemon || pid=none
+    news=$(tail -n 8 -- "$1" 2>/dev/null | sed -E 's/[0-9]{2}:[0-9]{2}:[0-9]{2}([.,][0-9]+)?|[0-9]{10}\.[0-9]+//g' | sort -u | cksum)
     for id in $(processes); do
         cat /proc/"$id"/task/*/schedstat /proc/"$id"/task/*/stat
-    done 2>/dev/null | awk -v size="$(stat -c %s -- "$1" 2>/dev/null)" '
+    done 2>/dev/null | awk -v news="${news% *}" '
         NF == 3 { run += $1; wait += $2; is_timed = 1 }
         /\) D / { blocked++ }
         /\) R / { runnable++ }
         # Without these times, a thread that can run may as well be waiting.
-        END { printf "%.0f %.0f %d %.0f\n", run / 1e6, wait / 1e6, blocked + (is_timed ? 0 : runnable), size }'
+        END { printf "%.0f %.0f %d %.0f\n", run / 1e6, wait / 1e6, blocked + (is_timed ? 0 : runnable), news }'
     ;;
 kill)
     if ! find_daemon; then
@@ -230,7 +232,7 @@ pause)
 resume)
     find_daemon || { echo stopped; exit 0; }
     kill -s CONT $(processes) 2>/dev/null
-    wait_for 200 awake || fail "process $pid did not resume"
+    wait_for 200 awake_or_ended || fail "process $pid did not resume"
     echo "running $pid"
     ;;
 exits) # SEEN SECONDS LOG: waits until the daemon has exited on its own more than SEEN times, and prints

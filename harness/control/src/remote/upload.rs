@@ -1,11 +1,14 @@
-//! Copies files to a host.
+//! Copies files to a host, and output from it.
 
 use std::path::Path;
 use std::time::Duration;
 
+use tokio::fs::File;
+use tokio::io::AsyncReadExt;
 use tokio::sync::Semaphore;
 
-use super::{Call, ControlError, Session};
+use super::channel::Ending;
+use super::{Call, ControlError, Session, exec};
 use crate::digest::sha256;
 
 const TIMEOUT: Duration = Duration::from_secs(300);
@@ -51,6 +54,27 @@ impl Session {
         }
         self.write_file(remote, content, mode).await?;
         Ok(true)
+    }
+
+    /// Runs a command, and writes its output to a local file.
+    pub async fn download(&self, call: Call, local: &Path) -> Result<(), ControlError> {
+        let mut channel = self.open_channel(&call.limit(TIMEOUT)).await?;
+        let failed = |source| ControlError::Local {
+            what: format!("cannot copy {} from {}", local.display(), self.name()),
+            source,
+        };
+        let (mut file, mut errors) = (File::create(local).await.map_err(failed)?, String::new());
+        let copying = tokio::io::copy_buf(&mut channel.stdout, &mut file);
+        tokio::try_join!(copying, channel.stderr.read_to_string(&mut errors)).map_err(failed)?;
+        let is_complete = match channel.ending.await {
+            Ending::Exited(code) => code == Some(0),
+            Ending::InStderr => exec::take_exit_code(&mut errors) == Ok(0),
+            Ending::Lost(_) => false,
+        };
+        if !is_complete {
+            return Err(failed(std::io::Error::other(errors.trim().to_owned())));
+        }
+        Ok(())
     }
 
     /// Writes a file on the host, creating missing folders.

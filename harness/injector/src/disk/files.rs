@@ -11,24 +11,20 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use fuser::{Errno, FileAttr, FileHandle, FileType, INodeNo, Owner};
+use fuser::{Errno, FileAttr, FileHandle, FileType, INodeNo};
 use parking_lot::{Mutex, MutexGuard};
-use rustix::fs::{AtFlags, Gid, Mode, OFlags, Stat, Uid};
+use rustix::fs::{Gid, Mode, OFlags, Uid};
 
 use super::gate::Gate;
-use super::names::{Change, Entry, NameLog};
-use super::path;
-use super::undo::UndoLog;
-
-/// The inode number of the mount's root.
-pub(super) const ROOT: u64 = 1;
+use super::names::Entry;
+use super::{Books, Inode, ROOT, path};
 
 #[derive(Clone)]
 pub(super) struct Disk {
     open: Arc<Mutex<Open>>,
-    pub(super) undo: Arc<Mutex<UndoLog>>,
-    pub(super) names: Arc<Mutex<NameLog>>,
-    pub(super) logs_names: bool,
+    pub(super) books: Arc<Mutex<Books>>,
+    /// The index of the mount.
+    mount: usize,
     /// The root's inode number in the backing file system.
     root: u64,
     pub(super) gate: Arc<Gate>,
@@ -58,7 +54,12 @@ pub(super) type Result<T> = std::result::Result<T, Errno>;
 
 impl Disk {
     /// Opens the backing folder. Call this before mounting over it.
-    pub(super) fn over(folder: &Path, gate: Arc<Gate>, logs_names: bool) -> std::io::Result<Disk> {
+    pub(super) fn over(
+        folder: &Path,
+        mount: usize,
+        gate: &Arc<Gate>,
+        books: &Arc<Mutex<Books>>,
+    ) -> std::io::Result<Disk> {
         let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
         let root = rustix::fs::open(folder, flags, Mode::empty())?;
         let number = rustix::fs::fstat(&root)?.st_ino;
@@ -70,12 +71,15 @@ impl Disk {
         open.files.insert(ROOT, known);
         Ok(Disk {
             open: Arc::new(Mutex::new(open)),
-            undo: Arc::default(),
-            names: Arc::default(),
-            logs_names,
+            books: Arc::clone(books),
+            mount,
             root: number,
-            gate,
+            gate: Arc::clone(gate),
         })
+    }
+
+    pub(super) fn inode(&self, number: INodeNo) -> Inode {
+        (self.mount, number.0)
     }
 
     pub(super) fn open(&self) -> MutexGuard<'_, Open> {
@@ -158,36 +162,10 @@ impl Disk {
 
     pub(super) fn entry(&self, parent: INodeNo, name: &OsStr) -> Result<Entry> {
         Ok(Entry {
-            parent: parent.0,
+            parent: self.inode(parent),
             folder: self.file(parent)?,
             name: name.to_owned(),
         })
-    }
-
-    /// Applies a change of names, and logs it if it succeeds. The kernel locks the folders meanwhile.
-    pub(super) fn change_names(
-        &self,
-        describe: impl FnOnce() -> Change,
-        apply: impl FnOnce() -> rustix::io::Result<()>,
-    ) -> Result<()> {
-        let change = self.logs_names.then(describe);
-        apply().map_err(errno)?;
-        if let Some(change) = change {
-            self.names.lock().record(change);
-        }
-        Ok(())
-    }
-
-    /// Logs a new file, sets its owner, and adds a reference.
-    pub(super) fn find_new(&self, parent: INodeNo, name: &OsStr, owner: Owner) -> Result<FileAttr> {
-        let folder = self.file(parent)?;
-        if self.logs_names {
-            let entry = self.entry(parent, name)?;
-            self.names.lock().record(Change::Created(entry));
-        }
-        let (uid, gid) = ids(Some(owner.uid), Some(owner.gid));
-        rustix::fs::chownat(&*folder, name, uid, gid, AtFlags::SYMLINK_NOFOLLOW).map_err(errno)?;
-        self.find(parent, name)
     }
 
     /// Opens the content of a known file.
@@ -203,10 +181,6 @@ impl Disk {
 pub(super) fn backing_flags(flags: i32) -> OFlags {
     let handled = OFlags::NOFOLLOW | OFlags::APPEND | OFlags::DIRECT | OFlags::SYNC | OFlags::TRUNC;
     (OFlags::from_bits_retain(flags as u32) - handled) | OFlags::CLOEXEC
-}
-
-pub(super) fn stat_at(folder: &OwnedFd, name: &OsStr) -> Option<Stat> {
-    rustix::fs::statat(folder, name, AtFlags::SYMLINK_NOFOLLOW).ok()
 }
 
 pub(super) fn errno(error: rustix::io::Errno) -> Errno {

@@ -1,14 +1,16 @@
-//! The FUSE operations, forwarded to the backing folder. Reads, writes and syncs pass the gate.
+//! The FUSE operations, forwarded to the backing folder. Reads and changes pass the gate.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
+use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use crate::Call;
+use crate::crash::first_page;
+use crate::{Call, Source};
 use fuser::{
     BsdFileFlags, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation,
     INodeNo, LockOwner, OpenFlags, Owner, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory,
@@ -19,10 +21,11 @@ use rustix::fs::{
     UTIME_OMIT,
 };
 
-use super::files::{Disk, Handle, ROOT, Result, backing_flags, errno, ids, kind, stat_at};
+use super::changes::Writing;
+use super::files::{Disk, Handle, Result, backing_flags, errno, ids, kind};
 use super::gate::Execute;
-use super::names::Change;
-use super::path;
+use super::names::Entry;
+use super::{ROOT, name, path};
 
 /// How long the kernel may cache names and attributes. Only power cuts bypass it.
 const CACHE_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -56,35 +59,94 @@ fn answer_entry(reply: ReplyEntry, found: Result<FileAttr>) {
     }
 }
 
+fn answer_attributes(reply: ReplyAttr, found: Result<FileAttr>) {
+    match found {
+        Ok(attributes) => reply.attr(&CACHE_TIMEOUT, &attributes),
+        Err(error) => reply.error(error),
+    }
+}
+
 impl Disk {
+    /// Takes a call on an open file through the gate.
+    fn on_file(
+        &self,
+        (request, call): (&Request, Call),
+        file: Result<Arc<File>>,
+        execute: impl FnOnce(&Disk, Result<(&File, Execute)>) + Send + 'static,
+    ) {
+        let (disk, file) = match file {
+            Ok(file) => (self.clone(), file),
+            Err(error) => return execute(self, Err(error)),
+        };
+        let named = Arc::clone(&file);
+        self.gate.pass(
+            request,
+            call,
+            move || vec![name(&*named)],
+            move |how| {
+                execute(&disk, how.map(|how| (&*file, how)));
+            },
+        );
+    }
+
+    /// Takes a call on names through the gate.
+    fn on_names<const N: usize>(
+        &self,
+        (request, call): (&Request, Call),
+        names: [(INodeNo, &OsStr); N],
+        execute: impl FnOnce(&Disk, Result<&[Entry]>) + Send + 'static,
+    ) {
+        let entries = names.iter().map(|(parent, name)| self.entry(*parent, name));
+        let (disk, entries) = match entries.collect::<Result<Arc<[Entry]>>>() {
+            Ok(entries) => (self.clone(), entries),
+            Err(error) => return execute(self, Err(error)),
+        };
+        let named = Arc::clone(&entries);
+        let paths = move || named.iter().map(Entry::full_name).collect();
+        self.gate.pass(request, call, paths, move |how| {
+            execute(&disk, how.map(|_| &*entries));
+        });
+    }
+
+    /// Creates anything but an open file.
+    fn make(
+        &self,
+        request: &Request,
+        (name, owner): ((INodeNo, &OsStr), Owner),
+        reply: ReplyEntry,
+        make: impl FnOnce(&OwnedFd, &OsStr) -> rustix::io::Result<()> + Send + 'static,
+    ) {
+        self.on_names((request, Call::Create), [name], move |disk, entries| {
+            let made = entries
+                .and_then(|it| disk.create_with(&it[0], owner, |folder| make(folder, &it[0].name)));
+            answer_entry(reply, made.map(|(attributes, ())| attributes));
+        });
+    }
+
     /// Syncs a file, unless the disk lies.
     fn sync(
         &self,
         request: &Request,
         number: INodeNo,
-        file: Arc<File>,
+        file: Result<Arc<File>>,
         only_data: bool,
         reply: ReplyEmpty,
     ) {
-        let undo = Arc::clone(&self.undo);
-        let names = Arc::clone(&self.names);
-        self.gate
-            .pass(request, Call::Fsync, file, move |file, how| {
-                let sync = || {
-                    if how? == Execute::Correctly {
-                        // The real call keeps the timing of the disk below.
-                        if only_data {
-                            file.sync_data()?;
-                        } else {
-                            file.sync_all()?;
-                        }
-                        undo.lock().keep(number.0);
-                        names.lock().keep(number.0);
-                    }
-                    Ok(())
+        self.on_file((request, Call::Fsync), file, move |disk, passed| {
+            let sync = || {
+                let (file, Execute::Correctly) = passed? else {
+                    return Ok(());
                 };
-                answer(reply, sync());
-            });
+                // The real call keeps the timing of the disk below.
+                if only_data {
+                    file.sync_data()?;
+                } else {
+                    file.sync_all()?;
+                }
+                disk.keep(Some(Call::Fsync), number, file)
+            };
+            answer(reply, sync());
+        });
     }
 }
 
@@ -100,7 +162,7 @@ impl Filesystem for Disk {
             if known.references == 0 {
                 // The undo log would keep a deleted file open.
                 if rustix::fs::fstat(&*known.file).is_ok_and(|stat| stat.st_nlink == 0) {
-                    self.undo.lock().keep(number.0);
+                    self.books.lock().ledgers.forget(self.inode(number));
                 }
                 open.files.remove(&number.0);
             }
@@ -108,15 +170,12 @@ impl Filesystem for Disk {
     }
 
     fn getattr(&self, _: &Request, number: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
-        match self.file(number).and_then(|file| self.attributes(&file)) {
-            Ok(attributes) => reply.attr(&CACHE_TIMEOUT, &attributes),
-            Err(error) => reply.error(error),
-        }
+        answer_attributes(reply, self.file(number).and_then(|it| self.attributes(&it)));
     }
 
     fn setattr(
         &self,
-        _: &Request,
+        request: &Request,
         number: INodeNo,
         mode: Option<u32>,
         uid: Option<u32>,
@@ -133,8 +192,8 @@ impl Filesystem for Disk {
         _: bool,
         reply: ReplyAttr,
     ) {
-        let change = || -> Result<FileAttr> {
-            let file = self.file(number)?;
+        let change = move |disk: &Disk| -> Result<FileAttr> {
+            let file = disk.file(number)?;
             if let Some(mode) = mode {
                 rustix::fs::chmod(path(&file), Mode::from_raw_mode(mode)).map_err(errno)?;
             }
@@ -143,11 +202,8 @@ impl Filesystem for Disk {
                 let flags = AtFlags::EMPTY_PATH;
                 rustix::fs::chownat(&*file, "", uid, gid, flags).map_err(errno)?;
             }
-            if let Some(size) = size {
-                let content = self.open_content(number, OFlags::WRONLY.bits().cast_signed())?;
-                let mut undo = self.undo.lock();
-                undo.keep(number.0);
-                content.set_len(size).map_err(Errno::from)?;
+            if mode.is_some() || uid.is_some() || gid.is_some() {
+                disk.note_access(number, &file)?;
             }
             if atime.is_some() || mtime.is_some() {
                 let times = Timestamps {
@@ -157,12 +213,20 @@ impl Filesystem for Disk {
                 let flags = AtFlags::empty();
                 rustix::fs::utimensat(CWD, path(&file), &times, flags).map_err(errno)?;
             }
-            self.attributes(&file)
+            disk.attributes(&file)
         };
-        match change() {
-            Ok(attributes) => reply.attr(&CACHE_TIMEOUT, &attributes),
-            Err(error) => reply.error(error),
-        }
+        let Some(size) = size else {
+            return answer_attributes(reply, change(self));
+        };
+        let file = self.open_content(number, OFlags::WRONLY.bits().cast_signed());
+        self.on_file(
+            (request, Call::Truncate),
+            file.map(Arc::new),
+            move |disk, passed| {
+                let truncated = passed.and_then(|(file, _)| disk.truncate(number, file, size));
+                answer_attributes(reply, truncated.and_then(|()| change(disk)));
+            },
+        );
     }
 
     fn readlink(&self, _: &Request, number: INodeNo, reply: ReplyData) {
@@ -177,7 +241,7 @@ impl Filesystem for Disk {
 
     fn mknod(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         mode: u32,
@@ -186,18 +250,20 @@ impl Filesystem for Disk {
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        let created = self.file(parent).and_then(|folder| {
-            let kind = rustix::fs::FileType::from_raw_mode(mode);
-            let mode = Mode::from_raw_mode(mode);
-            rustix::fs::mknodat(&*folder, name, kind, mode, device.into()).map_err(errno)?;
-            self.find_new(parent, name, owner)
-        });
-        answer_entry(reply, created);
+        self.make(
+            request,
+            ((parent, name), owner),
+            reply,
+            move |folder, name| {
+                let kind = rustix::fs::FileType::from_raw_mode(mode);
+                rustix::fs::mknodat(folder, name, kind, Mode::from_raw_mode(mode), device.into())
+            },
+        );
     }
 
     fn mkdir(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         mode: u32,
@@ -205,53 +271,58 @@ impl Filesystem for Disk {
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        let created = self.file(parent).and_then(|folder| {
-            rustix::fs::mkdirat(&*folder, name, Mode::from_raw_mode(mode)).map_err(errno)?;
-            self.find_new(parent, name, owner)
-        });
-        answer_entry(reply, created);
+        self.make(
+            request,
+            ((parent, name), owner),
+            reply,
+            move |folder, name| rustix::fs::mkdirat(folder, name, Mode::from_raw_mode(mode)),
+        );
     }
 
-    fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let removed = self.file(parent).and_then(|folder| {
-            let entry = self.entry(parent, name)?;
-            self.change_names(
-                || Change::removal(entry),
-                || rustix::fs::unlinkat(&*folder, name, AtFlags::empty()),
-            )
-        });
-        answer(reply, removed);
+    fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        self.on_names(
+            (request, Call::Remove),
+            [(parent, name)],
+            |disk, entries| {
+                answer(
+                    reply,
+                    entries.and_then(|it| disk.remove(&it[0], AtFlags::empty())),
+                );
+            },
+        );
     }
 
-    fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let removed = self.file(parent).and_then(|folder| {
-            self.change_names(
-                || Change::Irreversible,
-                || rustix::fs::unlinkat(&*folder, name, AtFlags::REMOVEDIR),
-            )
-        });
-        answer(reply, removed);
+    fn rmdir(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        self.on_names(
+            (request, Call::Remove),
+            [(parent, name)],
+            |disk, entries| {
+                answer(
+                    reply,
+                    entries.and_then(|it| disk.remove(&it[0], AtFlags::REMOVEDIR)),
+                );
+            },
+        );
     }
 
     fn symlink(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         target: &Path,
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        let created = self.file(parent).and_then(|folder| {
-            rustix::fs::symlinkat(target, &*folder, name).map_err(errno)?;
-            self.find_new(parent, name, owner)
+        let target = target.to_owned();
+        self.make(request, ((parent, name), owner), reply, |folder, name| {
+            rustix::fs::symlinkat(target, folder, name)
         });
-        answer_entry(reply, created);
     }
 
     fn rename(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         new_parent: INodeNo,
@@ -260,47 +331,28 @@ impl Filesystem for Disk {
         _: Option<Owner>,
         reply: ReplyEmpty,
     ) {
-        let rename = || -> Result<()> {
-            let (from, to) = (self.file(parent)?, self.file(new_parent)?);
-            let flags = RenameFlags::from_bits_retain(flags.bits());
-            // ext4 writes a file back before it replaces another one.
-            if let (Some(file), Some(_)) = (stat_at(&from, name), stat_at(&to, new_name)) {
-                self.undo.lock().keep(file.st_ino);
-            }
-            let (old, new) = (self.entry(parent, name)?, self.entry(new_parent, new_name)?);
-            let describe = || {
-                if (flags - RenameFlags::NOREPLACE).is_empty() {
-                    Change::rename(old, new)
-                } else {
-                    Change::Irreversible
-                }
-            };
-            self.change_names(describe, || {
-                rustix::fs::renameat_with(&*from, name, &*to, new_name, flags)
-            })
-        };
-        answer(reply, rename());
+        let flags = RenameFlags::from_bits_retain(flags.bits());
+        let names = [(parent, name), (new_parent, new_name)];
+        self.on_names((request, Call::Rename), names, move |disk, entries| {
+            answer(
+                reply,
+                entries.and_then(|it| disk.move_entry(&it[0], &it[1], flags)),
+            );
+        });
     }
 
     fn link(
         &self,
-        _: &Request,
+        request: &Request,
         number: INodeNo,
         new_parent: INodeNo,
         new_name: &OsStr,
         reply: ReplyEntry,
     ) {
-        let link = || -> Result<FileAttr> {
-            let (file, folder) = (self.file(number)?, self.file(new_parent)?);
-            let follow = AtFlags::SYMLINK_FOLLOW;
-            let entry = self.entry(new_parent, new_name)?;
-            self.change_names(
-                || Change::Created(entry),
-                || rustix::fs::linkat(CWD, path(&file), &*folder, new_name, follow),
-            )?;
-            self.find(new_parent, new_name)
-        };
-        answer_entry(reply, link());
+        let names = [(new_parent, new_name)];
+        self.on_names((request, Call::Create), names, move |disk, entries| {
+            answer_entry(reply, entries.and_then(|it| disk.add_link(number, &it[0])));
+        });
     }
 
     fn open(&self, _: &Request, number: INodeNo, flags: OpenFlags, _: bool, reply: ReplyOpen) {
@@ -315,7 +367,7 @@ impl Filesystem for Disk {
 
     fn create(
         &self,
-        _: &Request,
+        request: &Request,
         parent: INodeNo,
         name: &OsStr,
         mode: u32,
@@ -325,21 +377,29 @@ impl Filesystem for Disk {
         owner: Owner,
         reply: ReplyCreate,
     ) {
-        let create = || -> Result<(FileAttr, File)> {
-            let folder = self.file(parent)?;
-            let flags = backing_flags(flags) | OFlags::CREATE;
-            let mode = Mode::from_raw_mode(mode);
-            let file = rustix::fs::openat(&*folder, name, flags, mode).map_err(errno)?;
-            Ok((self.find_new(parent, name, owner)?, File::from(file)))
-        };
-        match create() {
-            Ok((attributes, file)) => {
-                let handle = self.add(Handle::File(Arc::new(file)));
-                let flags = FopenFlags::FOPEN_KEEP_CACHE;
-                reply.created(&CACHE_TIMEOUT, &attributes, Generation(0), handle, flags);
-            }
-            Err(error) => reply.error(error),
-        }
+        let (flags, mode) = (
+            backing_flags(flags) | OFlags::CREATE,
+            Mode::from_raw_mode(mode),
+        );
+        self.on_names(
+            (request, Call::Create),
+            [(parent, name)],
+            move |disk, entries| {
+                let created = entries.and_then(|it| {
+                    let open =
+                        |folder: &OwnedFd| rustix::fs::openat(folder, &it[0].name, flags, mode);
+                    disk.create_with(&it[0], owner, open)
+                });
+                match created {
+                    Ok((attributes, file)) => {
+                        let handle = disk.add(Handle::File(Arc::new(file.into())));
+                        let flags = FopenFlags::FOPEN_KEEP_CACHE;
+                        reply.created(&CACHE_TIMEOUT, &attributes, Generation(0), handle, flags);
+                    }
+                    Err(error) => reply.error(error),
+                }
+            },
+        );
     }
 
     fn read(
@@ -353,33 +413,33 @@ impl Filesystem for Disk {
         _: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        let file = match self.content(handle) {
-            Ok(file) => file,
-            Err(error) => return reply.error(error),
-        };
-        self.gate.pass(request, Call::Read, file, move |file, how| {
-            let read = how.and_then(|how| {
-                let mut content = vec![0; size as usize];
-                let mut length = 0;
-                // A short read would mean the end of the file.
-                while length < content.len() {
-                    match file.read_at(&mut content[length..], offset + length as u64) {
-                        Ok(0) => break,
-                        Ok(more) => length += more,
-                        Err(error) => return Err(Errno::from(error)),
+        self.on_file(
+            (request, Call::Read),
+            self.content(handle),
+            move |_, passed| {
+                let read = passed.and_then(|(file, how)| {
+                    let mut content = vec![0; size as usize];
+                    let mut length = 0;
+                    // A short read would mean the end of the file.
+                    while length < content.len() {
+                        match file.read_at(&mut content[length..], offset + length as u64) {
+                            Ok(0) => break,
+                            Ok(more) => length += more,
+                            Err(error) => return Err(Errno::from(error)),
+                        }
                     }
+                    content.truncate(length);
+                    if how == Execute::Wrongly && length > 0 {
+                        content[rand::random_range(0..length)] ^= 1 << rand::random_range(0..8);
+                    }
+                    Ok(content)
+                });
+                match read {
+                    Ok(content) => reply.data(&content),
+                    Err(error) => reply.error(error),
                 }
-                content.truncate(length);
-                if how == Execute::Wrongly && length > 0 {
-                    content[rand::random_range(0..length)] ^= 1 << rand::random_range(0..8);
-                }
-                Ok(content)
-            });
-            match read {
-                Ok(content) => reply.data(&content),
-                Err(error) => reply.error(error),
-            }
-        });
+            },
+        );
     }
 
     fn write(
@@ -389,34 +449,39 @@ impl Filesystem for Disk {
         handle: FileHandle,
         offset: u64,
         content: &[u8],
-        _: WriteFlags,
+        write_flags: WriteFlags,
         flags: OpenFlags,
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        let file = match self.content(handle) {
-            Ok(file) => file,
-            Err(error) => return reply.error(error),
+        let (file, content) = (self.content(handle), content.to_vec());
+        let how = Writing {
+            offset,
+            is_mapped: write_flags.contains(WriteFlags::FUSE_WRITE_CACHE),
+            // Asynchronous direct writes get no fsync from the kernel.
+            is_durable: flags.0 & libc::O_DIRECT != 0 && flags.0 & libc::O_DSYNC != 0,
         };
-        let content = content.to_vec();
-        let undo = Arc::clone(&self.undo);
-        // Asynchronous direct writes get no fsync from the kernel.
-        let is_durable = flags.0 & libc::O_DIRECT != 0 && flags.0 & libc::O_DSYNC != 0;
-        self.gate
-            .pass(request, Call::Write, file, move |file, how| {
-                let written = how.and_then(|_| {
-                    let mut undo = undo.lock();
-                    undo.write(number.0, file, offset, &content)?;
-                    if is_durable {
-                        undo.keep(number.0);
-                    }
-                    Ok(())
-                });
-                match written {
-                    Ok(()) => reply.written(content.len() as u32),
-                    Err(error) => reply.error(error),
-                }
-            });
+        let first = if self.continues_write(number, offset) {
+            Some(0)
+        } else {
+            first_page(offset, content.len() as u64)
+        };
+        let first = first.zip(file.as_ref().ok());
+        let begun = first.and_then(|(bytes, file)| {
+            let triggers = &self.gate.triggers;
+            triggers.observe(Source::MidWrite, || vec![name(&**file)])?;
+            let part = Some(&content[..bytes as usize]).filter(|it| !it.is_empty())?;
+            let written = self.write_to(number, file, how, part);
+            written.ok().map(|()| bytes as u32)
+        });
+        self.on_file((request, Call::Write), file, move |disk, passed| {
+            let written = passed.and_then(|(file, _)| disk.write_to(number, file, how, &content));
+            match (written, begun) {
+                (Ok(()), _) => reply.written(content.len() as u32),
+                (Err(_), Some(bytes)) => reply.written(bytes),
+                (Err(error), None) => reply.error(error),
+            }
+        });
     }
 
     fn flush(&self, _: &Request, _: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {
@@ -446,10 +511,7 @@ impl Filesystem for Disk {
         only_data: bool,
         reply: ReplyEmpty,
     ) {
-        match self.content(handle) {
-            Ok(file) => self.sync(request, number, file, only_data, reply),
-            Err(error) => reply.error(error),
-        }
+        self.sync(request, number, self.content(handle), only_data, reply);
     }
 
     fn opendir(&self, _: &Request, _: INodeNo, _: OpenFlags, reply: ReplyOpen) {
@@ -517,10 +579,8 @@ impl Filesystem for Disk {
         only_data: bool,
         reply: ReplyEmpty,
     ) {
-        match self.open_content(number, OFlags::DIRECTORY.bits().cast_signed()) {
-            Ok(folder) => self.sync(request, number, Arc::new(folder), only_data, reply),
-            Err(error) => reply.error(error),
-        }
+        let folder = self.open_content(number, OFlags::DIRECTORY.bits().cast_signed());
+        self.sync(request, number, folder.map(Arc::new), only_data, reply);
     }
 
     fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
@@ -528,7 +588,11 @@ impl Filesystem for Disk {
         let stat = root.and_then(|root| rustix::fs::fstatvfs(&*root).map_err(errno));
         match stat {
             Ok(stat) => {
-                let free = if self.gate.rules.any(|rule| rule.full) {
+                let free = if self
+                    .gate
+                    .rules
+                    .any(|it| it.rule.full && it.rule.nth.is_none())
+                {
                     0
                 } else {
                     stat.f_bavail
@@ -558,19 +622,17 @@ impl Filesystem for Disk {
         mode: i32,
         reply: ReplyEmpty,
     ) {
-        let file = match self.content(handle) {
-            Ok(file) => file,
-            Err(error) => return reply.error(error),
-        };
-        let undo = Arc::clone(&self.undo);
-        self.gate
-            .pass(request, Call::Write, file, move |file, how| {
-                let mut undo = undo.lock();
-                undo.keep(number.0);
-                let mode = FallocateFlags::from_bits_retain(mode as u32);
-                let done = how
-                    .and_then(|_| rustix::fs::fallocate(file, mode, offset, length).map_err(errno));
-                answer(reply, done);
-            });
+        let mode = FallocateFlags::from_bits_retain(mode as u32);
+        self.on_file(
+            (request, Call::Write),
+            self.content(handle),
+            move |disk, passed| {
+                let bytes = offset..offset + length;
+                answer(
+                    reply,
+                    passed.and_then(|(file, _)| disk.allocate(number, file, mode, bytes)),
+                );
+            },
+        );
     }
 }

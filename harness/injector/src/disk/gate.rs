@@ -1,18 +1,18 @@
-//! Applies the active faults to reads, writes and syncs.
+//! Applies the active faults and triggers to calls.
 //!
 //! A delayed call waits on a thread of its own. As on a real disk, signals do not interrupt it. It ends
 //! early only if the fault is healed or the caller is killed. A killed caller cannot exit until its
 //! call returns.
 
-use std::fs::File;
+use std::cell::Cell;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::{sleep, spawn};
 use std::time::{Duration, Instant};
 
-use crate::{Call, DiskRule, Source};
+use crate::{Call, DiskError, DiskRule, Source};
 use fuser::{Errno, Request};
 
-use super::path;
 use crate::processes;
 use crate::rules::Rules;
 use crate::triggers::Triggers;
@@ -20,9 +20,29 @@ use crate::triggers::Triggers;
 /// How often a waiting call checks its fault and its caller.
 const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
+/// In a recording, one in this many writes and one in this many syncs is held for a moment, so that an
+/// answer that does not wait for it is recorded first.
+const HELD_ONE_IN: u64 = 7;
+const HOLD: Duration = Duration::from_millis(10);
+
 pub(crate) struct Gate {
-    pub(crate) rules: Rules<DiskRule>,
-    triggers: Arc<Triggers>,
+    pub(crate) rules: Rules<Active>,
+    pub(super) triggers: Arc<Triggers>,
+    /// In a recording: the writes and the syncs so far.
+    recorded: Option<[AtomicU64; 2]>,
+}
+
+pub(crate) struct Active {
+    pub(crate) rule: DiskRule,
+    /// The number of calls that it would have failed without `nth`.
+    candidates: Cell<u64>,
+}
+
+impl From<DiskRule> for Active {
+    fn from(rule: DiskRule) -> Active {
+        let candidates = Cell::new(0);
+        Active { rule, candidates }
+    }
 }
 
 /// How to execute a call that does not fail.
@@ -33,11 +53,15 @@ pub(super) enum Execute {
     Wrongly,
 }
 
+/// The paths that a call is about. They are only looked up if a fault or a trigger needs them.
+type Paths<'a> = &'a dyn Fn() -> Vec<String>;
+
 impl Gate {
-    pub(super) fn new(triggers: Arc<Triggers>) -> Gate {
+    pub(super) fn new(triggers: Arc<Triggers>, is_recorded: bool) -> Gate {
         Gate {
             rules: Rules::new(),
             triggers,
+            recorded: is_recorded.then(Default::default),
         }
     }
 
@@ -46,21 +70,36 @@ impl Gate {
         self: &Arc<Self>,
         request: &Request,
         call: Call,
-        file: Arc<File>,
-        execute: impl FnOnce(&File, Result<Execute, Errno>) + Send + 'static,
+        paths: impl Fn() -> Vec<String> + Send + 'static,
+        execute: impl FnOnce(Result<Execute, Errno>) + Send + 'static,
     ) {
-        let holder = match call {
-            Call::Fsync => self.triggers.observe(Source::Fsync, || name(&file)),
-            Call::Read | Call::Write => None,
-        };
-        if holder.is_none() && !self.rules.any(|rule| delay(rule, call, &file).is_some()) {
-            return execute(&file, self.decide(call, &file));
+        let (caller, mut holder) = (request.pid().cast_signed(), None);
+        if call != Call::Read {
+            self.triggers.observe(Source::Call(call), &paths);
+            // The kernel writes mapped pages back by itself, and a kill waits for that.
+            holder = self.triggers.holder_of_disk().filter(|_| caller != 0);
         }
-        let (gate, caller) = (Arc::clone(self), request.pid().cast_signed());
-        spawn(move || {
-            let waited = gate.hold(caller, holder, call, &file);
-            execute(&file, waited.and_then(|()| gate.decide(call, &file)));
+        let (hold, is_slow) = (self.hold_for_recording(call), |it: &Active| {
+            delay(&it.rule, call, &paths).is_some()
         });
+        if holder.is_none() && hold.is_zero() && !self.rules.any(is_slow) {
+            return execute(self.decide(call, &paths));
+        }
+        let gate = Arc::clone(self);
+        spawn(move || {
+            sleep(hold);
+            let waited = gate.hold(caller, holder, call, &paths);
+            execute(waited.and_then(|()| gate.decide(call, &paths)));
+        });
+    }
+
+    fn hold_for_recording(&self, call: Call) -> Duration {
+        let count = match (&self.recorded, call) {
+            (Some([writes, _]), Call::Write) => writes,
+            (Some([_, syncs]), Call::Fsync) => syncs,
+            _ => return Duration::ZERO,
+        };
+        HOLD * u32::from(count.fetch_add(1, Ordering::Relaxed) % HELD_ONE_IN == 0)
     }
 
     fn hold(
@@ -68,47 +107,52 @@ impl Gate {
         caller: i32,
         trigger: Option<String>,
         call: Call,
-        file: &File,
+        paths: Paths,
     ) -> Result<(), Errno> {
         if let Some(id) = trigger {
             wait(caller, Duration::MAX, || self.triggers.contains(&id))?;
         }
-        match self.rules.apply(|rule| delay(rule, call, file)) {
+        match self.rules.apply(|it| delay(&it.rule, call, paths)) {
             Some((id, delay)) => wait(caller, delay, || self.rules.contains(&id)),
             None => Ok(()),
         }
     }
 
-    fn decide(&self, call: Call, file: &File) -> Result<Execute, Errno> {
-        let effect = self.rules.apply(|rule| match call {
-            _ if !covers(rule, file) => None,
-            _ if rule.fail == Some(call) => Some(Err(Errno::EIO)),
-            Call::Write if rule.full => Some(Err(Errno::ENOSPC)),
-            Call::Fsync if rule.lie => Some(Ok(Execute::Wrongly)),
-            Call::Read if rand::random::<f64>() < rule.flip => Some(Ok(Execute::Wrongly)),
-            _ => None,
+    fn decide(&self, call: Call, paths: Paths) -> Result<Execute, Errno> {
+        let effect = self.rules.apply(|Active { rule, candidates }| {
+            let fail = |error| {
+                candidates.set(candidates.get() + 1);
+                let is_due = rule.nth.is_none_or(|nth| nth == candidates.get());
+                is_due.then_some(Err(match error {
+                    DiskError::Eio => Errno::EIO,
+                    DiskError::Enospc => Errno::ENOSPC,
+                }))
+            };
+            match call {
+                _ if !covers(rule, paths) => None,
+                _ if rule.fail == Some(call) => fail(rule.error),
+                Call::Write if rule.full => fail(DiskError::Enospc),
+                Call::Fsync if rule.lie => Some(Ok(Execute::Wrongly)),
+                Call::Read if rand::random::<f64>() < rule.flip => Some(Ok(Execute::Wrongly)),
+                _ => None,
+            }
         });
         effect.map_or(Ok(Execute::Correctly), |(_, effect)| effect)
     }
 }
 
-fn name(file: &File) -> String {
-    let name = std::fs::read_link(path(file)).unwrap_or_default();
-    name.to_string_lossy().into_owned()
+fn covers(rule: &DiskRule, paths: Paths) -> bool {
+    let files = rule.files.as_ref();
+    files.is_none_or(|files| paths().iter().any(|it| files.matches(it)))
 }
 
-fn covers(rule: &DiskRule, file: &File) -> bool {
-    rule.files
-        .as_ref()
-        .is_none_or(|files| files.matches(&name(file)))
-}
-
-fn delay(rule: &DiskRule, call: Call, file: &File) -> Option<Duration> {
+fn delay(rule: &DiskRule, call: Call, paths: Paths) -> Option<Duration> {
     let delay = match call {
         Call::Fsync => rule.slow.max(rule.stall_fsync),
         Call::Read | Call::Write => rule.slow,
+        Call::Create | Call::Truncate | Call::Rename | Call::Remove => Duration::ZERO,
     };
-    (!delay.is_zero() && covers(rule, file)).then_some(delay)
+    (!delay.is_zero() && covers(rule, paths)).then_some(delay)
 }
 
 /// Waits while a fault is active, up to a limit. Fails if the caller is killed.

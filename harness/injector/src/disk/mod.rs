@@ -1,30 +1,59 @@
 //! A FUSE file system over the data folders of a node.
 //!
 //! Calls pass through to the folder below ([`filesystem`]) unless a fault delays or rejects them
-//! ([`gate`]). Writes can be undone until they are synced ([`undo`]). The kernel's page cache is used
+//! ([`gate`]). Changes can be undone until they are synced ([`ledger`]). The kernel's page cache is used
 //! with write-through, so that shared memory maps work.
 
+mod changes;
 mod files;
 mod filesystem;
 mod gate;
+mod ledger;
 mod names;
+mod recorder;
 mod undo;
 
 use std::io::ErrorKind;
+use std::ops::Range;
 use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread::spawn;
 
 use crate::{Setup, Unsynced};
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use fuser::{Config, INodeNo, MountOption, Notifier, Session, SessionACL};
+use parking_lot::Mutex;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
+use crate::crash::Cut;
 use crate::triggers::Triggers;
 use files::Disk;
 use gate::Gate;
+use ledger::Ledgers;
+use recorder::Recorder;
+
+/// The index of a mount, and an inode number in it.
+type Inode = (usize, u64);
+
+/// The inode number of a mount's root.
+const ROOT: u64 = 1;
+
+/// All that is known about the changes to the folders. It is locked during each change, so that they have
+/// one order.
+struct Books {
+    ledgers: Ledgers,
+    recorder: Option<Recorder>,
+    /// The last change, if it was a write.
+    last_write: Option<(Inode, Range<u64>)>,
+}
+
+/// The path that an open file has now.
+fn name(file: &impl AsRawFd) -> String {
+    let name = std::fs::read_link(path(file)).unwrap_or_default();
+    name.to_string_lossy().into_owned()
+}
 
 /// A path that leads to an open file, even after it is renamed.
 fn path(file: &impl AsRawFd) -> String {
@@ -33,6 +62,7 @@ fn path(file: &impl AsRawFd) -> String {
 
 pub(crate) struct Disks {
     pub(crate) gate: Arc<Gate>,
+    books: Arc<Mutex<Books>>,
     mounts: Vec<(Disk, Notifier)>,
 }
 
@@ -40,7 +70,14 @@ impl Disks {
     pub(crate) fn mount(setup: &Setup, triggers: &Arc<Triggers>) -> Result<Disks> {
         // The kernel has applied the caller's umask already.
         rustix::process::umask(rustix::fs::Mode::empty());
-        let gate = Arc::new(Gate::new(Arc::clone(triggers)));
+        let gate = Arc::new(Gate::new(Arc::clone(triggers), setup.recording.is_some()));
+        let recording = setup.recording.as_ref();
+        let recorder = recording.map(|file| Recorder::start(file, &setup.folders));
+        let books = Arc::new(Mutex::new(Books {
+            ledgers: Ledgers::new(setup.is_strict),
+            recorder: recorder.transpose()?,
+            last_write: None,
+        }));
         let mut config = Config::default();
         config.mount_options = vec![
             MountOption::FSName("ordeal-disk".into()),
@@ -49,10 +86,9 @@ impl Disks {
         config.acl = SessionACL::All;
         config.n_threads = Some(4);
         let mut mounts = Vec::new();
-        for folder in &setup.folders {
+        for (index, folder) in setup.folders.iter().enumerate() {
             let failed = || format!("cannot mount a FUSE file system over {folder}");
-            let disk = Disk::over(Path::new(folder), Arc::clone(&gate), setup.logs_names)
-                .with_context(failed)?;
+            let disk = Disk::over(Path::new(folder), index, &gate, &books).with_context(failed)?;
             let session = Session::new(disk.clone(), folder, &config).with_context(failed)?;
             mounts.push((disk, session.notifier()));
             spawn(move || {
@@ -61,39 +97,52 @@ impl Disks {
                     .expect("the file system works until it is unmounted");
             });
         }
-        Ok(Disks { gate, mounts })
+        Ok(Disks {
+            gate,
+            books,
+            mounts,
+        })
     }
 
     pub(crate) fn sync(&self) {
-        for (disk, _) in &self.mounts {
-            disk.undo.lock().keep_all();
-            disk.names.lock().keep_all();
-        }
+        let mut books = self.books.lock();
+        books.ledgers.keep_all();
+        books.recorder.iter_mut().for_each(Recorder::sync_all);
     }
 
-    /// Undoes unsynced writes, and returns the number of bytes that each file has lost. The daemon must
-    /// have ended. With `strict`, unsynced changes of names are undone, too.
+    /// Fails if the recording is incomplete.
+    pub(crate) fn check(&self) -> Result<()> {
+        self.books
+            .lock()
+            .recorder
+            .iter()
+            .try_for_each(Recorder::check)
+    }
+
+    /// Undoes unsynced changes, and returns the number of bytes that each file has lost. The daemon must
+    /// have ended.
     pub(crate) fn cut_power(
         &self,
+        cut: Cut,
         unsynced: Unsynced,
         seed: u64,
-        strict: bool,
     ) -> Result<Vec<(u64, PathBuf)>> {
-        ensure!(
-            !strict || self.mounts.iter().all(|(disk, _)| disk.logs_names),
-            "unsupported: `strict` must be set in the playbook of the run"
-        );
         // This also writes pages that were changed through memory maps.
         self.drop_caches()?;
         let mut rng = StdRng::seed_from_u64(seed);
-        let mut lost = Vec::new();
-        for (disk, kernel) in &self.mounts {
-            lost.extend(disk.undo.lock().cut_power(unsynced, &mut rng)?);
-            let mut names = std::mem::take(&mut *disk.names.lock());
-            if strict {
-                for entry in names.undo().context("cannot undo unsynced names")? {
-                    kernel.inval_entry(INodeNo(entry.parent), &entry.name)?;
-                }
+        let (lost, names) = self
+            .books
+            .lock()
+            .ledgers
+            .cut_power(cut, unsynced, &mut rng)?;
+        for entry in names {
+            let (mount, folder) = entry.parent;
+            match self.mounts[mount]
+                .1
+                .inval_entry(INodeNo(folder), &entry.name)
+            {
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                done => done.context("cannot drop a cached name")?,
             }
         }
         self.drop_caches()?;

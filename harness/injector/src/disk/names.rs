@@ -1,58 +1,83 @@
-//! The undo log of names, for power cuts with `strict: posix`.
+//! The undo log of names: the files and folders that were created, renamed or removed.
 //!
-//! POSIX only makes a created, renamed or removed name durable when its folder is synced. A removed
-//! file is held open, and restored as a copy. Keeping a change is always allowed.
+//! A removed file is held open, and restored as a copy. Keeping a change is always allowed.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
-use std::fs::{self, File};
+use std::fs::{self, File, Metadata};
 use std::io::{self, ErrorKind, Result};
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::path;
-
-/// All changes are kept when the log reaches this length.
-const CHANGES_MAX: usize = 1024;
+use super::{Inode, name, path};
 
 /// A name in a folder. It stays valid when the folder is renamed.
 #[derive(Clone)]
 pub(super) struct Entry {
-    /// The folder's inode number.
-    pub(super) parent: u64,
+    pub(super) parent: Inode,
     pub(super) folder: Arc<OwnedFd>,
     pub(super) name: OsString,
 }
 
 impl Entry {
-    fn path(&self) -> PathBuf {
+    /// A path that leads to it through the open folder.
+    pub(super) fn path(&self) -> PathBuf {
         PathBuf::from(path(&*self.folder)).join(&self.name)
     }
 
-    fn is_folder(&self) -> bool {
-        fs::symlink_metadata(self.path()).is_ok_and(|found| found.is_dir())
+    /// The path that the daemon knows it by.
+    pub(super) fn full_name(&self) -> String {
+        format!("{}/{}", name(&*self.folder), self.name.display())
     }
 
-    /// Opens a regular file. Other kinds cannot be restored.
+    pub(super) fn metadata(&self) -> Result<Metadata> {
+        fs::symlink_metadata(self.path())
+    }
+
+    fn is_folder(&self) -> bool {
+        self.metadata().is_ok_and(|found| found.is_dir())
+    }
+
+    /// Opens a regular file or a folder. Other kinds cannot be restored.
     fn open(&self) -> Result<File> {
-        if fs::symlink_metadata(self.path())?.is_file() {
+        if self.metadata()?.is_file() || self.is_folder() {
             File::open(self.path())
         } else {
             Err(ErrorKind::Unsupported.into())
         }
     }
 
-    fn restore(&self, mut removed: File) -> Result<()> {
+    fn restore(&self, mut removed: File, restored: &mut Restored) -> Result<()> {
         let metadata = removed.metadata()?;
-        let mut copy = File::create_new(self.path())?;
+        let copy = if metadata.is_dir() {
+            fs::create_dir(self.path())?;
+            let folder = File::open(self.path())?;
+            let shared = Arc::new(folder.try_clone()?.into());
+            restored.insert((self.parent.0, metadata.ino()), shared);
+            folder
+        } else {
+            let mut copy = File::create_new(self.path())?;
+            io::copy(&mut removed, &mut copy)?;
+            copy
+        };
         fchown(&copy, Some(metadata.uid()), Some(metadata.gid()))?;
         copy.set_permissions(metadata.permissions())?;
-        io::copy(&mut removed, &mut copy)?;
         copy.set_modified(metadata.modified()?)
     }
+
+    /// The same name, in the new folder if its own was removed and restored.
+    fn among(mut self, restored: &Restored) -> Entry {
+        if let Some(folder) = restored.get(&self.parent) {
+            self.folder = Arc::clone(folder);
+        }
+        self
+    }
 }
+
+/// The new folders that stand for removed ones.
+type Restored = BTreeMap<Inode, Arc<OwnedFd>>;
 
 pub(super) enum Change {
     Created(Entry),
@@ -72,9 +97,10 @@ impl Change {
         }
     }
 
-    /// Must be called before the file is renamed.
-    pub(super) fn rename(from: Entry, to: Entry) -> Change {
-        if from.parent != to.parent && from.is_folder() {
+    /// Must be called before the file is renamed. If changes are kept out of order, moves of folders could
+    /// form a loop.
+    pub(super) fn rename(from: Entry, to: Entry, is_in_order: bool) -> Change {
+        if !is_in_order && from.parent != to.parent && from.is_folder() {
             return Change::Irreversible;
         }
         match to.open() {
@@ -92,14 +118,17 @@ impl Change {
         }
     }
 
-    fn undo(self) -> Result<()> {
+    fn undo(self, restored: &mut Restored) -> Result<()> {
         match self {
-            Change::Created(entry) if entry.is_folder() => fs::remove_dir_all(entry.path()),
-            Change::Created(entry) => fs::remove_file(entry.path()),
-            Change::Removed(entry, file) => entry.restore(file),
+            Change::Created(entry) => match entry.among(restored) {
+                entry if entry.is_folder() => fs::remove_dir_all(entry.path()),
+                entry => fs::remove_file(entry.path()),
+            },
+            Change::Removed(entry, file) => entry.among(restored).restore(file, restored),
             Change::Renamed(from, to, replaced) => {
-                fs::rename(to.path(), from.path())?;
-                replaced.map_or(Ok(()), |file| to.restore(file))
+                let to = to.among(restored);
+                fs::rename(to.path(), from.among(restored).path())?;
+                replaced.map_or(Ok(()), |file| to.restore(file, restored))
             }
             Change::Irreversible => Ok(()),
         }
@@ -112,20 +141,20 @@ pub(super) struct NameLog(Vec<Change>);
 
 impl NameLog {
     pub(super) fn record(&mut self, change: Change) {
-        if matches!(change, Change::Irreversible) || self.0.len() >= CHANGES_MAX {
-            self.keep_all();
-        } else {
-            self.0.push(change);
-        }
+        self.0.push(change);
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.0.len()
     }
 
     /// Makes the changes in a folder durable. A move between two folders is atomic, so the earlier
     /// changes in the other folder become durable with it.
-    pub(super) fn keep(&mut self, folder: u64) {
+    pub(super) fn keep(&mut self, folder: Inode) {
         let mut synced = BTreeSet::from([folder]);
         for index in (0..self.0.len()).rev() {
             let entries = self.0[index].entries();
-            let folders: BTreeSet<u64> = entries.into_iter().map(|entry| entry.parent).collect();
+            let folders: BTreeSet<Inode> = entries.into_iter().map(|entry| entry.parent).collect();
             if !synced.is_disjoint(&folders) {
                 synced.extend(folders);
                 self.0.remove(index);
@@ -139,10 +168,10 @@ impl NameLog {
 
     /// Undoes all changes, and returns the affected names.
     pub(super) fn undo(&mut self) -> Result<Vec<Entry>> {
-        let mut affected = Vec::new();
+        let (mut affected, mut restored) = (Vec::new(), Restored::new());
         while let Some(change) = self.0.pop() {
             affected.extend(change.entries().into_iter().cloned());
-            change.undo()?;
+            change.undo(&mut restored)?;
         }
         Ok(affected)
     }
@@ -157,7 +186,7 @@ mod tests {
         for (synced, expected) in [(0, "new"), (1, "new"), (2, "old")] {
             let folders = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
             let [from, to] = [0_usize, 1].map(|index| Entry {
-                parent: index as u64,
+                parent: (0, index as u64),
                 folder: Arc::new(OwnedFd::from(File::open(folders[index].path()).unwrap())),
                 name: "file".into(),
             });
@@ -165,9 +194,9 @@ mod tests {
             fs::write(to.path(), "old").unwrap();
             fs::write(from.path(), "new").unwrap();
             log.record(Change::Created(from.clone()));
-            log.record(Change::rename(from.clone(), to.clone()));
+            log.record(Change::rename(from.clone(), to.clone(), false));
             fs::rename(from.path(), to.path()).unwrap();
-            log.keep(synced);
+            log.keep((0, synced));
             log.record(Change::removal(to.clone()));
             fs::remove_file(to.path()).unwrap();
 

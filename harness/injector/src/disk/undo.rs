@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::fs::File;
 use std::io::Result;
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -15,19 +16,18 @@ use std::time::{Duration, Instant};
 use crate::Unsynced;
 use rand::{Rng, RngExt};
 
-use super::path;
+use super::{Inode, path};
 
 const SECTOR: u64 = 512;
 /// Linux writes dirty pages back after this time.
 const AGE_MAX: Duration = Duration::from_secs(30);
-/// All writes are kept when the log exceeds one of these limits.
+/// The log is full beyond one of these limits.
 const SECTORS_MAX: usize = (128 << 20) / SECTOR as usize;
 const FILES_MAX: usize = 2048;
 
 #[derive(Default)]
 pub(super) struct UndoLog {
-    /// By inode number.
-    files: BTreeMap<u64, Dirty>,
+    files: BTreeMap<Inode, Dirty>,
     sectors: usize,
 }
 
@@ -36,43 +36,50 @@ struct Dirty {
     file: File,
     since: Instant,
     synced_length: u64,
+    /// True if its size was set. It then returns to its synced contents as a whole.
+    is_resized: bool,
     /// The synced contents by offset.
     sectors: BTreeMap<u64, Vec<u8>>,
 }
 
 impl UndoLog {
-    /// Writes to a file so that it can be undone.
-    pub(super) fn write(
-        &mut self,
-        inode: u64,
-        file: &File,
-        offset: u64,
-        data: &[u8],
-    ) -> Result<()> {
-        if self.sectors > SECTORS_MAX || self.files.len() > FILES_MAX {
-            self.keep_all();
-        }
+    pub(super) fn is_full(&self) -> bool {
+        self.sectors > SECTORS_MAX || self.files.len() > FILES_MAX
+    }
+
+    fn dirty(&mut self, inode: Inode, file: &File) -> Result<&mut Dirty> {
         if self.files.get(&inode).is_some_and(Dirty::is_written_back) {
             self.keep(inode);
         }
-        let dirty = match self.files.entry(inode) {
+        Ok(match self.files.entry(inode) {
             Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(entry) => entry.insert(Dirty::open(file)?),
-        };
-        self.sectors += dirty.save(offset, offset + data.len() as u64)?;
-        file.write_all_at(data, offset)
+        })
+    }
+
+    /// Saves the bytes that are about to be overwritten. Returns false if they are too many.
+    pub(super) fn save(&mut self, inode: Inode, file: &File, bytes: Range<u64>) -> Result<bool> {
+        let dirty = self.dirty(inode, file)?;
+        let end = bytes.end.min(dirty.synced_length);
+        if end.saturating_sub(bytes.start) / SECTOR > SECTORS_MAX as u64 {
+            return Ok(false);
+        }
+        self.sectors += dirty.save(bytes.start, end)?;
+        Ok(true)
+    }
+
+    /// Like [`save`](Self::save), for a file whose size is about to be set.
+    pub(super) fn resize(&mut self, inode: Inode, file: &File, length: u64) -> Result<bool> {
+        self.dirty(inode, file)?.is_resized = true;
+        self.save(inode, file, length..u64::MAX)
     }
 
     /// Makes the writes to a file durable.
-    pub(super) fn keep(&mut self, inode: u64) {
+    pub(super) fn keep(&mut self, inode: Inode) {
         self.sectors -= self
             .files
             .remove(&inode)
             .map_or(0, |dirty| dirty.sectors.len());
-    }
-
-    pub(super) fn keep_all(&mut self) {
-        *self = UndoLog::default();
     }
 
     /// Returns the number of lost bytes and the path of each file that has lost any.
@@ -99,6 +106,7 @@ impl Dirty {
             file: File::options().read(true).write(true).open(path(file))?,
             since: Instant::now(),
             synced_length: file.metadata()?.len(),
+            is_resized: false,
             sectors: BTreeMap::new(),
         })
     }
@@ -115,7 +123,10 @@ impl Dirty {
         let start = start - start % SECTOR;
         let end = end.next_multiple_of(SECTOR).min(self.synced_length);
         let mut old = vec![0; (end - start) as usize];
-        self.file.read_exact_at(&mut old, start)?;
+        // What lies beyond the end was saved when it was cut off.
+        let present = self.file.metadata()?.len().clamp(start, end) - start;
+        self.file
+            .read_exact_at(&mut old[..present as usize], start)?;
         let before = self.sectors.len();
         for (index, sector) in (0..).zip(old.chunks(SECTOR as usize)) {
             self.sectors
@@ -126,7 +137,12 @@ impl Dirty {
     }
 
     fn undo(self, unsynced: Unsynced, rng: &mut impl Rng) -> Result<u64> {
-        let length = self.file.metadata()?.len();
+        let unsynced = if self.is_resized {
+            Unsynced::Lost
+        } else {
+            unsynced
+        };
+        let length = self.file.metadata()?.len().max(self.synced_length);
         let overwritten = self.sectors.len() as u64;
         let first_appended = self.synced_length / SECTOR;
         let appended = if length > self.synced_length {

@@ -175,7 +175,7 @@ impl Direction<'_> {
         let Relay {
             rules, triggers, ..
         } = self.relay;
-        if let Some(id) = triggers.observe(Source::Message, || text(message)) {
+        if let Some(id) = triggers.observe(Source::Message, || vec![text(message)]) {
             triggers.wait_until_removed(&id);
         }
         match rules.apply(|rule| self.matches(rule, message).then_some(rule.action)) {

@@ -99,7 +99,8 @@ impl Injector {
         output_of(shell(top.path(), prepare));
         let setup = json!({
             "pidfile": "pid", "log": "log", "folders": [top.path().join("data")],
-            "relay_port": 7719, "frame": {"length": "u16be", "plus": 2}, "logs_names": true,
+            "relay_port": 7719, "frame": {"length": "u16be", "plus": 2}, "is_strict": true,
+            "recording": top.path().join("recording"),
         });
         let server = command(top.path(), &["serve", &setup.to_string()]).spawn();
         let server = Process(server.unwrap());

@@ -58,15 +58,16 @@ fill() { # FOLDER MB_MAX
 # without flushing its journal, and mounts it again. The injector's file system, if it is
 # mounted, undoes the writes itself. The lock waits for a heal that is about to start the daemon.
 # The harness has checked that nothing else uses the disk.
-cut_power() { # PIDFILE FOLDER UNSYNCED SEED [posix]
+cut_power() { # PIDFILE FOLDER UNSYNCED SEED [posix] [keep-names]
     if has_disk_layer; then
         locked note "down $1" || exit 1
         # After its first line, the answer has a reply for each file that has lost writes.
-        sh "$home/daemon" kill "$1" >/dev/null && ask_injector cut-power "$3" "$4" ${5+"$5"} && reply note "$answer"
+        sh "$home/daemon" kill "$1" >/dev/null && ask_injector cut-power "$3" "$4" ${5+"$5"} ${6+"$6"} && reply note "$answer"
         return
     fi
-    [ $# = 4 ] || refuse unsupported "strict must be set in the playbook of the run"
+    [ "${5-}" != posix ] || refuse unsupported "strict must be set in the playbook of the run"
     [ "$3" = lost ] || refuse unsupported "$3 writes only work in a run whose playbook has them"
+    [ $# = 4 ] || refuse unsupported "names are only kept in a run whose playbook has that"
     can cut-power
     place=$(findmnt -no TARGET -T "$(existing "$2")" | tail -n 1)
     read -r kind device options propagation <<END

@@ -3,8 +3,10 @@
 //! Before the daemon starts, the injector mounts its file system over each node's data folders. It
 //! forwards all calls unchanged until a fault is installed.
 
+use std::num::NonZero;
+
 use ordeal_control::yaml::units::{Share, Span};
-use ordeal_injector::{Call, DiskRule, Pattern, Rule};
+use ordeal_injector::{Call, DiskError, DiskRule, Pattern, Rule};
 use ordeal_system::injector::Layer;
 use rand::Rng;
 use schemars::JsonSchema;
@@ -32,9 +34,15 @@ pub struct Disk {
     /// The minimum duration of each read, write and fsync.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     slow: Option<Span>,
-    /// The calls that fail with an I/O error.
+    /// The calls that fail.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     fail: Option<Call>,
+    /// The error of `fail`. Defaults to `eio`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    error: Option<DiskError>,
+    /// With `fail` or `full`: only the n-th call fails, counted from the start of the fault.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    nth: Option<NonZero<u64>>,
     /// Nothing can be written: no space is left.
     #[serde(default)]
     full: bool,
@@ -59,6 +67,11 @@ impl Disk {
                 .map(|call| format!("{call:?} fails").to_lowercase()),
         );
         effects.extend(self.full.then(|| "no space is left".into()));
+        effects.extend(
+            self.error
+                .map(|it| format!("with {}", format!("{it:?}").to_uppercase())),
+        );
+        effects.extend(self.nth.map(|nth| format!("only for call {nth}")));
         effects.extend(self.lie.then(|| "fsync lies".into()));
         effects.extend(self.flip.map(|share| format!("{share} of reads are wrong")));
         effects
@@ -88,6 +101,12 @@ impl FaultKind for Disk {
     }
 
     fn check_options(&self) -> Result<(), String> {
+        if self.error.is_some() && self.fail.is_none() {
+            return Err("`error` needs `fail`, the calls that fail".into());
+        }
+        if self.nth.is_some() && self.fail.is_none() && !self.full {
+            return Err("`nth` needs `fail` or `full`".into());
+        }
         if self.effects().is_empty() {
             return Err("expected one of slow, stall-fsync, fail, full, lie and flip".into());
         }
@@ -101,6 +120,8 @@ impl FaultKind for Disk {
             slow: self.slow.unwrap_or_default().0,
             stall_fsync: self.stall_fsync.unwrap_or_default().0,
             fail: self.fail,
+            error: self.error.unwrap_or_default(),
+            nth: self.nth.map(NonZero::get),
             full: self.full,
             lie: self.lie,
             flip: self.flip.map_or(0.0, |share| share.0),

@@ -1,6 +1,7 @@
 //! All faults: one module each, and one line in the list below.
 
 mod busy;
+mod chore;
 mod client;
 mod clock;
 mod command;
@@ -100,6 +101,7 @@ faults! {
     "damage" => damage::Damage,
     "clock" => clock::Clock,
     "command" => command::Command,
+    "chore" => chore::Chore,
     "membership" => membership::Membership,
     "manual" => manual::Manual,
 }
@@ -246,10 +248,9 @@ impl Fault {
         self.as_kind().targets_there()
     }
 
-    /// True if the daemon stays frozen from its `after` event until the fault is installed. Other
-    /// faults need a daemon that responds.
-    pub fn freezes_at_event(&self) -> bool {
-        self.as_kind().works_when_frozen() && self.targets_there()
+    /// True if the fault can be installed while a daemon is frozen. Other faults need one that responds.
+    pub fn works_when_frozen(&self) -> bool {
+        self.as_kind().works_when_frozen()
     }
 }
 

@@ -41,6 +41,26 @@ pub struct PowerCut {
     /// Also lose changes that ext4 and xfs would keep.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     strict: Option<Strict>,
+    /// The effect on files that were created, renamed, removed or resized since the last sync. Defaults to
+    /// `kept` for torn and reordered writes without `strict`, and otherwise to `lost`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    names: Option<Names>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+enum Names {
+    /// These changes are undone.
+    Lost,
+    /// They have reached the disk, unlike the data.
+    Kept,
+}
+
+impl PowerCut {
+    fn keeps_names(&self) -> bool {
+        let by_default = self.unsynced != Unsynced::Lost && self.strict.is_none();
+        self.names.map_or(by_default, |it| it == Names::Kept)
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -60,8 +80,8 @@ impl FaultKind for PowerCut {
             return Some(Layer::StrictDisk);
         }
         Some(match self.unsynced {
-            Unsynced::Lost => Layer::DiskIfShared,
-            Unsynced::Torn | Unsynced::Reordered => Layer::Disk,
+            Unsynced::Lost if !self.keeps_names() => Layer::DiskIfShared,
+            _ => Layer::Disk,
         })
     }
 
@@ -76,6 +96,7 @@ impl FaultKind for PowerCut {
                 rng.next_u64().to_string(),
             ];
             arguments.extend(self.strict.map(|Strict::Posix| "posix".to_owned()));
+            arguments.extend(self.keeps_names().then(|| "keep-names".to_owned()));
             Ok(Action::AgentKill(COMMAND, arguments))
         })?;
         let disk = Some(folder.to_owned());

@@ -62,14 +62,28 @@ pub(in crate::runner) async fn run(
     sources: &Sources,
     sink: &dyn Sink,
 ) {
-    catch_up::run(plan, &mut workers, &sources.members, sink).await;
-    workers.sort_by_key(|worker| worker.workload);
-    let loads = plan.loads();
-    let teams = workers.chunk_by_mut(|one, other| one.workload == other.workload);
-    join_all(teams.map(|team| read_all(plan, loads[team[0].workload], team, sources, sink))).await;
+    read(plan, &mut workers, sources, sink).await;
     for worker in &mut workers {
         worker.connection.close().await;
     }
+}
+
+/// Reads everything back. Returns false if some object could not be read through any node.
+pub(in crate::runner) async fn read(
+    plan: &Plan,
+    workers: &mut [Worker],
+    sources: &Sources,
+    sink: &dyn Sink,
+) -> bool {
+    catch_up::run(plan, workers, &sources.members, sink).await;
+    workers.sort_by_key(|worker| worker.workload);
+    let loads = plan.loads();
+    let teams = workers.chunk_by_mut(|one, other| one.workload == other.workload);
+    let reading = teams.map(|team| read_all(plan, loads[team[0].workload], team, sources, sink));
+    join_all(reading)
+        .await
+        .into_iter()
+        .all(|has_read_all| has_read_all)
 }
 
 /// The final reads of one workload.
@@ -79,11 +93,12 @@ async fn read_all(
     workers: &mut [Worker],
     sources: &Sources,
     sink: &dyn Sink,
-) {
+) -> bool {
     let playbook = &plan.loaded.playbook;
     let context = planned.context(workers[0].slot(), &workers[0].shared);
     if let Err(why) = planned.load.kind.prepare_final_reads(context).await {
-        return sink.fail(ClientFailure::Invalid(why));
+        sink.fail(ClientFailure::Invalid(why));
+        return false;
     }
     let reads = planned.load.kind.final_reads(context);
     let started = Instant::now();
@@ -120,6 +135,7 @@ async fn read_all(
         }
         sleep(PAUSE_MAX).await;
     }
+    reader.lock().unread.is_empty()
 }
 
 struct Reader<'a> {

@@ -8,7 +8,7 @@ use std::thread::available_parallelism;
 use anyhow::{Context, Result};
 use futures::{StreamExt, TryStreamExt, stream};
 use ordeal_system::Client;
-use ordeal_system::generator::Slot;
+use ordeal_system::generator::{Invocation, Slot};
 use ordeal_system::workload::Shared;
 
 use super::worker::{Following, Worker};
@@ -21,19 +21,50 @@ const STARTS_PER_PROCESSOR: usize = 2;
 /// first operation, or answers in the wrong format. `logs` is the folder for the programs' stderr.
 /// With `client_hosts`, only the share of the host with the index `host` is created.
 pub(in crate::runner) async fn start(plan: &Plan, host: usize, logs: &Path) -> Result<Vec<Worker>> {
+    let workers = workers(plan, &clients(plan, logs)?, host, logs).await?;
+    let processors = available_parallelism().map_or(1, NonZero::get);
+    stream::iter(workers)
+        .map(async |(mut worker, trial)| {
+            // Without a program, one client shows whether the system file is right.
+            let is_tried = worker.connection.is_program() || worker.process == 0;
+            if is_tried {
+                worker.start(trial.as_ref()).await?;
+            }
+            Ok(worker)
+        })
+        .buffered(STARTS_PER_PROCESSOR * processors)
+        .try_collect()
+        .await
+        .map_err(|why: String| anyhow::Error::msg(why))
+}
+
+/// The client of each workload.
+pub(in crate::runner) fn clients(plan: &Plan, logs: &Path) -> Result<Vec<Client>> {
     std::fs::create_dir_all(logs).with_context(|| format!("cannot create {}", logs.display()))?;
-    let hosts = plan.loaded.playbook.client_hosts.len().max(1);
     if plan.loaded.playbook.faults.disturb_clients() {
         plan.system.gate.enable();
     }
+    let loads = plan.loaded.playbook.workloads.iter();
+    let clients = loads.map(|load| Client::new(&plan.system, load.kind.name(), &load.with, logs));
+    clients
+        .collect::<Result<_, _>>()
+        .map_err(anyhow::Error::msg)
+}
+
+/// New workers that have sent nothing yet, each with an operation to try it with.
+pub(in crate::runner) async fn workers(
+    plan: &Plan,
+    clients: &[Client],
+    host: usize,
+    logs: &Path,
+) -> Result<Vec<(Worker, Option<Invocation>)>> {
+    let hosts = plan.loaded.playbook.client_hosts.len().max(1);
     let servers: Arc<[usize]> = plan.system.servers().into();
-    let mut clients = Vec::new();
+    let mut workers = Vec::new();
     let nodes = plan.system.nodes.iter();
     let nodes: Arc<[Arc<str>]> = nodes.map(|node| node.name.as_str().into()).collect();
-    for planned in plan.loads() {
+    for (planned, client) in plan.loads().into_iter().zip(clients) {
         let load = planned.load;
-        let client = Client::new(&plan.system, load.kind.name(), &load.with, logs)
-            .map_err(anyhow::Error::msg)?;
         let shared = Shared::default();
         if let Some(slot) = planned.slots().next() {
             let started = load.kind.start(planned.context(slot, &shared), logs).await;
@@ -67,21 +98,8 @@ pub(in crate::runner) async fn start(plan: &Plan, host: usize, logs: &Path) -> R
                 pace: planned.pace(slot),
                 left: planned.operations(slot),
             };
-            clients.push((worker, load.kind.trial(planned.context(slot, &shared))));
+            workers.push((worker, load.kind.trial(planned.context(slot, &shared))));
         }
     }
-    let processors = available_parallelism().map_or(1, NonZero::get);
-    stream::iter(clients)
-        .map(async |(mut worker, trial)| {
-            // Without a program, one client shows whether the system file is right.
-            let is_tried = worker.connection.is_program() || worker.process == 0;
-            if is_tried {
-                worker.start(trial.as_ref()).await?;
-            }
-            Ok(worker)
-        })
-        .buffered(STARTS_PER_PROCESSOR * processors)
-        .try_collect()
-        .await
-        .map_err(|why: String| anyhow::Error::msg(why))
+    Ok(workers)
 }

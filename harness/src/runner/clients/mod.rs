@@ -8,6 +8,7 @@ mod clock;
 pub(super) mod final_reads;
 mod host;
 pub(super) mod local;
+pub(super) mod pauses;
 mod protocol;
 mod remote;
 pub(super) mod worker;
@@ -26,8 +27,9 @@ pub(super) use protocol::FOLDER as WORKER_FOLDER;
 
 use super::plan::Plan;
 use final_reads::Sources;
+use pauses::Pauses;
 use remote::ClientHost;
-use worker::{Recording, Sink, Worker, run_workers};
+use worker::{Recording, Sink, Worker};
 
 pub(super) enum Clients {
     Local(Vec<Worker>),
@@ -52,10 +54,11 @@ impl Clients {
     pub(super) async fn run(
         self,
         recording: Arc<Recording>,
+        pauses: Pauses,
         stop: watch::Receiver<bool>,
     ) -> Clients {
         match self {
-            Clients::Local(workers) => Clients::Local(run_workers(workers, recording, stop).await),
+            Clients::Local(workers) => Clients::Local(pauses.run(workers, recording, stop).await),
             Clients::Remote(hosts, control) => {
                 Clients::Remote(round(hosts, &recording, &stop).await, control)
             }

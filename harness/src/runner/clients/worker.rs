@@ -161,8 +161,17 @@ pub(crate) async fn run_workers(
     sink: Arc<dyn Sink>,
     stop: watch::Receiver<bool>,
 ) -> Vec<Worker> {
+    run_workers_since(Instant::now(), workers, sink, stop).await
+}
+
+/// Like [`run_workers`], with the time from which their paces count.
+pub(super) async fn run_workers_since(
+    start: Instant,
+    workers: Vec<Worker>,
+    sink: Arc<dyn Sink>,
+    stop: watch::Receiver<bool>,
+) -> Vec<Worker> {
     let mut tasks = JoinSet::new();
-    let start = Instant::now();
     for worker in workers {
         tasks.spawn(worker.run(Arc::clone(&sink), stop.clone(), start));
     }
@@ -293,7 +302,7 @@ impl Worker {
     }
 
     /// Tells the generator the outcome of its operation.
-    pub(super) fn report(&mut self, invocation: &Invocation, answer: &Answer) {
+    pub(in crate::runner) fn report(&mut self, invocation: &Invocation, answer: &Answer) {
         let has_result = self.kind.answer_format(&invocation.f).is_some();
         let result = answer.value.as_ref().filter(|_| has_result);
         let completion = match answer.outcome {
@@ -312,6 +321,12 @@ impl Worker {
         self.node = node;
         self.process += self.processes;
         self.connection.move_to(node).await;
+    }
+
+    /// Continues as a new process, with a new connection to the node that it began with.
+    pub(in crate::runner) async fn reconnect(&mut self) {
+        self.home = self.servers[self.slot().number % self.servers.len()];
+        self.begin_anew(self.home).await;
     }
 
     /// Executes and records an operation. An answer in the wrong format has the outcome `info`.

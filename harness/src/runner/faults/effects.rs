@@ -2,35 +2,96 @@
 
 use std::sync::Arc;
 
-use ordeal_nemesis::{Fault, Healed, NemesisError};
+use ordeal_nemesis::{Fault, Healed, Installed, NemesisError};
 use ordeal_system::Probes;
+use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
+use super::chain;
+use crate::runner::recorder::Recorder;
 use crate::verdict::{FaultRecord, Leadership, TurnOutcome};
 
-/// Records how far a fault came whose installation has failed.
-pub(super) fn record_failure(record: &mut FaultRecord, error: &NemesisError, now_ns: u64) {
-    match error {
-        NemesisError::Members { targets, .. } => record.targets.clone_from(targets),
-        NemesisError::Stuck { .. } => return record.set_outcome(TurnOutcome::Uncertain),
-        _ if error.is_only_bad_timing() => return record.set_outcome(TurnOutcome::Skipped),
-        _ => {}
-    }
-    record.set_outcome(TurnOutcome::Uncertain);
-    record.end_ns = Some(now_ns);
+/// Adds a line about a fault to the history, and returns its time. Before the history, that is 0.
+fn note(recorder: Option<&Recorder>, verb: &str, record: &FaultRecord, value: &Value) -> u64 {
+    recorder.map_or(0, |it| {
+        it.nemesis(&format!("{verb}-{}", record.kind), value)
+    })
 }
 
-/// Records the nodes whose server went on, although the fault stopped their daemon.
-pub(super) fn record_survivors(record: &mut FaultRecord, nodes: &[String]) {
-    if !nodes.is_empty() {
-        let nodes = nodes.join(" ");
+pub(super) fn record_skipped(record: &mut FaultRecord, reason: &str, recorder: Option<&Recorder>) {
+    record.description = format!("skipped: {reason}");
+    record.set_outcome(TurnOutcome::Skipped);
+    note(recorder, "failed", record, &json!(record.description));
+}
+
+/// Records how far a fault came whose installation has failed. Returns the error of the harness: bad timing,
+/// such as a pause of a node that is down, only lowers the coverage.
+pub(super) fn record_failure(
+    record: &mut FaultRecord,
+    error: &NemesisError,
+    recorder: Option<&Recorder>,
+) -> Option<String> {
+    record.description = chain("not installed", error);
+    record.end_ns = Some(note(recorder, "failed", record, &json!(record.description)));
+    record.set_outcome(TurnOutcome::Uncertain);
+    match error {
+        NemesisError::Members { targets, .. } => record.targets.clone_from(targets),
+        NemesisError::Stuck { .. } => record.end_ns = None,
+        _ if error.is_only_bad_timing() => record.set_outcome(TurnOutcome::Skipped),
+        _ => {}
+    }
+    (!error.is_only_bad_timing()).then(|| chain(&format!("cannot install {}", record.kind), error))
+}
+
+/// Records an installed fault. `survivors` are the nodes whose server went on, although it stopped their daemon.
+pub(super) fn record_start(
+    record: &mut FaultRecord,
+    installed: &Installed,
+    survivors: &[String],
+    recorder: Option<&Recorder>,
+) {
+    record.set_outcome(TurnOutcome::Effective);
+    record.losses.clone_from(&installed.losses);
+    record.targets.clone_from(&installed.targets);
+    record.grudge.clone_from(&installed.grudge);
+    record.description.clone_from(&installed.description);
+    if !survivors.is_empty() {
+        let nodes = survivors.join(" ");
         record.description = format!("{}, but the server on {nodes} went on", record.description);
         record.set_outcome(TurnOutcome::Missed);
     }
+    let value = json!({
+        "id": record.id, "targets": installed.targets, "grudge": installed.grudge,
+        "description": record.description, "began_ns": record.start_ns,
+    });
+    note(recorder, "start", record, &value);
+}
+
+/// Records the attempt to heal a fault. Returns the error of the harness.
+pub(super) fn record_end(
+    record: &mut FaultRecord,
+    healed: Result<Healed, NemesisError>,
+    recorder: Option<&Recorder>,
+) -> Option<String> {
+    let healed = match healed {
+        Ok(healed) => healed,
+        Err(error) => return Some(chain(&format!("cannot heal {}", record.kind), &error)),
+    };
+    record.healed = true;
+    record_counters(record, &healed);
+    let value = json!({
+        "id": record.id, "targets": record.targets,
+        "dropped_packets": healed.dropped_packets, "installed": record.is_effective(),
+    });
+    let end_ns = *record.end_ns.insert(note(recorder, "stop", record, &value));
+    if let Some(settled) = &mut record.settled {
+        settled.lasts_ns = end_ns - record.start_ns;
+    }
+    None
 }
 
 /// Records the counters of a healed fault. One that affected nothing has tested nothing.
-pub(super) fn record_counters(record: &mut FaultRecord, healed: &Healed) {
+fn record_counters(record: &mut FaultRecord, healed: &Healed) {
     let Some(affected) = healed.affected else {
         return;
     };

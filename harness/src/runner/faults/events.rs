@@ -1,12 +1,13 @@
-//! Waits for events on single nodes. The injector observes log lines, syncs and messages. The harness
+//! Waits for events on single nodes. The injector observes log lines, calls and messages. The harness
 //! observes statuses and the clients' operations.
 
 use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, select_all};
+use ordeal_control::secrets;
 use ordeal_injector::Trigger;
-use ordeal_nemesis::{Nemesis, NemesisError, Target};
+use ordeal_nemesis::{Fault, Installed, Nemesis, NemesisError, Target};
 use ordeal_system::{Outcome, Probes, StatusCondition, System, generator};
 
 use crate::playbook::Until;
@@ -56,10 +57,12 @@ impl Events {
                 .collect(),
         };
         let on_node = until.on_node(&self.system);
-        if let Some((source, pattern)) = on_node.map_err(NemesisError::BadOptions)? {
+        let mut on_node = on_node.map_err(NemesisError::BadOptions)?.into_iter();
+        if let Some(first) = on_node.next() {
+            let then = on_node.collect();
             let trigger = Trigger {
-                source,
-                pattern,
+                first,
+                then,
                 freeze,
             };
             return self.arm(trigger, names).await;
@@ -76,6 +79,22 @@ impl Events {
             event: event.boxed(),
             trigger: None,
         })
+    }
+
+    /// Installs a fault. The target `there` stands for the node of its event.
+    pub(super) async fn install(
+        &self,
+        fault: &Fault,
+        event: Option<Event>,
+        seed: u64,
+    ) -> Result<Installed, NemesisError> {
+        let mut random = generator::random(seed, "targets", 0);
+        let there = event.as_ref().map(|it| it.node.clone());
+        let mut installed = self.nemesis.install_at(fault, there, &mut random).await?;
+        if let Some(Event { node, description }) = event {
+            installed.description += &secrets::mask(&format!("; after {node} {description}"));
+        }
+        Ok(installed)
     }
 
     pub(super) async fn end(&self, watch: Watch) -> Result<(), NemesisError> {

@@ -3,12 +3,14 @@
 use std::sync::Arc;
 
 use ordeal_control::journal::Journal;
-use ordeal_nemesis::{Leaders, Nemesis, NemesisError};
+use ordeal_nemesis::{Leaders, Nemesis};
 use ordeal_system::{Configuration, Members, Probes};
 
+use super::chain;
 use super::conditions::Conditions;
 use super::events::Events;
 use super::launchers::Launchers;
+use super::single_turns::SingleTurns;
 use crate::runner::plan::Plan;
 use crate::runner::{Deployed, RunContext};
 use crate::verdict::FaultRecord;
@@ -19,6 +21,7 @@ pub(crate) struct Injection {
     pub(super) nemesis: Arc<Nemesis>,
     pub(super) conditions: Conditions,
     pub(super) launchers: Launchers,
+    pub(in crate::runner) single_turns: SingleTurns,
     pub(super) records: Vec<FaultRecord>,
     pub(super) errors: Vec<String>,
 }
@@ -61,11 +64,13 @@ impl Injection {
             probes,
             tally,
         };
+        let single_turns = SingleTurns::new(plan, events.clone());
         Ok(Injection {
             nemesis,
             conditions: Conditions::new(events, members),
             launchers,
-            records: Vec::new(),
+            records: single_turns.records(),
+            single_turns,
             errors: Vec::new(),
         })
     }
@@ -76,12 +81,30 @@ impl Injection {
         for entry in plan.loaded.playbook.faults.iter() {
             self.nemesis.can(&entry.fault).await?;
         }
-        Ok(self.launchers.survey(&self.nemesis).await?)
+        self.launchers.survey(&self.nemesis).await?;
+        self.single_turns.set_launchers(self.launchers.clone());
+        Ok(())
     }
 
-    /// The turns so far.
-    pub(crate) fn records(&self) -> &[FaultRecord] {
+    /// The turns so far. Those of the entries with `from` come first.
+    pub(crate) fn records(&mut self) -> &[FaultRecord] {
+        let single = self.single_turns.records();
+        self.records.splice(..single.len(), single);
         &self.records
+    }
+
+    /// Ends the single turns, and heals the faults that have no end in the history, as after an error.
+    pub(crate) async fn heal_rest(&mut self) {
+        self.errors.extend(self.single_turns.end().await);
+        self.records();
+        let failures = self
+            .nemesis
+            .heal_all()
+            .await
+            .into_iter()
+            .filter_map(Result::err);
+        self.errors
+            .extend(failures.map(|error| chain("cannot heal all faults", &error)));
     }
 
     /// The members now. The system is only asked if the plan or an operator may have changed them: it
@@ -94,23 +117,11 @@ impl Injection {
 
     /// Heals any remaining faults. Returns the records of all faults, and the harness's errors.
     pub(crate) async fn close(mut self) -> (Vec<FaultRecord>, Vec<String>) {
-        heal_rest(&self.nemesis, &mut self.errors).await;
-        drop(self.conditions);
+        self.heal_rest().await;
+        drop((self.conditions, self.single_turns));
         if let Ok(nemesis) = Arc::try_unwrap(self.nemesis) {
             nemesis.close().await;
         }
         (self.records, self.errors)
     }
-}
-
-/// Heals the faults that have no end in the history, as after an error.
-pub(super) async fn heal_rest(nemesis: &Nemesis, errors: &mut Vec<String>) {
-    let failures = nemesis.heal_all().await.into_iter().filter_map(Result::err);
-    errors.extend(failures.map(|error| chain("cannot heal all faults", &error)));
-}
-
-/// Formats an error with its context and causes on one line.
-pub(super) fn chain(what: &str, error: &NemesisError) -> String {
-    let causes = anyhow::Chain::new(error);
-    causes.fold(what.to_owned(), |all, cause| format!("{all}: {cause}"))
 }

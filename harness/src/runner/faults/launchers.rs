@@ -14,7 +14,7 @@ use crate::runner::plan::Plan;
 use crate::verdict::FaultRecord;
 
 /// The daemons that may be launchers, each with its role.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(crate) struct Launchers(Vec<(Node, Option<String>)>);
 
 fn stops_daemon(kind: &str) -> bool {

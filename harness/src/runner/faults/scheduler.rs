@@ -5,12 +5,12 @@ use std::time::{Duration, Instant};
 
 use ordeal_nemesis::{Fault, Installed, Nemesis, NemesisError};
 use ordeal_system::generator::{self, PlannedFault};
-use serde_json::json;
 use tokio::task::JoinHandle;
 
+use super::chain;
 use super::conditions::{Condition, Conditions};
 use super::effects::{self, LeaderChecks};
-use super::injection::{Injection, chain, heal_rest};
+use super::injection::Injection;
 use super::launchers::Launchers;
 use super::manual_steps::ManualSteps;
 use super::triggered::Triggered;
@@ -19,7 +19,7 @@ use crate::runner::RunContext;
 use crate::runner::checks::coverage;
 use crate::runner::recorder::Recorder;
 use crate::runner::tally::Period;
-use crate::verdict::{FaultRecord, Settled, TurnOutcome};
+use crate::verdict::{FaultRecord, Settled};
 
 /// How often `after:` and `until:` conditions are checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -269,13 +269,10 @@ impl<'a> FaultScheduler<'a> {
 
     fn skip(&mut self, planned: &PlannedFault, reason: &str) {
         let record = self.add_record(planned);
-        let record = &mut self.records[record];
-        record.description = format!("skipped: {reason}");
-        record.set_outcome(TurnOutcome::Skipped);
-        record_failure(self.recorder, record);
+        effects::record_skipped(&mut self.records[record], reason, Some(self.recorder));
     }
 
-    /// Heals all faults.
+    /// Heals its faults.
     pub(crate) async fn heal(mut self) {
         self.finish_changes(true).await;
         for fault in std::mem::take(&mut self.active) {
@@ -284,7 +281,6 @@ impl<'a> FaultScheduler<'a> {
         for error in self.conditions.finish().await {
             self.errors.push(chain("cannot wait for an event", &error));
         }
-        heal_rest(self.nemesis, self.errors).await;
         self.leader_checks.finish(self.records).await;
         effects::unsettle_idle_turns(self.records);
     }
@@ -342,40 +338,22 @@ impl<'a> FaultScheduler<'a> {
     /// Records whether a fault was installed.
     async fn record_start(&mut self, fault: StartedFault, result: Result<Installed, NemesisError>) {
         let record = &mut self.records[fault.record];
-        let kind = record.kind.clone();
         let installed = match result {
             Ok(installed) => installed,
             Err(error) => {
-                record.description = chain("not installed", &error);
-                record_failure(self.recorder, record);
-                effects::record_failure(record, &error, self.recorder.now_ns());
-                // Bad timing, such as a pause of a node that is down, only lowers the coverage.
-                if !error.is_only_bad_timing() {
-                    self.errors
-                        .push(chain(&format!("cannot install {kind}"), &error));
-                }
-                return;
+                let failed = effects::record_failure(record, &error, Some(self.recorder));
+                return self.errors.extend(failed);
             }
         };
         let lasts = fault.planned.until.saturating_sub(fault.planned.at);
-        record.set_outcome(TurnOutcome::Effective);
-        record.losses.clone_from(&installed.losses);
         record.settled = Some(Settled {
             fault: installed.settled.clone(),
             at_ns: fault.started.as_nanos() as u64,
             lasts_ns: lasts.as_nanos() as u64,
         });
-        record.targets.clone_from(&installed.targets);
-        record.grudge.clone_from(&installed.grudge);
-        record.description.clone_from(&installed.description);
         let probes = &self.conditions.events.probes;
         let survivors = self.launchers.survivors(&installed, probes).await;
-        effects::record_survivors(record, &survivors);
-        let value = json!({
-            "id": record.id, "targets": installed.targets, "grudge": installed.grudge,
-            "description": record.description, "began_ns": record.start_ns,
-        });
-        self.recorder.nemesis(&format!("start-{kind}"), &value);
+        effects::record_start(record, &installed, &survivors, Some(self.recorder));
         let active = ActiveFault {
             record: fault.record,
             entry: fault.planned.entry,
@@ -416,29 +394,9 @@ impl<'a> FaultScheduler<'a> {
         }
         let result = self.nemesis.heal(fault.id).await;
         let record = &mut self.records[fault.record];
-        let kind = record.kind.clone();
-        match result {
-            Ok(healed) => {
-                record.healed = true;
-                effects::record_counters(record, &healed);
-                if let Some(settled) = &mut record.settled {
-                    settled.lasts_ns = self.recorder.now_ns() - record.start_ns;
-                }
-                let value = json!({
-                    "id": record.id, "targets": record.targets,
-                    "dropped_packets": healed.dropped_packets, "installed": record.is_effective(),
-                });
-                record.end_ns = Some(self.recorder.nemesis(&format!("stop-{kind}"), &value));
-            }
-            Err(error) => self
-                .errors
-                .push(chain(&format!("cannot heal {kind}"), &error)),
-        }
+        let failed = effects::record_end(record, result, Some(self.recorder));
+        self.errors.extend(failed);
     }
-}
-
-fn record_failure(recorder: &Recorder, fault: &FaultRecord) {
-    recorder.nemesis(&format!("failed-{}", fault.kind), &json!(fault.description));
 }
 
 fn why_late(condition: Option<Condition>) -> String {

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use ordeal_nemesis::{Installed, NemesisError};
-use ordeal_system::generator::{self, PlannedFault};
+use ordeal_system::generator::PlannedFault;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
@@ -43,7 +43,7 @@ impl Triggered {
     ) -> Triggered {
         let (when, seed) = (&entry.when, planned.seed);
         let after = when.after.as_ref().expect("the fault has an event");
-        let (nodes, freeze) = (when.watch.as_ref(), entry.fault.freezes_at_event());
+        let (nodes, freeze) = (when.watch.as_ref(), entry.freezes_at_event());
         let watch = conditions.events.watch(after, nodes, seed, freeze).await;
         let (cancel, cancelled) = oneshot::channel();
         let task = tokio::spawn(async move {
@@ -106,16 +106,10 @@ impl Attempt {
     ) -> Attempt {
         let began = Instant::now();
         let until = conditions.until(&entry.when, seed).await;
-        let cause = format!("; after {} {}", event.node, event.description);
-        let mut random = generator::random(seed, "targets", 0);
-        let mut result = conditions
+        let result = conditions
             .events
-            .nemesis
-            .install_at(&entry.fault, Some(event.node), &mut random)
+            .install(&entry.fault, Some(event), seed)
             .await;
-        if let Ok(installed) = &mut result {
-            installed.description += &ordeal_control::secrets::mask(&cause);
-        }
         Attempt {
             began,
             until,

@@ -33,7 +33,7 @@ use checks::{check_command_files, check_names, founders, is_certainly_unknown, s
 use stored_system::current_system;
 
 /// Duration of a fault without `for:`.
-const DEFAULT_DURATION: Duration = Duration::from_secs(5);
+pub(super) const DEFAULT_DURATION: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone)]
 pub struct Plan {
@@ -49,6 +49,8 @@ pub struct Plan {
     pub purpose: Option<String>,
     /// Set if the run is part of a campaign.
     pub mark: Option<Mark>,
+    /// Record all changes to the data folders, for a sweep.
+    pub records_calls: bool,
 }
 
 /// A workload and its slots. Each client of a run has a slot.
@@ -115,6 +117,7 @@ impl Plan {
             stop_on_violation: false,
             purpose: None,
             mark: None,
+            records_calls: false,
         })
     }
 
@@ -169,7 +172,13 @@ impl Plan {
             loaded.playbook.system.name = file.display().to_string();
         }
         let injected = results.faults.iter().filter_map(Plan::replayed_fault);
-        loaded.playbook.faults = Faults(injected.collect());
+        // These have no times of their own.
+        let single = loaded
+            .playbook
+            .faults
+            .iter()
+            .filter(|it| it.when.from.is_some());
+        loaded.playbook.faults = Faults(injected.chain(single.cloned()).collect());
         loaded.playbook.faults_at_once = FAULTS_MAX;
         // On a slow host, the original run may have extended the time for faults.
         let planned = loaded.playbook.time.during.0;
@@ -530,6 +539,9 @@ fn plan_faults(loaded: &Loaded, during: Duration, seed: u64) -> Vec<PlannedFault
 }
 
 fn schedule(FaultEntry { fault, when, .. }: &FaultEntry) -> Schedule {
+    if when.from.is_some() {
+        return Schedule::default();
+    }
     let parts = |span: JitteredSpan| (span.mean.0, span.jitter.0);
     let lasts = match when.lasts {
         _ if fault.is_instant() => (Duration::ZERO, Duration::ZERO),

@@ -45,7 +45,7 @@ impl Pace {
         self.waited += waited;
         if ran + waited >= (now - at).mul_f64(WORKING_SHARE)
             || activity.blocked > 0
-            || activity.log_bytes != earlier.log_bytes
+            || activity.log_digest != earlier.log_digest
         {
             self.worked = Some(now);
         }
@@ -69,15 +69,15 @@ mod tests {
     use super::*;
 
     /// Whether a daemon may be working, and is starved, that does this in each of ten seconds.
-    fn pace(run_ms: u64, wait_ms: u64, blocked: u64, log_bytes: u64) -> (bool, bool) {
+    fn pace(run_ms: u64, wait_ms: u64, blocked: u64, log_digest: u64) -> (bool, bool) {
         let (start, mut pace) = (Instant::now(), Pace::default());
         for second in 0..10 {
-            let [run_ms, wait_ms, log_bytes] = [run_ms, wait_ms, log_bytes].map(|it| it * second);
+            let [run_ms, wait_ms, log_digest] = [run_ms, wait_ms, log_digest].map(|it| it * second);
             let activity = Activity {
                 run_ms,
                 wait_ms,
                 blocked,
-                log_bytes,
+                log_digest,
             };
             pace.add(start + Duration::from_secs(second), activity);
         }

@@ -114,6 +114,9 @@ impl Tally {
     pub(crate) fn healed(&self, time_ns: u64) {
         let mut counts = self.lock();
         counts.healed_ns = Some(time_ns);
+        for recovered_ns in &mut counts.recovered_ns {
+            recovered_ns.take_if(|it| *it > 0);
+        }
         counts.service.healed(time_ns);
     }
 

@@ -89,7 +89,11 @@ pub struct Definition {
     /// Faults of this system, by name. A playbook uses them with `command: NAME`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub faults: BTreeMap<String, faults::FaultDefinition>,
-    /// What the system claims, for `ordeal hunt --system`.
+    /// Maintenance that must not change what clients see, by name: compacting, taking a snapshot. Each is a
+    /// list of requests or commands. Their templates can use `json` and `text` of the response before.
+    #[serde(default)]
+    pub chores: BTreeMap<String, Vec<Query>>,
+    /// What the system claims, for `ordeal hunt --system` and `ordeal sweep --system`.
     #[serde(default)]
     pub promises: promises::Promises,
     pub client: ClientDefinition,

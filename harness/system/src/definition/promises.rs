@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What the system claims. `ordeal hunt --system` tests no more than that.
+/// What the system claims. `ordeal hunt --system` and `ordeal sweep --system` test no more than that.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Promises {
@@ -25,4 +25,16 @@ pub struct Promises {
     /// Further faults that it must survive, written as in a playbook.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<serde_json::Value>,
+    /// What differs for `ordeal sweep --system`.
+    pub sweep: Sweep,
+}
+
+/// The system as a sweep records it.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct Sweep {
+    /// The size of the cluster. The default is the smallest of `nodes`.
+    pub nodes: Option<usize>,
+    /// More values of parameters, such as those that make it take snapshots within seconds.
+    pub with: BTreeMap<String, serde_json::Value>,
 }

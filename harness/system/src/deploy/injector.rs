@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use ordeal_control::cluster::Kind;
 use ordeal_control::daemon::{self, Daemon};
-use ordeal_control::{Call, Session};
+use ordeal_control::{Call, Channel, Session};
 use ordeal_injector::Setup;
 
 use super::disk::{Inspection, Ownership};
@@ -18,6 +19,9 @@ use crate::{Node, System};
 pub const PROGRAM_PATH: &str = "/opt/ordeal/ordeal-injector";
 const SCRIPT_PATH: &str = "/run/ordeal/injector.sh";
 
+/// The file of a node for the changes to its data folders.
+const RECORDING_PATH: &str = "/var/tmp/ordeal-recording";
+
 const RELAY_PORT: u16 = 7719;
 
 /// A part of the injector. A run only gets those that its faults and conditions need.
@@ -27,8 +31,10 @@ pub enum Layer {
     Disk,
     /// The same, unless the data is on a disk of its own that can be filled and shut down.
     DiskIfShared,
-    /// The file system, with an undo log of names.
+    /// The file system, with what a strict power cut needs.
     StrictDisk,
+    /// The file system, with a recording of all changes.
+    Recording,
     Clock,
     Relay,
     Log,
@@ -55,8 +61,8 @@ pub(super) async fn start(
     if layers.remove(&Layer::DiskIfShared) && !has_own_disk(session, system).await? {
         layers.insert(Layer::Disk);
     }
-    let logs_names = layers.contains(&Layer::StrictDisk);
-    if logs_names {
+    let [is_strict, records] = [Layer::StrictDisk, Layer::Recording].map(|it| layers.contains(&it));
+    if is_strict || records {
         layers.insert(Layer::Disk);
     }
     if layers.is_empty() {
@@ -83,11 +89,15 @@ pub(super) async fn start(
         } else {
             Vec::new()
         },
-        logs_names,
+        is_strict,
+        recording: records.then(|| RECORDING_PATH.to_owned()),
         relay_port: messages.map(|_| RELAY_PORT),
         frame: messages.and_then(|messages| messages.frame),
     };
     let json = serde_json::to_string(&setup)?;
+    if records {
+        session.run(["rm", "-f", RECORDING_PATH]).await?;
+    }
     script(session, &["start", &setup.pidfile, &json], &[]).await?;
     if layers.contains(&Layer::Clock) {
         for (_, part) in daemon.parts() {
@@ -138,6 +148,25 @@ async fn has_own_disk(session: &Session, system: &System) -> Result<bool> {
 pub(super) async fn sync(session: &Session) -> Result<()> {
     session.run([PROGRAM_PATH, "sync"]).await?;
     Ok(())
+}
+
+/// Moves the recording of a stopped node to this machine. Returns a path at which the real data differs
+/// from the end of the recording, if there is one.
+pub async fn fetch_recording(session: &Session, local: &Path) -> Result<Option<String>> {
+    let compared = session
+        .run([PROGRAM_PATH, "compare", RECORDING_PATH])
+        .await?;
+    let moving = Call::script("cat -- \"$1\" && rm -f -- \"$1\"", [RECORDING_PATH]);
+    session.download(moving, local).await?;
+    Ok(compared.stdout.lines().next().map(str::to_owned))
+}
+
+/// Starts the program that rebuilds the states of a recording on a node. It replaces the node's data.
+pub async fn start_rebuilder(session: &Session, kind: Kind, recording: &Path) -> Result<Channel> {
+    upload(session, kind).await?;
+    session.upload(recording, RECORDING_PATH, 0o600).await?;
+    let call = Call::new([PROGRAM_PATH, "rebuild", RECORDING_PATH]);
+    Ok(session.open_channel(&call.limit(Duration::ZERO)).await?)
 }
 
 /// Fails if the injector has exited or has not worked correctly.

@@ -9,6 +9,7 @@ mod health;
 pub mod injector;
 mod logs;
 mod needs;
+mod portable;
 pub(crate) mod preparation;
 mod settings;
 mod startup;
@@ -154,15 +155,55 @@ impl Deployment {
     /// Installs the system, starts it, and waits until the founders of the cluster are ready.
     /// Then syncs the nodes' data and configuration.
     pub async fn up(&self, probes: &Probes) -> Result<()> {
-        let nodes: Vec<&Node> = self.system.nodes.iter().collect();
+        self.install().await?;
+        self.boot(probes).await
+    }
+
+    /// The first half of [`up`](Self::up): everything but the start of the daemons.
+    pub async fn install(&self) -> Result<()> {
         // Nodes of an earlier cluster that still run on other hosts must not join this one.
         self.secret.get_or_init(async || new_secret()).await;
-        try_join_all(nodes.iter().map(|node| self.place(node))).await?;
-        let once = &self.system.definition.once;
+        try_join_all(self.system.nodes.iter().map(|node| self.place(node))).await?;
+        self.prepare_once().await?;
+        self.start_injectors().await
+    }
+
+    async fn prepare_once(&self) -> Result<()> {
         let first = self.system.first_server();
-        let settings = Settings::new(&self.system, first);
-        self.commands(first, &once.prepare, &settings).await?;
-        self.start_injectors().await?;
+        let (once, settings) = (
+            &self.system.definition.once,
+            Settings::new(&self.system, first),
+        );
+        self.commands(first, &once.prepare, &settings).await
+    }
+
+    /// Kills the daemons, and makes the nodes as they were after [`install`](Self::install).
+    pub async fn start_over(&self) -> Result<()> {
+        for node in &self.system.nodes {
+            let (daemon, session) = (&self.daemons[&node.name], self.session(&node.name));
+            daemon.kill(session).await?;
+            self.reset(node, &Settings::new(&self.system, node)).await?;
+        }
+        self.prepare_once().await
+    }
+
+    /// Forgets that daemons have exited, so that [`boot`](Self::boot) can be tried again.
+    pub async fn forget_exits(&self) -> Result<()> {
+        let all = self.daemons.iter();
+        try_join_all(all.map(|(node, daemon)| daemon.forget_exits(self.session(node)))).await?;
+        Ok(())
+    }
+
+    /// Forms a cluster of running daemons, and runs the commands of `settle`.
+    pub async fn set_up(&self, probes: &Probes) -> Result<()> {
+        self.form_cluster(probes).await?;
+        self.settle_once(probes).await?
+    }
+
+    /// The second half of [`up`](Self::up). Daemons that run already stay as they are.
+    pub async fn boot(&self, probes: &Probes) -> Result<()> {
+        let nodes: Vec<&Node> = self.system.nodes.iter().collect();
+        let once = &self.system.definition.once;
         for attempts_left in (0..=once.redeploy).rev() {
             if self.system.definition.roles.is_empty() {
                 self.start_all(&nodes).await?;
@@ -175,12 +216,7 @@ impl Deployment {
                 Err(error) if attempts_left == 0 => return Err(error),
                 Err(error) => tracing::warn!("deploying again: {error:#}"),
             }
-            for node in &nodes {
-                let (daemon, session) = (&self.daemons[&node.name], self.session(&node.name));
-                daemon.kill(session).await?;
-                self.reset(node, &Settings::new(&self.system, node)).await?;
-            }
-            self.commands(first, &once.prepare, &settings).await?;
+            self.start_over().await?;
         }
         try_join_all(nodes.iter().map(|node| self.sync(node))).await?;
         self.adopt_all().await;

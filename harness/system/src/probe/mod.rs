@@ -1,5 +1,6 @@
 //! Probes: ask nodes for their readiness, their leader and their metrics.
 
+mod chores;
 pub(crate) mod query;
 pub(crate) mod raft;
 pub(crate) mod status;

@@ -77,6 +77,8 @@ struct Workload {
     conditional: &'static [&'static str],
     /// The operations that the default mix leaves out on a system that does not define them.
     optional: &'static [&'static str],
+    /// The operations that remove data, each with its weight in a sweep. The default mix leaves them out.
+    removals: &'static [(&'static str, u32)],
     /// True if its operations are lists of steps, which read or write.
     has_transactions: bool,
     /// True if its final reads remove what they read, and may fail because nothing is left.
@@ -111,6 +113,7 @@ impl Workload {
         may_fail: &[],
         conditional: &[],
         optional: &[],
+        removals: &[],
         has_transactions: false,
         drains: false,
         total: None,
@@ -179,6 +182,11 @@ impl Kind {
     /// True if a working system refuses an operation if its condition does not hold.
     pub fn is_conditional(self, f: &str) -> bool {
         self.0.conditional.contains(&f)
+    }
+
+    /// True for an operation that only removes data.
+    pub fn is_removal(self, f: &str) -> bool {
+        self.0.removals.iter().any(|(name, _)| *name == f)
     }
 
     pub fn has_transactions(self) -> bool {
@@ -308,6 +316,19 @@ impl JsonSchema for Kind {
 }
 
 impl Load {
+    /// Adds the operations that remove data to the mix, if the system defines them for this very workload.
+    pub fn add_removals(&mut self, system: &System) {
+        let (kind, defined) = (self.kind, &system.definition.operations);
+        let removals = kind.0.removals.iter();
+        for (f, weight) in
+            removals.filter(|(f, _)| defined.contains_key(&format!("{}.{f}", kind.name())))
+        {
+            let kept = weights(self).filter(|(_, weight)| *weight > 0);
+            self.mix = kept.map(|(f, weight)| (f.to_owned(), weight)).collect();
+            self.mix.entry((*f).to_owned()).or_insert(*weight);
+        }
+    }
+
     /// Leaves the optional operations that a system lacks out of the default mix.
     pub fn fit(&mut self, system: &System) {
         let kind = self.kind;

@@ -1,4 +1,4 @@
-//! Registers: read, write and compare-and-set.
+//! Registers: read, write, compare-and-set and delete.
 //!
 //! A compare-and-set expects the value that its process last saw for the key, so that some succeed.
 
@@ -20,7 +20,9 @@ pub(super) const REGISTER: Workload = Workload {
         ("read", 5, Some(NUMBER_OR_NULL)),
         ("write", 4, None),
         ("cas", 1, None),
+        ("delete", 0, None),
     ],
+    removals: &[("delete", 2)],
     may_fail: &["cas"],
     conditional: &["cas"],
     generator: |context| Box::new(Registers::new(context)),
@@ -34,7 +36,12 @@ pub(super) const KV: Workload = Workload {
     keys: 1000,
     spread: Spread::Zipf,
     initial: "null",
-    operations: &[("read", 5, Some(NUMBER_OR_NULL)), ("write", 5, None)],
+    operations: &[
+        ("read", 5, Some(NUMBER_OR_NULL)),
+        ("write", 5, None),
+        ("delete", 0, None),
+    ],
+    removals: &[("delete", 2)],
     generator: |context| Box::new(Registers::new(context)),
     ..Workload::DEFAULT
 };
@@ -71,7 +78,7 @@ impl Generator for Registers {
         let f = self.mix.choose(&mut self.random);
         self.at = self.keys.choose(&mut self.random);
         let value = match f {
-            "read" => Value::Null,
+            "read" | "delete" => Value::Null,
             "write" => self.values.take().into(),
             _ => json!([self.seen[self.at], self.values.take()]),
         };
@@ -84,6 +91,7 @@ impl Generator for Registers {
         };
         *seen = match invocation.f.as_ref() {
             "cas" => invocation.value[1].clone(),
+            "delete" => Value::Null,
             _ => value.clone(),
         };
     }

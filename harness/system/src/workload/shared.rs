@@ -2,6 +2,7 @@
 //! and what the final reads must find.
 
 use std::collections::{HashMap, HashSet};
+use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use rand::RngExt;
@@ -25,6 +26,8 @@ struct State {
     writes_elsewhere: Vec<u64>,
     /// The elements of each set, or the offsets of each log.
     expected: HashMap<Option<Arc<str>>, HashSet<i64>>,
+    /// Those that somebody has tried to remove, and whether that was acknowledged.
+    removed: HashMap<Option<Arc<str>>, HashMap<i64, bool>>,
     /// For each queue and item: 1 if it was only enqueued, -1 if it was only dequeued.
     items: HashMap<Option<Arc<str>>, HashMap<i64, i32>>,
     revisions: HashMap<Arc<str>, Revisions>,
@@ -131,10 +134,30 @@ impl Shared {
         expected.extend(numbers);
     }
 
+    /// Notes that an operation may remove some numbers of its key, or with `is_done` that it has.
+    pub(super) fn remove(&self, of: &Invocation, numbers: &RangeInclusive<i64>, is_done: bool) {
+        let state = &mut *self.lock();
+        let removed = state.removed.entry(of.key.clone()).or_default();
+        if is_done {
+            let done = removed.iter_mut().filter(|(it, _)| numbers.contains(it));
+            done.for_each(|(_, is_gone)| *is_gone = true);
+        }
+        let expected = state.expected.entry(of.key.clone()).or_default();
+        for number in expected.extract_if(|it| numbers.contains(it)) {
+            removed.entry(number).or_default();
+        }
+        if let Some(items) = state.items.get_mut(&of.key) {
+            items.retain(|_, count| *count < 0);
+        }
+    }
+
+    /// True if a read has found all that it must, and nothing that is gone.
     pub(super) fn is_complete(&self, read: &Invocation, found: &HashSet<i64>) -> bool {
         let state = self.lock();
-        let expected = state.expected.get(&read.key);
-        expected.is_none_or(|expected| expected.is_subset(found))
+        let removal = |number: &i64| state.removed.get(&read.key)?.get(number).copied();
+        let mut expected = state.expected.get(&read.key).into_iter().flatten();
+        expected.all(|it| found.contains(it) || removal(it).is_some())
+            && found.iter().all(|it| removal(it) != Some(true))
     }
 
     pub(super) fn note_change(&self, key: Arc<str>, revision: i64) {

@@ -1,5 +1,7 @@
 //! Workloads whose operations are independent of each other: sets, counters, ids, queues and logs.
 
+use std::ops::RangeInclusive;
+
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
@@ -19,7 +21,12 @@ pub(super) const SET: Workload = Workload {
     model: "set-full",
     keys: 1,
     initial: "empty",
-    operations: &[("add", 9, None), ("read", 1, Some(ELEMENTS))],
+    operations: &[
+        ("add", 9, None),
+        ("read", 1, Some(ELEMENTS)),
+        ("remove", 0, None),
+    ],
+    removals: &[("remove", 3)],
     settings: &["converge"],
     generator: |context| {
         Single::start(context, Some("add"), |shared, invocation, answer| {
@@ -66,7 +73,12 @@ pub(super) const QUEUE: Workload = Workload {
     model: "total-queue",
     keys: 1,
     initial: "empty",
-    operations: &[("enqueue", 5, None), ("dequeue", 5, Some(NUMBER_OR_NULL))],
+    operations: &[
+        ("enqueue", 5, None),
+        ("dequeue", 5, Some(NUMBER_OR_NULL)),
+        ("purge", 0, None),
+    ],
+    removals: &[("purge", 1)],
     conditional: &["dequeue"],
     drains: true,
     settings: &["converge"],
@@ -104,7 +116,14 @@ pub(super) const LOG: Workload = Workload {
     model: "log",
     keys: 4,
     initial: "empty",
-    operations: &[("send", 8, Some(OFFSET)), ("poll", 2, Some(RECORDS))],
+    operations: &[
+        ("send", 8, Some(OFFSET)),
+        ("poll", 2, Some(RECORDS)),
+        ("delete", 0, None),
+        ("trim", 0, None),
+        ("purge", 0, None),
+    ],
+    removals: &[("delete", 4), ("trim", 1), ("purge", 1)],
     settings: &["converge", "from_beginning"],
     generator: |context| {
         Single::start(context, Some("send"), |shared, invocation, answer| {
@@ -159,6 +178,11 @@ struct Single {
     /// The operation that writes unique values. Any other `add` adds a small amount.
     write: Option<&'static str>,
     elements: Unique,
+    /// The elements or offsets that this process has written and may remove, with their keys. None if its
+    /// mix removes nothing.
+    removable: Option<Vec<(usize, i64)>>,
+    /// The key of the last operation.
+    key: usize,
     shared: Shared,
     note: Note,
 }
@@ -173,7 +197,11 @@ impl Single {
         write: Option<&'static str>,
         note: Note,
     ) -> Box<dyn Generator> {
+        let (kind, load) = (context.load.kind, context.load);
+        let removes = kind.needs(load).any(|f| removal(f, &Value::Null).is_some());
         Box::new(Single {
+            removable: removes.then(Vec::new),
+            key: 0,
             random: context.random(),
             mix: context.mix(),
             keys: context.keys(),
@@ -185,21 +213,69 @@ impl Single {
     }
 }
 
+/// The elements or offsets that an operation removes, if it is of such a kind.
+fn removal(f: &str, value: &Value) -> Option<RangeInclusive<i64>> {
+    let number = value.as_i64().unwrap_or(0);
+    match f {
+        "remove" | "delete" => Some(number..=number),
+        "trim" => Some(i64::MIN..=number - 1),
+        "purge" => Some(i64::MIN..=i64::MAX),
+        _ => None,
+    }
+}
+
+impl Single {
+    /// Something of its own to remove: the oldest, the newest, or any. The ends have code of their own in
+    /// many systems.
+    fn victim(&mut self) -> Option<(usize, i64)> {
+        let removable = self.removable.as_ref().filter(|it| !it.is_empty())?;
+        let places = [
+            0,
+            removable.len() - 1,
+            self.random.random_range(0..removable.len()),
+        ];
+        Some(removable[places[self.random.random_range(0..places.len())]])
+    }
+}
+
 impl Generator for Single {
     fn next(&mut self) -> Option<Invocation> {
-        let f = self.mix.choose(&mut self.random);
-        let key = self.keys.choose(&mut self.random);
-        let value = match f {
-            _ if Some(f) == self.write => self.elements.take().into(),
-            "add" => self.random.random_range(1..=ADD_MAX).into(),
-            _ => Value::Null,
-        };
-        Some(Invocation::new(f, value).on(self.keys.name(key)))
+        let mut f = self.mix.choose(&mut self.random);
+        self.key = self.keys.choose(&mut self.random);
+        let mut value = Value::Null;
+        if matches!(f, "remove" | "delete" | "trim") {
+            match self.victim() {
+                Some((key, it)) => (self.key, value) = (key, (it + i64::from(f == "trim")).into()),
+                None => f = self.write?,
+            }
+        }
+        if Some(f) == self.write {
+            value = self.elements.take().into();
+        } else if f == "add" {
+            value = self.random.random_range(1..=ADD_MAX).into();
+        }
+        let invocation = Invocation::new(f, value).on(self.keys.name(self.key));
+        if let Some((removable, range)) = self.removable.as_mut().zip(removal(f, &invocation.value))
+        {
+            removable.retain(|(key, it)| *key != self.key || !range.contains(it));
+            self.shared.remove(&invocation, &range, false);
+        }
+        Some(invocation)
     }
 
     fn completed(&mut self, invocation: &Invocation, completion: Completion<'_>) {
-        if let Completion::Ok(result) = completion {
+        if let Some(range) = removal(&invocation.f, &invocation.value) {
+            let is_done = matches!(completion, Completion::Ok(_));
+            self.shared.remove(invocation, &range, is_done);
+        } else if let Completion::Ok(result) = completion {
             (self.note)(&self.shared, invocation, result);
+            if let Some(removable) = self
+                .removable
+                .as_mut()
+                .filter(|_| Some(&*invocation.f) == self.write)
+            {
+                removable.extend(result.as_i64().map(|it| (self.key, it)));
+            }
         }
     }
 }

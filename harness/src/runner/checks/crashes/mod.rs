@@ -13,7 +13,7 @@ use ordeal_checker::{Report, Verdict};
 use ordeal_control::daemon::Daemon;
 use serde_json::json;
 
-pub(crate) use signs::{patterns, reports_shortage};
+pub(crate) use signs::{describe, patterns, reports_shortage};
 pub(crate) use watching::{LogSearch, watch_exits, watch_logs};
 
 use crate::playbook::Tolerance;

@@ -96,7 +96,7 @@ pub(crate) fn reports_shortage(log: &str, behaviour: Behaviour) -> bool {
         .any(|text| is_cause(text) && log.contains(text))
 }
 
-pub(super) fn describe(code: u8) -> String {
+pub(crate) fn describe(code: u8) -> String {
     match code.checked_sub(128) {
         None | Some(0) => format!("exit code {code}"),
         Some(9) => "killed by SIGKILL, which did not come from Ordeal".into(),

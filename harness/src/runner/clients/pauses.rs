@@ -1,0 +1,92 @@
+//! Pauses the clients during a fault with `read_back`. They then read everything before they go on, so that
+//! no later write can hide what the fault has done.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use ordeal_system::Probes;
+use tokio::sync::watch;
+
+use super::final_reads::{self, Sources};
+use super::worker::{Sink, Worker, run_workers_since};
+use crate::runner::faults::single_turns::Board;
+use crate::runner::plan::Plan;
+
+/// How often the nodes are asked if they are ready again.
+const PROBE_INTERVAL: Duration = Duration::from_millis(50);
+
+pub(in crate::runner) struct Pauses {
+    pub(in crate::runner) plan: Plan,
+    pub(in crate::runner) probes: Arc<Probes>,
+    pub(in crate::runner) turns: watch::Receiver<Board>,
+}
+
+impl Pauses {
+    /// Runs workers until they have no operations left or must stop, and returns them.
+    pub(super) async fn run(
+        mut self,
+        mut workers: Vec<Worker>,
+        sink: Arc<dyn Sink>,
+        mut stop: watch::Receiver<bool>,
+    ) -> Vec<Worker> {
+        let mut start = Instant::now();
+        let (mut handled, lasts) = self.turns.borrow().read_backs();
+        handled -= usize::from(lasts);
+        loop {
+            let (halt, halted) = watch::channel(false);
+            let halting = async {
+                tokio::select! {
+                    _ = stop.wait_for(|stop| *stop) => {}
+                    Ok(_) = self.turns.wait_for(|it| it.read_backs().0 > handled) => {}
+                }
+                halt.send_replace(true);
+                std::future::pending().await
+            };
+            workers = tokio::select! {
+                workers = run_workers_since(start, workers, Arc::clone(&sink), halted) => workers,
+                never = halting => never,
+            };
+            let paused = Instant::now();
+            if !*halt.borrow() || *stop.borrow() {
+                return workers;
+            }
+            let stopped = async { drop(stop.wait_for(|stop| *stop).await) };
+            tokio::select! {
+                struck = self.until_ready() => handled = struck,
+                () = stopped => return workers,
+            }
+            let sources = Sources {
+                members: self
+                    .founders()
+                    .filter(|at| self.plan.system.servers().contains(at))
+                    .collect(),
+                recovered: Vec::new(),
+            };
+            final_reads::read(&self.plan, &mut workers, &sources, &*sink).await;
+            for worker in &mut workers {
+                worker.reconnect().await;
+            }
+            start += paused.elapsed();
+        }
+    }
+
+    fn founders(&self) -> impl Iterator<Item = usize> {
+        let nodes = &self.plan.system.nodes;
+        (0..nodes.len()).filter(|at| !nodes[*at].joins)
+    }
+
+    /// Waits until the faults are over and the nodes are ready. Returns the number of these faults so far.
+    async fn until_ready(&self) -> usize {
+        loop {
+            let (struck, lasts) = self.turns.borrow().read_backs();
+            let mut is_ready = !lasts;
+            for at in self.founders() {
+                is_ready = is_ready && self.probes.is_ready(&self.plan.system.nodes[at]).await;
+            }
+            if is_ready {
+                return struck;
+            }
+            tokio::time::sleep(PROBE_INTERVAL).await;
+        }
+    }
+}

@@ -1,0 +1,116 @@
+//! The first start of the daemons, which a fault with `from: start` can interrupt.
+//!
+//! A system that does not come up may only be configured wrongly. So it is blamed for not recovering from
+//! such a fault only if it does come up afterwards, with empty data folders.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use anyhow::{Context, Result};
+use tokio::sync::watch;
+
+use super::Deployed;
+use super::checks::crashes::{self, LOG_LINES_SHOWN};
+use super::checks::recovery::{Observed, Problem};
+use super::faults::single_turns::SingleTurns;
+use super::observations::Observations;
+
+/// How often a daemon that exits after a fault is started, as a supervisor would.
+const STARTS_MAX: u32 = 3;
+
+/// A system whose undisturbed start takes more than this share of `ready.within` may only be slow.
+const SLOW_SHARE: f64 = 1.0 / 3.0;
+
+/// Starts the installed system. Returns false if it has not recovered from a fault; `seen` then says why.
+pub(super) async fn boot(
+    deployed: &Deployed,
+    turns: &mut SingleTurns,
+    seen: &mut Observations,
+) -> Result<bool> {
+    let Deployed {
+        deployment, probes, ..
+    } = deployed;
+    turns
+        .begin()
+        .await
+        .context("cannot watch the first start")?;
+    let mut starts = 0;
+    let failure = loop {
+        let struck = turns.struck();
+        let booted = tokio::select! {
+            booted = deployment.boot(probes) => booted,
+            () = turns.strike(struck) => Ok(()),
+        };
+        let is_interrupted = turns.struck() > struck;
+        match booted {
+            Ok(()) if !is_interrupted => return Ok(true),
+            Err(error) if turns.struck() == 0 => return Err(error),
+            _ => turns.calm().await,
+        }
+        let has_exited = collect_exits(deployed, seen).await?;
+        starts += u32::from(!is_interrupted);
+        match booted {
+            Err(error) if !is_interrupted && (!has_exited || starts == STARTS_MAX) => break error,
+            _ => {}
+        }
+    };
+    let system = deployment.system();
+    let mut problems = Vec::new();
+    for node in system.nodes.iter().filter(|node| !node.joins) {
+        if let Err(why) = probes.ask_ready(node).await {
+            let what = match seen
+                .crashes
+                .exits
+                .iter()
+                .filter(|it| it.node == node.name)
+                .count()
+            {
+                exits if exits >= STARTS_MAX as usize => "keeps exiting",
+                _ => "does not become ready",
+            };
+            problems.push(Problem {
+                node: Some(node.name.clone()),
+                description: format!(
+                    "{} {what} after a fault in its first start: {why}",
+                    node.name
+                ),
+                log: deployment.log_tail(node, LOG_LINES_SHOWN).await?.join("\n"),
+                ..Problem::default()
+            });
+        }
+    }
+    let is_of_setup = problems.is_empty() || failure.to_string().contains("repeating `init`");
+    if is_of_setup {
+        problems = vec![Problem {
+            description: format!("the setup failed after a fault in the first start: {failure:#}"),
+            doubt: Some("its commands may not work a second time".into()),
+            ..Problem::default()
+        }];
+    } else {
+        deployment.start_over().await?;
+        collect_exits(deployed, seen).await?;
+        let began = Instant::now();
+        deployment.boot(probes).await?;
+        if began.elapsed() > system.definition.ready.within.0.mul_f64(SLOW_SHARE) {
+            let doubt = "it is slow to start without a fault, too; increase `ready.within`";
+            problems
+                .iter_mut()
+                .for_each(|it| it.doubt = Some(doubt.into()));
+        }
+    }
+    seen.recovery = Some(Observed {
+        members: system.nodes.iter().map(|it| it.name.clone()).collect(),
+        problems,
+        ..Observed::default()
+    });
+    Ok(false)
+}
+
+/// Moves the exits so far from the nodes to the evidence. Returns true if there were any.
+async fn collect_exits(deployed: &Deployed, seen: &mut Observations) -> Result<bool> {
+    let (_, over) = watch::channel(true);
+    let exits = crashes::watch_exits(Arc::clone(&deployed.deployment), None, over).await;
+    deployed.deployment.forget_exits().await?;
+    seen.crashes.exits.extend_from_slice(&exits);
+    Ok(!exits.is_empty())
+}

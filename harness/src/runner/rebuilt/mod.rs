@@ -1,0 +1,467 @@
+//! Continues a recorded run from a state that a crash could have left.
+//!
+//! The system starts on the rebuilt folders. The run's own clients read everything back and write, the daemons
+//! are killed and started, and the clients read again. The run's own checks then judge the whole history.
+//!
+//! This is a quick look, with short timeouts. Only a run with a real fault proves a violation.
+
+mod nodes;
+mod resume;
+
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result};
+use futures::future::join_all;
+use ordeal_checker::Verdict;
+use ordeal_checker::history::{Op, segments};
+use ordeal_control::cluster::Cluster;
+use ordeal_control::yaml::units::Span;
+use ordeal_control::{Control, secrets};
+use ordeal_injector::crash::{Request, State, Status};
+use ordeal_system::workload::Kind;
+use ordeal_system::{Client, ClientFailure, Deployment, Outcome, Probes};
+use regex_lite::Regex;
+use serde::{Deserialize, Serialize};
+use tempfile::TempDir;
+use tokio::sync::watch;
+
+use super::checks::{crashes, judge};
+use super::clients::final_reads::{self, Sources};
+use super::clients::local;
+use super::clients::worker::{Sink, Worker, run_workers};
+use super::plan::Plan;
+use super::recorder::{Line, Recorder};
+use super::tally::{Access, Measurement};
+use crate::store::RunFolder;
+use nodes::Nodes;
+
+/// The time that replicas have to converge: in a single node, and in a cluster.
+const CONVERGE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(3));
+
+/// The pause between two probes is a tenth of the time so far, but at least and at most this.
+const PAUSE: (Duration, Duration) = (Duration::from_millis(3), Duration::from_millis(200));
+
+/// The injector is asked for exits after this many probes.
+const PROBES_PER_LOOK: u32 = 8;
+
+/// A crash of all nodes.
+pub(crate) struct Crash<'a> {
+    /// One for each node.
+    pub(crate) states: Vec<State>,
+    /// The history before it.
+    pub(crate) lines: &'a [Op],
+    /// Its time in the history. None if the system was still being set up.
+    pub(crate) time: Option<Duration>,
+}
+
+/// The way in which a system has failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Symptom {
+    /// It does not start, or does not serve.
+    NotRecovered,
+    /// The history is invalid.
+    WrongData,
+    /// There is no verdict.
+    Undecided,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Trouble {
+    pub(crate) symptom: Symptom,
+    pub(crate) reason: String,
+    /// True if more time might have helped.
+    pub(crate) has_timed_out: bool,
+}
+
+/// What became of one state.
+#[derive(Debug)]
+pub(crate) struct Attempt {
+    pub(crate) trouble: Option<Trouble>,
+    /// The time in which the harness waited for the system and its clients.
+    pub(crate) waited: Duration,
+    /// The longest start or round of operations.
+    pub(crate) longest_step: Duration,
+}
+
+/// A lab in which a system is installed, for one state after the other.
+pub(crate) struct Rebuilder {
+    plan: Plan,
+    control: Arc<Control>,
+    deployment: Deployment,
+    probes: Probes,
+    nodes: Nodes,
+    clients: Vec<Client>,
+    /// Has the workloads' programs, and the history of the current state.
+    folder: (RunFolder, TempDir),
+    errors: Regex,
+}
+
+fn trouble(symptom: Symptom, reason: impl AsRef<str>, has_timed_out: bool) -> Trouble {
+    Trouble {
+        symptom,
+        reason: secrets::mask(reason.as_ref()).into_owned(),
+        has_timed_out,
+    }
+}
+
+impl Rebuilder {
+    /// Installs the system of a recorded run. This deletes the data on the nodes.
+    pub(crate) async fn open(
+        plan: Plan,
+        cluster: &Cluster,
+        recorded: &RunFolder,
+    ) -> Result<Rebuilder> {
+        let mut plan = plan.on(cluster)?;
+        let store = tempfile::tempdir()?;
+        let folder = RunFolder::create(store.path(), "state")?;
+        plan.save(&folder)?;
+        let converge = if plan.system.nodes.len() == 1 {
+            CONVERGE.0
+        } else {
+            CONVERGE.1
+        };
+        for load in &mut plan.loaded.playbook.workloads {
+            (load.converge, load.rate) = (Some(Span(converge)), None);
+        }
+        let control = Arc::new(Control::connect(&plan.hosts_of(cluster)).await?);
+        let deployment = Deployment::new(Arc::clone(&plan.system), Arc::clone(&control))?;
+        deployment
+            .install()
+            .await
+            .context("cannot deploy the system")?;
+        let probes = Probes::new(Arc::clone(&plan.system), Arc::clone(&control));
+        let patterns = crashes::patterns(&plan.system.definition.crash_log());
+        let clients = local::clients(&plan, &folder.file("logs"))?;
+        for client in &clients {
+            // A shared program keeps running, so its start does not count against the first state.
+            let mut connection = client.connect(0, plan.system.servers()[0]);
+            connection.launch().await.map_err(anyhow::Error::msg)?;
+            connection.close().await;
+        }
+        Ok(Rebuilder {
+            nodes: Nodes::start(&deployment, &control, recorded).await?,
+            probes: probes.map_err(anyhow::Error::msg)?,
+            clients,
+            errors: Regex::new(&format!("(?m){}", patterns.join("|")))?,
+            folder: (folder, store),
+            plan,
+            control,
+            deployment,
+        })
+    }
+
+    /// Writes the [archive](ordeal_system::System::archive) of each node after a crash into a folder.
+    pub(crate) async fn archive(&self, states: &[State], folder: &Path) -> Result<()> {
+        self.nodes
+            .ask(|at| vec![Request::Restore(states[at])])
+            .await?;
+        archive(&self.plan, &self.control, folder).await
+    }
+
+    /// Continues the run after a crash. Each start, and each round of operations, may take `patience`.
+    pub(crate) async fn attempt(&self, crash: &Crash<'_>, patience: Duration) -> Result<Attempt> {
+        let (folder, time) = (&self.folder.0, crash.time.unwrap_or_default());
+        // There is none before the first state.
+        let _ = std::fs::remove_file(folder.file(segments::FILE));
+        let began = Instant::now()
+            .checked_sub(time)
+            .context("the machine has only just started")?;
+        let history = Arc::new(History {
+            recorder: Recorder::create(folder.path(), began)?,
+            kinds: self
+                .plan
+                .loaded
+                .playbook
+                .workloads
+                .iter()
+                .map(|it| it.kind)
+                .collect(),
+            round: Mutex::default(),
+        });
+        let logs = folder.file("logs");
+        let workers = local::workers(&self.plan, &self.clients, 0, &logs).await?;
+        let mut workers: Vec<Worker> = workers.into_iter().map(|(worker, _)| worker).collect();
+        resume::replay(crash.lines, time, &mut workers, &history.recorder).await?;
+        self.nodes
+            .ask(|at| vec![Request::Restore(crash.states[at]), Request::Start])
+            .await?;
+        let started = Instant::now();
+        let mut found = self
+            .exercise(crash, &mut workers, &history, patience)
+            .await?
+            .err();
+        let (waited, longest_step) = (started.elapsed(), history.end_step());
+        for worker in &mut workers {
+            worker.connection.close().await;
+        }
+        let statuses = self
+            .nodes
+            .ask(|_| vec![Request::Kill, Request::Logs])
+            .await?;
+        history.recorder.flush(u64::MAX);
+        found = self.signs_of_crash(&statuses).or(found);
+        if let Some(why) = history.lock().failure.take().or(history.recorder.error()) {
+            found = found.or(Some(trouble(Symptom::Undecided, why, false)));
+        } else if found
+            .as_ref()
+            .is_none_or(|it| it.symptom == Symptom::Undecided)
+        {
+            found = self.judge()?.or(found);
+        }
+        Ok(Attempt {
+            trouble: found,
+            waited,
+            longest_step,
+        })
+    }
+
+    async fn exercise(
+        &self,
+        crash: &Crash<'_>,
+        workers: &mut Vec<Worker>,
+        history: &Arc<History>,
+        patience: Duration,
+    ) -> Result<Result<(), Trouble>> {
+        for is_first in [true, false] {
+            if !is_first {
+                self.nodes.ask(|_| vec![Request::Kill]).await?;
+                self.nodes.ask(|_| vec![Request::Start]).await?;
+            }
+            let which = if is_first {
+                "after the crash"
+            } else {
+                "after the next kill"
+            };
+            let failed = |what: &str, why: String| {
+                Ok(Err(trouble(
+                    Symptom::NotRecovered,
+                    format!("{what} {which}: {why}"),
+                    true,
+                )))
+            };
+            let is_early = is_first && crash.time.is_none();
+            let definition = &self.plan.system.definition;
+            history.begin_step(patience);
+            // Without `init`, it does not become ready.
+            if (!is_early || definition.once.init.is_empty())
+                && let Err(why) = self.wait_ready(patience).await?
+            {
+                return failed("it does not become ready", why);
+            }
+            history.end_step();
+            let setup = [
+                &definition.once.init,
+                &definition.settle,
+                &definition.once.settle,
+            ];
+            if is_early
+                && setup.iter().any(|commands| !commands.is_empty())
+                && let Err(error) = self.deployment.set_up(&self.probes).await
+            {
+                let why = format!("the setup failed {which}: {error:#}");
+                return Ok(Err(trouble(Symptom::Undecided, why, false)));
+            }
+            for worker in workers.iter_mut() {
+                worker.reconnect().await;
+            }
+            let sources = Sources {
+                members: self.plan.system.servers(),
+                recovered: Vec::new(),
+            };
+            history.begin_step(patience);
+            if !final_reads::read(&self.plan, workers, &sources, &**history).await {
+                return failed("its data cannot be read", history.lock().error.clone());
+            }
+            if is_first && !self.write(workers, history, patience).await {
+                return failed("it takes no writes", history.lock().error.clone());
+            }
+        }
+        Ok(Ok(()))
+    }
+
+    /// The inner error is the answer to the last probe.
+    async fn wait_ready(&self, patience: Duration) -> Result<Result<(), String>> {
+        let (began, mut waiting) = (Instant::now(), Vec::from_iter(&self.plan.system.nodes));
+        let mut probes = 0;
+        loop {
+            tokio::time::sleep((began.elapsed() / 10).clamp(PAUSE.0, PAUSE.1)).await;
+            let answers = join_all(waiting.iter().map(|node| self.probes.ask_ready(node))).await;
+            let mut are_ready = answers.iter().map(Result::is_ok);
+            waiting.retain(|_| are_ready.next() == Some(false));
+            let Some(why) = answers.into_iter().find_map(Result::err) else {
+                return Ok(Ok(()));
+            };
+            probes += 1;
+            let has_exited = probes % PROBES_PER_LOOK == 0
+                && self
+                    .nodes
+                    .ask(|_| Vec::new())
+                    .await?
+                    .iter()
+                    .any(|it| !it.exits.is_empty());
+            if has_exited || began.elapsed() > patience {
+                return Ok(Err(why));
+            }
+        }
+    }
+
+    /// Lets the clients go on until each workload that writes has done so. Returns false after a timeout.
+    async fn write(
+        &self,
+        workers: &mut Vec<Worker>,
+        history: &Arc<History>,
+        patience: Duration,
+    ) -> bool {
+        history.begin_step(patience);
+        let loads = self.plan.loaded.playbook.workloads.iter().enumerate();
+        let mut lacking: Vec<usize> = loads
+            .filter(|(_, it)| it.kind.writes(it))
+            .map(|it| it.0)
+            .collect();
+        while !lacking.is_empty() && !history.has_failed() {
+            for worker in workers.iter_mut() {
+                worker.left = u64::from(lacking.contains(&worker.workload));
+            }
+            let (_going, stop) = watch::channel(false);
+            *workers = run_workers(std::mem::take(workers), Arc::clone(history) as _, stop).await;
+            // The generator of a user's workload can end.
+            let has_ended = |load| {
+                workers
+                    .iter()
+                    .filter(|it| it.workload == load)
+                    .all(|it| it.left > 0)
+            };
+            lacking.retain(|load| {
+                !history.lock().written.contains(load)
+                    && (history.has_failed() || !has_ended(*load))
+            });
+        }
+        lacking.is_empty()
+    }
+
+    fn signs_of_crash(&self, statuses: &[Status]) -> Option<Trouble> {
+        let mut nodes = self.plan.system.nodes.iter().zip(statuses);
+        let reason = nodes.find_map(|(node, Status { exits, logs })| {
+            let error = logs
+                .iter()
+                .find_map(|log| log[self.errors.find(log)?.start()..].lines().next());
+            let (what, line) = match (exits.first(), error) {
+                (Some((part, code)), _) => {
+                    let what = format!("exited ({})", crashes::describe(*code));
+                    (what, error.or(logs[*part].lines().next_back()))
+                }
+                (None, Some(_)) => ("reported an error in the program".to_owned(), error),
+                (None, None) => return None,
+            };
+            Some(format!(
+                "{} {what}; {}",
+                node.name,
+                crashes::quote(line.unwrap_or_default()).concat()
+            ))
+        });
+        reason.map(|it| trouble(Symptom::NotRecovered, it, false))
+    }
+
+    fn judge(&self) -> Result<Option<Trouble>> {
+        let properties = judge::judge(self.folder.0.path(), &self.plan.parts())?;
+        let first = |verdict| properties.iter().find(|it| it.verdict == verdict);
+        let worst = first(Verdict::Invalid).map(|it| (Symptom::WrongData, it));
+        let worst = worst.or(first(Verdict::Unknown).map(|it| (Symptom::Undecided, it)));
+        Ok(worst
+            .map(|(symptom, it)| trouble(symptom, format!("{}: {}", it.name, it.reason), false)))
+    }
+}
+
+/// Writes the [archive](ordeal_system::System::archive) of each node's present data into a folder.
+pub(crate) async fn archive(plan: &Plan, control: &Control, folder: &Path) -> Result<()> {
+    for node in &plan.system.nodes {
+        let (session, file) = (
+            control.host(&node.name),
+            folder.join(format!("{}.tar.gz", node.name)),
+        );
+        let archived = plan.system.archive(session, node, &file).await;
+        archived.with_context(|| format!("cannot pack the data of {}", node.name))?;
+    }
+    Ok(())
+}
+
+/// The history after a crash. Its clients stop when the time of a step is over.
+struct History {
+    recorder: Recorder,
+    kinds: Vec<Kind>,
+    round: Mutex<Round>,
+}
+
+#[derive(Default)]
+struct Round {
+    /// The beginning of the current step, and its time limit.
+    step: Option<(Instant, Duration)>,
+    longest_step: Duration,
+    /// The workloads whose last change has left something to read.
+    written: Vec<usize>,
+    /// The last error of an operation.
+    error: String,
+    /// Why the clients do not work.
+    failure: Option<String>,
+}
+
+impl History {
+    fn lock(&self) -> MutexGuard<'_, Round> {
+        self.round.lock().expect("no worker panics")
+    }
+
+    fn begin_step(&self, patience: Duration) {
+        self.end_step();
+        let mut round = self.lock();
+        round.step = Some((Instant::now(), patience));
+        round.written.clear();
+    }
+
+    /// Returns the time of the longest step so far.
+    fn end_step(&self) -> Duration {
+        let mut round = self.lock();
+        let last = round.step.take().map(|(began, _)| began.elapsed());
+        round.longest_step = round.longest_step.max(last.unwrap_or_default());
+        round.longest_step
+    }
+}
+
+impl Sink for History {
+    fn invoke(&self, line: Line<'_>) -> u64 {
+        self.recorder.record(line)
+    }
+
+    fn complete(&self, line: Line<'_>, measurement: Measurement) -> Duration {
+        self.recorder.record(line);
+        let mut round = self.lock();
+        if let Some(error) = line.error {
+            round.error = format!("`{}` ended with {error:?}", line.f);
+        } else if measurement.outcome == Outcome::Ok && measurement.access != Access::Read {
+            round.written.retain(|it| *it != measurement.workload);
+            let is_removal = self.kinds[measurement.workload].is_removal(line.f);
+            round
+                .written
+                .extend((!is_removal).then_some(measurement.workload));
+        }
+        Duration::ZERO
+    }
+
+    fn fail(&self, (ClientFailure::Invalid(why) | ClientFailure::Ended(why)): ClientFailure) {
+        self.lock().failure.get_or_insert(why);
+    }
+
+    fn is_healed(&self) -> bool {
+        false
+    }
+
+    fn has_failed(&self) -> bool {
+        let round = self.lock();
+        round.failure.is_some()
+            || round
+                .step
+                .is_some_and(|(began, limit)| began.elapsed() > limit)
+    }
+}
