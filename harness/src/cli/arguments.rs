@@ -29,7 +29,7 @@ pub(super) fn parameter(text: &str) -> Result<(String, String), String> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Shard {
     pub(super) number: usize,
-    of: usize,
+    pub(super) of: usize,
 }
 
 impl FromStr for Shard {

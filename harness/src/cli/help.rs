@@ -9,7 +9,8 @@ const GROUPS: [(&str, &[&str]); 4] = [
     (
         "Run tests",
         &[
-            "run", "demo", "gallery", "new", "try", "playbook", "replay", "hunt", "bisect", "bench",
+            "run", "demo", "gallery", "new", "try", "playbook", "replay", "hunt", "sweep",
+            "bisect", "bench",
         ],
     ),
     (

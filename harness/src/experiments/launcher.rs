@@ -199,6 +199,17 @@ impl Launcher {
         Ok(FinishedRun { folder, report })
     }
 
+    /// Runs a future with access to the cluster, unless the user interrupts it.
+    pub(crate) fn until_interrupted<T>(&self, future: impl Future<Output = T>) -> Option<T> {
+        let mut interrupted = self.interrupted.clone();
+        self.block_on(async {
+            tokio::select! {
+                done = future => Some(done),
+                Ok(_) = interrupted.wait_for(Option::is_some) => None,
+            }
+        })
+    }
+
     pub(crate) fn is_interrupted(&self) -> bool {
         self.interrupted.borrow().is_some()
     }

@@ -6,6 +6,8 @@ pub(crate) mod campaign;
 pub(crate) mod explain;
 pub(crate) mod hunt;
 pub(crate) mod launcher;
+mod promises;
 pub(crate) mod shrink;
+pub(crate) mod sweep;
 
 pub(crate) use launcher::{Launcher, Place};

@@ -31,6 +31,7 @@ mod run;
 mod runs;
 mod serve;
 mod shrink;
+mod sweep;
 mod try_system;
 mod uninstall;
 mod use_cluster;
@@ -75,6 +76,7 @@ enum Command {
     Recheck(recheck::Recheck),
     Replay(replay::Replay),
     Hunt(hunt::Hunt),
+    Sweep(sweep::Sweep),
     Shrink(shrink::Shrink),
     Explain(explain::Explain),
     Bisect(bisect::Bisect),
@@ -117,6 +119,7 @@ impl Cli {
             Command::Recheck(command) => command.run(context),
             Command::Replay(command) => command.run(context),
             Command::Hunt(command) => command.run(context),
+            Command::Sweep(command) => command.run(context),
             Command::Shrink(command) => command.run(context),
             Command::Explain(command) => command.run(context),
             Command::Bisect(command) => command.run(context),

@@ -1,23 +1,20 @@
 //! The playbooks of a hunt that has only a system file. `standard.yml` has their parts.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use anyhow::{Result, anyhow, bail};
-use ordeal_control::yaml::source::{self, Source, YamlError};
-use ordeal_system::System;
+use anyhow::{Result, anyhow};
+use ordeal_control::yaml::source::Source;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::schedule::AT_ONCE;
 use super::summary::Dropped;
-use crate::playbook::{self, FaultEntry, system_parameters};
-use crate::runner::{Plan, placeholders};
+use crate::experiments::promises::{self, Draft, workloads};
+use crate::playbook::{FaultEntry, system_parameters};
+use crate::runner::Plan;
 
 const PARTS: &str = include_str!("standard.yml");
-
-/// The workloads that have isolation levels.
-const WITH_LEVELS: [&str; 2] = ["append", "rw-transactions"];
 
 #[derive(Deserialize)]
 struct Parts {
@@ -43,29 +40,6 @@ enum Size {
     Largest,
     /// The largest, if it has more than one node.
     Replicas,
-}
-
-/// A playbook that is being put together.
-#[derive(Clone)]
-struct Draft {
-    keys: Value,
-    seed: u64,
-}
-
-impl Draft {
-    fn with(&self, key: &str, value: impl Into<Value>) -> Draft {
-        let mut draft = self.clone();
-        draft.keys[key] = value.into();
-        draft
-    }
-
-    fn plan(&self) -> Result<Plan, YamlError> {
-        let (file, text) = (
-            PathBuf::from("(standard search)"),
-            source::write(&self.keys),
-        );
-        Plan::of(playbook::parse(Source { file, text })?, self.seed)
-    }
 }
 
 /// One plan for each scenario that the system should survive, and what was left out.
@@ -98,8 +72,7 @@ fn kind_of(fault: &Value) -> &'static str {
 fn plans_of(source: &Source, set: &BTreeMap<String, String>, seed: u64) -> Result<Search> {
     let (file, text) = ("standard.yml".into(), PARTS.to_owned());
     let parts: Parts = Source { file, text }.parse()?;
-    let fewest = ordeal_system::nodes_needed(source, &BTreeMap::new(), 1);
-    let system = ordeal_system::compile(source, &BTreeMap::new(), placeholders(fewest, fewest))?;
+    let system = promises::system(source)?;
     let mut with = system.definition.promises.with.clone();
     with.extend(system_parameters(set));
     ordeal_system::check_parameters(&system.definition, &with).map_err(|(_, why)| anyhow!(why))?;
@@ -120,6 +93,14 @@ fn plans_of(source: &Source, set: &BTreeMap<String, String>, seed: u64) -> Resul
             kinds.join(", ")
         );
         return Err(invalid("except", why).into());
+    }
+
+    let is_known = |kind: &&String| {
+        promises.workloads.contains(kind) || parts.workloads.iter().any(|it| it["kind"] == **kind)
+    };
+    if let Some(kind) = promises.checks.keys().find(|kind| !is_known(kind)) {
+        let why = format!("the hunt has no workload `{kind}`; name it in `workloads`");
+        return Err(invalid("checks", why).into());
     }
 
     let smallest = promises.nodes.iter().copied().min().unwrap_or(1);
@@ -197,76 +178,6 @@ fn plans_of(source: &Source, set: &BTreeMap<String, String>, seed: u64) -> Resul
         }
     }
     Ok(Search { plans, dropped })
-}
-
-/// The workloads that the system promises to pass, or else all that it has the operations for.
-fn workloads(
-    source: &Source,
-    system: &System,
-    standard: &[Value],
-    draft: &Draft,
-) -> Result<Vec<Value>> {
-    let promises = &system.definition.promises;
-    let is_promised = |load: &&Value| {
-        promises.workloads.is_empty() || promises.workloads.iter().any(|it| load["kind"] == **it)
-    };
-    let with_defaults = |kind: &String| json!({"kind": kind, "clients": "2n", "rate": "50/s"});
-    let candidates = standard.iter().filter(is_promised).cloned();
-    let (mut chosen, mut errors) = (Vec::<Value>::new(), BTreeMap::new());
-    for mut load in candidates.chain(promises.workloads.iter().map(with_defaults)) {
-        if chosen.iter().any(|it| it["kind"] == load["kind"]) {
-            continue;
-        }
-        let kind = load["kind"].as_str().unwrap_or_default().to_owned();
-        let plan = |load: &Value| draft.with("workloads", vec![load.clone()]).plan();
-        if let Err(error) = plan(&load) {
-            errors.insert(kind, error);
-            continue;
-        }
-        errors.remove(&kind);
-        let level = promises.level.as_ref();
-        for (key, promise, value) in [
-            (
-                "level",
-                "level",
-                level.filter(|_| WITH_LEVELS.contains(&&*kind)),
-            ),
-            ("check", "checks", promises.checks.get(&kind)),
-        ] {
-            let Some(value) = value else { continue };
-            load[key] = value.as_str().into();
-            let at = ["promises".into(), promise.into()];
-            plan(&load).map_err(|error| source.error(&at, error.message))?;
-        }
-        chosen.push(load);
-    }
-    if let Some(error) = promises
-        .workloads
-        .iter()
-        .find_map(|kind| errors.remove(kind))
-    {
-        let at = ["promises".into(), "workloads".into()];
-        return Err(source.error(&at, error.message).into());
-    }
-    let is_known = |kind: &&String| {
-        standard
-            .iter()
-            .chain(&chosen)
-            .any(|it| it["kind"] == **kind)
-    };
-    if let Some(kind) = promises.checks.keys().find(|kind| !is_known(kind)) {
-        let at = ["promises".into(), "checks".into()];
-        let why = format!("the hunt has no workload `{kind}`; name it in `workloads`");
-        return Err(source.error(&at, why).into());
-    }
-    if chosen.is_empty() {
-        let why = errors.remove("register").map(|error| error.message);
-        bail!(
-            "no standard workload can run: {}; name the system's workloads in `promises`",
-            why.unwrap_or_default()
-        );
-    }
-    Ok(chosen)
 }
 
 fn without_leader(fault: &mut Value) {

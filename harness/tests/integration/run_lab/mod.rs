@@ -7,6 +7,7 @@ mod crashes;
 mod hunt;
 mod leader;
 mod reported;
+mod sweep;
 mod verdicts;
 
 use std::io::{BufRead, BufReader};

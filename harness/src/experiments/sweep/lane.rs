@@ -1,0 +1,228 @@
+//! The work of one lab in a sweep. It has a thread of its own, which has entered the lab's network.
+
+use std::sync::{Mutex, MutexGuard};
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+use ordeal_checker::Verdict;
+use ordeal_control::Control;
+
+use super::agenda::{Agenda, Role, Task};
+use super::outcomes::{Entry, Outcome};
+use super::playbooks;
+use super::points::{Model, Point};
+use super::timeline::Timeline;
+use crate::experiments::launcher::{FinishedRun, Launcher, Place};
+use crate::runner::rebuilt::{self, Rebuilder, Symptom, Trouble};
+use crate::runner::{Plan, Progress};
+use crate::store::RunFolder;
+use crate::verdict::{Coverage, RECOVERY, Results};
+
+/// How often a lab that only confirms looks for work.
+const IDLE_INTERVAL: Duration = Duration::from_millis(500);
+
+/// What all labs share.
+pub(super) struct Work<'a> {
+    pub(super) plan: &'a Plan,
+    pub(super) recorded: &'a RunFolder,
+    pub(super) timeline: &'a Timeline,
+    pub(super) points: &'a [Point],
+    pub(super) agenda: Mutex<Agenda<'a>>,
+}
+
+impl<'a> Work<'a> {
+    pub(super) fn agenda(&self) -> MutexGuard<'_, Agenda<'a>> {
+        self.agenda.lock().expect("no lab panics")
+    }
+
+    /// Takes tasks until there are none. An error or an interruption ends the work of all labs.
+    pub(super) fn in_lab(&self, place: &Place, role: Role) -> Result<()> {
+        let Some(first) = self.next(role) else {
+            return Ok(());
+        };
+        let prepared = Launcher::prepare(place, [self.plan], false, Progress::brief(true));
+        let worked = prepared.and_then(|launcher| {
+            let mut lane = Lane {
+                work: self,
+                launcher: &launcher,
+                rebuilder: None,
+            };
+            let mut tasks = [first]
+                .into_iter()
+                .chain(std::iter::from_fn(|| self.next(role)));
+            let worked = tasks.try_for_each(|task| lane.take(task));
+            launcher.block_on(async { drop(lane) });
+            worked.and(launcher.release())
+        });
+        worked.inspect_err(|_| self.agenda().close())
+    }
+
+    fn next(&self, role: Role) -> Option<Task> {
+        loop {
+            let mut agenda = self.agenda();
+            let task = agenda.next(role);
+            if task.is_some() || role != Role::Confirm || !agenda.may_find_more() {
+                return task;
+            }
+            drop(agenda);
+            std::thread::sleep(IDLE_INTERVAL);
+        }
+    }
+}
+
+struct Lane<'a, 'b> {
+    work: &'a Work<'b>,
+    launcher: &'a Launcher,
+    /// A real run takes the lab over from it.
+    rebuilder: Option<Rebuilder>,
+}
+
+impl Lane<'_, '_> {
+    fn take(&mut self, task: Task) -> Result<()> {
+        let done = match task {
+            Task::Rebuild(point, patience) => self.rebuild(point, patience),
+            Task::Run(point, attempt) => self.run(point, attempt),
+        };
+        if self.launcher.is_interrupted() {
+            self.work.agenda().close();
+            return Ok(());
+        }
+        done
+    }
+
+    fn rebuilder(&mut self) -> Result<&Rebuilder> {
+        let Work { plan, recorded, .. } = self.work;
+        let opening = Rebuilder::open((*plan).clone(), &self.launcher.cluster, recorded);
+        let rebuilder = self
+            .rebuilder
+            .take()
+            .map_or_else(|| self.launcher.block_on(opening), Ok)?;
+        Ok(self.rebuilder.insert(rebuilder))
+    }
+
+    fn rebuild(&mut self, at: usize, patience: Option<Duration>) -> Result<()> {
+        let (work, launcher, point) = (self.work, self.launcher, &self.work.points[at]);
+        let stated = work.plan.system.definition.ready.within.0;
+        let (rebuilder, began) = (self.rebuilder()?, Instant::now());
+        let crash = work
+            .timeline
+            .crash(point.step, point.is_mid_write, point.cut());
+        let attempt = rebuilder.attempt(&crash, patience.map_or(stated, |it| it.min(stated)));
+        let Some(attempt) = launcher.until_interrupted(attempt).transpose()? else {
+            return Ok(());
+        };
+        let entry = Entry {
+            point: at,
+            outcome: attempt
+                .trouble
+                .clone()
+                .map_or(Outcome::Passed, Outcome::Failed),
+            run: None,
+        };
+        work.agenda().done(entry, Some((&attempt, began.elapsed())))
+    }
+
+    fn run(&mut self, at: usize, attempt: usize) -> Result<()> {
+        let (work, launcher, point) = (self.work, self.launcher, &self.work.points[at]);
+        launcher.block_on(async { self.rebuilder = None });
+        let (plan, fault) = playbooks::with_fault(work.plan, work.timeline, point, attempt)?;
+        let FinishedRun { folder, report } = launcher.run(plan.clone())?;
+        if launcher.is_interrupted() {
+            return Ok(());
+        }
+        let results = report.results();
+        if results.verdict == Verdict::Invalid && point.contents.is_some() {
+            let states = work
+                .timeline
+                .crash(point.step, point.is_mid_write, point.cut())
+                .states;
+            launcher.block_on(self.rebuilder()?.archive(&states, folder.path()))?;
+        } else if results.verdict == Verdict::Invalid {
+            let plan = plan.on(&launcher.cluster)?;
+            launcher.block_on(async {
+                let control = Control::connect(&plan.hosts_of(&launcher.cluster)).await?;
+                rebuilt::archive(&plan, &control, folder.path()).await
+            })?;
+        }
+        let entry = Entry {
+            point: at,
+            outcome: outcome(results, fault, point.model),
+            run: Some(folder.name()),
+        };
+        work.agenda().done(entry, None)
+    }
+}
+
+/// The violation of a run, if it is invalid.
+pub(super) fn violation(results: &Results) -> Option<Trouble> {
+    let property = results.first(Verdict::Invalid)?;
+    Some(Trouble {
+        symptom: if property.is_observed() {
+            Symptom::NotRecovered
+        } else {
+            Symptom::WrongData
+        },
+        reason: format!("{}: {}", property.name, property.reason),
+        has_timed_out: false,
+    })
+}
+
+/// True for a goal that a run of a few seconds with a few clients can miss by chance: a chore, contention, a
+/// write before a fault in the first start, and the success of an operation that was tried once or twice.
+fn needs_a_longer_run(goal: &Coverage, results: &Results) -> bool {
+    let mut rare = results
+        .figures
+        .functions
+        .iter()
+        .filter(|(_, it)| it.total() <= 2);
+    goal.is_about_a_fault()
+        || ["contended ", "ok writes before "]
+            .iter()
+            .any(|it| goal.name.starts_with(it))
+        || rare.any(|(f, _)| goal.name.starts_with(&format!("ok {f} of ")))
+}
+
+/// Why a run that is not invalid proves nothing.
+pub(super) fn doubt(results: &Results) -> Option<String> {
+    let unknown = results
+        .first(Verdict::Unknown)
+        .map(|it| format!("{}: {}", it.name, it.reason));
+    let error = results
+        .harness
+        .errors
+        .first()
+        .cloned()
+        .or(results.interrupted.clone());
+    let missed = results
+        .missed_goals()
+        .find(|goal| !needs_a_longer_run(goal, results));
+    error
+        .or(unknown)
+        .or(missed.map(|goal| format!("a goal is not met: {}", goal.name)))
+}
+
+/// `fault` is the index of the entry that the run is about.
+fn outcome(results: &Results, fault: usize, model: Model) -> Outcome {
+    let mut own = results.faults.iter().filter(|it| it.entry >= Some(fault));
+    let has_struck = own.next().is_some_and(|it| it.is_effective());
+    // A node may refuse to start on damaged data. Nothing can be read then.
+    let has_refused = model == Model::Damage
+        && results.harness.ok
+        && results
+            .properties
+            .iter()
+            .any(|it| it.name == RECOVERY && !it.report.explanation.is_empty());
+    let unfinished = own
+        .find(|it| !it.is_effective())
+        .map(|it| format!("`{}` was {}", it.kind, it.description));
+    match (violation(results), doubt(results).or(unfinished)) {
+        (Some(trouble), _) => Outcome::Failed(trouble),
+        _ if !has_struck && results.harness.ok => Outcome::Unreached,
+        (None, Some(reason)) if !has_refused => Outcome::Failed(Trouble {
+            symptom: Symptom::Undecided,
+            reason,
+            has_timed_out: false,
+        }),
+        _ => Outcome::Passed,
+    }
+}

@@ -1,0 +1,226 @@
+//! The runs of a sweep: the one that is recorded, and those with a real fault at one of its calls.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Result, anyhow, ensure};
+use ordeal_control::yaml::units::Span;
+use ordeal_injector::Call;
+use serde_json::{Value, json};
+
+use super::points::{Model, Point};
+use super::timeline::{Stage, Timeline};
+use crate::experiments::promises::{self, Draft};
+use crate::playbook::{FaultEntry, Faults, Playbook, Time, system_parameters};
+use crate::runner::Plan;
+
+/// How long the clients work before the recorded kill.
+const DURING: Duration = Duration::from_secs(5);
+
+/// How long a run goes on after the time of its call, and after its last fault.
+const TAIL: Duration = Duration::from_millis(200);
+
+/// The operations in a second, of all workloads together, and at least of each.
+const RATE: (usize, usize) = (60, 20);
+
+/// All keys are read twice for each state.
+const KEYS_MAX: usize = 4;
+
+/// How often each chore is done.
+const CHORE_TURNS: usize = 2;
+
+/// A playbook with the workloads that a system promises. `set` has values for its parameters.
+pub(crate) fn of_system(
+    name: &str,
+    set: &BTreeMap<String, String>,
+    nodes: Option<usize>,
+    seed: u64,
+) -> Result<Plan> {
+    let source = ordeal_system::find(name, Path::new(".")).map_err(|why| anyhow!(why))?;
+    let system = promises::system(&source)?;
+    let promised = &system.definition.promises;
+    let mut with = promised.with.clone();
+    with.extend(promised.sweep.with.clone());
+    with.extend(system_parameters(set));
+    ordeal_system::check_parameters(&system.definition, &with).map_err(|(_, why)| anyhow!(why))?;
+    let nodes = nodes
+        .or(promised.sweep.nodes)
+        .or(promised.nodes.iter().copied().min());
+    let reference = json!({"use": std::path::absolute(&source.file)?, "with": with});
+    let keys = json!({"name": system.definition.name, "system": reference, "nodes": nodes.unwrap_or(system.nodes.len())});
+    let standard = json!([
+        {"kind": "register", "mix": {"read": 1, "write": 6}},
+        // Systems can show a write before it is durable, and do not promise otherwise.
+        {"kind": "set", "check": "set-acknowledged"},
+        {"kind": "append", "keys": 2, "writes_per_key": 64},
+        {"kind": "log", "keys": 1, "mix": {"send": 12, "poll": 1}},
+        {"kind": "queue", "mix": {"enqueue": 6, "dequeue": 4}},
+        {"kind": "bank"},
+        {"kind": "unique-ids"},
+    ]);
+    let (draft, standard) = (
+        Draft { keys, seed },
+        standard.as_array().into_iter().flatten(),
+    );
+    let workloads = promises::workloads(
+        &source,
+        &system,
+        &standard.cloned().collect::<Vec<_>>(),
+        &draft,
+    )?;
+    let mut plan = draft.with("workloads", workloads).plan()?;
+    for load in &mut plan.loaded.playbook.workloads {
+        load.add_removals(&plan.system);
+    }
+    Ok(plan)
+}
+
+fn changed(plan: &Plan, change: impl FnOnce(&mut Playbook)) -> Result<Plan> {
+    let mut loaded = plan.loaded.clone();
+    change(&mut loaded.playbook);
+    Ok(Plan {
+        purpose: Some("sweep".into()),
+        ..Plan::of(loaded.written_again()?, plan.seed)?
+    })
+}
+
+fn entries(entries: impl IntoIterator<Item = Value>) -> impl Iterator<Item = FaultEntry> {
+    let entries = entries.into_iter();
+    entries.map(|it| serde_json::from_value(it).expect("a sweep writes valid entries"))
+}
+
+/// The run to record: a playbook's workloads at a low rate, the system's chores, a kill and a clean stop.
+pub(crate) fn recording(base: &Plan) -> Result<Plan> {
+    let (definition, playbook) = (&base.system.definition, &base.loaded.playbook);
+    let name = &definition.name;
+    ensure!(
+        !definition.data.is_empty(),
+        "the system `{name}` has no data folder; add `data:` to its file"
+    );
+    ensure!(
+        !playbook.workloads.is_empty(),
+        "a sweep needs `workloads`, whose model judges each state"
+    );
+    ensure!(
+        playbook.founders.is_none_or(|it| it == playbook.nodes),
+        "a sweep does not change members; remove `founders`"
+    );
+    let turns = definition
+        .chores
+        .keys()
+        .cycle()
+        .take(CHORE_TURNS * definition.chores.len());
+    let step = DURING / (CHORE_TURNS * definition.chores.len() + 1) as u32;
+    let chores = (1..).zip(turns).map(|(number, chore)| {
+        json!({"chore": chore, "at": format!("{}ms", (step * number).as_millis())})
+    });
+    let ends =
+        ["kill", "stop"].map(|kind| json!({kind: "all", "from": "recovery", "for": "100ms"}));
+    let rate = (RATE.0 / playbook.workloads.len()).max(RATE.1);
+    let plan = changed(base, |playbook| {
+        playbook.name = format!("sweep-{:.50}", playbook.name);
+        playbook.about = String::new();
+        playbook.seed = Some(base.seed);
+        playbook.time = Time {
+            before: Span::default(),
+            during: Span(DURING),
+            after: Span(TAIL),
+        };
+        for load in &mut playbook.workloads {
+            if load.mix.is_empty() {
+                load.add_removals(&base.system);
+            }
+            (load.clients, load.readers) = ("1n".parse().expect("a count"), None);
+            (load.rate, load.operations) = (format!("{rate}/s").parse().ok(), None);
+            if load.kind.is_built_in() && load.kind.total().is_none() {
+                load.keys = Some(load.keys.unwrap_or(load.kind.keys()).min(KEYS_MAX));
+            }
+        }
+        (playbook.commands, playbook.client_hosts) = (Vec::new(), Vec::new());
+        playbook.faults = Faults(entries(chores.chain(ends)).collect());
+        playbook.flight_recorder = false;
+        playbook.expect = playbook.expect.without_coverage();
+        playbook.expect.available = None;
+    })?;
+    Ok(Plan {
+        records_calls: true,
+        ..plan
+    })
+}
+
+/// The recorded run up to a point, a real fault there, and then one more kill. Returns the index of that
+/// fault, too. Each `attempt` looks for the call in another way.
+pub(super) fn with_fault(
+    recorded: &Plan,
+    timeline: &Timeline,
+    point: &Point,
+    attempt: usize,
+) -> Result<(Plan, usize)> {
+    let step = &timeline.steps[point.step];
+    let after = timeline.event(
+        point.step,
+        point.is_inside_write(timeline),
+        attempt.is_multiple_of(2),
+    );
+    let on = if point.is_on_one_node { "there" } else { "all" };
+    let crash = |fault: &str, options: Value| json!({fault: options, "from": "start", "after": after, "for": "100ms", "read_back": true});
+    let mut faults = match point.model {
+        Model::Kill => vec![crash("kill", json!(on))],
+        Model::Ext4 | Model::Posix => {
+            let mut options =
+                json!({"on": on, "names": if point.keeps_names { "kept" } else { "lost" }});
+            if point.model == Model::Posix {
+                options["strict"] = "posix".into();
+            }
+            vec![crash("power-cut", options)]
+        }
+        Model::Error => {
+            let error = json!({"on": "there", "fail": step.call, "error": point.error, "nth": 1, "files": step.pattern});
+            // The next sync would repair what one that has failed left out, so the clients wait for the cut.
+            let is_sync = step.call == Call::Fsync;
+            let (fault, options) = if is_sync {
+                ("power-cut", json!({"on": "all"}))
+            } else {
+                ("kill", json!("all"))
+            };
+            vec![
+                json!({"disk": error, "from": "start", "after": after, "for": "1s", "read_back": is_sync}),
+                json!({fault: options, "from": "previous", "at": "500ms", "for": "100ms", "read_back": true}),
+            ]
+        }
+        Model::Damage => {
+            let options = json!({"on": timeline.nodes[step.node], "files": timeline.files(point.step), "how": "flip", "which": "largest"});
+            vec![json!({"damage": options, "from": "recovery", "for": "100ms", "read_back": true})]
+        }
+    };
+    faults.push(json!({"kill": "all", "from": "recovery", "for": "100ms"}));
+    let (during, ends) = match timeline.stage(point.step) {
+        _ if point.model == Model::Damage => (DURING, 0),
+        Stage::FirstStart => (TAIL, 0),
+        Stage::Work(time) => ((time + TAIL).min(DURING), 0),
+        Stage::End(index) => (DURING, index + 1),
+    };
+    let during = Duration::from_millis(during.as_millis() as u64);
+    let (mut kept, mut last): (Vec<_>, Vec<_>) = recorded
+        .loaded
+        .playbook
+        .faults
+        .iter()
+        .cloned()
+        .partition(|it| it.when.from.is_none());
+    kept.retain(|it| it.when.at.iter().all(|at| at.0 < during));
+    last.truncate(ends);
+    let index = kept.len() + last.len();
+    let plan = changed(recorded, |playbook| {
+        playbook.about = format!("Repeats a state of a sweep: {}.", point.describe(timeline));
+        playbook.time.during = Span(during);
+        playbook.faults = Faults(
+            kept.into_iter()
+                .chain(last)
+                .chain(entries(faults))
+                .collect(),
+        );
+    })?;
+    Ok((plan, index))
+}

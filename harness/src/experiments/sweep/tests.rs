@@ -1,0 +1,238 @@
+//! The states and causes of a small recording: a server that replaces a file through `a.tmp`.
+
+use ordeal_checker::history::{Op, Type};
+use ordeal_injector::Call;
+use ordeal_injector::crash::{Access, Change, Effect, Kind, Recording};
+use serde_json::json;
+
+use super::outcomes::{Attempts, Entry, Outcome, Outcomes, causes};
+use super::points::{self, Model, Point};
+use super::strip::{self, Mark};
+use super::timeline::Timeline;
+use crate::runner::rebuilt::{Symptom, Trouble};
+
+/// Each write takes 100 ns: it is sent, makes four calls, and is acknowledged. The folder is never synced.
+fn timeline(writes: usize) -> Timeline {
+    let (mut file, mut timeline) = ("[\"/var/db\"]\n".to_owned(), Timeline::default());
+    for write in 0..writes {
+        let (id, time) = (write + 1, 100 * write as u64);
+        let [temporary, name] = ["a.tmp", "a"].map(|it| (0, it.to_owned()));
+        let access = Access {
+            mode: 0o600,
+            uid: 0,
+            gid: 0,
+        };
+        let effects = [
+            (
+                Call::Create,
+                Effect::Create {
+                    name: temporary.clone(),
+                    file: id,
+                    kind: Kind::File,
+                    access,
+                },
+            ),
+            (
+                Call::Write,
+                Effect::Write {
+                    file: id,
+                    bytes: 0..5000,
+                    is_zeros: true,
+                    is_mapped: false,
+                },
+            ),
+            (Call::Fsync, Effect::Sync { file: id }),
+            (
+                Call::Rename,
+                Effect::Rename {
+                    from: temporary,
+                    to: name,
+                    file: id,
+                    replaced: None,
+                    is_exchange: false,
+                },
+            ),
+        ];
+        for (at, (call, effect)) in (1..).zip(effects) {
+            let paths = vec!["/var/db/a.tmp".to_owned()];
+            file += &format!(
+                "{}\n",
+                json!(Change {
+                    time_ns: time + 10 * at,
+                    call: Some(call),
+                    paths,
+                    effect
+                })
+            );
+        }
+        for (time, kind) in [(time, Type::Invoke), (time + 50, Type::Ok)] {
+            timeline.lines.push(Op {
+                time,
+                ..Op::new(0, kind, "write", json!(write))
+            });
+        }
+    }
+    timeline.nodes.push("n1".into());
+    timeline.with_calls(vec![Recording::parse(file.as_bytes()).unwrap()], 1 << 40)
+}
+
+fn points(timeline: &Timeline, models: &[Model]) -> Vec<Point> {
+    points::all(timeline, &models.iter().copied().collect())
+}
+
+fn failed() -> Outcome {
+    let (symptom, reason) = (Symptom::WrongData, String::new());
+    Outcome::Failed(Trouble {
+        symptom,
+        reason,
+        has_timed_out: false,
+    })
+}
+
+#[test]
+fn states_with_equal_contents_count_once_under_the_weakest_model() {
+    let timeline = timeline(2);
+    let mut all = points(&timeline, &[Model::Kill, Model::Ext4]);
+    all.sort_by_key(|it| (it.model, it.step, it.is_mid_write));
+    let all: Vec<_> = all
+        .iter()
+        .map(|it| (it.model, it.step, it.is_mid_write))
+        .collect();
+    // A sync changes nothing for a kill. Only the cut that undoes the first rename is a new state.
+    let kills = [0, 4].into_iter().flat_map(|at| {
+        [
+            (at, false),
+            (at + 1, false),
+            (at + 1, true),
+            (at + 3, false),
+        ]
+    });
+    let mut expected: Vec<_> = kills
+        .map(|(step, is_mid)| (Model::Kill, step, is_mid))
+        .collect();
+    expected.push((Model::Ext4, 6, false));
+    assert_eq!(all, expected);
+}
+
+#[test]
+fn one_state_of_each_class_comes_first_and_no_state_is_dropped() {
+    let all = points(&timeline(20), &[Model::Kill, Model::Ext4, Model::Error]);
+    let classes = |points: &[Point]| {
+        points
+            .iter()
+            .map(|it| it.class.clone())
+            .collect::<std::collections::BTreeSet<_>>()
+    };
+    let count = classes(&all).len();
+    assert_eq!(classes(&all[..count]).len(), count);
+    assert_eq!(
+        all.iter().filter(|it| it.model == Model::Kill).count(),
+        4 * 20
+    );
+}
+
+#[test]
+fn a_state_is_not_rebuilt_if_the_recording_misses_writes() {
+    let mut timeline = timeline(5);
+    timeline.flaw = Some(String::new());
+    let all = points(&timeline, &[Model::Kill]);
+    assert!(!all.is_empty() && all.iter().all(|it| it.contents.is_none()));
+}
+
+#[test]
+fn an_event_names_the_call_by_its_number() {
+    let event = timeline(5).event(4 * 2 + 3, false, true);
+    assert_eq!(event, json!({"rename": "db/a.tmp", "nth": 3}));
+}
+
+#[test]
+fn the_same_failure_in_each_write_is_one_cause_whose_first_state_is_searched_for() {
+    let all = points(&timeline(6), &[Model::Kill]);
+    let outcomes = |outcome: &dyn Fn(&Point) -> Option<Outcome>| -> Vec<Attempts> {
+        all.iter()
+            .map(|it| Attempts {
+                rebuilt: outcome(it),
+                runs: Vec::new(),
+            })
+            .collect()
+    };
+    let in_each = outcomes(&|it| {
+        Some(if it.step % 4 == 1 {
+            failed()
+        } else {
+            Outcome::Passed
+        })
+    });
+    let found = causes(&all, &in_each);
+    assert_eq!(
+        (found.len(), found[0].points.len(), found[0].earlier),
+        (1, 12, None)
+    );
+    assert_eq!(all[found[0].points[0]].step, 1);
+
+    let lasting = outcomes(&|it| {
+        [(0, Outcome::Passed), (16, failed()), (23, failed())]
+            .into_iter()
+            .find(|(step, _)| *step == it.step)
+            .map(|it| it.1)
+    });
+    let found = causes(&all, &lasting);
+    assert_eq!(
+        (found.len(), found[0].earlier.map(|it| all[it].step)),
+        (1, Some(8))
+    );
+    assert!(causes(&all, &outcomes(&|_| Some(Outcome::Passed))).is_empty());
+}
+
+#[test]
+fn the_strip_shows_what_was_acknowledged_and_lost() {
+    let timeline = timeline(2);
+    let cut = points(&timeline, &[Model::Kill, Model::Ext4])
+        .into_iter()
+        .find(|it| it.model == Model::Ext4);
+    let marks: Vec<Mark> = strip::around(&timeline, &cut.unwrap())
+        .iter()
+        .map(|it| it.mark)
+        .collect();
+    let (sent, synced, lost) = (Mark::Sent, Mark::Synced, Mark::Lost);
+    assert_eq!(
+        marks,
+        [
+            sent,
+            synced,
+            synced,
+            Mark::Sync,
+            lost,
+            Mark::Acknowledged,
+            sent,
+            lost,
+            lost,
+            Mark::Fault,
+            Mark::Next
+        ]
+    );
+}
+
+#[test]
+fn outcomes_are_read_again_and_a_passing_run_does_not_clear_a_failed_state() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("states.jsonl");
+    let mut outcomes = Outcomes::open(&file, 2).unwrap();
+    for (outcome, run) in [(failed(), None), (Outcome::Passed, Some("a".to_owned()))] {
+        outcomes
+            .add(Entry {
+                point: 1,
+                outcome,
+                run,
+            })
+            .unwrap();
+    }
+    std::fs::write(
+        &file,
+        std::fs::read_to_string(&file).unwrap() + "{\"point\":0,",
+    )
+    .unwrap();
+    let all = Outcomes::open(&file, 2).unwrap().all;
+    assert!(all[0].outcome().is_none() && all[1].trouble().is_some() && all[1].proof().is_none());
+    assert!(Outcomes::open(&file, 1).is_err());
+}

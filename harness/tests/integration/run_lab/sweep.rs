@@ -1,0 +1,133 @@
+//! Sweeps of a small server: each flaw is found under the weakest model that shows it, and the sound one passes.
+
+use std::process::Command;
+
+use serde_json::Value;
+
+use crate::support::{Lab, Run, assert_contains};
+
+const SYSTEM: &str = r#"
+name: files
+parameters: {flaw: none}
+install: {upload: [{from: ./files.py, to: /var/lib/files-server/files.py}]}
+data: [/var/lib/files]
+daemon:
+  argv: [python3, -IS, /var/lib/files-server/files.py, "{{ node.address }}", "{{ flaw }}"]
+  log: /var/log/files.log
+ready: {http: {path: /ready}, answer: status == 200, within: 30s}
+chores:
+  look: [{path: /format}, {path: "/k{{ json }}"}]
+client:
+  http: {address: "http://{{ node.address }}:8000"}
+  timeout: 5s
+  outcome: [{info: true, error: status}]
+operations:
+  read: {request: {path: "/{{ key }}"}, harmless: true, outcome: [{ok: status == 200, value: json}]}
+  write: {request: {method: PUT, path: "/{{ key }}={{ value }}"}, outcome: [{ok: status == 200}]}
+  register.delete: {request: {method: DELETE, path: "/{{ key }}"}, outcome: [{ok: status == 200}]}
+"#;
+
+fn lab(test: &str) -> Option<Lab> {
+    let lab = Lab::up(test, 1)?;
+    lab.folder.write("files.py", include_str!("files.py"));
+    lab.folder.write("system.yaml", SYSTEM);
+    Some(lab)
+}
+
+fn sweep(lab: &Lab, flaw: &str, more: &str, code: i32) -> Value {
+    let line =
+        format!("sweep --system ./system.yaml --set flaw={flaw} --quick --labs 1 --json {more}");
+    serde_json::from_str(&lab.ordeal(&line).exits(code).stdout).expect("a summary")
+}
+
+/// The first finding of a flaw.
+fn finding(lab: &Lab, flaw: &str, model: &str, call: &str) -> Value {
+    let summary = sweep(lab, flaw, "--models kill,ext4 --fail-fast --for 1h", 1);
+    let finding = summary["findings"][0].clone();
+    assert_eq!(finding["model"], model, "{summary:#}");
+    assert_contains(finding["fault"].as_str().expect("a text"), &[call]);
+    finding
+}
+
+#[test]
+fn a_write_in_place_is_found_by_a_kill_and_comes_with_a_playbook() {
+    let Some(lab) = lab("in-place") else { return };
+    let finding = finding(&lab, "in-place", "kill", "before `write files/*`");
+    let run = finding["run"].as_str().expect("a run");
+    let playbook =
+        std::fs::read_to_string(lab.folder.join(run).join("playbook.yaml")).expect("a playbook");
+    assert_contains(&playbook, &["from: start", "nth:"]);
+    // The sweep is continued, and has kept its finding.
+    let again = sweep(&lab, "in-place", "--models kill,ext4 --for 0s", 1);
+    assert_eq!(again["findings"][0], finding);
+    let page = std::fs::read_to_string(lab.folder.join(again["page"].as_str().expect("a page")));
+    assert_contains(
+        &page.expect("the page"),
+        &["truncate files", "acknowledged", "n1.tar.gz"],
+    );
+}
+
+#[test]
+fn missing_syncs_are_found_by_a_power_cut() {
+    let Some(lab) = lab("no-sync") else { return };
+    for flaw in ["no-sync", "no-folder-sync"] {
+        finding(&lab, flaw, "ext4", "a power cut");
+    }
+}
+
+#[test]
+fn a_server_that_never_starts_after_a_kill_in_its_first_start_fails_on_the_archive_too() {
+    let Some(lab) = lab("half-made") else { return };
+    let finding = finding(
+        &lab,
+        "half-made",
+        "kill",
+        "`write files/format`, in the first start",
+    );
+    assert_contains(
+        &finding["explanation"].to_string(),
+        &["keeps exiting", "unknown format"],
+    );
+    let [archive, command] = [0, 1].map(|at| finding["archives"][0][at].as_str().expect("a text"));
+    assert_contains(command, &["python3 -IS", " 127.0.0.1 half-made"]);
+    let mut tar = Command::new("tar");
+    let listing = tar
+        .arg("-tvf")
+        .arg(lab.folder.join(archive))
+        .exits(0)
+        .stdout;
+    let format = listing
+        .lines()
+        .find(|it| it.ends_with("./var/lib/files/format"));
+    assert_eq!(
+        format.and_then(|it| it.split_whitespace().nth(2)),
+        Some("0"),
+        "{listing}"
+    );
+    let run = finding["run"].as_str().expect("a run");
+    lab.ordeal(&format!("run {run}/playbook.yaml")).exits(1);
+}
+
+#[test]
+fn a_sound_server_passes_under_every_model_of_crashes_and_errors() {
+    let Some(lab) = lab("sound-files") else {
+        return;
+    };
+    let summary = sweep(&lab, "none", "--models kill,ext4,posix,error --for 1h", 0);
+    assert_eq!(
+        summary["total"]["classes"],
+        summary["total"]["classes_tried"]
+    );
+    assert_eq!(summary["is_complete"], false);
+    assert!(
+        summary["models"]["error"]["classes"].as_u64() > Some(5),
+        "{summary:#}"
+    );
+}
+
+#[test]
+fn a_sweep_that_is_cut_short_is_unknown_and_says_why_it_cannot_rebuild() {
+    let Some(lab) = lab("mapped") else { return };
+    let summary = sweep(&lab, "mapped", "--for 1ms", 2);
+    assert_contains(&summary["notes"].to_string(), &["through a memory map"]);
+}
