@@ -134,6 +134,12 @@ members:
       m.peerURLs %}{{ m.ID }}{% endfor %}"}
   again: "'in sync' in text or 'started members' in text"
 
+chores:
+  compact:                      # ends the watches that are behind
+    - {method: POST, path: /v3/maintenance/status, body: "{}"}
+    - {method: POST, path: /v3/kv/compaction, body: '{"revision":"{{ json.header.revision }}","physical":true}'}
+  defragment: [{method: POST, path: /v3/maintenance/defragment, body: "{}"}]
+
 promises: {with: {snapshot_count: 100}}    # so that short runs have snapshots
 
 client:
@@ -179,6 +185,12 @@ operations:
       - {ok: status == 200 and json.succeeded}
       - {fail: status == 200 and json.header, error: "'mismatch'"}
 
+  register.delete: &delete
+    request: {method: POST, path: /v3/kv/deleterange, body: '{"key":"{{ key | base64 }}"}'}
+    outcome:
+      - {ok: status == 200 and json.header}
+  kv.delete: *delete
+
   watch.write:
     request:
       method: POST
@@ -210,6 +222,10 @@ operations:
       method: POST
       path: /v3/kv/put
       body: '{"key":"{{ (key ~ "/" ~ value) | base64 }}","value":"{{ value | tojson | base64 }}"}'
+    outcome:
+      - {ok: status == 200 and json.header}
+  set.remove:
+    request: {method: POST, path: /v3/kv/deleterange, body: '{"key":"{{ (key ~ "/" ~ value) | base64 }}"}'}
     outcome:
       - {ok: status == 200 and json.header}
   set.read:

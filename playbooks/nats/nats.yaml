@@ -11,6 +11,7 @@ parameters:
   binary: null                  # or a program in the PATH, or its path
   sync_interval: null           # `always` or a time, from 2.10 on; the default is two minutes
   reads: leader                 # `direct`: every replica answers reads of the bucket
+  logs: one-stream              # `a-stream-each`: each key of a log has a stream, which `purge` empties
   client_port: 4222
   cluster_port: 6222
   monitor_port: 8222
@@ -41,11 +42,13 @@ files:
       store_dir: /var/lib/ordeal/nats
       {% if sync_interval %}sync_interval: {{ sync_interval }}{% endif %}
     }
+    {% if nodes | length > 1 %}
     cluster {
       name: ordeal
       listen: "{{ node.peer_address }}:{{ cluster_port }}"
       routes: [{% for n in members %}"nats://{{ n.peer_address }}:{{ cluster_port }}"{{ "" if loop.last else "," }}{% endfor %}]
     }
+    {% endif %}
 
 daemon:
   argv: ["{{ sources['nats-server'] or '/var/lib/ordeal' }}/bin/nats-server", --config, /var/lib/ordeal/nats.conf]
@@ -63,6 +66,7 @@ ready:
 leader:                         # of each stream; before there are any, that of the cluster
   http: {address: "http://{{ node.address }}:{{ monitor_port }}", path: "/jsz?streams=true"}
   answer: >-
+    node.name if nodes | length == 1 else
     json.account_details[0].stream_detail | sort(attribute="name") | map(attribute="cluster.leader") if json.streams
     else json.meta_cluster.leader
 
@@ -87,7 +91,11 @@ once:
   settle:
     - [/var/lib/ordeal/bin/nats-admin, "{{ node.address }}", "{{ client_port }}", create, "{{ founders | length }}"]
 
+chores:
+  update-streams: [[/var/lib/ordeal/bin/nats-admin, "{{ node.address }}", "{{ client_port }}", update, "{{ node.name }}"]]
+
 promises:
+  sweep: {nodes: 1, with: {logs: a-stream-each}}
   with: {sync_interval: always}
   nodes: [3]
   workloads: [log]
@@ -97,7 +105,7 @@ promises:
 
 client:
   exec:
-    argv: [python3, ./nats-client.py, "{{ client_port }}", "{{ reads }}"]
+    argv: [python3, ./nats-client.py, "{{ client_port }}", "{{ reads }}", "{{ logs }}"]
     shared: true
     python: [nats-py==2.17.0]
   timeout: 2s
@@ -109,3 +117,6 @@ operations:
   send: {}
   # Not `harmless`: after an error the client starts at the beginning, which only a new process may do.
   poll: {}
+  log.delete: {}
+  log.trim: {}
+  log.purge: {}

@@ -156,7 +156,9 @@ members:
     headers: {content-type: application/json}
     body: '{"changes":[{"readmit":{{ target.id }}}]}'
 
-promises: {checks: {watch: watch-latest}}    # its watchers poll
+promises:
+  checks: {watch: watch-latest}   # its watchers poll
+  sweep: {with: {flags: [--snapshot-entries, 100, --keep-entries, 10]}}
 
 client:
   http: {address: "http://{{ node.address }}:{{ http_port }}"}
@@ -194,6 +196,11 @@ operations:
     outcome:
       - {ok: status == 200, revision: json.revision}
       - {fail: "json.error.code == 'mismatch'", error: "'mismatch'"}
+  register.delete: &delete
+    request: {method: DELETE, path: "/kv/{{ key | urlencode }}"}
+    outcome:
+      - {ok: status == 200}
+  kv.delete: *delete
 
   # Sets, counters, logs and transactions use one endpoint, which takes a list of micro-operations.
   # `set.add` defines `add` for the workload `set` only.

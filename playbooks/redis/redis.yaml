@@ -7,6 +7,7 @@ parameters:
   version: 8.6.0
   server: null                  # your own instead: a program, an archive, a folder or a URL
   sha256: null                  # its checksum
+  appendfsync: everysec
   port: 6379
 
 install:
@@ -21,7 +22,7 @@ data: [/var/lib/ordeal/redis]
 daemon:
   argv: ["{{ sources['redis-server'] }}/bin/redis-server", --bind, "{{ node.address }}", --port, "{{ port }}",
          --protected-mode, "no", --dir, /var/lib/ordeal/redis, --save, "",
-         --appendonly, "yes", --appendfsync, everysec]
+         --appendonly, "yes", --appendfsync, "{{ appendfsync }}"]
   log: /var/log/ordeal-redis.log
 
 version:
@@ -31,7 +32,12 @@ ready:
   command: [redis-cli, -h, "{{ node.address }}", -p, "{{ port }}", ping]
   answer: text | trim == 'PONG'
 
-promises: {nodes: [1]}
+chores:
+  rewrite-log: [[redis-cli, -e, -h, "{{ node.address }}", -p, "{{ port }}", bgrewriteaof]]
+
+promises:
+  nodes: [1]
+  sweep: {with: {appendfsync: always}}
 
 client:
   exec:
@@ -43,3 +49,5 @@ client:
 operations:
   set.add: {}
   set.read: {harmless: true}
+  set.remove: {}
+  append.txn: {}

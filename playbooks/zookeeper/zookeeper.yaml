@@ -9,6 +9,7 @@ parameters:
   server: null                  # your own instead: a program, an archive, a folder or a URL
   sha256: null                  # its checksum
   sync_from_disk: true          # false: a follower that is far behind gets a snapshot, not the log on disk
+  snap_count: 100000            # about this many transactions between two snapshots
   client_port: 2181
   peer_port: 2888
   election_port: 3888
@@ -34,12 +35,20 @@ files:
   /var/lib/ordeal/zookeeper-cli.sh: |
     {% if sources.zookeeper %}exec java -cp '{{ sources.zookeeper }}/lib/*' org.apache.zookeeper.ZooKeeperMain "$@"
     {% else %}exec /usr/share/zookeeper/bin/zkCli.sh "$@"{% endif %}
+  /var/lib/ordeal/zookeeper-logback.xml: |
+    <configuration>
+      <appender name="out" class="ch.qos.logback.core.ConsoleAppender">
+        <encoder><pattern>%d{ISO8601} [%thread] %level %logger - %msg%n</pattern></encoder>
+      </appender>
+      <root level="INFO"><appender-ref ref="out"/></root>
+    </configuration>
   /var/lib/ordeal/zookeeper/myid: "{{ node.id }}"
   /var/lib/ordeal/zookeeper/zoo.cfg: |
     dataDir=/var/lib/ordeal/zookeeper
     tickTime={{ tick_ms }}
     initLimit=20
     syncLimit=4
+    snapCount={{ snap_count }}
     reconfigEnabled=true
     standaloneEnabled=false
     skipACL=yes
@@ -56,6 +65,7 @@ daemon:
     - -Xmx256m
     - -XX:+UseSerialGC          # this and the next option let it start faster
     - -XX:TieredStopAtLevel=1
+    - -Dlogback.configurationFile=/var/lib/ordeal/zookeeper-logback.xml
     - -cp
     - >-
       {{ sources.zookeeper ~ "/lib/*" if sources.zookeeper else
@@ -102,7 +112,11 @@ members:
   again: "true"                 # a change is refused until the new server has connected
   within: 60s
 
-promises: {with: {reads: quorum}, nodes: [3], checks: {watch: watch-latest}}
+promises:
+  with: {reads: quorum}
+  nodes: [3]
+  checks: {watch: watch-latest}
+  sweep: {nodes: 1, with: {snap_count: 200}}
 
 client:
   exec:
@@ -120,5 +134,7 @@ operations:
   write: {}
   cas: {}
   add: {}
+  register.delete: {}
+  set.remove: {}
   watch.delete: {}
   watch.watch: {harmless: true}
