@@ -119,6 +119,7 @@ const NAMES: &[(&str, &str, Kind)] = &[
     ("G1b", "intermediate read (G1b)", AbortedRead),
     ("G1c", "circular information flow (G1c)", Other),
     ("G-single", "read skew (G-single)", Other),
+    ("G2", "write skew through a predicate (G2)", Other),
     ("G2-item", "write skew (G2-item)", Other),
     (
         "G-single-realtime",

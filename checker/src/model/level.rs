@@ -3,8 +3,7 @@
 //! The definitions are those of Adya (1999), Bailis et al. (*Highly Available Transactions*, 2013),
 //! Cerone and Gotsman (2016), and Biswas and Enea (*On the Complexity of Checking Transactional
 //! Consistency*, 2019). `strong session` adds the order within each process, `strong` and `strict`
-//! add real time. These histories have no predicates, so repeatable read and serializability forbid
-//! the same cycles.
+//! add real time. Without predicates, repeatable read and serializability forbid the same cycles.
 
 use std::fmt;
 use std::str::FromStr;
@@ -93,6 +92,11 @@ impl Level {
     /// True if every history that satisfies this level satisfies `other` too.
     pub fn implies(self, other: Self) -> bool {
         self == other || self.next_weaker().iter().any(|level| level.implies(other))
+    }
+
+    /// True if it makes no demands on the rows that a predicate read does not return.
+    pub(crate) fn allows_phantoms(self) -> bool {
+        RepeatableRead.implies(self)
     }
 
     /// The level that makes the same demands except for real time.

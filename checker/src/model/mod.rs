@@ -10,6 +10,7 @@ pub(crate) mod initial;
 pub(crate) mod level;
 pub(crate) mod operation;
 pub(crate) mod options;
+pub(crate) mod predicate;
 pub(crate) mod survey;
 
 use std::fmt;

@@ -258,8 +258,9 @@ impl Format {
             Content::Elements => list(value).iter().collect(),
             Content::Steps => {
                 let steps = list(value).iter().filter(|step| is_read(step) == is_answer);
-                let parts = steps.filter_map(|step| step.get(2));
-                let parts = parts.map(|part| match part {
+                let parts = steps.map(|step| match &step[2] {
+                    Value::Object(rows) if step[0] == "rp" => rows.values().collect(),
+                    Value::Array(rows) if step[0] == "rp" => rows.iter().map(|it| &it[1]).collect(),
                     Value::Array(list) => list.iter().collect(),
                     single => vec![single],
                 });

@@ -8,6 +8,7 @@ use std::borrow::Cow;
 
 use crate::history::formats::fields::is_transaction;
 use crate::history::{Call, Extent, History, Outcome, Process, Row, Type};
+use crate::model::operation::is_read;
 use crate::model::{Model, Operation, confirmation};
 use crate::parallel;
 
@@ -143,7 +144,7 @@ fn fill_in(history: &mut Cow<History>, operation: &Operation, call: Call) -> boo
     let [argument, answer] = [invocation, completion].map(|id| history.values().value(id));
     if answer.is_null() && operation.argument.has_steps() {
         let mut steps = argument.as_array().into_iter().flatten();
-        if steps.all(|step| step[0] != "r" && step[0] != "read") {
+        if !steps.any(is_read) {
             history
                 .to_mut()
                 .set_value(call.complete as usize, invocation);

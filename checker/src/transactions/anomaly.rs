@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use super::table::Data;
+use super::table::{Data, Table};
 use crate::model::options::Level::{
     self, Causal, ConsistentView, CursorStability, MonotonicAtomicView, ReadAtomic, ReadCommitted,
     ReadUncommitted, RepeatableRead, SnapshotIsolation, StrictSerializable,
@@ -101,6 +101,12 @@ impl AnomalyKind {
             Cycle(Shape::G2Item, Realtime) => &[StrictSerializable],
             Cycle(_, Realtime) => &[StrongSnapshotIsolation],
         }
+    }
+
+    /// The name in reports. If anti-dependencies may be those of predicates, G2-item is G2.
+    pub(crate) fn name(self, table: &Table) -> String {
+        self.to_string()
+            .replace("-item", if table.has_misses { "" } else { "-item" })
     }
 
     /// The name without the suffix for the extra order.

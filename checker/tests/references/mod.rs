@@ -9,6 +9,7 @@ mod fallback_consistency;
 mod fenced_lock;
 mod log;
 mod narrowing;
+mod predicates;
 mod prefixes;
 mod simulation;
 mod watch;

@@ -38,6 +38,10 @@ pub(crate) struct Analysis {
     /// Replaces the status of read uncommitted, if its violations may be reads of appends that were
     /// rolled back. They violate read committed in any case.
     pub(crate) after_rollbacks: Option<LevelStatus>,
+    /// The levels whose status comes from [another analysis](super::phantoms).
+    pub(super) overridden: Vec<(Level, LevelStatus)>,
+    /// If some anomalies may be phantoms: the kinds that the history has without them.
+    pub(super) item_anomalies: Option<Vec<AnomalyKind>>,
     pub(crate) findings: Findings,
     pub(super) facts: Facts,
     /// The strongest level that was proven by an order, and the order.
@@ -63,6 +67,8 @@ impl Analysis {
             },
             is_partial: table.ambiguous().is_some(),
             after_rollbacks: None,
+            overridden: Vec::new(),
+            item_anomalies: None,
             findings: Findings::default(),
             facts: Facts::default(),
             certificate: None,
@@ -81,7 +87,9 @@ impl Analysis {
             .filter(|&&it| self.strongest.implies(it));
         let is_replayed = self.facts.replayed.iter().any(|it| it.implies(level));
         let is_derived = || !self.is_partial && self.facts.holds(level, &self.unfinished_searches);
-        if let Some(status) = self
+        if let Some(&(_, status)) = self.overridden.iter().find(|it| it.0 == level) {
+            status
+        } else if let Some(status) = self
             .after_rollbacks
             .filter(|_| level == Level::ReadUncommitted)
         {
@@ -100,7 +108,20 @@ impl Analysis {
 
     /// The weakest levels that an anomaly of this history violates.
     pub(crate) fn violated_by(&self, kind: AnomalyKind) -> &'static [Level] {
+        let is_skew = kind == AnomalyKind::Cycle(Shape::G2Item, ExtraOrder::None);
+        let is_phantom = self
+            .item_anomalies
+            .as_ref()
+            .is_some_and(|it| is_skew || !it.contains(&kind));
         match kind.weakest_violated(self.data) {
+            [Level::RepeatableRead] if is_phantom => &[Level::Serializable],
+            [Level::SnapshotIsolation, _] if is_phantom => &[Level::SnapshotIsolation],
+            [Level::ConsistentView, _] | [Level::CursorStability] if is_phantom => {
+                &[Level::ConsistentView]
+            }
+            [level, ..] if is_phantom && level.allows_phantoms() => {
+                &[Level::Causal, Level::ConsistentView]
+            }
             [Level::ReadUncommitted] if self.after_rollbacks.is_some() => &[Level::ReadCommitted],
             levels => levels,
         }

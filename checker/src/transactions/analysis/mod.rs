@@ -2,6 +2,7 @@
 
 pub(super) mod evaluate;
 pub(super) mod level_status;
+pub(super) mod phantoms;
 mod rollback;
 pub(super) mod weak_levels;
 

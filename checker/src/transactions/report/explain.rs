@@ -28,13 +28,13 @@ pub(crate) fn explain(
         txns: anomaly.evidence.transactions(),
     };
     let mut lines = vec![
-        format!("{}: {}.", anomaly.kind, meaning(anomaly.kind)),
+        format!("{}: {}.", anomaly.kind.name(table), meaning(anomaly.kind)),
         format!(
             "It violates {} and all stronger levels.",
             super::in_words(violated)
         ),
     ];
-    if violated != anomaly.kind.weakest_violated(table.data()) {
+    if table.data() == Data::Lists && violated != anomaly.kind.weakest_violated(table.data()) {
         lines.push(
             "If appends that failed or timed out were rolled back, it is an aborted read instead, which \
              read-uncommitted allows."
@@ -122,6 +122,11 @@ pub(crate) fn explain_core(history: &History, table: &Table, core: &Core) -> Vec
     lines
 }
 
+fn capitalized(mut sentence: String) -> String {
+    sentence[..1].make_ascii_uppercase();
+    sentence
+}
+
 fn meaning(kind: AnomalyKind) -> &'static str {
     match kind {
         AnomalyKind::Cycle(_, ExtraOrder::Process) => {
@@ -179,7 +184,10 @@ impl Explainer<'_> {
         let table = self.table;
         let ops = table.ops(txn).iter();
         let ops = ops.filter(|op| {
-            op.written().is_some() || !(writes_only || ignored.contains(&table.version_read(**op)))
+            if op.written().is_some() {
+                return table.shadow(op.key).is_none();
+            }
+            !(writes_only || ignored.contains(&table.version_read(**op)))
         });
         let ops: Vec<String> = ops.map(|op| self.op(*op)).collect();
         let end = match (table.status(txn), table.completed(txn)) {
@@ -202,10 +210,9 @@ impl Explainer<'_> {
     }
 
     fn ambiguous_read(&self, read: &AmbiguousRead) -> String {
-        let value = self.value(read.version);
         let mut sources: Vec<String> = read.writers.iter().map(|&it| self.name(it)).collect();
-        sources.extend((value == "null").then(|| "the initial state".to_owned()));
-        let (reader, key) = (self.name(read.txn), self.key(read.version));
+        let is_null = self.table.value_text(read.version) == "null";
+        sources.extend(is_null.then(|| "the initial state".to_owned()));
         let sources = match sources.join(" or ") {
             none if none.is_empty() => "no committed write".to_owned(),
             any => any,
@@ -215,7 +222,23 @@ impl Explainer<'_> {
         } else {
             ""
         };
-        format!("{reader} read {value} of key {key}, which can come from {sources}.{others}")
+        let read = self.read(read.txn, read.version);
+        capitalized(format!("{read}, which can come from {sources}.{others}"))
+    }
+
+    /// "T1 read 5 of key 2"
+    fn read(&self, reader: u32, version: u32) -> String {
+        let (reader, value) = (self.name(reader), self.value(version));
+        match self.table.shadow(self.table.key_of(version)) {
+            None => format!("{reader} read {value} of key {}", self.key(version)),
+            Some(_) if self.table.is_no_match(version) => {
+                format!(
+                    "a predicate read of {reader} did not find key {}",
+                    self.key(version)
+                )
+            }
+            Some((key, _)) => format!("a predicate read of {reader} returned {value} of key {key}"),
+        }
     }
 
     /// The index and the time of a row of the history.
@@ -225,8 +248,14 @@ impl Explainer<'_> {
     }
 
     fn op(&self, op: MicroOp) -> String {
-        let key = self.table.key_text(op.key);
+        let key = self.key(self.table.initial(op.key));
         match (op.written(), self.table.data()) {
+            (None, _)
+                if self.table.shadow(op.key).is_some()
+                    && self.table.is_no_match(self.table.version_read(op)) =>
+            {
+                format!("find no {key}")
+            }
             (Some(version), Data::Lists) => format!("append {} to {key}", self.value(version)),
             (Some(version), Data::Registers) => format!("write {} to {key}", self.value(version)),
             (None, Data::Registers) => {
@@ -253,15 +282,24 @@ impl Explainer<'_> {
     }
 
     fn value(&self, version: u32) -> &str {
-        if self.table.is_initial(version) {
+        if self.table.shadow(self.table.key_of(version)).is_some()
+            && self.table.is_no_match(version)
+        {
+            "no match"
+        } else if self.table.is_initial(version) {
             "the initial state"
         } else {
             self.table.value_text(version)
         }
     }
 
-    fn key(&self, version: u32) -> &str {
-        self.table.key_text(self.table.key_of(version))
+    fn key(&self, version: u32) -> String {
+        let key = self.table.key_of(version);
+        match self.table.shadow(key) {
+            None => self.table.key_text(key).to_owned(),
+            Some((key, "true" | "false")) => key.to_owned(),
+            Some((key, filter)) => format!("{key} where {filter}"),
+        }
     }
 
     fn evidence(&self, evidence: &Evidence, lines: &mut Vec<String>) {
@@ -292,13 +330,7 @@ impl Explainer<'_> {
                 reader,
                 version,
                 writer,
-            } => format!(
-                "{} read {} of key {}, written by {}.",
-                name(reader),
-                value(version),
-                key(version),
-                writer.map_or("nobody".to_owned(), |writer| self.name(writer)),
-            ),
+            } => self.wrong_read(*reader, *version, *writer),
             Evidence::Duplicate { txn, version } => format!(
                 "{} read a list of key {} that contains {} twice.",
                 name(txn),
@@ -366,6 +398,17 @@ impl Explainer<'_> {
         lines.push(conclusion);
     }
 
+    fn wrong_read(&self, reader: u32, version: u32, writer: Option<u32>) -> String {
+        let is_shadow = self.table.shadow(self.table.key_of(version)).is_some();
+        let cause = match writer {
+            Some(writer) => format!("written by {}", self.name(writer)),
+            None if !is_shadow => "written by nobody".to_owned(),
+            None if self.table.is_no_match(version) => "although every version matches".to_owned(),
+            None => "which does not match".to_owned(),
+        };
+        capitalized(format!("{}, {cause}.", self.read(reader, version)))
+    }
+
     fn value_or_null(&self, version: u32) -> &str {
         if self.table.is_initial(version) {
             "null"
@@ -405,15 +448,12 @@ impl Explainer<'_> {
                 self.key(before),
                 self.value(after),
             ),
-            Dependency::Wr { version } => format!(
-                "{to} read {} of key {}, which {from} wrote",
-                self.value(version),
-                self.key(version),
-            ),
+            Dependency::Wr { version } => {
+                format!("{}, which {from} wrote", self.read(step.to, version))
+            }
             Dependency::Rw { read, after } => format!(
-                "{from} read {} of key {}, and {to} wrote the next version, {}",
-                self.value(read),
-                self.key(read),
+                "{}, and {to} wrote the next version, {}",
+                self.read(step.from, read),
                 self.value(after),
             ),
             Dependency::Visible {

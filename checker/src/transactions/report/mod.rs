@@ -10,10 +10,12 @@ use serde_json::{Value, json};
 use super::analysis::analyze;
 use super::analysis::evaluate::Goal;
 use super::analysis::level_status::{Analysis, LevelStatus};
+use super::analysis::phantoms::analyze_steps;
 use super::anomaly::{Anomaly, AnomalyKind, Dependency, Evidence, ExtraOrder, Step};
 use super::detectors::lost_writes::{self, LostWrite};
 use super::proof::certificate::Event;
-use super::table::load::load;
+use super::table::load::{MALFORMED, load};
+use super::table::steps::Steps;
 use super::table::{Data, NEVER, Table};
 use crate::budget::BudgetTracker;
 use crate::glossary::LOST_WRITE;
@@ -33,20 +35,20 @@ pub(crate) fn check(history: &History, options: &Options, data: Data) -> Report 
 fn check_in_pool(history: &History, options: &Options, data: Data) -> Report {
     let name = options.model.name;
     let budget = BudgetTracker::new(&options.budget).with_growth_limit();
-    let table = match load(history, data, &budget) {
-        Ok(table) => table,
-        Err(reason) => return Report::unknown(name, reason),
-    };
     let Expect { level, assume } = options.transactions;
     let goal = Goal { level, assume };
-    let analysis = analyze(&table, goal, &budget);
+    let (table, analysis) = match load_and_analyze(history, options, data, goal, &budget) {
+        Ok(both) => both,
+        Err(reason) => return Report::unknown(name, reason),
+    };
     let reporter = Reporter {
         history,
         table: &table,
     };
     let mut report = verdict(name, &analysis, level);
     report.figures.ops = table.len() as u64;
-    report.figures.keys = table.key_count() as u64;
+    let keys = (0..table.key_count() as u32).filter(|&it| table.shadow(it).is_none());
+    report.figures.keys = keys.count() as u64;
     report.figures.memory_bytes = budget.peak_bytes() as u64;
     let examples = smallest_examples(&analysis, level);
     for example in &examples {
@@ -92,7 +94,38 @@ fn check_in_pool(history: &History, options: &Options, data: Data) -> Report {
     if let Some((level, events)) = analysis.certificate.as_ref().filter(|_| options.certify) {
         report.details["certificate"] = reporter.certificate(*level, events);
     }
+    if table.has_initial_values && !report.counterexample.is_empty() {
+        report.notes.push("initial values are shown as null".into());
+    }
     report
+}
+
+/// Plain reads and writes take the fast way.
+fn load_and_analyze(
+    history: &History,
+    options: &Options,
+    data: Data,
+    goal: Goal,
+    budget: &BudgetTracker,
+) -> Result<(Table, Analysis), String> {
+    let has_initial = !options.initial.is_null() || history.functions().iter().any(|f| f == "init");
+    if data == Data::Lists || !has_initial {
+        match load(history, data, budget) {
+            Ok(table) => {
+                let analysis = analyze(&table, goal, budget);
+                return Ok((table, analysis));
+            }
+            Err(reason) if data == Data::Lists || !reason.contains(MALFORMED) => {
+                return Err(reason);
+            }
+            Err(_) => {}
+        }
+    }
+    analyze_steps(
+        Steps::parse(history, &options.initial, budget)?,
+        goal,
+        budget,
+    )
 }
 
 /// True if a level forbids a reported anomaly.
@@ -404,7 +437,7 @@ impl Reporter<'_> {
         let explanation =
             with_explanation.then(|| explain(self.history, self.table, anomaly, violated));
         report::Anomaly {
-            name: anomaly.kind.to_string(),
+            name: anomaly.kind.name(self.table),
             count: count as u64,
             // The search finds only one cycle in each strongly connected component.
             is_minimum: matches!(anomaly.kind, AnomalyKind::Cycle(..)),
@@ -451,11 +484,15 @@ impl Reporter<'_> {
         };
         let table = self.table;
         let parse = |text: &str| serde_json::from_str::<Value>(text).unwrap_or_default();
+        let (key, shadow) = (table.key_of(version), table.shadow(table.key_of(version)));
         let mut value = json!({
             "kind": kind,
-            "key": parse(table.key_text(table.key_of(version))),
+            "key": parse(shadow.map_or(table.key_text(key), |it| it.0)),
             "value": parse(table.value_text(version)),
         });
+        if let Some((_, filter)) = shadow {
+            value["predicate"] = parse(filter);
+        }
         if let Some(next) = next {
             value["next"] = parse(table.value_text(next));
         }

@@ -11,6 +11,9 @@ use super::{Data, Header, Status, Table};
 use crate::budget::{BudgetTracker, Meter};
 use crate::history::{Call, History, Outcome, Process};
 
+/// A part of the reason if an operation has other steps than reads and writes.
+pub(crate) const MALFORMED: &str = "is not a transaction";
+
 /// Reads the operations whose function is `txn`. While one batch is added to the table, the next
 /// ones are parsed in another thread. Returns the reason if that is not possible.
 pub(crate) fn load(history: &History, data: Data, budget: &BudgetTracker) -> Result<Table, String> {
@@ -163,7 +166,7 @@ impl<'a> Batch<'a> {
                     && micro_op::parse(data, status, invocation, &mut self.invocation).is_ok()
                     && !micro_op::is_completion_of(&self.invocation, &self.ops[start..])
                 {
-                    return Err(mismatch(history, *call));
+                    return Err(mismatch(history, [call.invoke, call.complete]));
                 }
             }
             let header = Header {
@@ -179,19 +182,19 @@ impl<'a> Batch<'a> {
 }
 
 /// The error for a completion that does not match its invocation.
-fn mismatch(history: &History, call: Call) -> String {
+pub(super) fn mismatch(history: &History, [invoked, completed]: [u32; 2]) -> String {
     let op = |row: u32| {
         let op = history.op(row as usize);
         format!("op {} {} {}", op.index, op.type_.name(), op.value)
     };
     format!(
         "the history is malformed: a completion may only add the answers of reads, and {} became {}",
-        op(call.invoke),
-        op(call.complete)
+        op(invoked),
+        op(completed)
     )
 }
 
 fn malformed(history: &History, row: u32, error: &Malformed) -> String {
     let op = history.index(row as usize);
-    format!("op {op} is not a transaction: {error}")
+    format!("op {op} {MALFORMED}: {error}")
 }

@@ -11,6 +11,7 @@ pub(crate) mod lists;
 pub(crate) mod load;
 mod micro_op;
 mod resolve;
+pub(crate) mod steps;
 pub(crate) mod writers;
 
 use std::ops::Range;
@@ -106,6 +107,8 @@ impl MicroOp {
 }
 
 /// The transactions of a history, in order of invocation. Only committed ones have reads.
+// The flags are independent.
+#[allow(clippy::struct_excessive_bools)]
 #[derive(Debug)]
 pub(crate) struct Table {
     data: Data,
@@ -126,6 +129,10 @@ pub(crate) struct Table {
     rereads: Vec<Reread>,
     has_retries: bool,
     has_real_time: bool,
+    /// True if it has all [misses](steps) of its predicate reads.
+    pub(crate) has_misses: bool,
+    /// True if null stands for other initial values.
+    pub(crate) has_initial_values: bool,
 }
 
 impl Table {
@@ -145,6 +152,8 @@ impl Table {
             rereads: Vec::new(),
             has_retries: false,
             has_real_time: true,
+            has_misses: false,
+            has_initial_values: false,
         }
     }
 
