@@ -144,11 +144,14 @@ fn violations_are_real_and_none_is_missed_if_all_outcomes_are_known() {
                 report.reason
             );
             invalid += u64::from(is_invalid);
-            missed += u64::from(!is_invalid && !is_possible);
+            if !is_invalid && !is_possible {
+                println!("{model} misses:\n{}", show(&calls));
+                missed += 1;
+            }
         }
     }
     println!("{invalid} violations found, {missed} missed");
-    assert!(invalid > rounds / 10 && missed < invalid / 20);
+    assert!(invalid > rounds / 10 && missed < invalid / 200);
 }
 
 #[test]

@@ -26,6 +26,13 @@ pub(super) struct Changes<'a> {
     /// By the revision of a change: the first read that shows a delete between it and the next known
     /// change, with its revision.
     unseen_deletes: BTreeMap<i64, (i64, Entry<'a>)>,
+    /// The first delete of unknown outcome.
+    first_unknown_delete: Option<Entry<'a>>,
+    /// By revision: the first read, with its value.
+    snapshots: HashMap<i64, (Value, Entry<'a>)>,
+    /// For each time that a change of unknown outcome was seen: a revision that it had at most, the
+    /// earliest request that explains it, and the operation that saw it.
+    pub(super) revealed: Vec<(i64, Entry<'a>, Entry<'a>)>,
     /// By a revision at which a watch was: the next revision that it delivered.
     steps: HashMap<i64, (i64, Entry<'a>)>,
 }
@@ -71,6 +78,9 @@ impl<'a> Changes<'a> {
             unknown_deletes: Vec::new(),
             delivered_deletes: Vec::new(),
             unseen_deletes: BTreeMap::new(),
+            first_unknown_delete: None,
+            snapshots: HashMap::new(),
+            revealed: Vec::new(),
             steps: HashMap::new(),
         };
         for &entry in entries
@@ -82,6 +92,7 @@ impl<'a> Changes<'a> {
                 changes.add_write(tally, &value, entry);
             } else if entry.outcome == Outcome::Info {
                 changes.unknown_deletes.push(entry.invoked);
+                changes.first_unknown_delete.get_or_insert(entry);
             }
             if let Some(revision) = tally.integer(entry.answer) {
                 changes.acknowledged.push((revision, entry));
@@ -123,6 +134,9 @@ impl<'a> Changes<'a> {
                 let is_spare = spare.is_some_and(|it| *it < watch.ended);
                 self.delivered_deletes
                     .extend(is_spare.then_some(watch.ended));
+                let request = self.first_unknown_delete.filter(|_| is_spare);
+                self.revealed
+                    .extend(request.map(|it| (revision, it, watch)));
                 is_spare
             };
             if !is_explained {
@@ -138,7 +152,13 @@ impl<'a> Changes<'a> {
     }
 
     /// True if a write can explain why an operation has seen a value.
-    fn check_origin(&self, tally: &mut Tally, revision: i64, value: &Value, by: Entry<'a>) -> bool {
+    fn check_origin(
+        &mut self,
+        tally: &mut Tally,
+        revision: i64,
+        value: &Value,
+        by: Entry<'a>,
+    ) -> bool {
         let Some(&write) = self.writes.get(value).filter(|it| it.invoked < by.ended) else {
             garbage(tally, revision, value, by);
             return false;
@@ -146,6 +166,8 @@ impl<'a> Changes<'a> {
         if !write.may_have_happened() {
             let details = || json!({"value": value, "revision": revision});
             tally.found("aborted-event", &[write, by], details);
+        } else if !write.is_ok() {
+            self.revealed.push((revision, write, by));
         }
         write.may_have_happened()
     }
@@ -246,6 +268,51 @@ impl<'a> Changes<'a> {
         }
     }
 
+    /// A value that only reads have shown is newer than the known changes up to their revision, and only
+    /// a delete after that revision removes it. A delete that found no key has no revision.
+    pub(super) fn check_unplaced(&self, tally: &mut Tally, readers: &[(Option<i64>, Entry<'a>)]) {
+        for &(revision, write, read) in &self.revealed {
+            let value = value_of(tally, &write);
+            if read.f != "read" || self.revisions.contains_key(&value) {
+                continue;
+            }
+            let deleted = self.deletes.range(revision..).next();
+            let last = self.last_until(revision);
+            for &(at, other) in readers {
+                let is_later = read.ended < other.invoked;
+                let may_be_deleted = self
+                    .unknown_deletes
+                    .first()
+                    .is_some_and(|it| *it < other.ended)
+                    || deleted.is_some_and(|it| at.is_none_or(|at| *it <= at));
+                match at {
+                    None if is_later && !may_be_deleted => {
+                        let details = || json!({"change": name(&value), "revision": revision});
+                        tally.found("false-absence", &[write, read, other], details);
+                    }
+                    Some(at)
+                        if at > revision
+                            && !may_be_deleted
+                            && tally.value(other.answer)[1].is_null() =>
+                    {
+                        let why = format!(
+                            "nothing deleted {value}, which was there at revision {revision}"
+                        );
+                        let details = || json!({"value": null, "revision": at, "why": why});
+                        tally.found("wrong-snapshot", &[write, read, other], details);
+                    }
+                    Some(at) if is_later && at < revision && Some(at) == last => {
+                        let why = format!("an earlier read had returned the newer value {value}");
+                        let older = tally.value(other.answer)[1].take();
+                        let details = || json!({"value": older, "revision": at, "why": why});
+                        tally.found("wrong-snapshot", &[write, read, other], details);
+                    }
+                    _ => {}
+                }
+            }
+        }
+    }
+
     fn wrong_snapshot(
         &self,
         tally: &mut Tally,
@@ -276,6 +343,15 @@ impl<'a> Changes<'a> {
             let why = format!("that value was written at revision {own}");
             let details = || json!({"value": value, "revision": revision, "why": why});
             return tally.found("wrong-snapshot", &[proof, read], details);
+        }
+        let (other, first) = self
+            .snapshots
+            .entry(revision)
+            .or_insert((value.clone(), read));
+        if other != value {
+            let why = format!("another read returned {other}");
+            let details = || json!({"value": value, "revision": revision, "why": why});
+            return tally.found("wrong-snapshot", &[*first, read], details);
         }
         let last = self.last_until(revision);
         let Some(last) = last.filter(|it| self.by_revision[it].value != *value) else {

@@ -21,7 +21,7 @@ use crate::history::entry::{Entry, entries};
 use crate::history::{History, ValueId};
 use crate::model::operation::{ANY, Format, INTEGER, is_list_of, list};
 use crate::model::options::Options;
-use crate::one_pass::{Tally, after_greatest, check_keys};
+use crate::one_pass::{Greatest, Tally, after_greatest, check_keys};
 use crate::report::{Report, Verdict};
 use changes::Changes;
 
@@ -311,6 +311,7 @@ fn check_revisions<'a>(
     let mut readers: Vec<(Option<i64>, Entry)> = misses.into_iter().map(|it| (None, it)).collect();
     readers.extend(snapshots.iter().map(|&(at, read)| (Some(at), read)));
     readers.sort_unstable_by_key(|(_, entry)| entry.invoked);
+    changes.check_unplaced(tally, &readers);
     let mut latest = None::<(i64, Entry)>;
     for (revision, reader) in readers {
         while let Some(next) = made.first_entry().filter(|it| *it.key() < reader.invoked) {
@@ -336,6 +337,18 @@ fn check_revisions<'a>(
         if matches!(later.f, "write" | "delete") && !later.answer.is_null() && after <= before {
             let details = || json!({"before": before, "after": after, "f": later.f});
             tally.found("revision-decreased", &[earlier, later], details);
+        }
+    }
+    let known = Greatest::new(
+        known
+            .into_iter()
+            .map(|(at, it)| (it.ended, at, it))
+            .collect(),
+    );
+    for &(after, change, witness) in &changes.revealed {
+        if let Some((before, earlier)) = known.before(change.invoked).filter(|it| it.0 >= after) {
+            let details = || json!({"before": before, "after": after, "f": change.f});
+            tally.found("revision-decreased", &[earlier, change, witness], details);
         }
     }
 }
