@@ -30,15 +30,21 @@ pub(crate) fn add(report: &mut Report) {
         )
     });
     // A write that was still in progress is not to blame for the answers of others.
-    let has_answer = |it: &Operation| it.argument.is_null() || it.answer != it.argument;
-    let answered = operations
-        .iter()
-        .rposition(|it| has_answer(it) && it.outcome == Some(Type::Ok));
-    if let Some(at) = answered.filter(|_| shown == 1) {
-        let end = operations[at].completed.map(|it| it.index);
-        if operations[at..].iter().all(|it| Some(invoked(it)) < end) {
-            operations.truncate(at + 1);
-        }
+    let is_read: fn(&Operation) -> bool = |it| it.argument.is_null();
+    let culprit = [is_read, |it| it.answer != it.argument]
+        .into_iter()
+        .find_map(|has_answer| {
+            let at = operations
+                .iter()
+                .rposition(|it| has_answer(it) && it.outcome == Some(Type::Ok))?;
+            let end = operations[at].completed.map(|it| it.index);
+            operations[at..]
+                .iter()
+                .all(|it| Some(invoked(it)) < end)
+                .then_some(at)
+        });
+    if let Some(at) = culprit.filter(|_| shown == 1) {
+        operations.truncate(at + 1);
     }
     let hidden = operations.len().saturating_sub(shown);
     let Some(reason) = &mut report.reason else {

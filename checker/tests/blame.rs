@@ -26,8 +26,8 @@ fn names(report: &Report, invocation: &Op) -> bool {
     let reason = report.reason.as_deref().unwrap_or_default();
     // If the reason accuses a read, it must be this one.
     match reason.split_once(" saw ") {
-        Some((accused, _)) => accused.ends_with(&by),
-        None => reason.contains(&by),
+        Some((accused, _)) if accused.ends_with(')') => accused.ends_with(&by),
+        _ => reason.contains(&by),
     }
 }
 
@@ -96,7 +96,7 @@ fn a_transaction_that_reads_garbage_is_blamed() {
         (Object::ListAppend(isolation), "list-append", json!([-1])),
         (Object::RwRegister(isolation), "rw-register", json!(-1)),
     ] {
-        for _ in 0..rounds(200) {
+        for _ in 0..rounds(1000) {
             let recipe = Recipe {
                 object,
                 operations: 20,
@@ -119,31 +119,87 @@ fn a_transaction_that_reads_garbage_is_blamed() {
     }
 }
 
+/// Each model with its calls. `#` stands for a small number, `@` for the number of the call, `<` for the
+/// number of an earlier call and `^` for the same one again.
+const CALLS: &str = "\
+    multi-register | txn [[:w # @]], txn [[:r # <]], txn [[:r # nil]]
+    mutex | acquire, release
+    lock | acquire, release
+    lease | acquire → @, acquire → <, renew <, release <
+    set-full | add @, remove <, read → [<], read → [@]
+    set-acknowledged | add @, read → [< <], read → [<]
+    total-queue | enqueue @, enqueue @, dequeue → <, purge
+    counter-bounds | add #, read → #
+    eventual-counter | add #, read → @
+    eventual-register | write @, delete, read → <
+    eventual-set | add @, remove <, read → [<]
+    unique-ids | generate → @, generate → <
+    bank | read → {:a # :b #}, read → {:a 1 :b 3}, read → {:a 2 :b 2}
+    long-fork | txn [[:w # 1]], txn [[:r 1 1] [:r 2 nil]], txn [[:r 1 nil] [:r 2 1]]
+    monotonic | write @, read → <
+    fenced-lock | acquire → @, acquire → <, release <, write <
+    log | send @ → @, send @ → <, poll → [[< ^]], poll → [[< <]], trim <
+    log-strict | send @ → @, poll → [[< ^]]
+    kafka | send [[:send :x @]] → [[:send :x [@ @]]], poll [[:poll]] → [[:poll {:x [[< ^]]}]]
+    watch | write @ → @, watch {:after <} → [[< ^]], read → [< ^]
+    watch-latest | write @ → @, write @ → <, watch {:after 0} → [[< <]]";
+
+/// Grows a history call by call. The first call that makes a violation final is the planted one. All
+/// others are right without it.
 #[test]
-fn the_other_models_name_the_wrong_operation() {
-    // Process 7 has the wrong answer.
-    let table = "\
-        multi-register | txn [[:w :x 1]], txn [[:w :x 2]], 7 txn [[:r :x 1]], txn [[:r :x 2]]
-        mutex | acquire, 7 acquire, release, release
-        lock | acquire, 7 release, release
-        lease | acquire → 1, acquire → 2, 7 renew 1, renew 2
-        set-full | add 1, 7 read → [1 5], read → [1]
-        total-queue | enqueue 1, dequeue → 1, 7 dequeue → 1, dequeue
-        counter-bounds | add 2, 7 read → 5, read → 2
-        eventual-counter | add 2, 7 read → 5, read → 2
-        unique-ids | generate → 1, 7 generate → 1, generate → 2
-        bank | read → {:a 1 :b 2}, 7 read → {:a 1 :b 1}, read → {:a 2 :b 1}
-        monotonic | write 1, write 2, 7 read → 2, read → 2, 7 read → 1, read → 2
-        fenced-lock | acquire → 1, 7 acquire → 2, release 1
-        log | send :a → 0, 7 poll → [[0 :b]], poll → [[0 :a]]
-        watch | write 5 → 2, write 6 → 3, 7 watch {:after 0} → [[3 6]], watch {:after 0} → [[2 5] [3 6]]";
-    for line in table.lines() {
-        let (model, calls) = line.trim().split_once(" | ").unwrap();
-        let ops: Vec<Op> = history(calls).ops().collect();
-        let is_wrong = |op: &&Op| op.type_ == Type::Invoke && op.process.to_string() == "7";
-        let report = check(&with_nodes(&ops), &options(&format!("--model {model}")));
-        let invocation = ops.iter().rfind(is_wrong).unwrap();
-        assert!(names(&report, invocation), "{line}: {:?}", report.reason);
+fn the_call_that_proves_a_violation_is_blamed() {
+    let mut rng = StdRng::seed_from_u64(seed());
+    for line in CALLS.lines() {
+        let (model, templates) = line.trim().split_once(" | ").unwrap();
+        let templates: Vec<&str> = templates.split(", ").collect();
+        let mut options = options(&format!("--model {model}"));
+        options.bank.total = Some(4);
+        let (mut blamed, mut attempts) = (0, 0);
+        while blamed < rounds(1000) {
+            attempts += 1;
+            assert!(
+                attempts < 100 * (blamed + 10),
+                "{model}: too few violations"
+            );
+            let (mut right, mut planted) = (Vec::new(), None);
+            for number in 1..=7 {
+                let (mut call, mut earlier) = (format!("{} ", rng.random_range(0..2)), 0);
+                for letter in templates.choose(&mut rng).unwrap().chars() {
+                    match letter {
+                        '#' => call += &rng.random_range(1..=3).to_string(),
+                        '@' => call += &number.to_string(),
+                        '<' | '^' => {
+                            earlier = if letter == '<' {
+                                rng.random_range(1..number.max(2))
+                            } else {
+                                earlier
+                            };
+                            call += &earlier.to_string();
+                        }
+                        _ => call.push(letter),
+                    }
+                }
+                right.push(call);
+                let report = check(&history(&right.join(", ")), &options);
+                if options.model.is_final(&report) {
+                    let call = right.pop().unwrap();
+                    planted = planted.or(Some((right.len(), call)).filter(|_| !right.is_empty()));
+                }
+            }
+            let Some((at, call)) = planted else { continue };
+            right.insert(at, call);
+            let ops: Vec<Op> = history(&right.join(", ")).ops().collect();
+            let report = check(&with_nodes(&ops), &options);
+            // The other calls may lose data, or be wrong because of the planted one.
+            if options.model.is_final(&report) && report.violations().nth(1).is_none() {
+                blamed += 1;
+                assert!(
+                    names(&report, &ops[2 * at]),
+                    "{model}: call {at} of {right:?}: {:?}",
+                    report.reason
+                );
+            }
+        }
     }
 }
 

@@ -62,7 +62,11 @@ impl Proof {
                 numbers.dedup();
                 let numbers = numbers.into_iter();
                 let core = numbers.map(|it| (it, operations[it as usize]));
-                (core.collect(), None)
+                let mut core = core.collect();
+                if contradiction.reason.is_none() && contradiction.elements.is_empty() {
+                    shrink::end_at_first_violation(space, &mut core, &mut Vec::new(), tracker);
+                }
+                (core, None)
             }
             // The rest of the budget is for the confirmation, and for counting stale reads.
             Evidence::Near(near) => {

@@ -106,7 +106,7 @@ fn first_core(
 
 /// Ends an invalid history at the earliest return at which it is found invalid. If that shortens it,
 /// adds the returning operation to `near`.
-fn end_at_first_violation(
+pub(super) fn end_at_first_violation(
     space: &mut dyn StateSpace,
     core: &mut Core,
     near: &mut Vec<u32>,
