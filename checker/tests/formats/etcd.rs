@@ -2,11 +2,12 @@
 
 use std::fs;
 
-use ordeal_checker::history::{ReadOptions, read_file};
+use ordeal_checker::history::{Format, ReadOptions, read_file};
 use ordeal_checker::{Options, Report, Verdict, check};
 use serde_json::{Value, json};
 
 use super::assert_misread;
+use super::copies::copy;
 
 fn txn(steps: &[Value]) -> Value {
     json!({"Type": "txn", "Txn": {"OperationsOnSuccess": steps}})
@@ -72,7 +73,16 @@ fn check_folder(run: &Value, other_file: &str) -> Report {
         fs::write(path, text).unwrap();
     }
     let history = read_file(folder.path(), ReadOptions::default()).unwrap();
-    check(&history, &Options::default())
+    let report = check(&history, &Options::default());
+    for format in [Format::Jsonl, Format::Edn, Format::Blocks] {
+        let of_copy = check(&copy(&history, format), &Options::default());
+        assert_eq!(
+            of_copy.verdict, report.verdict,
+            "{format:?}: {:?}",
+            of_copy.reason
+        );
+    }
+    report
 }
 
 fn check_edited(edits: &[(&str, Value)]) -> Report {

@@ -2,6 +2,7 @@
 //! cases.
 
 mod clocks;
+mod copies;
 mod etcd;
 mod fuzz;
 mod sessions;

@@ -5,6 +5,10 @@ use serde_json::Value;
 
 use super::{History, Sparse};
 use crate::history::values::ValueId;
+use crate::history::{Op, Process, Type, name};
+
+/// The function of the op that names a part of the recording that was not understood.
+const UNREAD: &str = "not-understood";
 
 /// How the times and the order of a history were obtained.
 #[derive(Clone, Debug, Default)]
@@ -154,8 +158,46 @@ impl History {
     }
 
     /// The first part of the recording that was not understood, and may change the verdict.
-    pub(crate) fn unread(&self) -> Option<&str> {
-        self.unread.as_deref()
+    pub(crate) fn unread(&self) -> Option<String> {
+        self.unread.clone().or_else(|| {
+            self.functions().iter().find(|f| *f == UNREAD)?;
+            let mark = self
+                .rows()
+                .find(|op| op.f == UNREAD && op.process == Process::Nemesis)?;
+            Some(name(self.values.value(mark.value)))
+        })
+    }
+
+    /// An op that keeps [`History::unread`] in a copy, whatever its format.
+    pub(in crate::history) fn mark_of_unread(&self) -> Option<History> {
+        let unread = self.unread.clone()?;
+        let last = self.len().checked_sub(1).map(|row| self.op(row));
+        let (index, time) = last.map_or((0, 0), |it| (it.index.saturating_add(1), it.time));
+        let op = Op {
+            index,
+            time,
+            process: Process::Nemesis,
+            ..Op::new(0, Type::Info, UNREAD, unread)
+        };
+        let mut mark = History::from_iter([op]);
+        mark.is_without_real_time = self.is_without_real_time;
+        mark.timing.clone_from(&self.timing);
+        Some(mark)
+    }
+
+    /// The unknown fields of an op that a copy keeps: all but those that would clash with its numbers or
+    /// its time. Values that are neither numbers nor short texts are true.
+    pub(in crate::history) fn ignored_fields_of(
+        &self,
+        row: usize,
+    ) -> impl Iterator<Item = (&str, Value)> {
+        self.ignored_fields
+            .iter()
+            .filter_map(move |(name, values)| {
+                let value = Some(self.values.value(values.get(row)?)).filter(|it| !it.is_null());
+                let is_kept = !["index", "time", "revision"].contains(&name.as_str());
+                is_kept.then(|| (name.as_str(), value.unwrap_or(true.into())))
+            })
     }
 
     /// The rows that have an unknown field, with its values. Long values are null.

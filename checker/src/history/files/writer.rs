@@ -102,5 +102,8 @@ fn write_part(
             ));
         }
     }
+    if let Some(mark) = part.mark_of_unread() {
+        write_part(&mark, &mut output, format, false)?;
+    }
     output.flush()
 }

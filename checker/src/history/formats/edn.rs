@@ -338,8 +338,8 @@ impl<'a> Parser<'a> {
 /// If the recording had no times, only completions are written, without times.
 pub(crate) fn write(history: &History, mut output: impl Write) -> std::io::Result<()> {
     let has_times = !history.is_without_real_time() || history.timing.doubt.is_some();
-    let ops = history.ops();
-    for op in ops.filter(|op| has_times || op.type_ != Type::Invoke) {
+    let ops = history.ops().enumerate();
+    for (row, op) in ops.filter(|(_, op)| has_times || op.type_ != Type::Invoke) {
         let process = match op.process {
             Process::Client(number) => number.to_string(),
             Process::Nemesis => ":nemesis".into(),
@@ -364,6 +364,11 @@ pub(crate) fn write(history: &History, mut output: impl Write) -> std::io::Resul
         }
         if let Some(revision) = op.revision {
             write!(output, ", :revision {revision}")?;
+        }
+        for (name, value) in history.ignored_fields_of(row) {
+            output.write_all(b", ")?;
+            write_name(name, &mut output)?;
+            write!(output, " {value}")?;
         }
         output.write_all(b"}\n")?;
     }

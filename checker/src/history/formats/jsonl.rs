@@ -361,9 +361,16 @@ pub(crate) fn write(
     if with_header {
         writeln!(output, "{header}")?;
     }
-    for op in history.ops() {
-        serde_json::to_writer(&mut output, &op)?;
-        output.write_all(b"\n")?;
+    let mut line = Vec::new();
+    for (row, op) in history.ops().enumerate() {
+        line.clear();
+        serde_json::to_writer(&mut line, &op)?;
+        line.pop();
+        for (name, value) in history.ignored_fields_of(row) {
+            write!(line, ",{}:{value}", Value::from(name))?;
+        }
+        line.extend_from_slice(b"}\n");
+        output.write_all(&line)?;
     }
     output.flush()
 }

@@ -150,9 +150,15 @@ impl Input {
         let (mut writer, mut failure) = (None, None);
         let mut append = |part: History| -> io::Result<()> {
             for field in part.ignored_fields().filter(|_| writer.is_none()) {
-                note(format_args!(
-                    "warning: the copy lacks the field `{field}`, which may change its verdict"
-                ));
+                note(if format == Format::Blocks {
+                    format!(
+                        "warning: the copy lacks the field `{field}`, which may change its verdict"
+                    )
+                } else {
+                    format!(
+                        "the copy has only numbers and short texts in the field `{field}`, and true for other values"
+                    )
+                });
             }
             match &mut writer {
                 Some(writer) => writer,
