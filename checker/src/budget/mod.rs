@@ -11,14 +11,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use process_memory::GrowthLimit;
+use process_memory::{GrowthLimit, address_space, available_bytes};
 
 /// Time and memory that a check may use. If they do not suffice, the verdict is unknown.
 ///
 /// The memory limit applies to the allocations that the engines track. On Linux the
 /// check also stops when the resident memory of the whole process has grown by 95% of the limit
 /// since the check began (and by at least 16 MiB), because allocators keep freed memory. Memory
-/// that other threads of the process allocate meanwhile counts as well.
+/// that other threads of the process allocate meanwhile counts as well. A limit of the
+/// address space (`ulimit -v`) lowers the budget.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Budget {
     /// Wall-clock time.
@@ -33,6 +34,13 @@ impl Default for Budget {
             time: Duration::from_secs(60),
             memory_bytes: 2 << 30,
         }
+    }
+}
+
+impl Budget {
+    /// The memory, as far as the limits of the process allow it.
+    pub(crate) fn available_bytes(&self) -> u64 {
+        self.memory_bytes.min(available_bytes())
     }
 }
 
@@ -53,6 +61,9 @@ impl fmt::Display for Exhausted {
             Exhausted::Steps => "the search ran out of steps",
             Exhausted::Concurrency => "more than 8192 operations on an object overlap",
             Exhausted::Time => "the time budget ran out",
+            Exhausted::Memory if address_space().is_some() => {
+                "memory is short: the budget or the limit of `ulimit -v` ran out"
+            }
             Exhausted::Memory => "the memory budget ran out",
         })
     }
@@ -127,7 +138,7 @@ impl BudgetTracker {
         BudgetTracker {
             limits: Limits::new(Instant::now().checked_add(budget.time), None),
             memory: Arc::new(Memory {
-                max: usize::try_from(budget.memory_bytes).unwrap_or(usize::MAX),
+                max: usize::try_from(budget.available_bytes()).unwrap_or(usize::MAX),
                 held: AtomicUsize::new(0),
                 peak: AtomicUsize::new(0),
             }),

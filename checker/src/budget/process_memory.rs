@@ -44,8 +44,34 @@ impl GrowthLimit {
 
     fn growth_above_max(self, resident_bytes: u64) -> Option<u64> {
         let growth = resident_bytes.saturating_sub(self.initial_bytes);
-        (growth > self.growth_max).then_some(growth)
+        (growth > self.growth_max || AVAILABLE_BYTES.load(Ordering::Relaxed) == 0).then_some(growth)
     }
+}
+
+/// The limit of the address space (`ulimit -v`), if there is one.
+pub(super) fn address_space() -> Option<u64> {
+    static LIMIT: OnceLock<Option<u64>> = OnceLock::new();
+    *LIMIT.get_or_init(|| {
+        let limits = std::fs::read_to_string("/proc/self/limits").ok()?;
+        let (_, rest) = limits.split_once("Max address space")?;
+        rest.split_whitespace().next()?.parse().ok()
+    })
+}
+
+/// The growth that the address space allowed at the last reading of the resident memory.
+static AVAILABLE_BYTES: AtomicU64 = AtomicU64::new(u64::MAX);
+
+/// The growth that the address space allows.
+pub(super) fn available_bytes() -> u64 {
+    address_space().and_then(|_| resident_bytes());
+    AVAILABLE_BYTES.load(Ordering::Relaxed)
+}
+
+/// The resident memory that fits in this much address space for data. Vectors reserve up to twice what
+/// they use, and allocators take address space in large steps.
+fn resident_max(room: u64) -> u64 {
+    const STEP_BYTES: u64 = 192 << 20;
+    (room.saturating_sub(STEP_BYTES) / 2).max(LIMIT_MIN_BYTES.min(room / 8))
 }
 
 /// Reading the figure takes about 10 µs.
@@ -79,11 +105,20 @@ fn recent_resident_bytes(now: Instant) -> Option<u64> {
 /// The resident memory of the process, without mapped files.
 fn resident_bytes() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let line = status
-        .lines()
-        .find_map(|line| line.strip_prefix("RssAnon:"))?;
-    let kib: u64 = line.trim().strip_suffix(" kB")?.parse().ok()?;
-    Some(kib << 10)
+    let bytes = |field: &str| {
+        let line = status.lines().find_map(|line| line.strip_prefix(field))?;
+        Some(line.trim().strip_suffix(" kB")?.parse::<u64>().ok()? << 10)
+    };
+    let resident = bytes("RssAnon:")?;
+    if let Some(limit) = address_space() {
+        // Code, and what the C library reserves for each thread.
+        let room = (limit + bytes("VmData:")?).saturating_sub(bytes("VmSize:")?);
+        AVAILABLE_BYTES.store(
+            resident_max(room).saturating_sub(resident),
+            Ordering::Relaxed,
+        );
+    }
+    Some(resident)
 }
 
 #[cfg(all(test, target_os = "linux"))]

@@ -30,7 +30,7 @@ pub enum ReadError {
     #[error("the time budget ran out while the history was read")]
     OutOfTime,
     /// The process grew by more than [`ReadOptions::memory_bytes`](super::ReadOptions).
-    #[error("the memory budget ran out while the history was read")]
+    #[error("{} while the history was read", Exhausted::Memory)]
     OutOfMemory,
 }
 

@@ -74,6 +74,23 @@ fn generated_transaction_anomalies_are_found_by_name() {
 }
 
 #[test]
+fn a_tight_limit_of_address_space_makes_the_verdict_unknown() {
+    let folder = Folder::new();
+    folder
+        .ordeal("history generate --model rw-register --ops 60000 -o t.blocks")
+        .exits(0);
+    for (kibibytes, code, text) in [(300_000, 2, "memory is short"), (64_000_000, 0, "valid")] {
+        let script =
+            format!("ulimit -v {kibibytes} && exec \"$0\" check t.blocks --model rw-register");
+        let mut shell = std::process::Command::new("sh");
+        let shell = shell.args(["-c", &script, env!("CARGO_BIN_EXE_ordeal")]);
+        let output = shell.current_dir(folder.path()).output().unwrap();
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+        assert_contains(&String::from_utf8_lossy(&output.stdout), &[text]);
+    }
+}
+
+#[test]
 fn errors_in_the_input_include_the_position() {
     let invoke = "{\"process\":0,\"type\":\"invoke\",\"f\":\"read\"}\n";
     let cases = [

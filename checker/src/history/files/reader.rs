@@ -148,6 +148,7 @@ pub fn read_parts(
 ) -> Result<Option<History>, ReadError> {
     const BUFFER_BYTES: usize = 1 << 18;
     let limits = Limits::new(options.deadline, options.memory_bytes);
+    limits.check()?;
     let mut input = BufReader::with_capacity(BUFFER_BYTES, input);
     let start = input.fill_buf()?;
     let input: Box<dyn Read> = if start.starts_with(&[0x1f, 0x8b]) {
