@@ -6,6 +6,7 @@
 
 mod corpus;
 mod peers;
+mod predicates;
 mod process;
 
 use std::process::{Command, ExitCode};
@@ -39,7 +40,10 @@ check append-log ops=10000
 check counter ops=10000 unknown=0
 check list-append ops=1000000 keys=100 clients=30
 check list-append ops=1000000 keys=100 clients=30 anomaly=G2-item
+check rw-register ops=100000 keys=100 clients=30
 check rw-register ops=1000000 keys=100 clients=30
+check rw-register ops=100000 keys=100 clients=30 predicates=true
+check rw-register ops=100000 keys=100 clients=30 predicates=true level=serializable
 check rw-register ops=1000000 keys=100 clients=30 level=causal
 check rw-register ops=1000000 keys=100 clients=30 level=read-committed
 budget counter ops=20000 clients=30 unknown=0.05 ms=1000 mb=30
@@ -139,6 +143,9 @@ impl Row<'_> {
     }
 
     fn history(&self) -> History {
+        if self.get("predicates") == Some(true) {
+            return predicates::generate(&self.recipe());
+        }
         generate(&self.recipe())
     }
 
