@@ -79,6 +79,12 @@ const NAMES: &[(&str, &str, Kind)] = &[
     ("nonmonotonic-send", "reordered writes", Reordering),
     ("int-nonmonotonic-send", "reordered writes", Reordering),
     ("non-monotonic-write", "non-monotonic write", Reordering),
+    (
+        "write-before-read",
+        "writes-follow-reads violation",
+        Reordering,
+    ),
+    ("pram-violation", "PRAM violation", Other),
     ("token-order", "fencing token out of order", Reordering),
     ("poll-skip", "skipped record", Other),
     ("int-poll-skip", "skipped record", Other),

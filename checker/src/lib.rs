@@ -73,14 +73,18 @@ use history::History;
 /// assert_eq!(check(&history, &Options::default()).verdict, Verdict::Valid);
 /// ```
 pub fn check(history: &History, options: &Options) -> Report {
-    timed(history, options.threads, || {
+    let level = options.named_level();
+    let report = timed(history, options.threads, || {
         if options.model != models::AUTOMATIC {
             return pipeline::narrowing::check(history, options);
         }
-        match pipeline::choice::choose(history, options.model.has_levels()) {
+        match pipeline::choice::choose(history, options.model.has_levels(), level) {
             Ok(model) => {
-                let report = pipeline::narrowing::check(history, &options.with_model(model));
-                pipeline::choice::noted(report)
+                let mut options = options.with_model(model);
+                if let Some(level) = level {
+                    options.set_level(level);
+                }
+                pipeline::choice::noted(pipeline::narrowing::check(history, &options))
             }
             Err(reason) => {
                 let mut report = Report::unknown(options.model.name, reason);
@@ -88,7 +92,11 @@ pub fn check(history: &History, options: &Options) -> Report {
                 report
             }
         }
-    })
+    });
+    match level {
+        Some(level) => level.judge(report),
+        None => report,
+    }
 }
 
 /// Checks that a history is linearizable with respect to a specification of your own. The model,

@@ -1,15 +1,13 @@
-//! Levels that have no check of their own: each is refuted by its own anomaly, and by no other.
+//! Elle's other levels: each is refuted by its own anomaly, and by no other.
 
-use ordeal_checker::transactions::NamedLevel;
 use ordeal_checker::{Options, Verdict, check, models};
 
 use crate::examples::history;
 
 fn verdict(name: &str, calls: &str) -> Verdict {
-    let level: NamedLevel = name.parse().unwrap();
     let mut options = Options::new(models::AUTOMATIC_WITH_LEVELS);
-    options.transactions.level = level.to_check();
-    level.judge(check(&history(calls), &options)).verdict
+    options.set_level(name.parse().unwrap());
+    check(&history(calls), &options).verdict
 }
 
 #[test]
@@ -39,12 +37,9 @@ fn each_session_guarantee_is_refuted_by_its_own_anomaly() {
     let plain = |name: &str| name.to_lowercase().replace(' ', "-");
     for (violated, calls) in cases {
         for (name, _) in cases {
-            let is_invalid = verdict(name, calls) == Verdict::Invalid;
-            assert_eq!(
-                is_invalid,
-                plain(name) == plain(violated),
-                "{name}: {calls}"
-            );
+            let expected =
+                [Verdict::Valid, Verdict::Invalid][usize::from(plain(name) == plain(violated))];
+            assert_eq!(verdict(name, calls), expected, "{name}: {calls}");
             assert_eq!(
                 verdict(name, "txn [[:w x 1]], txn [[:r x 1]]"),
                 Verdict::Valid

@@ -149,7 +149,7 @@ impl Report {
         for anomaly in &self.anomalies {
             let severity = if violations.iter().any(|it| it.name == anomaly.name) {
                 Severity::Violation
-            } else if self.expected_level().is_some() {
+            } else if self.details["expected"].is_string() {
                 Severity::Allowed
             } else {
                 Severity::Remark
@@ -207,7 +207,7 @@ impl Report {
         let (cause, refused) = (&self.details["cause"], &self.details["refused"]);
         let stale = self.staleness().map(|it| it.reads).filter(|&it| it > 0);
         let level = refused["level"].as_str();
-        let level = level.or(self.expected_level().map(Level::name));
+        let level = level.or(self.details["expected"].as_str());
         let name = match (cause["name"].as_str(), level) {
             (Some(name), _) => name.to_owned(),
             (None, Some(level)) => format!("not-{level}"),

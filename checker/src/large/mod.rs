@@ -61,8 +61,9 @@ impl Task<'_> {
 
     /// The size from which a history is split by key.
     fn bytes_max(&self) -> usize {
-        if self.options.by_key && !self.options.model.spans_keys {
-            (self.options.budget.memory_bytes / 4) as usize
+        let may_span_keys = self.options.model == AUTOMATIC && self.options.named_level().is_some();
+        if self.options.by_key && !self.options.model.spans_keys && !may_span_keys {
+            (self.options.budget.available_bytes() / 4) as usize
         } else {
             usize::MAX
         }
@@ -124,7 +125,7 @@ pub fn check_source(source: Source<'_>, tasks: &[Task<'_>]) -> Result<Vec<Report
             part.rename_functions(renames);
             notes.extend_from_slice(part.notes());
             if needs_choice {
-                choice.get_or_insert_with(|| choice::choose(&part, needs_levels));
+                choice.get_or_insert_with(|| choice::choose(&part, needs_levels, None));
             }
             if let Some(name) = part.ignored_fields().next() {
                 dropped_field = Some(name.to_owned());
@@ -203,7 +204,7 @@ fn check_buckets(
     let mut crosses_keys: Option<String> = None;
     let mut doubtful_field = dropped_field;
     let mut evidence = Evidence::default();
-    buckets.visit(budget.memory_bytes as usize, deadline, &mut |bucket| {
+    buckets.visit(budget.available_bytes() as usize, deadline, &mut |bucket| {
         let report = match bucket {
             Ok((history, held)) => {
                 task.options.budget.memory_bytes = budget.memory_bytes.saturating_sub(held as u64);

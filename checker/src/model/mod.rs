@@ -68,6 +68,8 @@ pub struct Model {
     pub(crate) initial_hint: InitialHint,
     /// The declared meaning of the answers to writes.
     pub(crate) answers: Option<Answers>,
+    /// The name of the expected level, if [`Options::set_level`] was used.
+    pub(crate) level_name: Option<&'static str>,
     /// Set if it was defined at run time.
     pub(crate) custom: Option<custom::Custom>,
     pub(crate) check: Check,
@@ -179,6 +181,7 @@ impl Model {
         defers_to: None,
         initial_hint: InitialHint::Plain,
         answers: None,
+        level_name: None,
         custom: None,
         check: |_, _| Err("this model has no check".to_owned()),
     };

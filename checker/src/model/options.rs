@@ -119,9 +119,17 @@ impl Options {
 
     /// The same options for another model.
     pub(crate) fn with_model(&self, model: Model) -> Self {
-        let answers = self.model.answers;
+        let Model {
+            answers,
+            level_name,
+            ..
+        } = self.model;
         Options {
-            model: Model { answers, ..model },
+            model: Model {
+                answers,
+                level_name,
+                ..model
+            },
             ..self.clone()
         }
     }

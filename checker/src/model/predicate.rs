@@ -121,6 +121,17 @@ impl Predicate {
         })
     }
 
+    /// A value, which may be null, and no key.
+    pub(crate) fn equal(value: &Value) -> Self {
+        Predicate {
+            from: Some(Key::Integer(0)),
+            to: Some(Key::Integer(0)),
+            prefix: String::new(),
+            filter: Filter::Equal(value.clone()),
+            filter_text: format!(r#"["=",{value}]"#),
+        }
+    }
+
     /// True if a key is in the range.
     pub(crate) fn covers(&self, key: &Key) -> bool {
         self.from

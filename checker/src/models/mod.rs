@@ -9,6 +9,7 @@ pub mod bank;
 pub mod counter;
 pub mod counter_bounds;
 pub mod etcd;
+pub mod eventual;
 pub mod eventual_counter;
 pub mod fenced_lock;
 pub mod kafka;
@@ -24,6 +25,7 @@ pub mod mutex;
 pub mod priority_queue;
 pub mod queue;
 pub mod register;
+mod replicas;
 pub mod rw_register;
 pub mod set;
 pub mod set_full;
@@ -40,7 +42,7 @@ use serde::{Deserialize, Deserializer, de};
 use crate::model::options::Options;
 pub use crate::model::{Answers, Finding, Format, Model, Operation, Setting, Weight};
 use crate::report::{Anomaly, Report};
-use crate::transactions::{self, Level};
+use crate::transactions::{self, Level, NamedLevel};
 
 /// All models, in the order in which they are listed to users.
 pub const ALL: &[Model] = &[
@@ -63,6 +65,8 @@ pub const ALL: &[Model] = &[
     total_queue::MODEL,
     counter_bounds::MODEL,
     eventual_counter::MODEL,
+    eventual::REGISTER,
+    eventual::SET,
     unique_ids::MODEL,
     bank::MODEL,
     long_fork::MODEL,
@@ -98,12 +102,53 @@ impl Report {
     pub fn violations(&self) -> impl Iterator<Item = &Anomaly> {
         let model = self.model.parse::<Model>().unwrap_or(Model::DEFAULT);
         let expected = self.details["expected"].as_str();
-        let level = expected.and_then(|name| name.parse::<Level>().ok());
+        let level = expected.and_then(|name| name.parse().ok().map(NamedLevel::to_check));
         self.anomalies.iter().filter(move |anomaly| {
             let is_remark = |it: &Finding| it.name == anomaly.name && it.weight == Weight::Remark;
             !model.findings.iter().any(is_remark)
                 && level.is_none_or(|level| transactions::violates(anomaly, level))
         })
+    }
+}
+
+impl Model {
+    /// True if a history of this model can be checked at a level.
+    pub fn takes_level(&self, level: NamedLevel) -> bool {
+        if *self == register::MODEL {
+            return level.suits_registers();
+        }
+        self.has_levels()
+    }
+}
+
+impl Options {
+    /// Sets the expected level, if the model [takes it](Model::takes_level). The model must be set first.
+    ///
+    /// # Examples
+    /// ```
+    /// let mut options = ordeal_checker::Options::default();
+    /// options.set_level("sequential".parse()?);
+    /// # Ok::<(), String>(())
+    /// ```
+    pub fn set_level(&mut self, level: NamedLevel) {
+        if !self.model.takes_level(level) {
+            return;
+        }
+        self.transactions.level = level.to_check();
+        self.model.level_name = Some(level.name());
+        if self.model == register::MODEL {
+            let is_linearizable = level.to_check() == Level::StrictSerializable;
+            *self = self.with_model(if is_linearizable {
+                register::MODEL
+            } else {
+                register::AT_A_LEVEL
+            });
+        }
+    }
+
+    /// The level of [`Options::set_level`].
+    pub(crate) fn named_level(&self) -> Option<NamedLevel> {
+        self.model.level_name?.parse().ok()
     }
 }
 

@@ -20,6 +20,7 @@ use std::time::Duration;
 use hashbrown::{HashMap, HashSet};
 use serde_json::json;
 
+use super::replicas::{Replica, node_of, replica_name, replicas};
 use super::{Finding, Model, Operation};
 use crate::history::entry::Entry;
 use crate::history::{Call, ValueId};
@@ -163,8 +164,8 @@ fn elements<'a>(tally: &mut Tally, entries: &[Entry<'a>], reads: &[Entry]) -> Ve
     let writes = entries
         .iter()
         .filter(|it| it.f != "read" && it.may_have_happened());
-    let removes = writes.clone().filter(|it| it.f == "remove");
-    let removed: HashSet<ValueId> = removes.map(|it| it.argument).collect();
+    let removals = writes.clone().filter(|it| it.f == "remove");
+    let removed: HashSet<ValueId> = removals.map(|it| it.argument).collect();
     for write in writes.filter(|it| removed.contains(&it.argument)) {
         if let Some(&place) = places.get(&write.argument) {
             elements[place].writes.push(*write);
@@ -231,65 +232,6 @@ impl<'a> Element<'a> {
         }
         periods
     }
-}
-
-/// The last reads of one node, or of one process if the history names no nodes.
-struct Replica {
-    /// The number of its last successful read.
-    last: usize,
-    /// The number of its final read.
-    final_read: Option<usize>,
-    /// True if it was asked again after that, without success. It may have caught up.
-    is_in_doubt: bool,
-}
-
-fn replicas(tally: &Tally, entries: &[Entry]) -> Vec<Replica> {
-    let history = tally.history;
-    let is_flagged = |entry: &Entry| {
-        entry
-            .rows()
-            .any(|row| history.has_ignored_field("final?", row))
-    };
-    let reads = || entries.iter().filter(|entry| entry.f == "read");
-    let has_flags = reads().any(is_flagged);
-    let writes = entries.iter().filter(|entry| entry.f != "read");
-    let last_write = writes.flat_map(Entry::rows).max();
-    let mut replicas: Vec<Replica> = Vec::new();
-    let mut places: HashMap<Result<ValueId, u32>, usize> = HashMap::new();
-    let mut number = 0;
-    for read in reads() {
-        let node = node_of(tally, read);
-        let is_final = if has_flags {
-            is_flagged(read)
-        } else {
-            node.is_some() && Some(read.invoked) > last_write
-        };
-        let name = node.ok_or(if is_final { read.process } else { u32::MAX });
-        if !read.is_ok() {
-            if let Some(&place) = places.get(&name) {
-                replicas[place].is_in_doubt = !has_flags;
-            }
-            continue;
-        }
-        let place = *places.entry(name).or_insert(replicas.len());
-        let earlier = replicas.get(place).and_then(|it| it.final_read);
-        let replica = Replica {
-            last: number,
-            final_read: is_final.then_some(number).or(earlier),
-            is_in_doubt: false,
-        };
-        match replicas.get_mut(place) {
-            Some(known) => *known = replica,
-            None => replicas.push(replica),
-        }
-        number += 1;
-    }
-    replicas
-}
-
-fn node_of(tally: &Tally, entry: &Entry) -> Option<ValueId> {
-    let mut rows = entry.rows();
-    rows.find_map(|row| tally.history.node(row as usize))
 }
 
 /// The successful reads, in the order in which they began.
@@ -428,14 +370,6 @@ fn check_absent(tally: &mut Tally, element: &Element, reads: &Reads) {
         None => ("stale-removal", first),
     };
     report(tally, name, element, period, &reads.all, read);
-}
-
-/// The node of a read, or else its process.
-fn replica_name(tally: &Tally, read: &Entry) -> String {
-    match node_of(tally, read) {
-        Some(node) => crate::history::name(tally.value(node)),
-        None => format!("process {}", read.process),
-    }
 }
 
 /// Reports that read number `wrong` contradicts the write that began a period.

@@ -7,17 +7,32 @@ use crate::model::operation::is_transaction_of;
 use crate::model::survey::Survey;
 use crate::models::{ALL, register, set_full};
 use crate::report::Report;
+use crate::transactions::NamedLevel;
 
 /// Stricter or weaker forms of other models, which have to be asked for.
-const VARIANTS: [&str; 3] = ["log-strict", "set-acknowledged", "watch-latest"];
+const VARIANTS: [&str; 5] = [
+    "eventual-register",
+    "eventual-set",
+    "log-strict",
+    "set-acknowledged",
+    "watch-latest",
+];
 
 /// The only model that understands a history.
 ///
 /// # Errors
 /// Names the candidates, if there are several or none.
-pub(crate) fn choose(history: &History, needs_levels: bool) -> Result<Model, String> {
+pub(crate) fn choose(
+    history: &History,
+    needs_levels: bool,
+    level: Option<NamedLevel>,
+) -> Result<Model, String> {
     if needs_levels {
-        let mut models = ALL.iter().filter(|it| it.has_levels());
+        let mut models = ALL.iter().filter(|it| it.has_levels()).chain(
+            level
+                .filter(|it| register::MODEL.takes_level(*it))
+                .map(|_| &register::MODEL),
+        );
         let reason =
             "an isolation level needs transactions that list-append or rw-register understands";
         // Both understand a history that only reads.

@@ -39,6 +39,17 @@ pub(crate) enum ExtraOrder {
     Realtime,
 }
 
+/// A [session guarantee](super::detectors::sessions).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum Guarantee {
+    ReadYourWrites,
+    MonotonicReads,
+    MonotonicWrites,
+    WritesFollowReads,
+    /// The first three together.
+    Pram,
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum AnomalyKind {
     Cycle(Shape, ExtraOrder),
@@ -68,6 +79,7 @@ pub(crate) enum AnomalyKind {
     FracturedRead,
     /// A transaction missed a write that it causally depends on.
     CausalityViolation,
+    Session(Guarantee),
 }
 
 impl AnomalyKind {
@@ -89,7 +101,9 @@ impl AnomalyKind {
             }
             Self::NonMonotonicView => &[MonotonicAtomicView],
             Self::Internal | Self::FracturedRead => &[ReadAtomic, RepeatableRead],
-            Self::CausalityViolation | Cycle(Shape::G0 | Shape::G1c, Process) => &[Causal],
+            Self::CausalityViolation
+            | Self::Session(_)
+            | Cycle(Shape::G0 | Shape::G1c, Process) => &[Causal],
             Self::LostUpdate => &[CursorStability],
             Cycle(Shape::GSingle, None) => &[ConsistentView, RepeatableRead],
             Cycle(Shape::GNonadjacent, None) => &[SnapshotIsolation, RepeatableRead],
@@ -130,6 +144,11 @@ impl AnomalyKind {
             Self::NonMonotonicView => "non-monotonic-view",
             Self::FracturedRead => "fractured-read",
             Self::CausalityViolation => "causality-violation",
+            Self::Session(Guarantee::ReadYourWrites) => "own-write-unread",
+            Self::Session(Guarantee::MonotonicReads) => "non-monotonic-read",
+            Self::Session(Guarantee::MonotonicWrites) => "non-monotonic-write",
+            Self::Session(Guarantee::WritesFollowReads) => "write-before-read",
+            Self::Session(Guarantee::Pram) => "pram-violation",
         }
     }
 }

@@ -48,5 +48,6 @@ pub(crate) use analysis::analyze;
 pub(crate) use analysis::evaluate::Goal;
 pub(crate) use analysis::level_status::LevelStatus;
 pub use named_level::NamedLevel;
-pub(crate) use report::{check, violates};
+pub(crate) use named_level::violates;
+pub(crate) use report::check;
 pub(crate) use table::{Data, Header, OpKind, ParsedOp, Status, Table, Token};

@@ -1,10 +1,13 @@
-//! Elle's levels that have no check of their own. Each lies between two levels that have one.
+//! Elle's other levels. Each lies between two [`Level`]s. Only the session guarantees have a check of
+//! their own.
 
+use std::fmt;
 use std::str::FromStr;
 
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use serde_json::Value;
 
-use super::report::violates;
+use super::anomaly::Guarantee;
 use crate::blame;
 use crate::history::Op;
 use crate::model::level::is_same_name;
@@ -24,7 +27,7 @@ use crate::report::{Anomaly, Report, Verdict};
 /// assert_eq!(prefix.to_check(), Level::SnapshotIsolation);
 /// # Ok::<(), String>(())
 /// ```
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NamedLevel {
     /// Empty if it is the same as `stronger`.
     names: &'static [&'static str],
@@ -36,7 +39,11 @@ pub struct NamedLevel {
     paths: &'static [Path],
     /// True if it is the same as `stronger` for transactions of one step.
     is_of_objects: bool,
+    pub(super) guarantee: Option<Guarantee>,
 }
+
+/// A field in the details of a report whose verdict is that of a session guarantee.
+pub(super) const IS_DECIDED: &str = "is_decided";
 
 /// The kinds of the dependencies that lead from a write to a later transaction.
 type Path = &'static [&'static str];
@@ -62,6 +69,18 @@ const fn below(names: &'static [&'static str], stronger: Level) -> NamedLevel {
         forbidden: &[],
         paths: &[],
         is_of_objects: false,
+        guarantee: None,
+    }
+}
+
+const fn of_sessions(
+    names: &'static [&'static str],
+    guarantee: Guarantee,
+    paths: &'static [Path],
+) -> NamedLevel {
+    NamedLevel {
+        guarantee: Some(guarantee),
+        ..below(names, Causal).seeing(paths)
     }
 }
 
@@ -95,11 +114,11 @@ const LEVELS: [NamedLevel; 20] = [
     // These are defined for single objects, so most anomalies of transactions do not refute them.
     of_objects(&["linearizable"], StrictSerializable),
     of_objects(&["sequential"], StrongSessionSerializable),
-    below(&["PRAM"], Causal).seeing(&[OWN_WRITE, EARLIER_READ, LATER_WRITE]),
-    below(&["writes-follow-reads"], Causal).seeing(&[EFFECT, EFFECT_IN_SESSION]),
-    below(&["monotonic-reads"], Causal).seeing(&[EARLIER_READ]),
-    below(&["monotonic-writes"], Causal).seeing(&[LATER_WRITE]),
-    below(&["read-your-writes"], Causal).seeing(&[OWN_WRITE]),
+    of_sessions(&["PRAM"], Guarantee::Pram, &[OWN_WRITE, EARLIER_READ, LATER_WRITE]),
+    of_sessions(&["writes-follow-reads"], Guarantee::WritesFollowReads, &[EFFECT, EFFECT_IN_SESSION]),
+    of_sessions(&["monotonic-reads"], Guarantee::MonotonicReads, &[EARLIER_READ]),
+    of_sessions(&["monotonic-writes"], Guarantee::MonotonicWrites, &[LATER_WRITE]),
+    of_sessions(&["read-your-writes"], Guarantee::ReadYourWrites, &[OWN_WRITE]),
 ];
 
 impl NamedLevel {
@@ -111,13 +130,29 @@ impl NamedLevel {
         Self { paths, ..self }
     }
 
+    /// Every level, by its usual name.
+    pub fn all() -> impl Iterator<Item = Self> {
+        Level::ALL.into_iter().map(Self::from).chain(LEVELS)
+    }
+
+    /// Its usual name.
+    pub fn name(self) -> &'static str {
+        self.names.first().copied().unwrap_or(self.stronger.name())
+    }
+
+    /// True if it is defined for the operations of single registers.
+    pub(crate) fn suits_registers(self) -> bool {
+        self.is_of_objects || self.guarantee.is_some() || self == Causal.into()
+    }
+
     /// The level to check the history at, before the report is passed to [`NamedLevel::judge`].
     pub fn to_check(self) -> Level {
         self.stronger
     }
 
     /// Turns a report for the level [`NamedLevel::to_check`] into one for this level. If only the
-    /// stronger level is known to be violated, the verdict is unknown.
+    /// stronger level is known to be violated, the verdict is unknown. A check does this itself after
+    /// [`Options::set_level`](crate::Options::set_level), and then also decides session guarantees.
     #[must_use]
     pub fn judge(self, mut report: Report) -> Report {
         let stronger = self.stronger;
@@ -126,6 +161,16 @@ impl NamedLevel {
             return report;
         };
         report.details["expected"] = (*name).into();
+        let details = report.details.as_object_mut();
+        if details.and_then(|it| it.remove(IS_DECIDED)).is_some() {
+            return report;
+        }
+        if self.is_of_objects && report.model == "register" {
+            report.reason = report
+                .reason
+                .map(|it| it.replacen(stronger.name(), name, 1));
+            return report;
+        }
         if report.verdict != Verdict::Invalid {
             let note = format!("{name} was checked as {stronger}, which implies it");
             report.notes.push(note);
@@ -157,6 +202,14 @@ impl NamedLevel {
             || path_to_miss(anomaly).is_some_and(|path| self.paths.contains(&&path[..]))
             || anomaly.name == "garbage-read"
     }
+}
+
+/// True if a level forbids a reported anomaly.
+pub(crate) fn violates(anomaly: &Anomaly, level: Level) -> bool {
+    let weakest = anomaly.details["violates"].as_array().into_iter().flatten();
+    weakest
+        .filter_map(|name| name.as_str()?.parse::<Level>().ok())
+        .any(|other| level.implies(other))
 }
 
 /// If an anomaly is one transaction that missed a write: how that write had reached it.
@@ -193,11 +246,37 @@ impl FromStr for NamedLevel {
         {
             return Ok(*level);
         }
-        let own = name.parse().map(|level| below(&[], level));
+        let own = name.parse::<Level>().map(Self::from);
         own.map_err(|error| {
             let others = LEVELS.map(|level| level.names[0]).join(", ");
             format!("{error}; or of Elle's {others}")
         })
+    }
+}
+
+impl From<Level> for NamedLevel {
+    fn from(level: Level) -> Self {
+        below(&[], level)
+    }
+}
+
+impl fmt::Display for NamedLevel {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+impl Serialize for NamedLevel {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.name())
+    }
+}
+
+impl<'de> Deserialize<'de> for NamedLevel {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        String::deserialize(deserializer)?
+            .parse()
+            .map_err(de::Error::custom)
     }
 }
 

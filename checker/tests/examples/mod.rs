@@ -68,7 +68,7 @@ pub(crate) fn options(arguments: &str) -> Options {
             ("model", "automatic") => options.model = models::AUTOMATIC,
             ("model", name) => options.model = name.parse().unwrap(),
             ("answers", name) => options.model = options.model.with_answers(name.parse().unwrap()),
-            ("level", name) => options.transactions.level = name.parse().unwrap(),
+            ("level", name) => options.set_level(name.parse().unwrap()),
             ("initial", json) => options.initial = json.parse().unwrap(),
             ("total", total) => options.bank.total = total.parse().ok(),
             ("accounts", names) => {

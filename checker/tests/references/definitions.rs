@@ -78,8 +78,8 @@ pub(crate) fn set(calls: &[Call]) -> Expected {
             follows(read, "add", "remove")
                 || was_seen && writes("remove").all(|it| it.invoked > read.ended())
         };
-        let last = ok(calls, "read").map(|read| read.invoked).max();
-        let is_unread = |write: &Call| write.is_ok() && last < Some(write.ended());
+        let last_read = ok(calls, "read").map(|read| read.invoked).max();
+        let is_unread = |write: &Call| write.is_ok() && last_read < Some(write.ended());
         let mut acknowledged = writes("add").filter(|it| it.is_ok()).peekable();
         let lost = acknowledged
             .peek()
@@ -98,7 +98,7 @@ pub(crate) fn set(calls: &[Call]) -> Expected {
             (missed.last(), ["stale", lost]),
             (returned.last(), ["stale-removal", "resurrected"]),
         ] {
-            let name = read.map(|read| names[usize::from(Some(read.invoked) == last)]);
+            let name = read.map(|read| names[usize::from(Some(read.invoked) == last_read)]);
             expected.found.extend(name);
         }
     }

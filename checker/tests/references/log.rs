@@ -1,9 +1,9 @@
-//! Compares the model `log`, without final reads, with trying every offset for each send of unknown
-//! outcome.
+//! Compares the model `log` with trying every offset for each send of unknown outcome, and its final
+//! reads with trying every set of removals.
 
 use std::collections::BTreeMap;
 
-use ordeal_checker::history::Type;
+use ordeal_checker::history::{History, Op, Type};
 use ordeal_checker::models::log;
 use ordeal_checker::{Options, Verdict, check};
 use rand::{RngExt, SeedableRng};
@@ -170,4 +170,87 @@ fn the_model_agrees_with_trying_every_log() {
         invalid += u64::from(is_invalid);
     }
     assert!(invalid > rounds / 15, "only {invalid} violations");
+}
+
+/// Four records and two removals. Each of two nodes is read from the beginning before the removals,
+/// in a stale way after them, and at the end.
+#[test]
+fn final_reads_agree_with_trying_every_set_of_removals() {
+    let (seed, rounds) = (seed(), rounds(2_000));
+    let mut verdicts = [0_u64; 3];
+    for round in 0..rounds {
+        let mut rng = ChaCha8Rng::seed_from_u64(seed.wrapping_add(round));
+        let mut calls: Vec<Call> = Vec::new();
+        let mut add = |process, f, argument, answer, type_| {
+            let (invoked, key) = (2 * calls.len(), Value::Null);
+            calls.push(Call {
+                process,
+                f,
+                key,
+                argument,
+                answer,
+                type_,
+                invoked,
+                completed: Some(invoked + 1),
+            });
+            calls[calls.len() - 1].clone()
+        };
+        let records = |offsets: &[u64]| offsets.iter().map(|it| json!([it, it])).collect::<Value>();
+        let beginning = || json!({"from": "beginning"});
+        for offset in 0..4 {
+            add(0, "send", json!(offset), json!(offset), Type::Ok);
+        }
+        for node in [1, 2] {
+            add(node, "poll", beginning(), records(&[0, 1, 2, 3]), Type::Ok);
+        }
+        let removals = [3, 4].map(|process| {
+            let f = ["delete", "delete", "trim", "purge"][rng.random_range(0..4)];
+            let argument = json!((f != "purge").then(|| rng.random_range(0..4)));
+            let type_ = [Type::Ok, Type::Info, Type::Fail][rng.random_range(0..3)];
+            add(process, f, argument, Value::Null, type_)
+        });
+        // A removal of unknown outcome may have reached only some records of a node.
+        let is_possible = |offset: u64, is_there: bool| {
+            let happens = |set: usize, at: usize| set >> at & 1 == 1;
+            (0..4).any(|set| {
+                let fits = (0..2).all(|at| {
+                    removals[at].type_ == Type::Info || happens(set, at) == removals[at].is_ok()
+                });
+                fits && is_there
+                    != (0..2).any(|at| happens(set, at) && names(&removals[at], offset))
+            })
+        };
+        let mut expected = Verdict::Valid;
+        for node in [1, 2] {
+            add(node, "poll", beginning(), records(&[0, 1, 2, 3]), Type::Ok);
+            let kept: Vec<u64> = (0..4)
+                .filter(|&it| is_possible(it, true) != rng.random_bool(0.08))
+                .collect();
+            let (first, rest) = kept.split_at(rng.random_range(kept.len().min(1)..=kept.len()));
+            add(node, "poll", beginning(), records(first), Type::Ok);
+            add(node, "poll", Value::Null, records(rest), Type::Ok);
+            add(node, "poll", Value::Null, json!([]), Type::Ok);
+            if (0..4).any(|it| !is_possible(it, kept.contains(&it))) {
+                expected = Verdict::Invalid;
+            }
+        }
+        let with_node = |op: Op| Op {
+            node: Some(format!("n{}", op.process)),
+            ..op
+        };
+        let recorded: History = history(&calls).ops().map(with_node).collect();
+        let report = check(&recorded, &Options::new(log::MODEL));
+        assert_eq!(
+            report.verdict,
+            expected,
+            "round {round}\n{}{:?}",
+            show(&calls),
+            report.reason
+        );
+        verdicts[expected as usize] += 1;
+    }
+    assert!(
+        verdicts[..2].iter().all(|it| *it > rounds / 5),
+        "{verdicts:?}"
+    );
 }

@@ -4,13 +4,16 @@
 
 mod definitions;
 mod etcd;
+mod eventual;
 mod eventual_counter;
 mod fallback_consistency;
 mod fenced_lock;
+mod kafka;
 mod log;
 mod narrowing;
 mod predicates;
 mod prefixes;
+mod sessions;
 mod simulation;
 mod watch;
 

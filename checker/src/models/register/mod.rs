@@ -17,6 +17,7 @@ use crate::model::InitialHint;
 use crate::model::answers::{Answers, Reading};
 use crate::model::initial::Initial;
 use crate::model::operation::{ANY, DELETE, Format, list};
+use crate::transactions::{self, Data};
 
 /// `read`, `write` a value, `cas` from an old value to a new one, `swap` a value for the old one.
 /// `delete` writes null.
@@ -68,6 +69,27 @@ pub const MODEL: Model = Model {
         Ok(report)
     },
     ..Model::DEFAULT
+};
+
+/// [`MODEL`] at a level below linearizability. Each operation is a transaction, and all keys are
+/// checked together.
+pub(crate) const AT_A_LEVEL: Model = Model {
+    settings: &[
+        Setting::Initial(ANY),
+        Setting::FailedCasDiffers,
+        Setting::Transactions,
+    ],
+    spans_keys: true,
+    defers_to: None,
+    check: |history, options| {
+        let plain = versions::split(history);
+        Ok(transactions::check(
+            plain.as_ref().unwrap_or(history),
+            options,
+            Data::Registers,
+        ))
+    },
+    ..MODEL
 };
 
 /// A write that returns the old value is a swap.

@@ -6,5 +6,6 @@ pub(super) mod list_append;
 pub(super) mod lost_update;
 pub(super) mod lost_writes;
 pub(super) mod rw_register;
+pub(super) mod sessions;
 mod vector_clock;
 pub(super) mod visibility;

@@ -10,7 +10,7 @@ use crate::history::History;
 use crate::history::operation::Moment;
 use crate::model::options::Level;
 use crate::transactions::anomaly::{
-    Anomaly, AnomalyKind, Dependency, Evidence, ExtraOrder, Shape, Step,
+    Anomaly, AnomalyKind, Dependency, Evidence, ExtraOrder, Guarantee, Shape, Step,
 };
 use crate::transactions::detectors::lost_writes::LostWrite;
 use crate::transactions::table::{Data, MicroOp, NEVER, Status, Table};
@@ -163,6 +163,15 @@ fn meaning(kind: AnomalyKind) -> &'static str {
         }
         AnomalyKind::FracturedRead => "a transaction observed only a part of another one",
         AnomalyKind::CausalityViolation => "a transaction missed a write that it depends on",
+        AnomalyKind::Session(guarantee) => match guarantee {
+            Guarantee::ReadYourWrites => "a process missed its own write",
+            Guarantee::MonotonicReads => "a process missed a write that it had observed",
+            Guarantee::MonotonicWrites => "the writes of a process took effect out of order",
+            Guarantee::WritesFollowReads => {
+                "a write took effect before one that its process had read"
+            }
+            Guarantee::Pram => "a process observed the writes of one process out of order",
+        },
     }
 }
 

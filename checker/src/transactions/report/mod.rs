@@ -2,6 +2,7 @@
 
 mod explain;
 mod minimize;
+mod sessions;
 mod sources;
 
 use hashbrown::HashMap;
@@ -13,6 +14,7 @@ use super::analysis::level_status::{Analysis, LevelStatus};
 use super::analysis::phantoms::analyze_steps;
 use super::anomaly::{Anomaly, AnomalyKind, Dependency, Evidence, ExtraOrder, Step};
 use super::detectors::lost_writes::{self, LostWrite};
+use super::named_level::violates;
 use super::proof::certificate::Event;
 use super::table::load::{MALFORMED, load};
 use super::table::steps::Steps;
@@ -50,6 +52,9 @@ fn check_in_pool(history: &History, options: &Options, data: Data) -> Report {
     let keys = (0..table.key_count() as u32).filter(|&it| table.shadow(it).is_none());
     report.figures.keys = keys.count() as u64;
     report.figures.memory_bytes = budget.peak_bytes() as u64;
+    if let Some(report) = reporter.of_guarantee(options, &analysis, &budget, &report) {
+        return report;
+    }
     let examples = smallest_examples(&analysis, level);
     for example in &examples {
         let count = analysis.findings.counts[&example.kind];
@@ -94,6 +99,14 @@ fn check_in_pool(history: &History, options: &Options, data: Data) -> Report {
     if let Some((level, events)) = analysis.certificate.as_ref().filter(|_| options.certify) {
         report.details["certificate"] = reporter.certificate(*level, events);
     }
+    if options.model.operation("txn").is_none()
+        && level == Level::Causal
+        && history.functions().iter().any(|f| f == "cas")
+    {
+        report
+            .notes
+            .push("a cas that failed is not checked at this level".into());
+    }
     if table.has_initial_values && !report.counterexample.is_empty() {
         report.notes.push("initial values are shown as null".into());
     }
@@ -108,8 +121,9 @@ fn load_and_analyze(
     goal: Goal,
     budget: &BudgetTracker,
 ) -> Result<(Table, Analysis), String> {
+    let is_plain = options.model.operation("txn").is_none();
     let has_initial = !options.initial.is_null() || history.functions().iter().any(|f| f == "init");
-    if data == Data::Lists || !has_initial {
+    if data == Data::Lists || !(has_initial || is_plain) {
         match load(history, data, budget) {
             Ok(table) => {
                 let analysis = analyze(&table, goal, budget);
@@ -121,19 +135,7 @@ fn load_and_analyze(
             Err(_) => {}
         }
     }
-    analyze_steps(
-        Steps::parse(history, &options.initial, budget)?,
-        goal,
-        budget,
-    )
-}
-
-/// True if a level forbids a reported anomaly.
-pub(crate) fn violates(anomaly: &report::Anomaly, level: Level) -> bool {
-    let weakest = anomaly.details["violates"].as_array().into_iter().flatten();
-    weakest
-        .filter_map(|name| name.as_str()?.parse::<Level>().ok())
-        .any(|other| level.implies(other))
+    analyze_steps(Steps::parse(history, options, budget)?, goal, budget)
 }
 
 /// The smallest example of each kind of anomaly. Those that the expected level forbids come first,

@@ -1,5 +1,6 @@
 //! Loads the transactions on registers that the fast [parser](super::load) does not know: those with
-//! initial values, inserts, deletes and predicate reads.
+//! initial values, inserts, deletes and predicate reads. The operations of the model `register` are
+//! transactions too, each on one key.
 //!
 //! A row that a predicate read returns is an ordinary read. A row in its range that it does not
 //! return is a *miss*: a read of any version that does not match. To express that, the key gets a
@@ -9,7 +10,7 @@
 use std::collections::BTreeMap;
 
 use hashbrown::{HashMap, HashSet};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::load::{MALFORMED, mismatch};
 use super::{Data, Header, OpKind, ParsedOp, Status, Table, Token};
@@ -20,6 +21,7 @@ use crate::history::{History, Outcome, Process};
 use crate::model::confirmation::changes_steps;
 use crate::model::initial::Initial;
 use crate::model::operation::list;
+use crate::model::options::{Level, Options};
 use crate::model::predicate::{Filter, Key, Predicate, STEPS, is_step};
 use crate::sort::Sort;
 
@@ -32,6 +34,8 @@ enum Step {
     Write(u32, Value),
     /// A predicate read, with its rows in the order of their numbers.
     Select(u32, Vec<(u32, Value)>),
+    /// A predicate, and the one key that it missed.
+    Differs(u32, u32),
 }
 
 struct Register {
@@ -57,10 +61,11 @@ impl<'a> Steps<'a> {
     /// Returns the reason if the history is malformed, or exceeds the budget.
     pub(crate) fn parse(
         history: &History,
-        initial: &Value,
+        options: &Options,
         budget: &'a BudgetTracker,
     ) -> Result<Self, String> {
         const BYTES_PER_CHARACTER: usize = 8;
+        const BYTES_PER_OPERATION: usize = 256;
         let mut this = Steps {
             txns: Vec::new(),
             registers: Vec::new(),
@@ -73,8 +78,17 @@ impl<'a> Steps<'a> {
         let entries = entries(history)?;
         let last: HashMap<u32, u32> = entries.iter().map(|it| (it.process, it.invoked)).collect();
         let (mut maps, mut bytes) = (Vec::new(), 0);
-        for (round, entry) in (0..).zip(entries.iter().filter(|it| it.f == "txn")) {
+        for (round, entry) in (0..).zip(&entries) {
             budget.check_round(round)?;
+            let header = header(entry, last[&entry.process]);
+            if options.model.operation("txn").is_none() {
+                bytes += BYTES_PER_OPERATION;
+                this.memory.hold(bytes)?;
+                this.add_operation(history, entry, header, options)?;
+                continue;
+            } else if entry.f != "txn" {
+                continue;
+            }
             let json = if entry.is_ok() {
                 entry.answer
             } else {
@@ -92,7 +106,7 @@ impl<'a> Steps<'a> {
                 }
                 steps.extend(this.step(step, entry));
             }
-            this.txns.push((header(entry, last[&entry.process]), steps));
+            this.txns.push((header, steps));
         }
         for (txn, step, rows) in maps {
             let rows = rows.into_iter().filter(|it| !it.1.is_null());
@@ -103,7 +117,8 @@ impl<'a> Steps<'a> {
                 *empty = sorted(rows);
             }
         }
-        this.set_initial(history, &entries, initial)?;
+        this.set_initial(history, &entries, &options.initial)?;
+        this.settle_unknown();
         Ok(this)
     }
 
@@ -156,6 +171,89 @@ impl<'a> Steps<'a> {
         let written = &mut self.registers[key as usize].written;
         written.extend(entry.may_have_happened().then(|| value.clone()));
         Some(Step::Write(key, value.clone()))
+    }
+
+    /// Adds an operation of the model `register`. A `cas` that found another value is a miss, which only
+    /// a search can use.
+    fn add_operation(
+        &mut self,
+        history: &History,
+        entry: &Entry,
+        mut header: Header,
+        options: &Options,
+    ) -> Result<(), String> {
+        let [key, argument, answer] =
+            [entry.key, entry.argument, entry.answer].map(|it| history.values().value(it));
+        let error = entry.completed.and_then(|row| history.error(row));
+        let differs = entry.outcome == Outcome::Fail
+            && (options.failed_cas_differs || error.as_deref() == Some("mismatch"));
+        let (read, written) = match (entry.f, list(&argument)) {
+            ("read" | "r", _) => (entry.is_ok().then_some(&answer), None),
+            ("write" | "w", _) => (None, Some(&argument)),
+            ("delete", _) if argument.is_null() => (None, Some(&argument)),
+            ("swap", _) => (entry.is_ok().then_some(&answer), Some(&argument)),
+            ("cas", [old, _]) if differs && options.transactions.level != Level::Causal => {
+                let key = self.number(Key::new(&key));
+                self.predicates.push(Predicate::equal(old));
+                header.status = Status::Committed;
+                self.txns.push((
+                    header,
+                    vec![Step::Differs(self.predicates.len() as u32 - 1, key)],
+                ));
+                return Ok(());
+            }
+            ("cas", [old, new]) => (entry.may_have_happened().then_some(old), Some(new)),
+            _ if !entry.may_have_happened() => return Ok(()),
+            _ => {
+                return Err(format!(
+                    "op {} is not understood",
+                    history.index(entry.invoked as usize)
+                ));
+            }
+        };
+        let number = self.number(Key::new(&key));
+        let read = read.map(|it| Step::Read(number, it.clone()));
+        let written = written.and_then(|it| self.step(&json!(["w", key, it]), entry));
+        self.txns
+            .push((header, read.into_iter().chain(written).collect()));
+        Ok(())
+    }
+
+    /// A `cas` of unknown outcome has read its old value if it alone explains a read. The reads of the
+    /// others are dropped.
+    fn settle_unknown(&mut self) {
+        let mut unknown = HashMap::new();
+        for (at, (header, steps)) in self.txns.iter().enumerate() {
+            if let (Status::Unknown, [Step::Read(..), Step::Write(key, value)]) =
+                (header.status, &steps[..])
+            {
+                let is_only = self.registers[*key as usize]
+                    .values()
+                    .filter(|it| *it == value)
+                    .count()
+                    == 1;
+                unknown.extend(is_only.then_some(((*key, value.clone()), at)));
+            }
+        }
+        let mut committed: Vec<usize> = (0..self.txns.len())
+            .filter(|_| !unknown.is_empty())
+            .collect();
+        committed.retain(|&it| self.txns[it].0.status == Status::Committed);
+        while let Some(at) = committed.pop() {
+            if let Some(Step::Read(key, value)) = self.txns[at].1.first()
+                && let Some(writer) = unknown.remove(&(*key, value.clone()))
+            {
+                self.txns[writer].0.status = Status::Committed;
+                committed.push(writer);
+            }
+        }
+        for (_, steps) in self
+            .txns
+            .iter_mut()
+            .filter(|it| it.0.status != Status::Committed)
+        {
+            steps.retain(|it| matches!(it, Step::Write(..)));
+        }
     }
 
     /// Takes the initial values from the option, or from the operation `init`.
@@ -258,6 +356,9 @@ impl<'a> Steps<'a> {
     ) -> Vec<(usize, &'s Predicate, u32)> {
         let mut misses = Vec::new();
         for (at, step) in steps.iter().enumerate() {
+            if let (Step::Differs(number, key), true) = (step, all) {
+                misses.push((at, &self.predicates[*number as usize], *key));
+            }
             let Step::Select(number, rows) = step else {
                 continue;
             };
@@ -333,6 +434,7 @@ impl<'a> Steps<'a> {
                     register(key).on_shadow(OpKind::Write, it, value)
                 }));
             }
+            Step::Differs(..) => {}
             Step::Select(number, rows) => {
                 let predicate = &self.predicates[*number as usize];
                 for (key, value) in rows {
@@ -388,7 +490,15 @@ impl Register {
         (
             kind,
             self.shadow(&predicate.filter_text),
-            value.map(Value::to_string).or_else(no_match),
+            value
+                .map(|it| {
+                    if it.is_null() {
+                        "[null]".into()
+                    } else {
+                        it.to_string()
+                    }
+                })
+                .or_else(no_match),
         )
     }
 }

@@ -1,0 +1,61 @@
+//! Reports on session guarantees. Causal consistency implies them all.
+
+use serde_json::json;
+
+use super::Reporter;
+use crate::budget::BudgetTracker;
+use crate::model::options::{Level, Options};
+use crate::report::{Report, Verdict};
+use crate::transactions::analysis::level_status::{Analysis, LevelStatus};
+use crate::transactions::anomaly::{Anomaly, AnomalyKind};
+use crate::transactions::detectors::sessions::{Outcome, check};
+use crate::transactions::named_level::{IS_DECIDED, NamedLevel};
+use crate::transactions::table::Data;
+
+impl Reporter<'_> {
+    /// The report on a session guarantee, if one is expected and `causal` does not prove it. None also
+    /// if reads are ambiguous or make no sense, and the others satisfy it.
+    pub(super) fn of_guarantee(
+        &self,
+        options: &Options,
+        analysis: &Analysis,
+        budget: &BudgetTracker,
+        causal: &Report,
+    ) -> Option<Report> {
+        let level: NamedLevel = options.model.level_name?.parse().ok()?;
+        let is_open =
+            options.transactions.level == Level::Causal && causal.verdict != Verdict::Valid;
+        let guarantee = level.guarantee.filter(|_| is_open)?;
+        let mut report = Report::new(&causal.model, Verdict::Valid);
+        report.figures = causal.figures.clone();
+        report.details = super::details(analysis, Level::Causal);
+        report.details[IS_DECIDED] = json!(true);
+        match check(self.table, guarantee, budget).ok()? {
+            Outcome::Violated(evidence) => {
+                let kind = AnomalyKind::Session(guarantee);
+                let found = Anomaly {
+                    kind,
+                    evidence,
+                    smallest: true,
+                };
+                let mut anomaly = self.anomaly(&found, 1, &[Level::Causal], options.explain);
+                anomaly.is_minimum = true;
+                report.verdict = Verdict::Invalid;
+                report.reason = Some(format!("not {level}, which forbids {kind}"));
+                report.counterexample.clone_from(&anomaly.ops);
+                report.explanation.clone_from(&anomaly.explanation);
+                report.anomalies.push(anomaly);
+                Some(report)
+            }
+            Outcome::Holds => {
+                let weakest = match self.table.data() {
+                    Data::Lists => Level::ReadUncommitted,
+                    Data::Registers => Level::ReadCommitted,
+                };
+                let is_sound = analysis.status(weakest) == LevelStatus::Holds;
+                (is_sound && self.table.ambiguous().is_none()).then_some(report)
+            }
+            Outcome::Disagreement => None,
+        }
+    }
+}
