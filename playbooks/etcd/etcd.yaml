@@ -266,3 +266,28 @@ operations:
           ["r",{{ op[1] | tojson }},[{% for line in (lines | trim(",") | split(",") | sort) if line -%}
           {{ line | split | last | int }}{{ "" if loop.last else "," }}{% endfor %}]]
           {%- else -%}{{ op | tojson }}{%- endif %}{{ "" if loop.last else "," }}{% endfor %}]
+
+  # A prefix ends in `/`, and `0` is the next character. etcd has no filters, so the template applies them.
+  predicates.scan: &rows
+    request:
+      method: POST
+      path: /v3/kv/txn
+      body: >-
+        {"success":[{% for op in value %}{% if op[0] == 'rp' -%}
+        {"requestRange":{"key":"{{ op[1].prefix | base64 }}","range_end":"{{ (op[1].prefix[:-1] ~ "0") | base64 }}"}}
+        {%- elif op[0] == 'r' -%}{"requestRange":{"key":"{{ op[1] | base64 }}"}}
+        {%- elif op[2] is none -%}{"requestDeleteRange":{"key":"{{ op[1] | base64 }}"}}
+        {%- else -%}{"requestPut":{"key":"{{ op[1] | base64 }}","value":"{{ op[2] | tojson | base64 }}"}}
+        {%- endif %}{{ "" if loop.last else "," }}{% endfor %}]}
+    outcome:
+      - ok: status == 200 and json.succeeded
+        value: >-
+          [{% for op in value %}{% if op[0] == 'w' %}{{ op | tojson }}{% else -%}
+          {% set kvs = json.responses[loop.index0].response_range.kvs or [] -%}
+          ["{{ op[0] }}",{{ op[1] | tojson }},{% if op[0] == 'r' %}{{ kvs[0].value | unbase64 if kvs else "null" }}
+          {%- else %}{% set filter = op[1].where or ["mod", 1, 0] %}{{ "{" }}
+          {%- for kv in kvs if (kv.value | unbase64 | int) % filter[1] == filter[2] -%}
+          "{{ kv.key | unbase64 }}":{{ kv.value | unbase64 }}{{ "" if loop.last else "," }}
+          {%- endfor %}{{ "}" }}{% endif %}]{% endif %}{{ "" if loop.last else "," }}{% endfor %}]
+  predicates.update: *rows
+  predicates.scan-update: *rows

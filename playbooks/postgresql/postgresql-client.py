@@ -102,6 +102,22 @@ class Client(ordeal_client.SqlClient):
                 self.sql.execute(insert, (key, value, key))
         return [f, key, value]
 
+    def scan(self, op):
+        return self.transaction(lambda: [self.row_step(*step) for step in op["value"]])
+
+    update = scan_update = scan
+
+    def row_step(self, f, key, value):
+        if f == "rp":
+            _, modulus, remainder = key.get("where", ["mod", 1, 0])
+            self.sql.execute("select key, value from registers where key like %s and value %% %s = %s",
+                             (key["prefix"] + "%", modulus, remainder))
+            return [f, key, dict(self.sql.fetchall())]
+        if f == "w" and value is None:
+            self.sql.execute("delete from registers where key = %s", (key,))
+            return [f, key, value]
+        return self.step(f, key, value)
+
     def transfer(self, op):
         def steps():
             for account, change in (value["from"], -value["amount"]), (value["to"], value["amount"]):

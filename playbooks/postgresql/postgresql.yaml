@@ -93,3 +93,6 @@ operations:
   cas: {}
   txn: {}
   transfer: {}
+  predicates.scan: {harmless: true}
+  predicates.update: {}
+  predicates.scan-update: {}

@@ -342,3 +342,26 @@ operations:
     outcome:
       - {ok: status == 200 and json.revision != value.after, value: "[[json.revision, json.value]]"}
       - {ok: "status == 200 or json.error.code == 'not_found'", value: "[]"}
+
+  # A transaction cannot read a range, so there is no `scan-update`. A row with the value null is deleted.
+  predicates.scan:
+    request: {path: "/kv?prefix={{ value[0][1].prefix | urlencode }}&read={{ reads }}"}
+    harmless: true
+    outcome:
+      - ok: status == 200 and not json.more
+        value: >-
+          {% set filter = value[0][1].where or ["mod", 1, 0] %}[["rp",{{ value[0][1] | tojson }},{{ "{" }}
+          {%- for row in json["items"] if row.value is not none and row.value % filter[1] == filter[2] -%}
+          {{ row.key | tojson }}:{{ row.value }}{{ "" if loop.last else "," }}{% endfor %}{{ "}" }}]]
+  predicates.update:
+    request:
+      method: POST
+      path: /txn
+      body: >-
+        {"ops":[{% for op in value %}{"f":{{ op[0] | tojson }},"key":{{ op[1] | tojson }},
+        "value":{{ op[2] | tojson }}}{{ "" if loop.last else "," }}{% endfor %}]}
+    outcome:
+      - ok: status == 200
+        value: >-
+          [{% for op in json.results %}[{{ op.f | tojson }},{{ op.key | tojson }},
+          {{ op.value | tojson }}]{{ "" if loop.last else "," }}{% endfor %}]

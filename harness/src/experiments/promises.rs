@@ -13,7 +13,7 @@ use crate::playbook;
 use crate::runner::{Plan, placeholders};
 
 /// The workloads that have isolation levels.
-const WITH_LEVELS: [&str; 2] = ["append", "rw-transactions"];
+const WITH_LEVELS: [&str; 3] = ["append", "rw-transactions", "predicates"];
 
 /// A playbook that is being put together.
 #[derive(Clone)]

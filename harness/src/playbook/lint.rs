@@ -1,7 +1,7 @@
 //! Validates the rules of a playbook that its types cannot express.
 
 use ordeal_checker::Model;
-use ordeal_checker::transactions::Level;
+use ordeal_checker::transactions::NamedLevel;
 use ordeal_control::yaml::cursor::Cursor;
 use ordeal_control::yaml::source::{Source, YamlError, nearest};
 use ordeal_nemesis::{Fault, Target};
@@ -158,7 +158,11 @@ fn check_model(load: &Load, at: &Cursor) -> Result<(), YamlError> {
     let model = named.check(load.built_in_model().map(str::parse::<Model>).transpose())?;
     if let Some(model) = model {
         named.check(model.accepts_initial(&load.initial()))?;
-        if let Some(f) = load.kind.needs(load).find(|f| !model.understands(f)) {
+        if let Some(f) = load
+            .kind
+            .needs(load)
+            .find(|f| !model.understands(load.kind.in_model(f)))
+        {
             let kind = load.kind.name();
             return Err(named.error(format!(
                 "the model `{model}` does not know the operation `{f}` of the workload `{kind}`"
@@ -166,11 +170,11 @@ fn check_model(load: &Load, at: &Cursor) -> Result<(), YamlError> {
         }
     }
     if let Some(level) = &load.level {
-        at.join("level").check(level.parse::<Level>())?;
-        if !model.is_some_and(|it| it.has_levels()) {
+        let level: NamedLevel = at.join("level").check(level.parse())?;
+        if !model.is_some_and(|it| it.takes_level(level)) {
             let model = load.model();
             let message = format!(
-                "`level` is for transactions; the model `{model}` of this workload has no levels"
+                "`level` is for transactions; the model `{model}` of this workload has no levels such as `{level}`"
             );
             return Err(at.join("level").error(message));
         }

@@ -58,7 +58,7 @@ fn examples(kind: Kind) -> BTreeMap<String, Value> {
         shared: &Shared::default(),
     });
     let is_typical = |value: &Value| match value[0].as_array() {
-        Some(first) => value[1].is_array() && first[0] != value[1][0],
+        Some(first) => first[0] == "rp" || value[1].is_array() && first[0] != value[1][0],
         None => true,
     };
     let mut examples = BTreeMap::new();
@@ -78,7 +78,9 @@ fn examples(kind: Kind) -> BTreeMap<String, Value> {
 /// An operation as the workload's model declares it.
 fn in_model(kind: Kind, f: &str) -> Operation {
     let model: Model = kind.model().parse().expect("every workload has a model");
-    *model.operation(f).expect("the model knows the operation")
+    *model
+        .operation(kind.in_model(f))
+        .expect("the model knows the operation")
 }
 
 /// Describes the answer to an operation, with the errors that say more than `fail`.

@@ -1,7 +1,7 @@
 //! JSON Schemas for playbooks, system files and matrices. Editors use them to complete and check.
 
 use ordeal_checker::models;
-use ordeal_checker::transactions::Level;
+use ordeal_checker::transactions::NamedLevel;
 use ordeal_control::yaml::layers::INHERITED;
 use ordeal_control::yaml::scalar::BOOLEANS;
 use ordeal_system::Definition;
@@ -26,7 +26,7 @@ pub fn playbook() -> Value {
         &mut schema,
         "level",
         "enum",
-        json!(Level::ALL.map(Level::name).as_slice()),
+        NamedLevel::all().map(NamedLevel::name).collect(),
     );
     Spellings.transform(&mut schema);
     ParametersAnywhere.transform(&mut schema);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use ordeal_checker::history::Process;
-use ordeal_checker::transactions::Level;
+use ordeal_checker::transactions::NamedLevel;
 use ordeal_checker::{Model, Verdict};
 use ordeal_control::names;
 pub(crate) use ordeal_control::secrets::mask;
@@ -153,7 +153,7 @@ pub struct Part {
     pub options: BTreeMap<String, Value>,
     /// The isolation level that transactions must satisfy. Defaults to that of the checker.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub level: Option<Level>,
+    pub level: Option<NamedLevel>,
     /// The first of its slots.
     pub first: usize,
     /// The number of its slots.

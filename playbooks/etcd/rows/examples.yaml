@@ -3,6 +3,7 @@ playbooks:
   - ../append.yaml
   - ../failpoints.yaml
   - ../members.yaml
+  - ../predicates.yaml
   - ../set.yaml
   - ../tls.yaml
   - ../watch.yaml

@@ -23,3 +23,16 @@ runs:
       setting: "READ COMMITTED, checked as snapshot isolation"
       promise: read committed
     verdict: invalid
+  - playbook: ../predicates.yaml
+    labels:
+      system: PostgreSQL
+      setting: "SERIALIZABLE, with predicates"
+      promise: serializable
+  - playbook: ../predicates.yaml
+    set: {isolation: repeatable read, updates: 0}
+    labels:
+      system: PostgreSQL
+      setting: "REPEATABLE READ, with predicates, checked as serializable"
+      promise: snapshot isolation
+    verdict: invalid
+    symptom: "^G2:"

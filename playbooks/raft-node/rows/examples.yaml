@@ -10,6 +10,7 @@ playbooks:
   - ../workloads/lease.yaml
   - ../workloads/log.yaml
   - ../workloads/monotonic.yaml
+  - ../workloads/predicates.yaml
   - ../workloads/register.yaml
   - ../workloads/rw-transactions.yaml
   - ../workloads/set.yaml

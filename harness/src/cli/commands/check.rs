@@ -40,7 +40,7 @@ pub(super) struct Check {
     #[command(flatten)]
     program: ProgramOptions,
 
-    /// Isolation level that transactions must satisfy [default: that of the run's playbook, or
+    /// Isolation level that transactions must satisfy, or sequential, causal or a session guarantee for registers [default: that of the run's playbook, or
     /// strict-serializable]
     #[arg(long)]
     level: Option<NamedLevel>,
@@ -134,9 +134,6 @@ impl Check {
             }
             Err(error) => return Err(error),
         };
-        if let Some(level) = self.level {
-            reports = reports.into_iter().map(|it| level.judge(it)).collect();
-        }
         if let Some(Started { judge, .. }) = &started {
             if let Some(failure) = judge.failure() {
                 bail!(failure);
@@ -226,8 +223,9 @@ impl Check {
     ) -> Result<Vec<Task<'a>>, String> {
         let mut tasks = self.select(recorded, started)?;
         let chosen: Vec<Model> = tasks.iter().map(|task| task.options.model).collect();
+        self.level
+            .map_or(Ok(()), |level| require_level(&chosen, level))?;
         for (flag, is_given, setting) in [
-            ("--level", self.level.is_some(), Setting::Transactions),
             (
                 "--failed-cas-differs",
                 self.failed_cas_differs,
@@ -273,7 +271,7 @@ impl Check {
             options.initial = self.initial.clone();
         }
         if let Some(level) = self.level {
-            options.transactions.level = level.to_check();
+            options.set_level(level);
         }
         options.failed_cas_differs = self.failed_cas_differs;
         options.bank.total = self.total.or(options.bank.total);
@@ -294,12 +292,21 @@ fn not_run(file: &Path) -> Report {
     Report::unknown(&program::model_name(file), reason)
 }
 
+/// Rejects a level that none of the chosen models takes.
+pub(super) fn require_level(chosen: &[Model], level: NamedLevel) -> Result<(), String> {
+    if chosen.iter().any(|model| model.takes_level(level)) {
+        return Ok(());
+    }
+    let suitable = models::ALL.iter().filter(|model| model.takes_level(level));
+    let names: Vec<&str> = suitable.map(|model| model.name).collect();
+    Err(format!(
+        "--level requires the model {} for {level}",
+        names.join(" or ")
+    ))
+}
+
 /// Rejects a flag that none of the chosen models takes.
-pub(super) fn require_setting(
-    chosen: &[Model],
-    flag: &str,
-    setting: Setting,
-) -> Result<(), String> {
+fn require_setting(chosen: &[Model], flag: &str, setting: Setting) -> Result<(), String> {
     if chosen.iter().any(|model| model.takes(setting)) {
         return Ok(());
     }
@@ -359,7 +366,7 @@ const SHORT: usize = 12;
 
 fn text(report: &Report, explain: bool) -> String {
     let figures = &report.figures;
-    let level = report.expected_level();
+    let level = report.details["expected"].as_str();
     let mut lines = vec![format!(
         "{}: {}{}, {}, {}, {:.1} ms",
         report.verdict.name(),

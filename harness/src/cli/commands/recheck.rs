@@ -3,11 +3,10 @@
 use anyhow::{bail, ensure};
 use clap::Args;
 use ordeal_checker::Model;
-use ordeal_checker::models::Setting;
-use ordeal_checker::transactions::Level;
+use ordeal_checker::transactions::NamedLevel;
 use serde_json::Value;
 
-use super::check::require_setting;
+use super::check::require_level;
 use crate::cli::model::{ModelChoice, ProgramOptions};
 use crate::cli::{Context, Exit, UsageError, show};
 use crate::report::Report;
@@ -37,7 +36,7 @@ pub(super) struct Recheck {
 
     /// Check transactions against this isolation level instead of the playbook's
     #[arg(long)]
-    level: Option<Level>,
+    level: Option<NamedLevel>,
 }
 
 impl Recheck {
@@ -49,9 +48,9 @@ impl Recheck {
         for part in &mut parts {
             part.level = self.level.or(part.level);
         }
-        if self.level.is_some() {
+        if let Some(level) = self.level {
             let chosen: Vec<Model> = parts.iter().filter_map(|part| part.model).collect();
-            require_setting(&chosen, "--level", Setting::Transactions).map_err(UsageError)?;
+            require_level(&chosen, level).map_err(UsageError)?;
         }
         if store::is_running(folder.path()) {
             bail!("{} is still running; wait for it to finish", folder.name());

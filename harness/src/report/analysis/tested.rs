@@ -132,7 +132,7 @@ fn without_version(folder: &Folder) -> String {
 fn workload(load: &Value) -> String {
     let settings = load.as_object().into_iter().flatten();
     let mut words = vec![text(&load["kind"])];
-    let has_transactions = matches!(&*words[0], "append" | "rw-transactions");
+    let has_transactions = matches!(&*words[0], "append" | "rw-transactions" | "predicates");
     let is_shown =
         |name: &str| name != "kind" && (name != "transaction_length" || has_transactions);
     words.extend(fields(settings.filter(|(name, _)| is_shown(name))));

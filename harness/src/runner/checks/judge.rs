@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use anyhow::{Context, Result};
 use ordeal_checker::history::{self, ReadOptions};
+use ordeal_checker::transactions::Expect;
 use ordeal_checker::{Model, Options, Report, Source, Task, Uncertainty, Verdict, check_source};
 use ordeal_system::workload::Kind;
 
@@ -33,7 +34,9 @@ pub(super) fn options(part: &Part, model: Model) -> Options {
     }
     options.bank.total = Kind::named(&part.kind).and_then(Kind::total);
     options.bank.negative_balances = options.bank.total.is_some();
-    options.transactions.level = part.level.unwrap_or(options.transactions.level);
+    if let Some(level) = part.level {
+        options.set_level(level);
+    }
     options
 }
 
@@ -98,8 +101,9 @@ pub(crate) fn failures(properties: &[Property]) -> Vec<String> {
 /// A property of a workload: `register`, `append: snapshot-isolation`, or `set: mine.py` for one
 /// that is not its first.
 fn property(part: &Part, is_first: bool, model: Option<Model>, report: Report) -> Property {
-    let name = match model.filter(Model::has_levels) {
-        Some(model) => format!("{}: {}", part.kind, options(part, model).transactions.level),
+    let level = part.level.unwrap_or(Expect::default().level.into());
+    let name = match model.filter(|it| it.takes_level(level)) {
+        Some(_) => format!("{}: {level}", part.kind),
         None if is_first => part.kind.clone(),
         None => format!("{}: {}", part.kind, report.model),
     };

@@ -202,8 +202,22 @@ impl Server {
         match self.workload.as_str() {
             "set" | "append" => json!(values),
             "counter" | "monotonic" | "unique-ids" | "bank" => json!(values.iter().sum::<i64>()),
-            _ => json!(values.last()),
+            _ => json!(values.last().filter(|it| **it != DELETED)),
         }
+    }
+
+    /// The rows that match a predicate.
+    fn select(&mut self, predicate: &Value) -> Map<String, Value> {
+        let prefix = predicate["prefix"].as_str().expect("a prefix");
+        let keys = self.journals.keys().filter(|key| key.starts_with(prefix));
+        let keys: Vec<String> = keys.cloned().collect();
+        let remainder = predicate["where"][2].as_i64();
+        let rows = keys.into_iter().filter_map(|key| {
+            let value = self.read(&key).as_i64()?;
+            let matches = remainder.is_none_or(|it| it == value % 2);
+            matches.then(|| (key, value.into()))
+        });
+        rows.collect()
     }
 
     /// The number of records by which the current consumer is moved.
@@ -297,12 +311,16 @@ impl Server {
                 self.write(&name(&value["from"]), &json!(-value["amount"].as_i64()?));
                 self.write(&name(&value["to"]), &value["amount"]).into()
             }
-            "txn" => {
+            "txn" | "scan" | "update" | "scan-update" => {
                 let step = |step: &Value| {
+                    if step[0] == "rp" {
+                        return json!(["rp", step[1], self.select(&step[1])]);
+                    }
                     if step[0] == "r" {
                         return json!(["r", step[1], self.read(&name(&step[1]))]);
                     }
-                    self.write(&name(&step[1]), &step[2]);
+                    let value = step[2].as_i64().unwrap_or(DELETED);
+                    self.write(&name(&step[1]), &json!(value));
                     step.clone()
                 };
                 list.map(step).collect()

@@ -80,7 +80,8 @@ pub struct Load {
     /// The programs of [`Load::paths`], once the playbook has been loaded.
     #[serde(skip)]
     pub scripts: Vec<&'static Script>,
-    /// The isolation level that transactions must satisfy. Defaults to `strict-serializable`.
+    /// The isolation level that transactions must satisfy. Defaults to `strict-serializable`. Registers
+    /// take `sequential`, `causal` and the session guarantees.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub level: Option<String>,
     /// Overrides of the system's parameters for this workload.

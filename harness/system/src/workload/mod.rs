@@ -12,6 +12,7 @@ mod final_read;
 mod load;
 mod lock;
 mod own;
+mod predicates;
 mod register;
 mod shared;
 mod single;
@@ -47,6 +48,7 @@ const BUILT_IN: &[&Workload] = &[
     &lock::LOCK,
     &transaction::APPEND,
     &transaction::READ_WRITE,
+    &predicates::PREDICATES,
     &bank::BANK,
     &single::LOG,
     &watch::WATCH,
@@ -168,7 +170,9 @@ impl Kind {
     /// True for reads, and for transactions that only read.
     pub fn is_read_only(self, invocation: &Invocation) -> bool {
         match &invocation.value {
-            Value::Array(steps) if self.0.has_transactions => steps.iter().all(|it| it[0] == "r"),
+            Value::Array(steps) if self.0.has_transactions => {
+                steps.iter().all(|it| it[0] == "r" || it[0] == "rp")
+            }
             _ => self.0.reads.contains(&&*invocation.f),
         }
     }
@@ -191,6 +195,15 @@ impl Kind {
 
     pub fn has_transactions(self) -> bool {
         self.0.has_transactions
+    }
+
+    /// The model's name for an operation. The checker recognises transactions by their steps.
+    pub fn in_model(self, f: &str) -> &str {
+        if self.has_transactions() && self.is_built_in() {
+            "txn"
+        } else {
+            f
+        }
     }
 
     /// True if its final reads remove what they read, and may fail because nothing is left.

@@ -64,13 +64,24 @@ const REGISTERS: Format = Format {
 };
 
 /// True if the answer has the steps of the transaction that was sent, with results in its reads.
-fn is_transaction(sent: &Invocation, answer: &Value, is_result: fn(&Value) -> bool) -> bool {
+pub(super) fn is_transaction(
+    sent: &Invocation,
+    answer: &Value,
+    is_result: fn(&Value) -> bool,
+) -> bool {
     let (Some(sent), Some(answer)) = (sent.value.as_array(), answer.as_array()) else {
         return false;
     };
     let is_step = |(sent, answer): (&Value, &Value)| {
         let same = sent[0] == answer[0] && sent[1] == answer[1];
-        same && (sent == answer || sent[0] == "r" && answer.get(2).is_some_and(is_result))
+        let result = answer.get(2);
+        same && match sent[0].as_str() {
+            Some("r") => result.is_some_and(is_result) || sent == answer,
+            Some("rp") => result
+                .and_then(Value::as_object)
+                .is_some_and(|rows| rows.values().all(is_result)),
+            _ => sent == answer,
+        }
     };
     sent.len() == answer.len() && sent.iter().zip(answer).all(is_step)
 }
@@ -101,7 +112,7 @@ impl Transactions {
     }
 }
 
-fn rotation(context: GeneratorContext<'_>) -> Rotation {
+pub(super) fn rotation(context: GeneratorContext<'_>) -> Rotation {
     Rotation {
         width: context.key_count(),
         writes: context.load.writes_per_key.unwrap_or_default().bounds(),
