@@ -140,7 +140,9 @@ chores:
     - {method: POST, path: /v3/kv/compaction, body: '{"revision":"{{ json.header.revision }}","physical":true}'}
   defragment: [{method: POST, path: /v3/maintenance/defragment, body: "{}"}]
 
-promises: {with: {snapshot_count: 100}}    # so that short runs have snapshots
+promises:
+  with: {snapshot_count: 100}   # so that short runs have snapshots
+  settings: {snapshot_count: {from: 10, to: 2000}, election_ms: [250, 500, 1000]}
 
 client:
   http: {address: "http://{{ node.address }}:{{ client_port }}"}

@@ -6,6 +6,7 @@ about: >-
 parameters:
   reads: barrier                # linearizable; `verify` and `local` can return old values
   version: ""                   # of the library, such as 1.7.3; by default Debian's
+  snapshot_entries: 0           # entries between two snapshots; 0 for the library's default
   http_port: 8000
   peer_port: 8100
 
@@ -40,6 +41,7 @@ daemon:
       }}{% endfor %}
     - -data=/var/lib/ordeal/hashicorp-raft
     - "-reads={{ reads }}"
+    - "-snapshot-entries={{ snapshot_entries }}"
   log: /var/log/ordeal-hashicorp-raft.log
 
 version: {http: {path: /status}, answer: json.version or version}  # of the library
@@ -70,6 +72,9 @@ members:
   demote: {method: POST, path: "/members/demote/{{ target.peer_address }}:{{ peer_port }}"}
   remove: {method: POST, path: "/members/remove/{{ target.peer_address }}:{{ peer_port }}"}
   transfer: {method: POST, path: "/members/transfer/{{ target.peer_address }}:{{ peer_port }}"}
+
+promises:
+  settings: {snapshot_entries: {from: 20, to: 2000}}
 
 client:
   http: {address: "http://{{ node.address }}:{{ http_port }}"}

@@ -37,7 +37,7 @@ chores:
 
 promises:
   nodes: [1]
-  sweep: {with: {appendfsync: always}}
+  with: {appendfsync: always}
 
 client:
   exec:

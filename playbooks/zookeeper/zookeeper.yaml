@@ -116,6 +116,8 @@ promises:
   with: {reads: quorum}
   nodes: [3]
   checks: {watch: watch-latest}
+  settings: {snap_count: {from: 20, to: 5000}, sync_from_disk: [true, false], tick_ms: [250, 500, 1000]}
+  situations: {log-truncated: Truncating log to get in sync, snapshot-sent: Sending snapshot last zxid}
   sweep: {nodes: 1, with: {snap_count: 200}}
 
 client:

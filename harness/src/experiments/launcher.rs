@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use ordeal_control::cluster::{self, Cluster, Kind, lab};
+use ordeal_control::digest::sha256;
 use ordeal_control::lock::{ClusterLock, LockError, Use};
 use ordeal_control::{Control, packages, programs};
 use tokio::runtime::Runtime;
@@ -43,6 +44,22 @@ impl Place {
         match lab_name(&self.selector) {
             Some(_) => Kind::Lab,
             None => Kind::Inventory,
+        }
+    }
+
+    /// A further lab with the same store. Its name is not in use for any other store.
+    pub(crate) fn sibling(&self, purpose: &str, number: usize) -> Place {
+        let store = std::path::absolute(&self.store).unwrap_or_default();
+        let name = sha256(
+            &[
+                store.as_os_str().as_encoded_bytes(),
+                self.selector.as_bytes(),
+            ]
+            .concat(),
+        );
+        Place {
+            selector: format!("lab:{purpose}-{name:.8}-{number}"),
+            store: self.store.clone(),
         }
     }
 

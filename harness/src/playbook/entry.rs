@@ -66,6 +66,9 @@ pub struct When {
     /// Give the fault a single turn, which begins at this moment and not with `time.during`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub from: Option<Cue>,
+    /// With `from` and `after`: skip the turn if its event has not happened within this time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub within: Option<Span>,
     /// With `from`: the clients pause during the fault, and read everything back before they go on.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub read_back: bool,
@@ -99,7 +102,7 @@ fn or_one(schema: &mut Schema) {
 }
 
 impl When {
-    pub(super) const KEYS: [&str; 10] = [
+    pub(crate) const KEYS: [&str; 11] = [
         "every",
         "at",
         "for",
@@ -109,6 +112,7 @@ impl When {
         "until",
         "watch",
         "from",
+        "within",
         "read_back",
     ];
 
@@ -147,6 +151,7 @@ impl When {
             "until" => self.until = Some(map.next_value()?),
             "watch" => self.watch = Some(map.next_value()?),
             "from" => self.from = Some(map.next_value()?),
+            "within" => self.within = Some(map.next_value()?),
             "read_back" => self.read_back = map.next_value()?,
             _ => unreachable!("the caller checks the key"),
         }

@@ -188,7 +188,9 @@ fn check_schedules(playbook: &Playbook, at: &Cursor) -> Result<(), YamlError> {
     let mut faults = 0.0;
     for (index, FaultEntry { when, .. }) in playbook.faults.iter().enumerate() {
         let at = at.join(index);
-        if when.from.is_some() || when.read_back {
+        if when.within.is_some() && (when.from.is_none() || when.after.is_none()) {
+            return Err(at.join("within").error("`within` needs `from` and `after`"));
+        } else if when.from.is_some() || when.read_back {
             check_single_turn(playbook, index, &at)?;
         } else if let Some(every) = when.every {
             if every.mean.0.as_millis() < 10 {

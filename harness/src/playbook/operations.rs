@@ -47,7 +47,16 @@ fn of_kind(kind: Kind) -> Vec<Row> {
 /// The value of the first operation of each name. For transactions, of the first that both reads and
 /// writes.
 fn examples(kind: Kind) -> BTreeMap<String, Value> {
-    let load = json!({"kind": kind, "keys": 2, "transaction_length": 2});
+    let mut all = examples_of(kind, true);
+    all.extend(examples_of(kind, false));
+    all
+}
+
+fn examples_of(kind: Kind, with_removals: bool) -> BTreeMap<String, Value> {
+    let mut load = json!({"kind": kind, "keys": 2, "transaction_length": 2});
+    if with_removals && kind.operations().any(|f| kind.is_removal(f)) {
+        load["mix"] = kind.operations().map(|f| (f, 1)).collect();
+    }
     let load: Load = serde_json::from_value(load).expect("a workload");
     let mut generator = kind.generator(GeneratorContext {
         load: &load,
@@ -61,8 +70,11 @@ fn examples(kind: Kind) -> BTreeMap<String, Value> {
         Some(first) => first[0] == "rp" || value[1].is_array() && first[0] != value[1][0],
         None => true,
     };
-    let mut examples = BTreeMap::new();
-    while examples.len() < kind.operations().count() {
+    let wanted = kind
+        .operations()
+        .filter(|f| with_removals || !kind.is_removal(f));
+    let (mut examples, wanted) = (BTreeMap::new(), wanted.count());
+    while examples.len() < wanted {
         let invocation = generator.next().expect("generators are endless");
         let answer = kind.answer_format(&invocation.f).map(|it| it.example);
         let answer = serde_json::from_str(answer.unwrap_or("null")).expect("examples are JSON");

@@ -175,8 +175,10 @@ impl<'a> Run<'a> {
     /// failed: no further fault strikes then.
     async fn take_single_turns(&self, injection: &mut Injection, load: &Load) -> Option<Observed> {
         let (ending, cues) = (&self.context.ending, injection.single_turns.cues());
-        let limit =
-            Time::overtime(self.context.plan.loaded.playbook.time.during).max(SINGLE_TURN_WAIT_MIN);
+        let playbook = &self.context.plan.loaded.playbook;
+        let waits = playbook.faults.iter().filter_map(|it| it.when.within);
+        let limit = Time::overtime(playbook.time.during).max(SINGLE_TURN_WAIT_MIN)
+            + waits.map(|it| it.0).max().unwrap_or_default();
         for at in (0..cues.len()).filter(|at| cues[*at] == Some(Cue::Recovery)) {
             if !ending
                 .unless(injection.single_turns.finish_first(at, limit))

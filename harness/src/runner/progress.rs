@@ -50,6 +50,10 @@ impl Progress {
         }
     }
 
+    pub fn is_quiet(&self) -> bool {
+        self.quiet
+    }
+
     /// Sets the position in a campaign.
     pub fn set_position(&self, position: &str) {
         position.clone_into(&mut self.position.lock().expect("no holder panics"));

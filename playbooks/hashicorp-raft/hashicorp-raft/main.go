@@ -217,11 +217,17 @@ func main() {
 	peers := flag.String("peers", "127.0.0.1:8100", "peer addresses of the founders, with commas")
 	data := flag.String("data", ".", "folder for the log and the snapshots")
 	reads := flag.String("reads", "barrier", "before a read: barrier, verify, or local for nothing")
+	snapshotEntries := flag.Uint64("snapshot-entries", 0, "entries between two snapshots; 0 for the default")
 	flag.Parse()
 
 	config := raft.DefaultConfig()
 	config.LocalID = raft.ServerID(*peer)
 	config.LogLevel = "INFO"
+	if *snapshotEntries > 0 {
+		config.SnapshotThreshold = *snapshotEntries
+		config.TrailingLogs = *snapshotEntries / 4
+		config.SnapshotInterval = 200 * time.Millisecond
+	}
 	var members raft.Configuration
 	for _, p := range strings.Split(*peers, ",") {
 		members.Servers = append(members.Servers,

@@ -40,7 +40,7 @@ impl Survival {
 #[derive(Default)]
 struct Pending {
     since: Vec<usize>,
-    /// Each with the folders that it is in.
+    /// Each with the folders that it is in, or that it removes.
     names: Vec<(usize, [Id; 2])>,
     data: BTreeMap<Id, Vec<usize>>,
     /// The files whose data goes with the next commit.
@@ -87,7 +87,7 @@ impl Recording {
         let Some(cut) = cut else {
             return Survival((1..=self.changes.len()).collect());
         };
-        let (mut pending, mut folders) = (Pending::default(), BTreeSet::new());
+        let (mut pending, mut folders) = (Pending::default(), BTreeMap::new());
         for (at, change) in self.changes.iter().enumerate() {
             pending.since.push(usize::MAX);
             let (mut flushed, mut commits) = (None, false);
@@ -95,11 +95,13 @@ impl Recording {
                 Effect::Create {
                     name, file, kind, ..
                 } => {
-                    folders.extend((*kind == Kind::Folder).then_some(*file));
+                    folders.extend((*kind == Kind::Folder).then_some((name, *file)));
                     pending.names.push((at, [name.0; 2]));
                 }
-                Effect::Link { name, .. } | Effect::Remove { name } => {
-                    pending.names.push((at, [name.0; 2]));
+                Effect::Link { name, .. } => pending.names.push((at, [name.0; 2])),
+                Effect::Remove { name } => {
+                    let removed = folders.remove(name).unwrap_or(name.0);
+                    pending.names.push((at, [name.0, removed]));
                 }
                 Effect::Rename {
                     from,
@@ -108,10 +110,13 @@ impl Recording {
                     replaced,
                     is_exchange,
                 } => {
-                    pending.names.push((at, [from.0, to.0]));
+                    let (moved, removed) = (folders.remove(from), folders.remove(to));
+                    folders.extend(moved.map(|it| (to, it)));
+                    folders.extend(removed.filter(|_| *is_exchange).map(|it| (from, it)));
+                    pending.names.push((at, [from.0, removed.unwrap_or(to.0)]));
                     flushed = replaced.and(Some(*file));
                     // Moves of folders that are kept out of order could form a loop.
-                    let may_loop = cut.is_strict && from.0 != to.0 && folders.contains(file);
+                    let may_loop = cut.is_strict && from.0 != to.0 && moved.is_some();
                     commits = *is_exchange || may_loop;
                 }
                 Effect::Write { file, .. } => pending.data.entry(*file).or_default().push(at),

@@ -145,8 +145,10 @@ impl Ledgers {
     /// Lets go of a file that has no name left, unless a power cut can still bring it back.
     pub(super) fn forget(&mut self, inode: Inode) {
         for ledger in self.each() {
-            if ledger.names.len() == 0 {
+            // The next new file may get the number of one that the undo log does not keep open.
+            if ledger.names.len() == 0 || !ledger.data.has(inode) {
                 ledger.data.keep(inode);
+                ledger.flushed.remove(&inode);
             } else {
                 ledger.flushed.insert(inode);
             }

@@ -10,6 +10,7 @@ mod filesystem;
 mod gate;
 mod ledger;
 mod names;
+mod passage;
 mod recorder;
 mod undo;
 

@@ -118,6 +118,19 @@ impl Change {
         }
     }
 
+    /// The folders that it changes. One that it removes had to be emptied first, so that counts too.
+    fn folders(&self) -> BTreeSet<Inode> {
+        let removed = match self {
+            Change::Removed(entry, file) | Change::Renamed(_, entry, Some(file)) => {
+                let folder = file.metadata().ok().filter(Metadata::is_dir);
+                folder.map(|it| (entry.parent.0, it.ino()))
+            }
+            _ => None,
+        };
+        let parents = self.entries().into_iter().map(|entry| entry.parent);
+        parents.chain(removed).collect()
+    }
+
     fn undo(self, restored: &mut Restored) -> Result<()> {
         match self {
             Change::Created(entry) => match entry.among(restored) {
@@ -153,8 +166,7 @@ impl NameLog {
     pub(super) fn keep(&mut self, folder: Inode) {
         let mut synced = BTreeSet::from([folder]);
         for index in (0..self.0.len()).rev() {
-            let entries = self.0[index].entries();
-            let folders: BTreeSet<Inode> = entries.into_iter().map(|entry| entry.parent).collect();
+            let folders = self.0[index].folders();
             if !synced.is_disjoint(&folders) {
                 synced.extend(folders);
                 self.0.remove(index);

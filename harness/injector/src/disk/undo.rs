@@ -47,6 +47,10 @@ impl UndoLog {
         self.sectors > SECTORS_MAX || self.files.len() > FILES_MAX
     }
 
+    pub(super) fn has(&self, inode: Inode) -> bool {
+        self.files.contains_key(&inode)
+    }
+
     fn dirty(&mut self, inode: Inode, file: &File) -> Result<&mut Dirty> {
         if self.files.get(&inode).is_some_and(Dirty::is_written_back) {
             self.keep(inode);

@@ -17,6 +17,7 @@ use crate::runner::{Plan, Progress};
 #[command(after_help = "Examples:\n  \
     ordeal hunt --system my-system.yaml --for 10m\n  \
     ordeal hunt --system etcd --set version=3.4.16\n  \
+    ordeal hunt --system etcd --known 'crc mismatch'\n  \
     ordeal hunt standard --for 30m\n  \
     ordeal hunt my-test.yaml --for 8h --shard 2/4 --store shard-2\n  \
     ordeal hunt my-test.yaml --for 0s      # only show the findings so far\n\n\
@@ -26,10 +27,30 @@ pub(super) struct Hunt {
     #[arg(required_unless_present = "system", conflicts_with = "system")]
     playbook: Option<PathBuf>,
 
-    /// A system's file or name, instead of a playbook: try all its workloads under all faults that it
-    /// should survive
+    /// A system's file or name, instead of a playbook: generate episodes from its workloads, its settings
+    /// and the faults that it should survive
     #[arg(long, value_name = "FILE")]
     system: Option<String>,
+
+    /// With --system: vary fixed scenarios, such as `crashes` or `all`, in place of generating episodes
+    #[arg(
+        long,
+        value_name = "NAMES",
+        value_delimiter = ',',
+        requires = "system",
+        conflicts_with = "playbook"
+    )]
+    scenario: Vec<String>,
+
+    /// A regular expression for a finding that you know; it is listed, but neither shrunk nor counted in the
+    /// exit code
+    #[arg(long, value_name = "REGEX", value_parser = |text: &str| regex_lite::Regex::new(text).map(|_| text.to_owned()))]
+    known: Vec<String>,
+
+    /// The most labs that search side by side, while processors are idle [default: one more than the
+    /// processors, at most 8]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=32))]
+    labs: Option<u8>,
 
     /// Time for searching and shrinking, not counting the runs of --confirm
     #[arg(long = "for", value_name = "TIME", default_value = "30m")]
@@ -55,7 +76,7 @@ impl Hunt {
     fn search(&self) -> anyhow::Result<Search> {
         let Some(playbook) = &self.playbook else {
             let system = self.system.as_deref().unwrap_or_default();
-            let search = standard::search(system, &self.set.values(), self.seed);
+            let search = standard::search(system, &self.set.values(), self.seed, &self.scenario);
             return search.map_err(|error| UsageError(format!("{error:#}")).into());
         };
         let plan = Plan::read(playbook, &self.set.values(), Some(self.seed));
@@ -68,19 +89,21 @@ impl Hunt {
         plan.check_manual_steps(false).map_err(UsageError::wrap)?;
         Ok(Search {
             plans: vec![plan],
+            grammar: None,
             dropped: Vec::new(),
         })
     }
 
     pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
-        let Search { plans, dropped } = self.search()?;
+        let processors = std::thread::available_parallelism().map_or(1, usize::from);
         let options = Options {
             seed: self.seed,
             shard: self.shard.number,
             confirm: self.confirm,
+            labs: self.labs.map_or((processors + 1).min(8), usize::from),
+            known: self.known.clone(),
         };
-        let mut hunter = Hunter::resume(context.place(), plans, options)?;
-        hunter.summary.dropped = dropped;
+        let mut hunter = Hunter::resume(context.place(), self.search()?, options)?;
         let mut result = Ok(());
         if !self.time.0.is_zero() {
             result = hunter.search(self.time.0, Progress::brief(context.json))?;

@@ -2,7 +2,7 @@
 //!
 //! Logs are the only trace that every system has. Their lines name roles, messages and code paths.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
@@ -14,20 +14,24 @@ const WORDS_MAX: usize = 24;
 /// Limit for logs whose lines do not repeat.
 const BEHAVIOURS_PER_LOG_MAX: usize = 1_000;
 
-/// Hashes of the errors that clients saw, the kinds of log lines, and which kind followed which.
-pub(crate) fn of(results: &Results, logs: &Path) -> BTreeSet<u64> {
+/// Hashes of the errors that clients saw, the kinds of log lines, and which kind followed which. Also returns one
+/// line of each kind.
+pub(crate) fn of(results: &Results, logs: &Path) -> (BTreeSet<u64>, Vec<String>) {
+    let mut kinds = BTreeMap::new();
     let errors = results.figures.errors.keys();
     let mut all: BTreeSet<u64> = errors.map(|error| template(error)).collect();
     for log in fs::read_dir(logs).into_iter().flatten().flatten() {
         let bytes = fs::read(log.path()).unwrap_or_default();
-        all.extend(of_log(&String::from_utf8_lossy(&bytes)));
+        all.extend(of_log(&String::from_utf8_lossy(&bytes), &mut kinds));
     }
-    all
+    (all, kinds.into_values().collect())
 }
 
-fn of_log(log: &str) -> BTreeSet<u64> {
+fn of_log(log: &str, kinds: &mut BTreeMap<u64, String>) -> BTreeSet<u64> {
     let (mut all, mut previous) = (BTreeSet::new(), 0_u64);
-    for line in log.lines().map(template) {
+    for text in log.lines() {
+        let line = template(text);
+        kinds.entry(line).or_insert_with(|| text.to_owned());
         all.extend([line, previous.rotate_left(1) ^ line]);
         previous = line;
         if all.len() >= BEHAVIOURS_PER_LOG_MAX {
@@ -37,12 +41,15 @@ fn of_log(log: &str) -> BTreeSet<u64> {
     all
 }
 
-/// Hashes a line without its times, numbers, addresses and IDs.
-fn template(line: &str) -> u64 {
+/// The first words of a line, without its times, numbers, addresses and IDs.
+pub(super) fn words(line: &str) -> impl Iterator<Item = &str> {
     let words = line.split(|c: char| !c.is_alphanumeric());
     let words = words.filter(|word| !word.is_empty() && !word.contains(char::is_numeric));
-    let digest = words
-        .take(WORDS_MAX)
+    words.take(WORDS_MAX)
+}
+
+fn template(line: &str) -> u64 {
+    let digest = words(line)
         .fold(Sha256::new(), Digest::chain_update)
         .finalize();
     u64::from_le_bytes(digest[..8].try_into().expect("eight bytes"))
@@ -54,6 +61,7 @@ mod tests {
 
     #[test]
     fn the_order_of_lines_matters_but_their_numbers_do_not() {
+        let of_log = |log| of_log(log, &mut BTreeMap::new());
         let log = of_log("10:01 n1 became candidate\n10:02 n1 became leader, id=9f3a");
         assert_eq!(
             log,

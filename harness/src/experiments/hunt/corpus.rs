@@ -36,10 +36,6 @@ impl Corpus {
         self.seen.len() - before
     }
 
-    pub(crate) fn runs(&self) -> usize {
-        self.attempts.len()
-    }
-
     /// Chooses a schedule to mutate.
     pub(crate) fn choose(&self, random: &mut impl Rng) -> Option<&Schedule> {
         let chosen = self

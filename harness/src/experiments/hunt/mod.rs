@@ -1,15 +1,22 @@
-//! The search of `ordeal hunt`: like a coverage-guided fuzzer, with schedules of faults as inputs.
+//! The search of `ordeal hunt`.
 //!
-//! Each run is reduced to the [`behaviours`] that it showed. The next schedule is a mutation of an
-//! earlier one, chosen by how rare its behaviours are.
+//! With only a system file, a [`grammar`] generates each run, steered by what the hunt has [reached](reach).
+//!
+//! With playbooks, it works like a coverage-guided fuzzer. Each run is reduced to the [`behaviours`] that it
+//! showed. The next schedule is a mutation of an earlier one, chosen by how rare its behaviours are.
 //!
 //! A hunt has no state besides a file in the folder of each of its runs. So it resumes from the
 //! store, and shards are combined by merging their stores.
 
 mod behaviours;
 mod corpus;
+mod grammar;
+mod labs;
+mod reach;
+mod scenarios;
 mod schedule;
 pub(crate) mod standard;
+mod subject;
 mod summary;
 
 use std::time::{Duration, Instant};
@@ -18,17 +25,20 @@ use anyhow::{Context as _, bail};
 use ordeal_checker::Verdict;
 use ordeal_control::yaml::units::Span;
 use ordeal_system::generator;
-use rand::RngExt;
+use rand::{Rng, RngExt};
 use serde::{Deserialize, Serialize};
 
 use super::launcher::{FinishedRun, Launcher, Place, changed};
-use super::shrink::{SearchLimits, Shrunk, shrink};
+use super::shrink::Shrunk;
 use crate::runner::{Plan, Progress};
 use crate::store::{self, RunFolder};
 use crate::verdict::Results;
 use crate::verdict::failure::Failure;
 use corpus::{Attempt, Corpus};
+use grammar::{Aim, Grammar};
+use reach::Reached;
 use schedule::{Mutator, Schedule};
+use standard::Search;
 use summary::Summary;
 
 const FILE: &str = "hunt.json";
@@ -45,15 +55,21 @@ struct Record {
     /// False if the run proves nothing.
     is_decided: bool,
     shrunk: Vec<(Failure, Shrunk)>,
+    #[serde(default)]
+    reached: Reached,
 }
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Options {
     pub(crate) seed: u64,
     /// The number of this shard. Each shard tries different schedules.
     pub(crate) shard: usize,
     /// The number of runs of each smallest plan.
     pub(crate) confirm: u32,
+    /// The most labs that search side by side.
+    pub(crate) labs: usize,
+    /// Regular expressions for the findings that need not be shrunk, and do not fail the hunt.
+    pub(crate) known: Vec<String>,
 }
 
 /// A playbook, and the attempts that vary it.
@@ -61,6 +77,36 @@ struct Track {
     id: String,
     plan: Plan,
     corpus: Corpus,
+    /// The number of its runs that have begun.
+    begun: usize,
+}
+
+/// A run that is about to begin.
+struct Draw {
+    track: usize,
+    schedule: Schedule,
+    plan: Plan,
+    aims: Vec<Aim>,
+}
+
+impl Track {
+    fn variation(&self, number: usize, random: &mut impl Rng) -> anyhow::Result<(Schedule, Plan)> {
+        let Track { plan, corpus, .. } = self;
+        let fresh = Plan::of(plan.loaded.clone(), random.random::<u32>().into())?;
+        let mut schedule = Schedule::of(&fresh);
+        if let Some(earlier) = corpus.choose(random) {
+            let parent = if number.is_multiple_of(FRESH_EVERY) {
+                &schedule
+            } else {
+                earlier
+            };
+            schedule = Mutator::new(&fresh).mutate(parent, random);
+        }
+        let plan = changed(&fresh, |playbook| schedule.apply(playbook));
+        let plan =
+            plan.context("cannot vary the playbook: it would exceed a limit; use fewer clients")?;
+        Ok((schedule, plan))
+    }
 }
 
 pub(crate) struct Hunter {
@@ -68,6 +114,7 @@ pub(crate) struct Hunter {
     place: Place,
     /// They take turns. There is at least one.
     tracks: Vec<Track>,
+    grammar: Option<Grammar>,
     /// The number of latest runs in which the harness failed.
     harness_failures: u32,
     pub(crate) summary: Summary,
@@ -75,53 +122,54 @@ pub(crate) struct Hunter {
 
 impl Hunter {
     /// A hunt that ignores earlier runs.
-    pub(crate) fn new(place: Place, plans: Vec<Plan>, options: Options) -> Self {
+    pub(crate) fn new(place: Place, search: Search, options: Options) -> Self {
+        let Search {
+            plans,
+            grammar,
+            dropped,
+        } = search;
         let playbooks = || plans.iter().map(|plan| &plan.loaded.playbook);
         let entries = playbooks().flat_map(|playbook| playbook.faults.iter());
-        let summary = Summary {
+        let mut summary = Summary {
+            dropped,
             faults: entries
                 .map(|entry| (entry.fault.kind().into(), 0))
                 .collect(),
             not_reached: playbooks().map(|playbook| playbook.name.clone()).collect(),
             ..Summary::default()
         };
+        let kinds = grammar.iter().flat_map(Grammar::fault_kinds);
+        summary
+            .faults
+            .extend(kinds.map(|kind| (kind.to_owned(), 0)));
         let tracks = plans.into_iter().map(|plan| Track {
             id: format!("{} {}", plan.digest(), options.seed),
             plan,
             corpus: Corpus::default(),
+            begun: 0,
         });
         Hunter {
+            tracks: tracks.collect(),
             options,
             place,
-            tracks: tracks.collect(),
+            grammar,
             harness_failures: 0,
             summary,
         }
     }
 
     /// Reads the earlier runs of this hunt from the store.
-    pub(crate) fn resume(place: Place, plans: Vec<Plan>, options: Options) -> anyhow::Result<Self> {
-        let mut hunter = Hunter::new(place, plans, options);
+    pub(crate) fn resume(place: Place, search: Search, options: Options) -> anyhow::Result<Self> {
+        let mut hunter = Hunter::new(place, search, options);
         for folder in store::list(&hunter.place.store)? {
             if let Ok(record) = folder.read_json::<Record>(FILE)
                 && let Some(track) = hunter.tracks.iter().position(|it| it.id == record.hunt)
             {
                 hunter.add(track, &folder, record);
+                hunter.tracks[track].begun += 1;
             }
         }
         Ok(hunter)
-    }
-
-    /// Hunts for `time`. The outer error means that nothing was started. After the inner one, the
-    /// summary has the findings so far.
-    pub(crate) fn search(
-        &mut self,
-        time: Duration,
-        progress: Progress,
-    ) -> anyhow::Result<anyhow::Result<()>> {
-        self.plans().try_for_each(|plan| self.place.check(plan))?;
-        let launcher = Launcher::prepare(&self.place, self.plans(), false, progress)?;
-        Ok(self.hunt(&launcher, time).and(launcher.release()))
     }
 
     pub(crate) fn plans(&self) -> impl Iterator<Item = &Plan> {
@@ -139,7 +187,9 @@ impl Hunter {
         let start = Instant::now();
         while !launcher.is_interrupted() && start.elapsed() < time {
             show_time_left(launcher, time.saturating_sub(start.elapsed()));
-            let ran = self.attempt(launcher)?;
+            let draw = self.draw()?;
+            let ran = launcher.run(draw.plan.clone())?;
+            self.conclude(draw, &ran, launcher.is_interrupted(), &launcher.progress)?;
             if ran.report.results().has_symptom(symptom) {
                 return Ok(Some(ran.folder));
             }
@@ -149,19 +199,25 @@ impl Hunter {
 
     /// Returns the number of new behaviours.
     fn add(&mut self, track: usize, folder: &RunFolder, record: Record) -> usize {
+        let results = folder.read_json::<Results>("results.json").ok();
         for failure in &record.attempt.failures {
-            self.summary.finding(failure).runs.push(folder.name());
+            let mut properties = results.iter().flat_map(|it| &it.properties);
+            let property = properties.find(|it| failure.is_of(it));
+            let finding = self.summary.finding(failure, property, &self.options.known);
+            finding.runs.push(folder.name());
+            if let Some((_, shrunk)) = record.shrunk.iter().find(|it| it.0 == *failure) {
+                finding.smallest = Some(shrunk.clone());
+            }
         }
-        for (failure, shrunk) in record.shrunk {
-            self.summary.finding(&failure).smallest = Some(shrunk);
-        }
+        self.summary.reach.add(record.reached);
         let new = self.tracks[track].corpus.add(record.attempt);
         let name = &self.tracks[track].plan.loaded.playbook.name;
         self.summary.not_reached.retain(|it| it != name);
-        let turns = folder
-            .read_json::<Results>("results.json")
-            .map(|it| it.faults);
-        for turn in turns.iter().flatten().filter(|it| it.is_effective()) {
+        for turn in results
+            .iter()
+            .flat_map(|it| &it.faults)
+            .filter(|it| it.is_effective())
+        {
             *self.summary.faults.entry(turn.kind.clone()).or_default() += 1;
         }
         self.summary.runs += 1;
@@ -170,72 +226,71 @@ impl Hunter {
         new
     }
 
-    /// Searches for failures. Up to a third of the time is spent on shrinking them.
-    fn hunt(&mut self, launcher: &Launcher, time: Duration) -> anyhow::Result<()> {
-        let start = Instant::now();
-        while !launcher.is_interrupted() {
-            let left = time.saturating_sub(start.elapsed());
-            show_time_left(launcher, left);
-            let findings = &self.summary.findings;
-            let open: Vec<usize> = (0..findings.len())
-                .filter(|at| findings[*at].smallest.is_none())
-                .collect();
-            if left <= time / 3 && !open.is_empty() {
-                self.shrink(launcher, open[0], left / open.len() as u32)?;
-            } else if left.is_zero() {
-                break;
-            } else {
-                self.attempt(launcher)?;
-            }
-        }
-        Ok(())
-    }
-
-    fn next_plan(&self, Track { plan, corpus, .. }: &Track) -> anyhow::Result<(Schedule, Plan)> {
-        let number = corpus.runs();
-        let stream = format!("hunt {}", self.options.shard);
+    /// The next run, of the track that has had the fewest.
+    fn draw(&mut self) -> anyhow::Result<Draw> {
+        let begun = |track: &usize| self.tracks[*track].begun;
+        let track = (0..self.tracks.len()).min_by_key(begun).unwrap_or_default();
+        let (number, stream) = (begun(&track), format!("hunt {}", self.options.shard));
+        self.tracks[track].begun += 1;
         let mut random = generator::random(self.options.seed, &stream, number as u64);
-        let fresh = Plan::of(plan.loaded.clone(), random.random::<u32>().into())?;
-        let mut schedule = Schedule::of(&fresh);
-        if let Some(earlier) = corpus.choose(&mut random) {
-            let parent = if number.is_multiple_of(FRESH_EVERY) {
-                &schedule
-            } else {
-                earlier
-            };
-            schedule = Mutator::new(&fresh).mutate(parent, &mut random);
-        }
-        let plan = changed(&fresh, |playbook| schedule.apply(playbook));
-        let mut plan =
-            plan.context("cannot vary the playbook: it would exceed a limit; use fewer clients")?;
+        let (schedule, mut plan, aims) = if let Some(grammar) = &self.grammar {
+            let (plan, aims) = grammar.episode(&self.summary.reach, &mut random)?;
+            (Schedule::of(&plan), plan, aims)
+        } else {
+            let (schedule, plan) = self.tracks[track].variation(number, &mut random)?;
+            (schedule, plan, Vec::new())
+        };
         plan.purpose = Some("hunt".into());
         // The failure of one workload must not cut the others short.
         plan.stop_on_violation = plan.loaded.playbook.workloads.len() == 1;
-        Ok((schedule, plan))
+        Ok(Draw {
+            track,
+            schedule,
+            plan,
+            aims,
+        })
     }
 
-    /// Runs one schedule. Fails if the harness keeps failing.
-    fn attempt(&mut self, launcher: &Launcher) -> anyhow::Result<FinishedRun> {
-        let runs = |track: &usize| self.tracks[*track].corpus.runs();
-        let track = (0..self.tracks.len()).min_by_key(runs).unwrap_or_default();
-        let (schedule, plan) = self.next_plan(&self.tracks[track])?;
-        let ran = launcher.run(plan)?;
+    /// Records a run. Fails if the harness keeps failing.
+    fn conclude(
+        &mut self,
+        draw: Draw,
+        ran: &FinishedRun,
+        is_interrupted: bool,
+        progress: &Progress,
+    ) -> anyhow::Result<()> {
+        let Draw {
+            track,
+            schedule,
+            plan,
+            aims,
+        } = draw;
         let results = ran.report.results();
         let failures = Failure::all(results);
-        if launcher.is_interrupted() && failures.is_empty() {
-            return Ok(ran);
+        if is_interrupted && failures.is_empty() {
+            return Ok(());
         }
         let doubt = doubt(results);
         let is_decided = doubt.is_none() || !failures.is_empty();
         let outcome = match (failures.first(), doubt) {
             (Some(failure), _) => failure.to_string(),
             (None, Some(doubt)) => format!("undecided: {doubt}"),
-            (None, None) => match results.missed_goals().next() {
+            // Episodes wait for situations that may not occur.
+            (None, None) => match results.missed_goals().find(|_| self.grammar.is_none()) {
                 Some(goal) => format!("unknown: not met: {}", goal.name),
                 None => "no violation".into(),
             },
         };
-        let behaviours = behaviours::of(results, &ran.folder.file("logs"));
+        let (behaviours, lines) = behaviours::of(results, &ran.folder.file("logs"));
+        let reached = self.grammar.as_ref().map(|grammar| {
+            Reached::of(
+                &plan.loaded.playbook,
+                results,
+                &grammar.situations,
+                &aims,
+                &lines,
+            )
+        });
         let record = Record {
             hunt: self.tracks[track].id.clone(),
             attempt: Attempt {
@@ -245,12 +300,13 @@ impl Hunter {
             },
             is_decided,
             shrunk: Vec::new(),
+            reached: reached.unwrap_or_default(),
         };
         ran.folder.write_json(FILE, &record)?;
         ran.folder.hand_over();
         let new = self.add(track, &ran.folder, record);
         let (number, name) = (self.summary.runs, ran.folder.name());
-        launcher.progress.log(&format!(
+        progress.log(&format!(
             "{number:>4} {name}: {outcome}; new behaviours: {new}"
         ));
         if let Some(error) = results.harness.errors.first().filter(|_| !is_decided) {
@@ -261,32 +317,6 @@ impl Hunter {
         } else {
             self.harness_failures = 0;
         }
-        Ok(ran)
-    }
-
-    fn shrink(
-        &mut self,
-        launcher: &Launcher,
-        finding: usize,
-        time: Duration,
-    ) -> anyhow::Result<()> {
-        let finding = &mut self.summary.findings[finding];
-        let folder = RunFolder::open(&self.place.store, &finding.runs[0])?;
-        let limits = SearchLimits {
-            tries: 1,
-            runs: 30,
-            confirm: self.options.confirm,
-            deadline: Some(Instant::now() + time),
-        };
-        let failure = finding.failure.clone();
-        let (shrunk, _) = shrink(launcher, &folder, failure.clone(), limits)?;
-        if !launcher.is_interrupted() {
-            let mut record: Record = folder.read_json(FILE)?;
-            record.shrunk.push((failure, shrunk.clone()));
-            folder.write_json(FILE, &record)?;
-            folder.hand_over();
-        }
-        finding.smallest = Some(shrunk);
         Ok(())
     }
 }

@@ -1,191 +1,89 @@
-//! The playbooks of a hunt that has only a system file. `standard.yml` has their parts.
+//! The search of a hunt that has only a system file: generated episodes, or scenarios by name.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
-use anyhow::{Result, anyhow};
+use anyhow::{Result, bail};
 use ordeal_control::yaml::source::Source;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use super::schedule::AT_ONCE;
+use super::grammar::{self, Grammar};
+use super::scenarios;
+use super::subject::Subject;
 use super::summary::Dropped;
-use crate::experiments::promises::{self, Draft, workloads};
-use crate::playbook::{FaultEntry, system_parameters};
 use crate::runner::Plan;
 
-const PARTS: &str = include_str!("standard.yml");
-
-#[derive(Deserialize)]
-struct Parts {
-    workloads: Vec<Value>,
-    time: Value,
-    scenarios: Vec<Scenario>,
-}
-
-#[derive(Deserialize)]
-struct Scenario {
-    name: String,
-    on: Size,
-    /// These take the place of the usual ones of the same kind.
-    #[serde(default)]
-    workloads: Vec<Value>,
-    faults: Vec<Value>,
-}
-
-#[derive(Clone, Copy, Deserialize)]
-#[serde(rename_all = "lowercase")]
-enum Size {
-    Smallest,
-    Largest,
-    /// The largest, if it has more than one node.
-    Replicas,
-}
-
-/// One plan for each scenario that the system should survive, and what was left out.
+/// What a hunt tries, and what was left out.
 pub(crate) struct Search {
+    /// The playbooks that it varies. With a grammar, there is one, which only says what the episodes need.
     pub(crate) plans: Vec<Plan>,
+    pub(crate) grammar: Option<Grammar>,
     pub(crate) dropped: Vec<Dropped>,
 }
 
-/// `set` has values for the system's parameters.
-pub(crate) fn search(name: &str, set: &BTreeMap<String, String>, seed: u64) -> Result<Search> {
-    let source = ordeal_system::find(name, Path::new(".")).map_err(|why| anyhow!(why))?;
-    plans_of(&source, set, seed)
+/// `set` has values for the system's parameters. Without `scenarios`, the episodes are generated.
+pub(crate) fn search(
+    name: &str,
+    set: &BTreeMap<String, String>,
+    seed: u64,
+    scenarios: &[String],
+) -> Result<Search> {
+    search_of(&Subject::find(name, set, seed)?, scenarios)
 }
 
-/// Finds the mistakes in the faults and checks that a system file promises. Those that it only
-/// inherits matter to nobody until a hunt.
+/// Finds the mistakes in what a system file promises. Those that it only inherits matter to nobody until a hunt.
 pub(crate) fn lint(source: &Source, set: &BTreeMap<String, String>) -> Result<()> {
     let keys: Value = source.parse().unwrap_or_default();
-    if !keys["promises"]["faults"].is_null() || !keys["promises"]["checks"].is_null() {
-        plans_of(source, set, 1)?;
+    let checked = ["faults", "checks", "settings", "situations", "except"];
+    if checked.iter().any(|key| !keys["promises"][key].is_null()) {
+        search_of(&Subject::of(source.clone(), set, 1)?, &[])?;
     }
     Ok(())
 }
 
-fn kind_of(fault: &Value) -> &'static str {
-    let entry = serde_json::from_value::<FaultEntry>(fault.clone());
-    entry.map_or("", |entry| entry.fault.kind())
-}
-
-fn plans_of(source: &Source, set: &BTreeMap<String, String>, seed: u64) -> Result<Search> {
-    let (file, text) = ("standard.yml".into(), PARTS.to_owned());
-    let parts: Parts = Source { file, text }.parse()?;
-    let system = promises::system(source)?;
-    let mut with = system.definition.promises.with.clone();
-    with.extend(system_parameters(set));
-    ordeal_system::check_parameters(&system.definition, &with).map_err(|(_, why)| anyhow!(why))?;
-    let promises = &system.definition.promises;
-    let invalid = |key: &str, why: String| source.error(&["promises".into(), key.into()], why);
-
-    let all_faults = parts.scenarios.iter().flat_map(|it| &it.faults);
-    let mut kinds: Vec<&str> = all_faults.map(kind_of).collect();
+fn search_of(subject: &Subject, names: &[String]) -> Result<Search> {
+    let mut kinds = grammar::kinds();
     kinds.sort_unstable();
     kinds.dedup();
-    if let Some(kind) = promises
-        .except
-        .iter()
-        .find(|it| !kinds.contains(&it.as_str()))
-    {
+    let mut except = subject.system.definition.promises.except.iter();
+    if let Some(kind) = except.find(|it| !kinds.contains(it)) {
         let why = format!(
             "a hunt has no fault `{kind}`; expected one of {}",
             kinds.join(", ")
         );
-        return Err(invalid("except", why).into());
+        return Err(subject
+            .source
+            .error(&["promises".into(), "except".into()], why)
+            .into());
     }
-
-    let is_known = |kind: &&String| {
-        promises.workloads.contains(kind) || parts.workloads.iter().any(|it| it["kind"] == **kind)
-    };
-    if let Some(kind) = promises.checks.keys().find(|kind| !is_known(kind)) {
-        let why = format!("the hunt has no workload `{kind}`; name it in `workloads`");
-        return Err(invalid("checks", why).into());
-    }
-
-    let smallest = promises.nodes.iter().copied().min().unwrap_or(1);
-    let largest = promises.nodes.iter().copied().max().unwrap_or(3);
-    let reference = json!({"use": std::path::absolute(&source.file)?, "with": with});
-    let keys = json!({"name": "hunt", "system": reference, "nodes": largest, "time": parts.time,
-        "faults_at_once": AT_ONCE});
-    let draft = Draft { keys, seed };
-    let draft = draft.with(
-        "workloads",
-        workloads(source, &system, &parts.workloads, &draft)?,
-    );
-
-    let (mut plans, mut dropped) = (Vec::new(), Vec::new());
-    for (index, fault) in promises.faults.iter().enumerate() {
-        let at = ["promises".into(), "faults".into(), index.into()];
-        let plan = draft.with("faults", vec![fault.clone()]).plan();
-        plan.map_err(|error| source.error(&at, error.message))?;
-    }
-    if !promises.faults.is_empty() {
-        let draft = draft.with("name", "hunt-own-faults");
-        let plan = draft.with("faults", promises.faults.clone()).plan();
-        plans.push(plan.map_err(|error| invalid("faults", error.message))?);
-    }
-    for scenario in &parts.scenarios {
-        let name = format!("hunt-{}", scenario.name);
-        let mut leave_out = |fault: Option<&str>, reason: &str| {
-            let (scenario, fault, reason) =
-                (name.clone(), fault.map(str::to_owned), reason.to_owned());
-            let one = Dropped {
-                scenario,
-                fault,
-                reason,
-            };
-            if !dropped.contains(&one) {
-                dropped.push(one);
-            }
-        };
-        let nodes = match scenario.on {
-            Size::Smallest => smallest,
-            Size::Replicas if largest == 1 => {
-                leave_out(None, "the system has only one node");
-                continue;
-            }
-            Size::Largest | Size::Replicas => largest,
-        };
-        let mut draft = draft.with("name", name.as_str()).with("nodes", nodes);
-        if !scenario.workloads.is_empty() {
-            let candidates = [&scenario.workloads[..], &parts.workloads].concat();
-            draft = draft.with(
-                "workloads",
-                workloads(source, &system, &candidates, &draft)?,
-            );
-        }
-        let mut faults = scenario.faults.clone();
-        if system.definition.leader.is_none() {
-            faults.iter_mut().for_each(without_leader);
-        }
-        // A system may lack what a fault needs, such as a way to change its members.
-        faults.retain(|fault| {
-            let reason = if promises.except.iter().any(|it| it == kind_of(fault)) {
-                Some("it is in `promises.except`".to_owned())
-            } else {
-                let planned = draft.with("faults", vec![fault.clone()]).plan();
-                planned.err().map(|error| error.message)
-            };
-            reason
-                .inspect(|it| leave_out(Some(kind_of(fault)), it))
-                .is_none()
+    if names.is_empty() {
+        let (grammar, dropped) = Grammar::new(subject)?;
+        return Ok(Search {
+            plans: vec![grammar.largest()?],
+            grammar: Some(grammar),
+            dropped,
         });
-        if !faults.is_empty() || scenario.faults.is_empty() {
-            plans.push(draft.with("faults", faults).plan()?);
-        } else {
-            leave_out(None, "none of its faults is left");
-        }
     }
-    Ok(Search { plans, dropped })
-}
-
-fn without_leader(fault: &mut Value) {
-    match fault {
-        Value::Object(keys) => keys.values_mut().for_each(without_leader),
-        _ if *fault == "leader" => *fault = "one".into(),
-        _ => {}
+    let (mut plans, mut dropped) = scenarios::plans(subject)?;
+    let short = |name: &str| name.trim_start_matches("hunt-").to_owned();
+    let names: Vec<String> = names.iter().map(|it| short(it)).collect();
+    let known: Vec<String> = plans
+        .iter()
+        .map(|it| short(&it.loaded.playbook.name))
+        .collect();
+    if let Some(name) = names.iter().find(|it| *it != "all" && !known.contains(it)) {
+        bail!(
+            "this system has no scenario `{name}`; expected all, or one of {}",
+            known.join(", ")
+        );
     }
+    let is_chosen = |name: &str| names.iter().any(|it| it == "all" || *it == short(name));
+    plans.retain(|it| is_chosen(&it.loaded.playbook.name));
+    dropped.retain(|it| is_chosen(&it.scenario));
+    Ok(Search {
+        plans,
+        grammar: None,
+        dropped,
+    })
 }
 
 #[cfg(test)]
@@ -193,7 +91,7 @@ mod tests {
     use super::*;
 
     fn standard(system: &str) -> Vec<Plan> {
-        let found = search(system, &BTreeMap::new(), 1);
+        let found = search(system, &BTreeMap::new(), 1, &["all".into()]);
         found
             .unwrap_or_else(|error| panic!("{system}: {error:#}"))
             .plans
@@ -201,7 +99,11 @@ mod tests {
 
     #[test]
     fn what_does_not_apply_to_a_system_is_listed_with_the_reason() {
-        let dropped = |system| search(system, &BTreeMap::new(), 1).unwrap().dropped;
+        let dropped = |system| {
+            search(system, &BTreeMap::new(), 1, &["all".into()])
+                .unwrap()
+                .dropped
+        };
         let is_cut =
             |it: &Dropped| it.fault.as_deref() == Some("power-cut") && it.reason.contains("except");
         assert!(dropped("patroni").iter().any(is_cut));
@@ -209,6 +111,21 @@ mod tests {
             dropped("postgresql")
                 .iter()
                 .any(|it| it.scenario == "hunt-partitions")
+        );
+    }
+
+    #[test]
+    fn scenarios_are_chosen_by_their_names() {
+        let chosen = |names: &[&str]| {
+            let names: Vec<String> = names.iter().map(|it| (*it).into()).collect();
+            search("etcd", &BTreeMap::new(), 1, &names).map(|it| it.plans.len())
+        };
+        assert_eq!(chosen(&["crashes", "hunt-members"]).unwrap(), 2);
+        assert!(
+            chosen(&["crash"])
+                .unwrap_err()
+                .to_string()
+                .contains("crashes")
         );
     }
 
@@ -236,6 +153,10 @@ mod tests {
         assert_eq!(with(unused), Ok(()));
         for (promises, line) in [
             ("  checks: {watch: watch-lastest}", 3),
+            ("  settings: {snapshot_cuont: [1, 2]}", 3),
+            ("  settings:\n    snapshot_count: {from: 9, to: 1}", 4),
+            ("  situations: {backup: '('}", 3),
+            ("  except: [kills]", 3),
             ("  checks: {wach: watch-latest}", 3),
             (
                 "  faults:\n  - {kill: one, at: 1s}\n  - {kill: n9, at: 9s}",

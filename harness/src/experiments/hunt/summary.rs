@@ -5,9 +5,12 @@ use std::fmt;
 
 use serde::Serialize;
 
+use super::behaviours::words;
+use super::reach::Reach;
 use crate::exit::Exit;
 use crate::experiments::shrink::Shrunk;
 use crate::verdict::failure::Failure;
+use crate::verdict::{CRASHES, Property};
 
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct Summary {
@@ -19,13 +22,22 @@ pub(crate) struct Summary {
     pub(super) faults: BTreeMap<String, usize>,
     /// The scenarios that have had no run.
     pub(super) not_reached: Vec<String>,
-    pub(crate) dropped: Vec<Dropped>,
+    pub(super) dropped: Vec<Dropped>,
+    #[serde(flatten)]
+    pub(super) reach: Reach,
 }
 
 /// All runs that failed in the same way.
 #[derive(Debug, Serialize)]
 pub(super) struct Finding {
     pub(super) failure: Failure,
+    /// The reason that its first run gives.
+    reason: String,
+    /// What tells it from other failures of the same property.
+    #[serde(skip)]
+    cause: String,
+    /// True if `--known` matches it.
+    pub(super) known: bool,
     pub(super) runs: Vec<String>,
     pub(super) smallest: Option<Shrunk>,
 }
@@ -40,11 +52,22 @@ pub(crate) struct Dropped {
 }
 
 impl Summary {
-    pub(super) fn finding(&mut self, failure: &Failure) -> &mut Finding {
-        let known = self.findings.iter().position(|it| it.failure == *failure);
-        let at = known.unwrap_or_else(|| {
+    /// Adds a run to the finding with the same cause. `property` is the one that has failed.
+    pub(super) fn finding(
+        &mut self,
+        failure: &Failure,
+        property: Option<&Property>,
+        known: &[String],
+    ) -> &mut Finding {
+        let cause = property.map(cause).unwrap_or_default();
+        let known = property.is_some_and(|property| known.iter().any(|it| is_known(property, it)));
+        let is_same = |it: &Finding| (&it.failure, &it.cause, it.known) == (failure, &cause, known);
+        let at = self.findings.iter().position(is_same).unwrap_or_else(|| {
             self.findings.push(Finding {
                 failure: failure.clone(),
+                reason: property.map(|it| it.reason.clone()).unwrap_or_default(),
+                cause,
+                known,
                 runs: Vec::new(),
                 smallest: None,
             });
@@ -53,12 +76,19 @@ impl Summary {
         &mut self.findings[at]
     }
 
+    /// The findings that are still to be shrunk.
+    pub(super) fn open(&self) -> Vec<usize> {
+        let is_open =
+            |at: &usize| self.findings[*at].smallest.is_none() && !self.findings[*at].known;
+        (0..self.findings.len()).filter(is_open).collect()
+    }
+
     pub(crate) fn failures(&self) -> impl Iterator<Item = &Failure> {
         self.findings.iter().map(|finding| &finding.failure)
     }
 
     pub(crate) fn exit(&self) -> Exit {
-        if !self.findings.is_empty() {
+        if self.findings.iter().any(|it| !it.known) {
             Exit::Invalid
         } else if self.undecided > 0 || self.faults.values().all(|turns| *turns == 0) {
             Exit::Unknown
@@ -66,6 +96,27 @@ impl Summary {
             Exit::Valid
         }
     }
+}
+
+/// The reasons of the checker name operations, and differ for one cause. Those of the harness do not. Crashes
+/// differ in what the daemon has logged.
+fn cause(property: &Property) -> String {
+    let reason = property
+        .reason
+        .split(':')
+        .next()
+        .filter(|_| property.is_observed());
+    let reason = reason.map(|it| it.split(" after ").next().unwrap_or(it));
+    let mut lines = property.report.explanation.iter();
+    let logged = lines.rfind(|it| property.name == CRASHES && it.starts_with("log: "));
+    let texts = reason.into_iter().chain(logged.map(String::as_str));
+    texts.flat_map(words).collect::<Vec<_>>().join(" ")
+}
+
+fn is_known(property: &Property, pattern: &str) -> bool {
+    let mut texts = property.report.explanation.iter().chain([&property.reason]);
+    let matches = |it: regex_lite::Regex| texts.any(|text| it.is_match(text));
+    property.has_symptom(pattern) || regex_lite::Regex::new(pattern).is_ok_and(matches)
 }
 
 impl fmt::Display for Summary {
@@ -110,8 +161,11 @@ impl fmt::Display for Summary {
                 .unwrap_or_default();
             write!(f, "\ndropped: {part}{scenario}: {reason}")?;
         }
+        write!(f, "{}", self.reach)?;
         for finding in findings {
-            writeln!(f, "\n\n{}", finding.failure)?;
+            let known = if finding.known { " (known)" } else { "" };
+            writeln!(f, "\n\n{}{known}", finding.failure)?;
+            writeln!(f, "  reason:     {}", finding.reason)?;
             writeln!(f, "  found in:   {} of {runs} runs", finding.runs.len())?;
             let mut run = &finding.runs[0];
             if let Some(smallest) = &finding.smallest {
@@ -132,6 +186,31 @@ impl fmt::Display for Summary {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn crashes_are_grouped_by_their_message_and_known_ones_do_not_fail_a_hunt() {
+        let mut summary = Summary {
+            faults: [("kill".into(), 1)].into(),
+            ..Summary::default()
+        };
+        let mut add = |line: &str| {
+            let mut report = ordeal_checker::Report::unknown(CRASHES, "n1 has crashed");
+            report.verdict = ordeal_checker::Verdict::Invalid;
+            report.explanation = vec![format!("log: {line}")];
+            let property = Property::from_report(CRASHES, report);
+            let results =
+                crate::verdict::Results::unfinished(false).with_properties(vec![property]);
+            let (failure, known) = (Failure::of(&results).unwrap(), ["no space".to_owned()]);
+            summary.finding(&failure, results.properties.first(), &known);
+            (summary.findings.len(), summary.open().len(), summary.exit())
+        };
+        assert_eq!(add("10:01 panic: no space at 0x17"), (1, 0, Exit::Valid));
+        assert_eq!(add("11:42 panic: no space at 0x99"), (1, 0, Exit::Valid));
+        assert_eq!(
+            add("11:43 panic: index 7 is out of range"),
+            (2, 1, Exit::Invalid)
+        );
+    }
 
     #[test]
     fn a_hunt_does_not_pass_unless_a_fault_had_an_effect() {

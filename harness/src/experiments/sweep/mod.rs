@@ -221,19 +221,13 @@ fn labs(place: &Place, count: usize) -> Vec<(Place, Role)> {
     if place.kind() != Kind::Lab {
         return vec![(place.clone(), Role::Both)];
     }
-    // No other sweep has this store.
-    let store = std::path::absolute(&place.store).unwrap_or_default();
-    let name = sha256(store.as_os_str().as_encoded_bytes());
     let others = (2..=2 * count).map(|number| {
-        let (selector, store) = (format!("lab:sweep-{name:.8}-{number}"), place.store.clone());
-        (
-            Place { selector, store },
-            if number <= count {
-                Role::Try
-            } else {
-                Role::Confirm
-            },
-        )
+        let role = if number <= count {
+            Role::Try
+        } else {
+            Role::Confirm
+        };
+        (place.sibling("sweep", number), role)
     });
     [(place.clone(), Role::Try)]
         .into_iter()

@@ -21,8 +21,9 @@ const DURING: Duration = Duration::from_secs(5);
 /// How long a run goes on after the time of its call, and after its last fault.
 const TAIL: Duration = Duration::from_millis(200);
 
-/// The operations in a second, of all workloads together, and at least of each.
-const RATE: (usize, usize) = (60, 20);
+/// The operations in a second: of all workloads together, and the least and the most of each. Only writes that
+/// cross the end of a page can be torn, so a log has to fill several pages.
+const RATE: (usize, usize, usize) = (160, 20, 80);
 
 /// All keys are read twice for each state.
 const KEYS_MAX: usize = 4;
@@ -117,7 +118,7 @@ pub(crate) fn recording(base: &Plan) -> Result<Plan> {
     });
     let ends =
         ["kill", "stop"].map(|kind| json!({kind: "all", "from": "recovery", "for": "100ms"}));
-    let rate = (RATE.0 / playbook.workloads.len()).max(RATE.1);
+    let rate = (RATE.0 / playbook.workloads.len()).clamp(RATE.1, RATE.2);
     let plan = changed(base, |playbook| {
         playbook.name = format!("sweep-{:.50}", playbook.name);
         playbook.about = String::new();

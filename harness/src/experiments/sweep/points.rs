@@ -294,6 +294,7 @@ fn real(timeline: &Timeline, model: Model, is_on_one_node: bool) -> Vec<Point> {
     for step in 0..timeline.steps.len() {
         let mut point = Point {
             is_on_one_node,
+            activity: timeline.activity(step),
             ..Point::new(timeline, step, model)
         };
         point.class = point.family(timeline);

@@ -141,8 +141,12 @@ fn a_state_is_not_rebuilt_if_the_recording_misses_writes() {
 
 #[test]
 fn an_event_names_the_call_by_its_number() {
-    let event = timeline(5).event(4 * 2 + 3, false, true);
-    assert_eq!(event, json!({"rename": "db/a.tmp", "nth": 3}));
+    let event = |may_anchor| timeline(5).event(4 * 2 + 3, false, may_anchor);
+    assert_eq!(event(false), json!({"rename": "db/a.tmp", "nth": 3}));
+    assert_eq!(
+        event(true),
+        json!({"rename": "db/a.tmp", "nth": 1, "then": {"rename": "db/a.tmp", "nth": 2}})
+    );
 }
 
 #[test]

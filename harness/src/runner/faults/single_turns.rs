@@ -259,14 +259,12 @@ impl Shared {
                 if watch.is_none() {
                     watch = self.watch(at).await?;
                 }
-                match &mut watch {
-                    Some(it) => Ok(self
-                        .unless_closed(&mut it.event)
-                        .await
-                        .transpose()?
-                        .map(Some)),
-                    None => Ok(Some(None)),
-                }
+                let Some(watch) = &mut watch else {
+                    return Ok(Some(None));
+                };
+                let limit = entry.when.within.map_or(Duration::MAX, |it| it.0);
+                let event = self.unless_closed(timeout(limit, &mut watch.event)).await;
+                Ok(event.and_then(Result::ok).transpose()?.map(Some))
             };
             event = watching.await.transpose();
         }

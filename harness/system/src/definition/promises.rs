@@ -25,6 +25,12 @@ pub struct Promises {
     /// Further faults that it must survive, written as in a playbook.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<serde_json::Value>,
+    /// Parameters that a hunt varies. Each has a list of values, or a range such as `{from: 10, to: 1000}`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub settings: BTreeMap<String, serde_json::Value>,
+    /// For a situation such as `snapshot-taken`, a regular expression for the log lines that show it.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub situations: BTreeMap<String, String>,
     /// What differs for `ordeal sweep --system`.
     pub sweep: Sweep,
 }

@@ -32,7 +32,7 @@ struct Hunted {
 pub(super) fn run(
     rows: &[SingleRun],
     cells: &[Cell],
-    time: Duration,
+    (time, scenarios): (Duration, &[String]),
     context: &Context,
 ) -> anyhow::Result<Exit> {
     let (place, mut hunts) = (context.place(), Vec::new());
@@ -42,9 +42,9 @@ pub(super) fn run(
             let options = Options {
                 seed: cell.seed,
                 shard: 1,
-                confirm: 0,
+                ..Options::default()
             };
-            let hunter = Hunter::new(place.clone(), plans(row, cell)?, options);
+            let hunter = Hunter::new(place.clone(), search(row, cell, scenarios)?, options);
             hunts.push((cell, symptom, hunter));
         }
     }
@@ -84,12 +84,12 @@ pub(super) fn run(
     context.conclude(exit, ended)
 }
 
-fn plans(row: &SingleRun, cell: &Cell) -> anyhow::Result<Vec<Plan>> {
+fn search(row: &SingleRun, cell: &Cell, scenarios: &[String]) -> anyhow::Result<standard::Search> {
     let plan = Plan::of(cell.loaded.clone(), cell.seed).map_err(UsageError::wrap)?;
     let file = plan.system.source.file.to_string_lossy();
     let set = row.set.iter();
     let set = set.map(|(name, value)| (name.clone(), value.to_string()));
-    Ok(standard::search(&file, &set.collect(), cell.seed)?.plans)
+    standard::search(&file, &set.collect(), cell.seed, scenarios)
 }
 
 fn described(labels: &BTreeMap<String, String>) -> [String; 4] {
@@ -124,7 +124,7 @@ mod tests {
         let at = rows.iter().position(is_wanted).unwrap();
         let cell = &Sheet::Bugs.cells(1).unwrap()[at];
         assert!(cell.loaded.playbook.system.with.contains_key("tick_ms"));
-        let plans = plans(&rows[at], cell).unwrap();
+        let plans = search(&rows[at], cell, &[]).unwrap().plans;
         let with = serde_json::json!(plans[0].loaded.playbook.system.with);
         assert_eq!(
             with,

@@ -115,6 +115,10 @@ pub(super) struct Gallery {
     #[arg(long, value_name = "TIME", conflicts_with_all = ["list", "recorded", "safe", "repeat", "output"])]
     hunt: Option<Span>,
 
+    /// With --hunt: vary fixed scenarios, such as `all`, in place of generating episodes
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "hunt")]
+    scenario: Vec<String>,
+
     /// Run each row N times, with consecutive seeds
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=1_000))]
     repeat: u64,
@@ -171,7 +175,12 @@ impl Gallery {
             if time.0.is_zero() {
                 return Err(UsageError("expected a time above 0 for --hunt".into()).into());
             }
-            return hunts::run(&sheet.matrix()?.runs(), &rows, time.0, context);
+            return hunts::run(
+                &sheet.matrix()?.runs(),
+                &rows,
+                (time.0, &self.scenario),
+                context,
+            );
         }
         let mut cells = Vec::new();
         for round in 0..self.repeat {

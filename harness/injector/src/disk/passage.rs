@@ -1,0 +1,123 @@
+//! Takes FUSE requests through the gate, and answers them.
+
+use std::ffi::OsStr;
+use std::fs::File;
+use std::os::fd::OwnedFd;
+use std::sync::Arc;
+use std::time::Duration;
+
+use fuser::{FileAttr, Generation, INodeNo, Owner, ReplyAttr, ReplyEmpty, ReplyEntry, Request};
+
+use super::files::{Disk, Result};
+use super::gate::Execute;
+use super::name;
+use super::names::Entry;
+use crate::Call;
+
+/// How long the kernel may cache names and attributes. Only power cuts bypass it.
+pub(super) const CACHE_TIMEOUT: Duration = Duration::from_secs(3600);
+
+pub(super) fn answer(reply: ReplyEmpty, result: Result<()>) {
+    match result {
+        Ok(()) => reply.ok(),
+        Err(error) => reply.error(error),
+    }
+}
+
+pub(super) fn answer_entry(reply: ReplyEntry, found: Result<FileAttr>) {
+    match found {
+        Ok(attributes) => reply.entry(&CACHE_TIMEOUT, &attributes, Generation(0)),
+        Err(error) => reply.error(error),
+    }
+}
+
+pub(super) fn answer_attributes(reply: ReplyAttr, found: Result<FileAttr>) {
+    match found {
+        Ok(attributes) => reply.attr(&CACHE_TIMEOUT, &attributes),
+        Err(error) => reply.error(error),
+    }
+}
+
+impl Disk {
+    /// Takes a call on an open file through the gate.
+    pub(super) fn on_file(
+        &self,
+        (request, call): (&Request, Call),
+        file: Result<Arc<File>>,
+        execute: impl FnOnce(&Disk, Result<(&File, Execute)>) + Send + 'static,
+    ) {
+        let (disk, file) = match file {
+            Ok(file) => (self.clone(), file),
+            Err(error) => return execute(self, Err(error)),
+        };
+        let named = Arc::clone(&file);
+        self.gate.pass(
+            request,
+            call,
+            move || vec![name(&*named)],
+            move |how| {
+                execute(&disk, how.map(|how| (&*file, how)));
+            },
+        );
+    }
+
+    /// Takes a call on names through the gate.
+    pub(super) fn on_names<const N: usize>(
+        &self,
+        (request, call): (&Request, Call),
+        names: [(INodeNo, &OsStr); N],
+        execute: impl FnOnce(&Disk, Result<&[Entry]>) + Send + 'static,
+    ) {
+        let entries = names.iter().map(|(parent, name)| self.entry(*parent, name));
+        let (disk, entries) = match entries.collect::<Result<Arc<[Entry]>>>() {
+            Ok(entries) => (self.clone(), entries),
+            Err(error) => return execute(self, Err(error)),
+        };
+        let named = Arc::clone(&entries);
+        let paths = move || named.iter().map(Entry::full_name).collect();
+        self.gate.pass(request, call, paths, move |how| {
+            execute(&disk, how.map(|_| &*entries));
+        });
+    }
+
+    /// Creates anything but an open file.
+    pub(super) fn make(
+        &self,
+        request: &Request,
+        (name, owner): ((INodeNo, &OsStr), Owner),
+        reply: ReplyEntry,
+        make: impl FnOnce(&OwnedFd, &OsStr) -> rustix::io::Result<()> + Send + 'static,
+    ) {
+        self.on_names((request, Call::Create), [name], move |disk, entries| {
+            let made = entries
+                .and_then(|it| disk.create_with(&it[0], owner, |folder| make(folder, &it[0].name)));
+            answer_entry(reply, made.map(|(attributes, ())| attributes));
+        });
+    }
+
+    /// Syncs a file, unless the disk lies.
+    pub(super) fn sync(
+        &self,
+        request: &Request,
+        number: INodeNo,
+        file: Result<Arc<File>>,
+        only_data: bool,
+        reply: ReplyEmpty,
+    ) {
+        self.on_file((request, Call::Fsync), file, move |disk, passed| {
+            let sync = || {
+                let (file, Execute::Correctly) = passed? else {
+                    return Ok(());
+                };
+                // The real call keeps the timing of the disk below.
+                if only_data {
+                    file.sync_data()?;
+                } else {
+                    file.sync_all()?;
+                }
+                disk.keep(Some(Call::Fsync), number, file)
+            };
+            answer(reply, sync());
+        });
+    }
+}

@@ -1,0 +1,295 @@
+//! The faults of an episode. They come in *acts*, and each act begins when the system has recovered from the
+//! one before.
+//!
+//! An act is one fault, or a lasting one during which others strike, or a fault that waits for a situation
+//! together with those that bring the situation about.
+
+use std::time::Duration;
+
+use rand::seq::IndexedRandom;
+use rand::{Rng, RngExt};
+use serde_json::{Value, json};
+
+use super::shape::{self, magnitude};
+use super::words::{Prelude, Role, Situation, Word};
+use super::{Aim, Guide, OVERLAP};
+
+/// An episode ends with the act that takes it beyond this time, or this number of recoveries if that is longer.
+const LENGTH: (Duration, f64) = (Duration::from_secs(22), 10.0);
+
+/// The shortest and the longest fault, in seconds.
+const LASTS: (f64, f64) = (0.05, 15.0);
+
+/// The least and the most time for which a fault waits for its situation, in seconds.
+const WAITS: (f64, f64) = (1.5, 8.0);
+
+const DOWN: [Role; 2] = [Role::Crash, Role::Absence];
+const LASTING: [Role; 4] = [Role::Crash, Role::Absence, Role::Strain, Role::Error];
+
+pub(super) struct Acts<'a, R> {
+    /// The few that this episode uses.
+    pub(super) words: Vec<&'a Word>,
+    pub(super) situations: &'a [Situation],
+    pub(super) call: &'a Value,
+    pub(super) nodes: usize,
+    pub(super) has_leader: bool,
+    pub(super) guide: &'a dyn Guide,
+    pub(super) random: &'a mut R,
+    pub(super) entries: Vec<Value>,
+    pub(super) aims: Vec<Aim>,
+}
+
+fn millis(seconds: f64) -> Value {
+    format!("{}ms", (seconds * 1000.0).round().max(1.0)).into()
+}
+
+impl<'a, R: Rng> Acts<'a, R> {
+    /// `last` restarts the nodes, which brings hidden damage to light.
+    pub(super) fn draw(&mut self, last: Option<&Word>) {
+        let unit = self.unit();
+        let mut left = LENGTH.0.as_secs_f64().max(LENGTH.1 * unit);
+        while left > 0.0 {
+            let seconds = match self.random.random_range(0..10) {
+                0..4 => self.aimed(),
+                4..7 => self.nested(),
+                _ => None,
+            };
+            left -= unit + seconds.unwrap_or_else(|| self.single());
+        }
+        if let Some(word) = last {
+            self.add(word, &json!("all"), LASTS.0, json!({"from": "recovery"}));
+        }
+    }
+
+    /// How long the system takes to start, elect and catch up. All times are multiples of it.
+    fn unit(&self) -> f64 {
+        self.guide.recovery(self.nodes).as_secs_f64()
+    }
+
+    fn time(&mut self, from: f64, to: f64) -> f64 {
+        (self.unit() * magnitude(from, to, self.random)).clamp(LASTS.0, LASTS.1)
+    }
+
+    fn word(&mut self, roles: &[Role]) -> Option<&'a Word> {
+        let words = self.words.iter().filter(|it| roles.contains(&it.role));
+        words.collect::<Vec<_>>().choose(self.random).map(|it| **it)
+    }
+
+    fn node(&mut self) -> Value {
+        json!([format!("n{}", self.random.random_range(1..=self.nodes))])
+    }
+
+    fn leader(&mut self) -> Value {
+        if self.has_leader && self.nodes > 1 {
+            json!("leader")
+        } else {
+            self.node()
+        }
+    }
+
+    fn all_but(&self, node: &Value) -> Value {
+        let names = (1..=self.nodes).map(|it| format!("n{it}"));
+        names.filter(|it| node[0] != **it).collect()
+    }
+
+    fn target(&mut self, word: &Word) -> Value {
+        let is_single = word.undo.is_some() || word.kind() == "message";
+        match self.random.random_range(0..if is_single { 6 } else { 10 }) {
+            _ if self.nodes == 1 => json!("all"),
+            0..4 => self.leader(),
+            4..6 => self.node(),
+            6 => json!("majority"),
+            _ if word.role == Role::Absence => self.leader(),
+            _ => json!("all"),
+        }
+    }
+
+    fn add(&mut self, word: &Word, target: &Value, seconds: f64, mut entry: Value) {
+        let fault = word.on(target, self.nodes, self.random);
+        for (key, options) in fault.as_object().into_iter().flatten() {
+            entry[key] = options.clone();
+        }
+        if word.role != Role::Step {
+            entry["for"] = millis(seconds);
+        }
+        // No client could work meanwhile.
+        if word.role == Role::Crash && (target == "all" || self.nodes == 1) {
+            entry["read_back"] = true.into();
+        }
+        self.entries.push(entry);
+    }
+
+    fn aim(&mut self, situation: &str, has_prelude: bool) {
+        self.aims.push(Aim {
+            entry: self.entries.len() - 1,
+            situation: situation.to_owned(),
+            has_prelude,
+        });
+    }
+
+    fn length(&mut self, word: &Word, target: &Value) -> f64 {
+        match word.role {
+            Role::Step => 0.0,
+            Role::Crash if target == "all" || self.nodes == 1 => self.time(0.05, 0.3),
+            Role::Crash | Role::Own => self.time(0.05, 3.0),
+            _ if self.nodes == 1 => self.time(0.3, 2.0),
+            _ => self.time(0.5, 6.0),
+        }
+    }
+
+    /// Each kind of act returns how long it takes.
+    fn single(&mut self) -> f64 {
+        let word = *self
+            .words
+            .choose(self.random)
+            .expect("an episode has a fault");
+        let target = self.target(word);
+        let seconds = self.length(word, &target);
+        self.add(word, &target, seconds, json!({"from": "recovery"}));
+        let Some(undo) = &word.undo else {
+            return seconds;
+        };
+        let (undo, away) = (Word::new(Role::Step, undo.clone()), self.time(0.2, 3.0));
+        let when = json!({"from": "previous", "at": millis(away)});
+        self.add(&undo, &target, 0.0, when);
+        if let Some(strike) = self.word(&DOWN) {
+            let target = self.target(strike);
+            let seconds = self.length(strike, &target);
+            self.add(strike, &target, seconds, json!({"from": "previous"}));
+            self.aim("member-joined", true);
+        }
+        away + 2.0 * self.unit()
+    }
+
+    /// A fault that can strike while another lasts.
+    fn inner(&mut self, outer: &Word) -> Option<&'a Word> {
+        let fits = |it: &&&Word| {
+            it.role != Role::Own
+                && it.undo.is_none()
+                && (it.role == Role::Crash || it.kind() != outer.kind())
+        };
+        let words: Vec<_> = self.words.iter().filter(fits).collect();
+        words.choose(self.random).map(|it| **it)
+    }
+
+    fn nested(&mut self) -> Option<f64> {
+        let outer = self.word(if self.nodes == 1 {
+            &LASTING[1..]
+        } else {
+            &LASTING
+        })?;
+        let (mut inner, seconds) = (self.inner(outer)?, self.time(1.0, 8.0));
+        let target = match outer.role {
+            Role::Crash => self.node(),
+            _ => self.target(outer),
+        };
+        self.add(outer, &target, seconds, json!({"from": "recovery"}));
+        let (mut now, mut end) = (0.0, seconds);
+        for _ in 0..self.random.random_range(1..=2) {
+            let delay = (seconds - now) * magnitude(0.02, 0.9, self.random);
+            let is_same = outer.role != Role::Crash && self.random.random_bool(0.5);
+            let on = if is_same {
+                target.clone()
+            } else {
+                self.target(inner)
+            };
+            let lasts = self.length(inner, &on);
+            self.add(
+                inner,
+                &on,
+                lasts,
+                json!({"from": "previous", "at": millis(delay)}),
+            );
+            self.aim(OVERLAP, true);
+            now += delay;
+            end = end.max(now + lasts);
+            inner = self.inner(outer)?;
+        }
+        Some(end)
+    }
+
+    /// A situation and a fault, preferably a pair that has been rare.
+    fn cell(&mut self) -> Option<(&'a Situation, &'a Word)> {
+        let is_possible = |it: &&Situation| match it.after {
+            Prelude::Start => self.entries.is_empty(),
+            Prelude::Absence | Prelude::AbsentLeader => self.nodes > 1,
+            Prelude::Nothing | Prelude::Crash => true,
+        };
+        let mut cells = Vec::new();
+        for situation in self.situations.iter().filter(is_possible) {
+            // Nothing that lasts can begin before the clients do.
+            let roles: &[Role] = match situation.after {
+                Prelude::Start => &[Role::Crash],
+                _ => &[Role::Crash, Role::Absence, Role::Error],
+            };
+            let words = self.words.iter().filter(|it| roles.contains(&it.role));
+            cells.extend(words.map(|word| (situation, *word)));
+        }
+        let weight = |(it, word): &(&Situation, &Word)| self.guide.weight(&it.name, word.kind());
+        cells.choose_weighted(self.random, weight).ok().copied()
+    }
+
+    fn aimed(&mut self) -> Option<f64> {
+        let (situation, strike) = self.cell()?;
+        let (victim, mut when) = (self.node(), json!({"from": "previous"}));
+        let (mut before, mut wait) = (0.0, (3.0 * self.unit()).clamp(WAITS.0, WAITS.1));
+        match situation.after {
+            Prelude::Nothing => when["from"] = "recovery".into(),
+            Prelude::Start => (when["from"], wait) = ("start".into(), WAITS.1),
+            Prelude::Crash => {
+                let (crash, seconds) = (self.word(&[Role::Crash])?, self.time(0.1, 1.0));
+                self.add(crash, &victim, seconds, json!({"from": "recovery"}));
+                (when["watch"], wait) = (victim, wait + seconds);
+            }
+            Prelude::AbsentLeader => {
+                let (absence, leader) = (self.word(&DOWN)?, self.leader());
+                let seconds = self.time(1.0, 5.0);
+                self.add(absence, &leader, seconds, json!({"from": "recovery"}));
+                wait += seconds;
+            }
+            Prelude::Absence => {
+                let (absence, seconds) = (self.word(&DOWN)?, self.time(2.0, 8.0));
+                self.add(absence, &victim, seconds, json!({"from": "recovery"}));
+                before = seconds;
+                let rest = seconds - self.meanwhile(absence, &victim, seconds);
+                if situation.log.is_none() {
+                    when["watch"] = victim;
+                }
+                // A node that is only cut off goes on calling its disk.
+                if situation.log.is_none() && absence.role != Role::Crash {
+                    when["at"] = millis(rest);
+                } else {
+                    wait += rest;
+                }
+            }
+        }
+        when["after"] = match &situation.log {
+            Some(log) => json!({"log": log}),
+            None => shape::draw(self.call, self.random),
+        };
+        when["within"] = millis(wait);
+        let is_wide = strike.role == Role::Crash && self.random.random_bool(0.3);
+        let target = json!(if is_wide { "all" } else { "there" });
+        let has_prelude = when["from"] == "previous";
+        let seconds = self.length(strike, &target);
+        self.add(strike, &target, seconds, when);
+        self.aim(&situation.name, has_prelude);
+        Some(before + seconds + self.unit())
+    }
+
+    /// Sometimes lets a fault strike while a node is absent: the other nodes, or the node until after its
+    /// return. Returns when it does.
+    fn meanwhile(&mut self, absence: &Word, victim: &Value, seconds: f64) -> f64 {
+        let word = self.inner(absence).filter(|_| self.random.random_bool(0.6));
+        let Some(word) = word else { return 0.0 };
+        let delay = seconds * self.random.random_range(0.2..0.7);
+        let (target, lasts) = match word.role {
+            Role::Strain => (victim.clone(), seconds - delay + self.time(1.0, 4.0)),
+            _ => (self.all_but(victim), self.time(0.05, 0.5)),
+        };
+        let when = json!({"from": "previous", "at": millis(delay)});
+        self.add(word, &target, lasts, when);
+        self.aim(OVERLAP, true);
+        delay
+    }
+}

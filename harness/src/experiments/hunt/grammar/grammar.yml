@@ -1,0 +1,81 @@
+# What the episodes of `ordeal hunt --system` are made of. shape.rs explains `any`, `from` and `to`.
+
+# NODES stands for the target. A fault that the system does not support is left out. So is one whose kind, or
+# whose `like`, is in `promises.except`.
+#
+#   crash    ends the daemon
+#   absence  keeps a node from the others
+#   strain   makes its work harder
+#   error    fails its calls; the daemon may exit
+#   step     is over once it is done
+faults:
+  - {role: crash, weight: 8, fault: {kill: NODES}}
+  - {role: crash, weight: 2, like: kill, fault: {stop: NODES}}
+  - role: crash
+    weight: 8
+    fault: {power-cut: {on: NODES, unsynced: {any: [lost, lost, torn, reordered]}, names: {any: [lost, kept]}}}
+  - {role: absence, weight: 8, fault: {partition: {shape: groups, groups: NODES}}}
+  - {role: absence, weight: 4, fault: {pause: NODES}}
+  - {role: strain, weight: 2, fault: {partition: {any: [random, bridge, link, one-way, {shape: leader, one-way: true}]}}}
+  - {role: strain, weight: 1, like: pause, fault: {slow: {on: NODES, share: {from: 50, to: 95, unit: "%"}}}}
+  - {role: strain, weight: 1, fault: {loss: {on: NODES, share: {from: 2, to: 60, unit: "%"}}}}
+  - {role: strain, weight: 2, fault: {delay: {on: NODES, by: {from: 5, to: 1000, unit: ms}}}}
+  - {role: strain, weight: 0.3, fault: {reorder: {on: NODES, share: {from: 2, to: 50, unit: "%"}, by: {from: 2, to: 200, unit: ms}}}}
+  - {role: strain, weight: 0.3, fault: {duplicate: {on: NODES, share: {from: 2, to: 50, unit: "%"}}}}
+  - {role: strain, weight: 0.3, fault: {corrupt: {on: NODES, share: {from: 1, to: 20, unit: "%"}}}}
+  - {role: strain, weight: 0.5, fault: {rate: {on: NODES, kbit: {from: 32, to: 4096}}}}
+  - {role: strain, weight: 2, fault: {message: {do: {any: [hold, hold, cut]}, from: NODES}}}
+  - role: strain
+    weight: 2
+    fault:
+      client:
+        any:
+          - {do: cut, on: NODES}
+          - {do: delay, on: NODES, by: {from: 100, to: 5000, unit: ms}}
+          - {do: lose-answers, on: NODES, share: {from: 5, to: 100, unit: "%"}, silent: {any: [true, false]}}
+  - {role: strain, weight: 1, fault: {clock: {on: NODES, by: {from: 50, to: 3600000, unit: ms}, back: {any: [true, false]}}}}
+  - {role: strain, weight: 6, fault: {disk: {on: NODES, stall-fsync: {from: 20, to: 10000, unit: ms}}}}
+  - {role: strain, weight: 1, fault: {disk: {on: NODES, slow: {from: 2, to: 200, unit: ms}}}}
+  - role: error
+    weight: 3
+    fault: {disk: {on: NODES, fail: {any: [write, write, fsync, fsync, create, rename]}, nth: {from: 1, to: 10}, error: {any: [eio, enospc]}}}
+  - {role: error, weight: 1.5, fault: {disk: {on: NODES, full: true}}}
+  - {role: step, weight: 1, fault: {restart: {on: NODES, between: 100ms}}}
+  - {role: step, weight: 1.5, fault: {membership: transfer}}
+  - {role: step, weight: 2, fault: {membership: {do: remove, on: NODES}}, undo: {membership: add}}
+
+# The moments at which a fault can strike. `log` shows one, and `promises.situations` can replace it. Without
+# that, a call to the disk stands for it. `after` is what brings it about.
+situations:
+  - {name: first-start, after: start}
+  - {name: disk-call, after: nothing}
+  - {name: crash-recovery, after: crash}
+  - {name: catch-up, after: absence}
+  - name: election
+    after: absent-leader
+    log: '(?i)(became|entering|role=) ?(pre-?)?candidate|(starting|begin\w*) (a )?(new )?election|\bLOOKING\b'
+  - name: log-truncated
+    after: absent-leader
+    log: '(?i)truncat\w+ (the )?(unstable )?(log|entries)|found conflict|clearing log suffix'
+  - name: snapshot-taken
+    after: nothing
+    log: '(?i)snapshotting|snapshot (written|saved|complete|created)|(saved|saving|taking|triggering|creating|starting) (a |new )*snapshot'
+  - name: snapshot-sent
+    after: absence
+    log: '(?i)snapshot sent|(sending|sent) (a |the |merged |database )*snap'
+  - name: snapshot-installed
+    after: absence
+    log: '(?i)snapshot installed|(installing|installed|applying|receiving|received|getting) (a |the |remote |database )*snapshot'
+
+call:
+  any:
+    - {fsync: "*", nth: {from: 1, to: 12}}
+    - {fsync: "*", nth: {from: 1, to: 3}}
+    - {write: "*", nth: {from: 1, to: 30}}
+    - {mid-write: "*"}
+    - {create: "*", nth: {from: 1, to: 3}}
+    - {rename: "*"}
+    - {remove: "*"}
+
+# Of all workloads together, in a second.
+rate: {from: 60, to: 600}

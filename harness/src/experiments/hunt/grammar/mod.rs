@@ -1,0 +1,333 @@
+//! Generates the episodes of a hunt that has only a system file.
+//!
+//! Each episode draws a size of cluster, settings, a few workloads and a few kinds of faults, and leaves the
+//! rest out (swarm testing). A fault that is always present can keep a system from the state that another needs.
+
+mod acts;
+mod shape;
+#[cfg(test)]
+mod tests;
+mod words;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use ordeal_control::yaml::source::Source;
+use rand::seq::{IndexedRandom, SliceRandom};
+use rand::{Rng, RngExt};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::subject::Subject;
+use super::summary::Dropped;
+use crate::experiments::launcher::changed;
+use crate::experiments::promises::Draft;
+use crate::playbook::When;
+use crate::runner::Plan;
+use acts::Acts;
+pub(super) use words::Situation;
+use words::{Prelude, Role, Word, Words};
+
+/// The name of the episodes' playbooks.
+pub(super) const NAME: &str = "hunt";
+
+/// The situation of a fault that strikes while another lasts.
+pub(super) const OVERLAP: &str = "another-fault";
+
+const WORKLOADS_MAX: usize = 3;
+
+/// Faults that are valid alone can be invalid together. So an episode is drawn up to this many times.
+const DRAWS_MAX: usize = 20;
+
+/// What earlier episodes have shown.
+pub(super) trait Guide {
+    /// How long a cluster of this size takes to recover from a crash.
+    fn recovery(&self, nodes: usize) -> Duration;
+    /// How much a kind of fault in a situation is wanted.
+    fn weight(&self, situation: &str, kind: &str) -> f64;
+}
+
+/// An entry of an episode that is meant to strike in a situation.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Aim {
+    pub(super) entry: usize,
+    pub(super) situation: String,
+    /// True if the entry before it brings the situation about.
+    pub(super) has_prelude: bool,
+}
+
+pub(crate) struct Grammar {
+    draft: Draft,
+    /// For each size of cluster, the faults that it supports.
+    sizes: BTreeMap<usize, Vec<Word>>,
+    settings: BTreeMap<String, Value>,
+    pub(super) situations: Vec<Situation>,
+    call: Value,
+    rate: Value,
+    has_leader: bool,
+}
+
+/// The kinds of faults that episodes can have.
+pub(super) fn kinds() -> Vec<String> {
+    let words = Words::standard().faults;
+    let kinds = words.iter().map(|it| it.kind().to_owned());
+    kinds.chain(["chore".to_owned()]).collect()
+}
+
+impl Grammar {
+    /// Also returns the faults that no size of cluster supports.
+    pub(super) fn new(subject: &Subject) -> Result<(Grammar, Vec<Dropped>)> {
+        let (mut words, definition) = (Words::standard(), &subject.system.definition);
+        let promises = &definition.promises;
+        let chores = definition.chores.keys();
+        let chores = chores.map(|name| json!({"chore": {"name": name, "on": "NODES"}}));
+        words
+            .faults
+            .extend(chores.map(|it| Word::new(Role::Step, it)));
+        words.faults.extend(promises.faults.iter().map(|entry| {
+            let mut fault = entry.as_object().cloned().unwrap_or_default();
+            fault.retain(|key, _| !When::KEYS.contains(&key.as_str()));
+            Word::new(Role::Own, fault.into())
+        }));
+        let (mut sizes, mut dropped) = (BTreeMap::new(), Vec::new());
+        for &nodes in &subject.sizes {
+            let (mut usable, draft) = (Vec::new(), subject.draft.with("nodes", nodes));
+            for word in &words.faults {
+                match obstacle(word, &draft, nodes, &promises.except) {
+                    None => usable.push(word.clone()),
+                    Some(reason) if Some(&nodes) == subject.sizes.last() => dropped.push(Dropped {
+                        scenario: NAME.into(),
+                        fault: Some(word.kind().into()),
+                        reason,
+                    }),
+                    Some(_) => {}
+                }
+            }
+            sizes.extend((!usable.is_empty()).then_some((nodes, usable)));
+        }
+        ensure!(
+            !sizes.is_empty(),
+            "`promises.except` leaves no fault to hunt with"
+        );
+        dropped.dedup();
+        let grammar = Grammar {
+            draft: subject.draft.with("name", NAME),
+            sizes,
+            settings: settings(subject)?,
+            situations: situations(words.situations, &promises.situations, &subject.source)?,
+            call: words.call,
+            rate: words.rate,
+            has_leader: definition.leader.is_some(),
+        };
+        Ok((grammar, dropped))
+    }
+
+    pub(super) fn fault_kinds(&self) -> impl Iterator<Item = &str> {
+        self.sizes.values().flatten().map(Word::kind)
+    }
+
+    /// A plan that needs all that any episode needs: the largest cluster, and each fault.
+    pub(super) fn largest(&self) -> Result<Plan> {
+        let (nodes, words) = self.sizes.last_key_value().expect("there is a size");
+        let faults: Vec<Value> = words.iter().map(|it| sample(it, *nodes)).collect();
+        let settings = json!([
+            self.settings,
+            self.situations.iter().map(|it| &it.log).collect::<Vec<_>>()
+        ]);
+        let draft = self
+            .draft
+            .with("nodes", *nodes)
+            .with("about", settings.to_string());
+        Ok(draft.with("faults", faults).plan()?)
+    }
+
+    pub(super) fn episode(
+        &self,
+        guide: &dyn Guide,
+        random: &mut impl Rng,
+    ) -> Result<(Plan, Vec<Aim>)> {
+        let mut drawn = self.draw(guide, random);
+        for _ in 1..DRAWS_MAX {
+            drawn = drawn.or_else(|_| self.draw(guide, random));
+        }
+        drawn.context("cannot make an episode for this system")
+    }
+
+    fn draw(&self, guide: &dyn Guide, random: &mut impl Rng) -> Result<(Plan, Vec<Aim>)> {
+        let sizes: Vec<_> = self.sizes.iter().collect();
+        let weight = |(nodes, _): &(&usize, _)| if **nodes == 1 { 1 } else { 3 };
+        let (&nodes, all) = *sizes.choose_weighted(random, weight)?;
+        let mut draft = self.draft.with("nodes", nodes);
+        draft.seed = random.random::<u32>().into();
+        draft.keys["time"] = json!({"before": "500ms", "during": "500ms", "after": "500ms"});
+        for (name, values) in &self.settings {
+            draft.keys["system"]["with"][name] = shape::draw(values, random);
+        }
+        let workloads = self.workloads(random);
+        // A compaction may end a watch.
+        let has_watch = workloads.iter().any(|it| it["kind"] == "watch");
+        let all: Vec<&Word> = all
+            .iter()
+            .filter(|it| !has_watch || it.kind() != "chore")
+            .collect();
+        let count = random.random_range(2..=4);
+        let mut words: Vec<&Word> = all
+            .sample_weighted(random, count, |it| it.weight)?
+            .copied()
+            .collect();
+        ensure!(!words.is_empty(), "no fault fits the workloads");
+        let crashes: Vec<&Word> = all
+            .iter()
+            .copied()
+            .filter(|it| it.role == Role::Crash)
+            .collect();
+        let crash = crashes
+            .choose_weighted(random, |it| it.weight)
+            .ok()
+            .copied();
+        if words.iter().all(|it| it.role != Role::Crash) {
+            words.extend(crash);
+        }
+        let mut acts = Acts {
+            words,
+            situations: &self.situations,
+            call: &self.call,
+            nodes,
+            has_leader: self.has_leader,
+            guide,
+            random,
+            entries: Vec::new(),
+            aims: Vec::new(),
+        };
+        acts.draw(crash);
+        let Acts { entries, aims, .. } = acts;
+        let plan = draft
+            .with("workloads", workloads)
+            .with("faults", entries)
+            .plan()?;
+        if random.random_bool(0.7) {
+            return Ok((plan, aims));
+        }
+        let with_removals = changed(&plan, |playbook| {
+            for load in &mut playbook.workloads {
+                load.add_removals(&plan.system);
+            }
+        });
+        Ok((with_removals.unwrap_or(plan), aims))
+    }
+
+    /// The first workload is the most basic one, and takes part in most episodes.
+    fn workloads(&self, random: &mut impl Rng) -> Vec<Value> {
+        let mut loads = self.draft.keys["workloads"]
+            .as_array()
+            .cloned()
+            .unwrap_or_default();
+        let kept = usize::from(random.random_bool(0.6));
+        loads[kept..].shuffle(random);
+        loads.truncate(random.random_range(1..=WORKLOADS_MAX));
+        let rate = shape::draw(&self.rate, random).as_u64().unwrap_or_default();
+        let rate = (rate / loads.len() as u64).max(30);
+        for load in &mut loads {
+            load["rate"] = format!("{rate}/s").into();
+            if load["kind"] == "register" {
+                load["keys"] = shape::draw(&json!({"from": 1, "to": 16}), random);
+            }
+        }
+        loads
+    }
+}
+
+/// An entry with a fault, on a fixed node.
+fn sample(word: &Word, nodes: usize) -> Value {
+    let mut random = ordeal_system::generator::random(0, "sample", 0);
+    let mut entry = word.on(&json!(["n1"]), nodes, &mut random);
+    entry["from"] = "recovery".into();
+    entry
+}
+
+/// Why a system cannot have a fault, such as for want of a way to change its members.
+fn obstacle(word: &Word, draft: &Draft, nodes: usize, except: &[String]) -> Option<String> {
+    let between_nodes = [
+        "partition",
+        "loss",
+        "delay",
+        "reorder",
+        "duplicate",
+        "corrupt",
+        "rate",
+        "message",
+        "membership",
+    ];
+    let is_excepted = |it: &String| it == word.kind() || Some(it) == word.like.as_ref();
+    if word.role != Role::Own && except.iter().any(is_excepted) {
+        Some("it is in `promises.except`".into())
+    } else if nodes == 1 && between_nodes.contains(&word.kind()) {
+        Some("the system has only one node".into())
+    } else {
+        let planned = draft.with("faults", vec![sample(word, nodes)]).plan();
+        planned.err().map(|error| error.message)
+    }
+}
+
+/// The shapes of the settings that the user has not fixed.
+fn settings(subject: &Subject) -> Result<BTreeMap<String, Value>> {
+    let mut shapes = BTreeMap::new();
+    for (name, values) in &subject.system.definition.promises.settings {
+        let invalid = |why: String| {
+            let at = ["promises".into(), "settings".into(), name.as_str().into()];
+            subject.source.error(&at, why)
+        };
+        let (shape, extremes) = match (values.as_array(), shape::range(values)) {
+            (Some(all), _) if !all.is_empty() => (json!({"any": all}), all.clone()),
+            (_, Some((from, to))) => {
+                let only = |number| json!({"from": number, "to": number, "unit": values["unit"]});
+                (values.clone(), vec![only(from), only(to)])
+            }
+            _ => Err(invalid(
+                "expected a list of values, or a range such as {from: 10, to: 1000}".into(),
+            ))?,
+        };
+        for value in extremes {
+            let mut draft = subject.draft.clone();
+            let mut random = ordeal_system::generator::random(0, "sample", 0);
+            draft.keys["system"]["with"][name] = shape::draw(&value, &mut random);
+            draft.plan().map_err(|error| invalid(error.message))?;
+        }
+        if !subject.fixed.contains(name) {
+            shapes.insert(name.clone(), shape);
+        }
+    }
+    Ok(shapes)
+}
+
+/// The standard situations, with the lines of this system, and its own.
+fn situations(
+    mut all: Vec<Situation>,
+    own: &BTreeMap<String, String>,
+    source: &Source,
+) -> Result<Vec<Situation>> {
+    for (name, log) in own {
+        if let Err(why) = regex_lite::Regex::new(log) {
+            let at = ["promises".into(), "situations".into(), name.as_str().into()];
+            Err(source.error(&at, format!("not a regular expression: {why}")))?;
+        }
+        let log = Some(log.clone());
+        match all.iter_mut().find(|it| it.name == *name) {
+            Some(standard) if standard.after == Prelude::Start => {
+                let at = ["promises".into(), "situations".into(), name.as_str().into()];
+                Err(source.error(
+                    &at,
+                    "only calls to the disk can be awaited in the first start".to_owned(),
+                ))?;
+            }
+            Some(standard) => standard.log = log,
+            None => all.push(Situation {
+                name: name.clone(),
+                after: Prelude::Nothing,
+                log,
+            }),
+        }
+    }
+    Ok(all)
+}

@@ -1,0 +1,100 @@
+//! The faults and situations of `grammar.yml`.
+
+use ordeal_control::yaml::source::Source;
+use rand::Rng;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::shape;
+
+#[derive(Deserialize)]
+pub(super) struct Words {
+    pub(super) faults: Vec<Word>,
+    pub(super) situations: Vec<Situation>,
+    pub(super) call: Value,
+    pub(super) rate: Value,
+}
+
+impl Words {
+    pub(super) fn standard() -> Words {
+        let (file, text) = ("grammar.yml".into(), include_str!("grammar.yml").into());
+        Source { file, text }.parse().expect("a valid grammar")
+    }
+}
+
+/// A fault with random options.
+#[derive(Debug, Clone, Deserialize)]
+pub(super) struct Word {
+    pub(super) role: Role,
+    pub(super) weight: f64,
+    pub(super) like: Option<String>,
+    pub(super) fault: Value,
+    /// The fault that must follow it.
+    pub(super) undo: Option<Value>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Role {
+    Crash,
+    Absence,
+    Strain,
+    Error,
+    Step,
+    /// From `promises.faults`. It keeps its target, and nothing overlaps with it.
+    Own,
+}
+
+#[derive(Debug, Clone, Deserialize)]
+pub(crate) struct Situation {
+    pub(crate) name: String,
+    pub(super) after: Prelude,
+    /// A regular expression for the lines that show it.
+    pub(crate) log: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Prelude {
+    Nothing,
+    Start,
+    Crash,
+    /// A node has missed what the others did.
+    Absence,
+    AbsentLeader,
+}
+
+impl Word {
+    pub(super) fn new(role: Role, fault: Value) -> Word {
+        Word {
+            role,
+            weight: 3.0,
+            like: None,
+            fault,
+            undo: None,
+        }
+    }
+
+    pub(super) fn kind(&self) -> &str {
+        let keys = self.fault.as_object().and_then(|it| it.keys().next());
+        keys.map_or("", String::as_str)
+    }
+
+    /// The fault on some nodes of a cluster.
+    pub(super) fn on(&self, target: &Value, nodes: usize, random: &mut impl Rng) -> Value {
+        if self.kind() != "partition" || self.role != Role::Absence {
+            return shape::with(&shape::draw(&self.fault, random), "NODES", target);
+        }
+        // A partition has shapes in place of targets.
+        let named = target.as_array().cloned().unwrap_or_default();
+        let others = (1..=nodes).map(|it| json!(format!("n{it}")));
+        let others: Vec<Value> = others.filter(|it| !named.contains(it)).collect();
+        match target.as_str() {
+            Some("leader" | "there" | "one") => json!({"partition": target}),
+            None if !others.is_empty() => {
+                shape::with(&self.fault, "NODES", &json!([named, others]))
+            }
+            _ => json!({"partition": "random"}),
+        }
+    }
+}

@@ -1,0 +1,180 @@
+//! The labs of a hunt. The first one searches, and then shrinks. The others search while processors are idle.
+
+use std::sync::{Mutex, MutexGuard};
+use std::time::{Duration, Instant};
+
+use ordeal_control::cluster::{self, Kind};
+
+use super::{FILE, Hunter, Record, show_time_left};
+use crate::experiments::launcher::{Launcher, Place, prepare_systems};
+use crate::experiments::shrink::{SearchLimits, shrink};
+use crate::runner::{Plan, Progress};
+use crate::store::RunFolder;
+
+/// How long the processors are watched.
+const SAMPLE: Duration = Duration::from_secs(2);
+
+/// A lab begins a run only while this many processors are idle.
+const IDLE_MIN: f64 = 0.6;
+
+/// The time that all processors have been idle since the boot.
+fn idle_seconds() -> Option<f64> {
+    let uptime = std::fs::read_to_string("/proc/uptime").ok()?;
+    uptime.split_whitespace().nth(1)?.parse().ok()
+}
+
+/// Waits until the machine has room for another run. Returns false if that is no longer wanted.
+fn wait_for_room(is_wanted: impl Fn() -> bool) -> bool {
+    while is_wanted() {
+        let (began, before) = (Instant::now(), idle_seconds());
+        std::thread::sleep(SAMPLE);
+        let idle = idle_seconds().zip(before).map(|(now, before)| now - before);
+        if idle.is_some_and(|it| it / began.elapsed().as_secs_f64() >= IDLE_MIN) {
+            return is_wanted();
+        }
+    }
+    false
+}
+
+impl Hunter {
+    /// Hunts for `time`. The outer error means that nothing was started. After the inner one, the
+    /// summary has the findings so far.
+    pub(crate) fn search(
+        &mut self,
+        time: Duration,
+        progress: Progress,
+    ) -> anyhow::Result<anyhow::Result<()>> {
+        self.plans().try_for_each(|plan| self.place.check(plan))?;
+        let (place, plans) = (self.place.clone(), Vec::from_iter(self.plans().cloned()));
+        // Before there are threads.
+        for plan in &plans {
+            prepare_systems(plan, place.kind(), &progress)?;
+        }
+        cluster::acquire_privileges(&place.selector)?;
+        let labs = if place.kind() == Kind::Lab {
+            self.options.labs
+        } else {
+            1
+        };
+        let hunt = Hunt {
+            hunter: Mutex::new(self),
+            time,
+            stage: Mutex::new(Stage::Preparing),
+            progress: Progress::brief(progress.is_quiet()),
+        };
+        std::thread::scope(|scope| {
+            let (hunt, plans) = (&hunt, &plans);
+            let others = (2..=labs).map(|number| (number, place.sibling("hunt", number)));
+            let others = others
+                .map(|(number, place)| scope.spawn(move || hunt.beside(&place, plans, number)));
+            let others: Vec<_> = others.collect();
+            let hunted = Launcher::prepare(&place, plans, false, progress).map(|launcher| {
+                *hunt.stage() = Stage::Since(Instant::now());
+                hunt.lead(&launcher).and(launcher.release())
+            });
+            *hunt.stage() = Stage::Over;
+            let mut others = others
+                .into_iter()
+                .map(|it| it.join().expect("no lab panics"));
+            hunted.map(|it| it.and(others.try_for_each(|it| it)))
+        })
+    }
+}
+
+#[derive(Clone, Copy)]
+enum Stage {
+    Preparing,
+    Since(Instant),
+    Over,
+}
+
+/// What all labs share.
+struct Hunt<'a> {
+    hunter: Mutex<&'a mut Hunter>,
+    time: Duration,
+    stage: Mutex<Stage>,
+    progress: Progress,
+}
+
+impl<'a> Hunt<'a> {
+    fn hunter(&self) -> MutexGuard<'_, &'a mut Hunter> {
+        self.hunter.lock().expect("no lab panics")
+    }
+
+    fn stage(&self) -> MutexGuard<'_, Stage> {
+        self.stage.lock().expect("no lab panics")
+    }
+
+    fn left(&self) -> Duration {
+        match *self.stage() {
+            Stage::Preparing => self.time,
+            Stage::Since(began) => self.time.saturating_sub(began.elapsed()),
+            Stage::Over => Duration::ZERO,
+        }
+    }
+
+    fn attempt(&self, launcher: &Launcher) -> anyhow::Result<()> {
+        let draw = self.hunter().draw()?;
+        let ran = launcher.run(draw.plan.clone())?;
+        self.hunter()
+            .conclude(draw, &ran, launcher.is_interrupted(), &self.progress)
+    }
+
+    /// Searches for failures. Up to a third of the time is spent on shrinking them.
+    fn lead(&self, launcher: &Launcher) -> anyhow::Result<()> {
+        while !launcher.is_interrupted() {
+            let (left, open) = (self.left(), self.hunter().summary.open());
+            show_time_left(launcher, left);
+            if left <= self.time / 3 && !open.is_empty() {
+                self.shrink(launcher, open[0], left / open.len() as u32)?;
+            } else if left.is_zero() {
+                break;
+            } else {
+                self.attempt(launcher)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The work of a further lab. It begins after those before it, so that it sees their load.
+    fn beside(&self, place: &Place, plans: &[Plan], number: usize) -> anyhow::Result<()> {
+        let is_wanted = || !self.left().is_zero();
+        while is_wanted()
+            && self.time.saturating_sub(self.left()) < 2 * SAMPLE * (number as u32 - 1)
+        {
+            std::thread::sleep(Duration::from_millis(100));
+        }
+        if !wait_for_room(is_wanted) {
+            return Ok(());
+        }
+        let launcher = Launcher::prepare(place, plans, false, Progress::brief(true))?;
+        let mut searched = self.attempt(&launcher);
+        while searched.is_ok() && wait_for_room(|| is_wanted() && !launcher.is_interrupted()) {
+            searched = self.attempt(&launcher);
+        }
+        searched.and(launcher.release())
+    }
+
+    fn shrink(&self, launcher: &Launcher, finding: usize, time: Duration) -> anyhow::Result<()> {
+        let hunter = self.hunter();
+        let found = &hunter.summary.findings[finding];
+        let folder = RunFolder::open(&hunter.place.store, &found.runs[0])?;
+        let limits = SearchLimits {
+            tries: 1,
+            runs: 30,
+            confirm: hunter.options.confirm,
+            deadline: Some(Instant::now() + time),
+        };
+        let failure = found.failure.clone();
+        drop(hunter);
+        let (shrunk, _) = shrink(launcher, &folder, failure.clone(), limits)?;
+        if !launcher.is_interrupted() {
+            let mut record: Record = folder.read_json(FILE)?;
+            record.shrunk.push((failure, shrunk.clone()));
+            folder.write_json(FILE, &record)?;
+            folder.hand_over();
+        }
+        self.hunter().summary.findings[finding].smallest = Some(shrunk);
+        Ok(())
+    }
+}

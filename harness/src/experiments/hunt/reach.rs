@@ -1,0 +1,228 @@
+//! What a hunt has reached: which situations occurred, and which faults struck in each. It steers the next
+//! episodes towards what is missing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::time::Duration;
+
+use ordeal_nemesis::Outage;
+use serde::{Deserialize, Serialize};
+
+use super::grammar::{Aim, Guide, Situation};
+use crate::playbook::{Cue, Playbook};
+use crate::verdict::{AssertionKind, FaultRecord, Results};
+
+/// The time to recover until one has been measured, and its limits.
+const RECOVERY: [Duration; 3] = [
+    Duration::from_secs(1),
+    Duration::from_millis(500),
+    Duration::from_secs(4),
+];
+
+/// What one episode has reached.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Reached {
+    nodes: usize,
+    /// For each situation that was looked for, whether it occurred.
+    situations: BTreeMap<String, bool>,
+    /// Each fault that was aimed: the situation, its kind, and whether it struck.
+    aims: Vec<(String, String, bool)>,
+    /// The times from the end of a crash until the system took writes again.
+    recoveries_ms: Vec<u64>,
+}
+
+impl Reached {
+    /// `lines` has one line of each kind from the logs.
+    pub(super) fn of(
+        playbook: &Playbook,
+        results: &Results,
+        situations: &[Situation],
+        aims: &[Aim],
+        lines: &[String],
+    ) -> Reached {
+        let effective = |entry: usize| {
+            let mut turns = results.faults.iter();
+            turns.find(|it| it.entry == Some(entry) && it.is_effective())
+        };
+        let mut reached = Reached {
+            nodes: playbook.nodes,
+            ..Reached::default()
+        };
+        let mut logged = BTreeSet::new();
+        for Situation { name, log, .. } in situations {
+            let pattern = log
+                .as_deref()
+                .and_then(|it| regex_lite::Regex::new(it).ok());
+            logged.extend(pattern.is_some().then_some(name));
+            reached.note(
+                name,
+                pattern.is_some_and(|it| lines.iter().any(|line| it.is_match(line))),
+            );
+        }
+        for aim in aims {
+            let has_struck = effective(aim.entry).is_some();
+            let was_set_up = aim.has_prelude
+                && !logged.contains(&aim.situation)
+                && effective(aim.entry - 1).is_some();
+            reached.note(&aim.situation, has_struck || was_set_up);
+            let kind = playbook.faults[aim.entry].fault.kind().to_owned();
+            reached.aims.push((aim.situation.clone(), kind, has_struck));
+        }
+        for assertion in &results.assertions {
+            if matches!(
+                assertion.kind,
+                AssertionKind::Sometimes | AssertionKind::Reachable
+            ) {
+                reached.note(
+                    &format!("sometimes: {}", assertion.message),
+                    assertion.first_true.is_some(),
+                );
+            }
+        }
+        let is_crash = |it: &&FaultRecord| FaultRecord::outage_of(&it.kind) == Some(Outage::Down);
+        for (at, entry) in playbook.faults.iter().enumerate().skip(1) {
+            let is_prompt = entry.when.from == Some(Cue::Recovery) && entry.when.after.is_none();
+            let ends = (0..at)
+                .filter_map(effective)
+                .filter(|it| it.end_ns.is_some());
+            let crash = ends.max_by_key(|it| it.end_ns).filter(is_crash);
+            if let Some((crash, next)) = crash.zip(effective(at)).filter(|_| is_prompt) {
+                let nanos = next
+                    .start_ns
+                    .saturating_sub(crash.end_ns.unwrap_or_default());
+                reached.recoveries_ms.push(nanos / 1_000_000);
+                reached.note("crash-recovery", true);
+            }
+        }
+        reached
+    }
+
+    fn note(&mut self, situation: &str, has_occurred: bool) {
+        *self.situations.entry(situation.to_owned()).or_default() |= has_occurred;
+    }
+}
+
+#[derive(Debug, Default, Serialize)]
+pub(super) struct Reach {
+    pub(super) situations: BTreeMap<String, Row>,
+    /// By the size of the cluster, in order.
+    #[serde(skip)]
+    recoveries_ms: BTreeMap<usize, Vec<u64>>,
+}
+
+#[derive(Debug, Default, Serialize)]
+pub(super) struct Row {
+    /// The number of runs in which it occurred.
+    runs: usize,
+    /// For each kind of fault, the turns that struck in it.
+    struck: BTreeMap<String, usize>,
+    /// The turns that waited for it in vain.
+    missed: usize,
+}
+
+impl Reach {
+    pub(super) fn add(&mut self, reached: Reached) {
+        for (name, has_occurred) in reached.situations {
+            self.situations.entry(name).or_default().runs += usize::from(has_occurred);
+        }
+        for (name, kind, has_struck) in reached.aims {
+            let row = self.situations.entry(name).or_default();
+            *if has_struck {
+                row.struck.entry(kind).or_default()
+            } else {
+                &mut row.missed
+            } += 1;
+        }
+        let recoveries = self.recoveries_ms.entry(reached.nodes).or_default();
+        recoveries.extend(reached.recoveries_ms);
+        recoveries.sort_unstable();
+    }
+}
+
+impl Guide for Reach {
+    fn recovery(&self, nodes: usize) -> Duration {
+        let all = self.recoveries_ms.get(&nodes);
+        let median = all.and_then(|it| it.get(it.len() / 2));
+        median.map_or(RECOVERY[0], |it| {
+            Duration::from_millis(*it).clamp(RECOVERY[1], RECOVERY[2])
+        })
+    }
+
+    /// Empty cells come first, unless waiting for their situation has mostly been in vain.
+    fn weight(&self, situation: &str, kind: &str) -> f64 {
+        let Some(row) = self.situations.get(situation) else {
+            return 1.0;
+        };
+        let struck = row.struck.values().sum::<usize>() as f64;
+        let chance = (struck + 1.0) / (struck + row.missed as f64 + 1.0);
+        let chance = if row.runs == 0 {
+            chance * chance
+        } else {
+            chance
+        };
+        chance / (1.0 + row.struck.get(kind).copied().unwrap_or_default() as f64)
+    }
+}
+
+impl fmt::Display for Reach {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (reached, empty): (Vec<_>, Vec<_>) =
+            self.situations.iter().partition(|it| it.1.runs > 0);
+        let width = reached.iter().map(|it| it.0.len().max(9)).max();
+        if let Some(width) = width {
+            write!(
+                f,
+                "\n\n{:width$}  runs  faults that struck in it",
+                "situation"
+            )?;
+            for (name, row) in reached {
+                let struck = row
+                    .struck
+                    .iter()
+                    .map(|(kind, turns)| format!("{kind} {turns}"));
+                let struck = struck.reduce(|all, it| format!("{all}, {it}"));
+                write!(
+                    f,
+                    "\n{name:width$}  {:>4}  {}",
+                    row.runs,
+                    struck.as_deref().unwrap_or("none")
+                )?;
+            }
+        }
+        let empty: Vec<&str> = empty.iter().map(|it| it.0.as_str()).collect();
+        if !empty.is_empty() {
+            write!(f, "\nnever occurred: {}", empty.join(", "))?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn empty_cells_are_preferred_and_named_but_not_waited_for_forever() {
+        let mut reach = Reach::default();
+        let aim = |name: &str, has_struck| (name.to_owned(), "kill".to_owned(), has_struck);
+        for _ in 0..5 {
+            reach.add(Reached {
+                nodes: 3,
+                situations: [("election".into(), true), ("snapshot-taken".into(), false)].into(),
+                aims: vec![aim("election", true), aim("snapshot-taken", false)],
+                recoveries_ms: vec![700, 2000, 9000],
+            });
+        }
+        let (empty, full) = (
+            reach.weight("election", "pause"),
+            reach.weight("election", "kill"),
+        );
+        assert!(empty > full && full > reach.weight("snapshot-taken", "kill"));
+        assert_eq!(reach.recovery(3), Duration::from_secs(2));
+        let text = reach.to_string();
+        assert!(
+            text.contains("election      5  kill 5\nnever occurred: snapshot-taken"),
+            "{text}"
+        );
+    }
+}

@@ -1,0 +1,80 @@
+//! The system of a hunt that has no playbook, with all the workloads that it promises to pass.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use anyhow::{Result, anyhow};
+use ordeal_control::yaml::source::Source;
+use ordeal_system::System;
+use serde_json::{Value, json};
+
+use crate::experiments::promises::{self, Draft};
+use crate::playbook::system_parameters;
+
+pub(super) struct Subject {
+    pub(super) source: Source,
+    pub(super) system: System,
+    /// The sizes of its clusters, from the smallest.
+    pub(super) sizes: Vec<usize>,
+    /// A playbook for the largest cluster, without faults.
+    pub(super) draft: Draft,
+    /// The parameters that the user has set.
+    pub(super) fixed: BTreeSet<String>,
+}
+
+/// The workloads of `workloads.yml`.
+pub(super) fn standard_workloads() -> Vec<Value> {
+    let (file, text) = ("workloads.yml".into(), include_str!("workloads.yml").into());
+    Source { file, text }.parse().expect("valid workloads")
+}
+
+impl Subject {
+    /// `set` has values for the system's parameters.
+    pub(super) fn find(name: &str, set: &BTreeMap<String, String>, seed: u64) -> Result<Subject> {
+        let source = ordeal_system::find(name, Path::new(".")).map_err(|why| anyhow!(why))?;
+        Subject::of(source, set, seed)
+    }
+
+    pub(super) fn of(source: Source, set: &BTreeMap<String, String>, seed: u64) -> Result<Subject> {
+        let (system, set) = (promises::system(&source)?, system_parameters(set));
+        let promised = &system.definition.promises;
+        let mut with = promised.with.clone();
+        with.extend(set.clone());
+        ordeal_system::check_parameters(&system.definition, &with)
+            .map_err(|(_, why)| anyhow!(why))?;
+
+        let standard = standard_workloads();
+        let is_known = |kind: &&String| {
+            promised.workloads.contains(kind) || standard.iter().any(|it| it["kind"] == **kind)
+        };
+        if let Some(kind) = promised.checks.keys().find(|kind| !is_known(kind)) {
+            let why = format!("the hunt has no workload `{kind}`; name it in `workloads`");
+            return Err(source
+                .error(&["promises".into(), "checks".into()], why)
+                .into());
+        }
+
+        let mut sizes = promised.nodes.clone();
+        if sizes.is_empty() {
+            sizes = vec![1, 3];
+        }
+        sizes.sort_unstable();
+        let reference = json!({"use": std::path::absolute(&source.file)?, "with": with});
+        let keys = json!({"name": "hunt", "system": reference, "nodes": sizes.last()});
+        let draft = Draft { keys, seed };
+        let workloads = promises::workloads(&source, &system, &standard, &draft)?;
+        let subject = Subject {
+            draft: draft.with("workloads", workloads),
+            source,
+            system,
+            sizes,
+            fixed: set.into_keys().collect(),
+        };
+        for (index, fault) in subject.system.definition.promises.faults.iter().enumerate() {
+            let at = ["promises".into(), "faults".into(), index.into()];
+            let plan = subject.draft.with("faults", vec![fault.clone()]).plan();
+            plan.map_err(|error| subject.source.error(&at, error.message))?;
+        }
+        Ok(subject)
+    }
+}
