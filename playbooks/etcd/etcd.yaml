@@ -141,6 +141,7 @@ chores:
   defragment: [{method: POST, path: /v3/maintenance/defragment, body: "{}"}]
 
 promises:
+  documented: https://etcd.io/docs/v3.5/learning/api_guarantees/
   with: {snapshot_count: 100}   # so that short runs have snapshots
   settings: {snapshot_count: {from: 10, to: 2000}, election_ms: [250, 500, 1000]}
 

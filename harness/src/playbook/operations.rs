@@ -13,6 +13,9 @@ use ordeal_system::workload::{GeneratorContext, Kind, Load, Shared};
 use serde::Serialize;
 use serde_json::{Value, json};
 
+/// A generator shows all its operations within this many.
+const DRAWS_MAX: usize = 10_000;
+
 /// An operation of a workload.
 #[derive(Debug, Serialize)]
 pub struct Row {
@@ -74,10 +77,14 @@ fn examples_of(kind: Kind, with_removals: bool) -> BTreeMap<String, Value> {
         .operations()
         .filter(|f| with_removals || !kind.is_removal(f));
     let (mut examples, wanted) = (BTreeMap::new(), wanted.count());
-    while examples.len() < wanted {
+    for _ in 0..DRAWS_MAX {
+        if examples.len() == wanted {
+            break;
+        }
         let invocation = generator.next().expect("generators are endless");
         let answer = kind.answer_format(&invocation.f).map(|it| it.example);
-        let answer = serde_json::from_str(answer.unwrap_or("null")).expect("examples are JSON");
+        let answer = answer.map(|it| serde_json::from_str(it).expect("examples are JSON"));
+        let answer = answer.unwrap_or_else(|| invocation.value.clone());
         generator.completed(&invocation, Completion::Ok(&answer));
         if is_typical(&invocation.value) {
             let f = invocation.f.to_string();

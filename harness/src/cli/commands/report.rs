@@ -1,12 +1,14 @@
 //! `ordeal report`: prints or writes the report of a run.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use clap::{Args, ValueEnum};
+use serde_json::json;
 
 use crate::cli::{Context, Exit, UsageError};
 use crate::report::{self, NotARun, Report};
+use crate::stderr::note;
 
 /// Show the report of a run as text, HTML, XML, Markdown, JSON or SVG
 #[derive(Debug, Args)]
@@ -15,6 +17,7 @@ use crate::report::{self, NotARun, Report};
     ordeal report --format html            write report.html to the run's folder\n  \
     ordeal report --format html --at 12.4  with all operations around this second\n  \
     ordeal report --format svg --output chart.svg\n  \
+    ordeal report --upstream -o issue.md   for the maintainers of the system\n  \
     ordeal report RUN --format junit --output junit.xml\n  \
     ordeal report --format markdown >> \"$GITHUB_STEP_SUMMARY\"")]
 pub(super) struct ReportCommand {
@@ -33,6 +36,10 @@ pub(super) struct ReportCommand {
     /// Give the page full detail around this second [default: around violations and faults]
     #[arg(long, value_name = "SECOND")]
     at: Option<f64>,
+
+    /// Write an issue for the system's maintainers, which they can follow without Ordeal, and its archive
+    #[arg(long, conflicts_with_all = ["format", "at", "schema"])]
+    upstream: bool,
 
     /// Print the JSON Schema of the format `json`
     #[arg(long, conflicts_with_all = ["run", "format", "output", "at"])]
@@ -70,6 +77,23 @@ impl ReportCommand {
                 Err(error) => error,
             }
         })?;
+        if self.upstream {
+            let (issue, archive) = report
+                .upstream()
+                .map_err(|error| UsageError(format!("{error:#}")))?;
+            note(format_args!(
+                "attach {}, and read both before you send them",
+                archive.display()
+            ));
+            match self.output.filter(|path| path.as_os_str() != "-") {
+                Some(path) => write(&path, &issue, context)?,
+                None => context.print(
+                    &json!({"issue": issue, "archive": archive}),
+                    issue.trim_end(),
+                )?,
+            }
+            return Ok(Exit::Valid);
+        }
         let format = if context.json {
             Format::Json
         } else {
@@ -89,12 +113,13 @@ impl ReportCommand {
             .filter(|path| path.as_os_str() != "-");
         match output {
             None => context.print_text(text)?,
-            Some(path) => {
-                std::fs::write(&path, text)
-                    .with_context(|| format!("cannot write {}", path.display()))?;
-                context.print(&path, path.display())?;
-            }
+            Some(path) => write(&path, &text, context)?,
         }
         Ok(Exit::Valid)
     }
+}
+
+fn write(path: &Path, text: &str, context: &Context) -> anyhow::Result<()> {
+    std::fs::write(path, text).with_context(|| format!("cannot write {}", path.display()))?;
+    context.print(&path, path.display())
 }

@@ -3,6 +3,7 @@
 //! Systems write their timestamps differently, but nearly all begin with year, month and day. Lines
 //! without a timestamp belong to the line before them.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
 
 use super::excerpt::{Excerpt, Moments};
@@ -11,6 +12,7 @@ use crate::report::text::{clip, seconds};
 
 const BYTES_MAX: usize = 700_000;
 const LINE_BYTES_MAX: usize = 600;
+const NOTABLE_MAX: usize = 10;
 /// A timestamp must be within this many bytes of the start of its line.
 const PREFIX_BYTES: usize = 64;
 
@@ -32,6 +34,7 @@ pub(crate) fn excerpt(folder: &Folder, moments: &Moments) -> Excerpt {
         let mut written = None;
         for line in String::from_utf8_lossy(&text).lines() {
             let stamp = timestamp(line.as_bytes()).or_else(|| day_first_timestamp(line));
+            let stamp = stamp.or_else(|| glog_timestamp(line, began));
             written = stamp.or(written);
             let caveat = if stamp.is_some() {
                 ""
@@ -56,6 +59,70 @@ pub(crate) fn excerpt(folder: &Folder, moments: &Moments) -> Excerpt {
         }
     }
     excerpt
+}
+
+/// For each log, its last warnings and errors. Of lines that differ only in numbers, the last one is kept.
+pub(crate) fn notable(folder: &Folder) -> BTreeMap<String, Vec<String>> {
+    let words = [
+        "warn",
+        "wrn]",
+        "err]",
+        "\"error\",",
+        "error ",
+        "error:",
+        "error]",
+        "fatal",
+        "ftl]",
+        "panic",
+        "exception",
+        "corrupt",
+        " # ",
+    ];
+    let is_notable = |line: &&str| {
+        let (lower, is_glog) = (
+            line.to_lowercase(),
+            glog_timestamp(line, SystemTime::now()).is_some(),
+        );
+        words.iter().any(|it| lower.contains(it)) || (is_glog && !line.starts_with('I'))
+    };
+    let files = std::fs::read_dir(folder.path.join("logs"));
+    let logs = files.into_iter().flatten().flatten().map(|file| {
+        let (path, mut kinds) = (file.path(), BTreeSet::new());
+        let bytes = std::fs::read(&path).unwrap_or_default();
+        let text = String::from_utf8_lossy(&bytes);
+        let lines = text.lines().rev().filter(is_notable);
+        let lines =
+            lines.filter(|it| kinds.insert(it.replace(|it: char| it.is_ascii_hexdigit(), "")));
+        let mut lines: Vec<String> = lines
+            .take(NOTABLE_MAX)
+            .map(|it| clip(it, LINE_BYTES_MAX))
+            .collect();
+        lines.reverse();
+        (
+            path.file_stem()
+                .unwrap_or_default()
+                .to_string_lossy()
+                .into_owned(),
+            lines,
+        )
+    });
+    logs.filter(|(_, lines)| !lines.is_empty()).collect()
+}
+
+/// Reads the timestamps of glog, which have no year: `W1222 02:14:36.369123`.
+fn glog_timestamp(line: &str, near: SystemTime) -> Option<SystemTime> {
+    let mut words = line.strip_prefix(['I', 'W', 'E', 'F'])?.split(' ');
+    let (date, time) = (
+        words.next().filter(|it| it.len() == 4 || it.len() == 8)?,
+        words.next()?,
+    );
+    let (year, day) = date.split_at_checked(date.len() - 4)?;
+    let ((month, day), near) = (
+        day.split_at_checked(2)?,
+        humantime::format_rfc3339(near).to_string(),
+    );
+    let year = if year.is_empty() { &near[..4] } else { year };
+    humantime::parse_rfc3339_weak(&format!("{year}-{month}-{day}T{time}")).ok()
 }
 
 /// Reads the timestamps of Redis: `71:M 22 Dec 2026 02:14:36.369`.
@@ -118,6 +185,13 @@ mod tests {
             day_first_timestamp("71:M 22 Dec 2026 02:14:36.369 * Ready"),
             expected
         );
+        for line in [
+            "W1222 02:14:36.369000 71 node.cpp:9] slow",
+            "I20261222 02:14:36.369000 71 a.cpp:9] up",
+        ] {
+            assert_eq!(glog_timestamp(line, expected.unwrap()), expected, "{line}");
+        }
+        assert_eq!(glog_timestamp("Error in line 7", SystemTime::now()), None);
         assert_eq!(timestamp(b"panic: index out of range"), None);
     }
 }

@@ -8,3 +8,4 @@ pub(super) mod page;
 mod page_data;
 mod svg;
 mod terminal;
+mod upstream;

@@ -9,6 +9,9 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Promises {
+    /// Where its documentation makes the promise, for `ordeal report --upstream`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub documented: Option<String>,
     /// The values of parameters with which it claims this.
     pub with: BTreeMap<String, serde_json::Value>,
     /// The sizes of clusters that it supports. The default is one node and three.

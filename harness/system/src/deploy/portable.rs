@@ -1,23 +1,31 @@
-//! A node's data with all that it takes to start the server on it elsewhere, without Ordeal.
+//! A system's commands, requests and data in a form that works on one machine, without Ordeal.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
+use minijinja::value::{Serde, Value};
 use ordeal_control::{Call, Session, secrets};
 
 use super::settings::Settings;
+use crate::definition::{Argument, Query, Request};
+use crate::generator::Invocation;
 use crate::{Node, System};
 
 impl System {
     /// Replaces the paths of a node by relative ones, and the addresses by local ones.
-    fn portable(&self, text: &str) -> String {
+    pub fn portable(&self, text: &str) -> String {
         let definition = &self.definition;
         let own = definition.data.iter().chain(definition.files.keys());
         let own = own.chain(&definition.secret);
-        let mut pairs: Vec<_> = own.map(|it| (it.clone(), format!(".{it}"))).collect();
+        let mut pairs = Vec::new();
+        for path in own {
+            // A path that is relative already stays as it is.
+            pairs.extend([path.clone(), format!(".{path}")].map(|old| (old, format!(".{path}"))));
+        }
         pairs.extend(
             self.sources
                 .iter()
@@ -57,6 +65,109 @@ impl System {
             lines.push(shlex::try_join(words.iter().map(String::as_str))?);
         }
         Ok(lines.join(" & "))
+    }
+
+    /// The lines for a shell that make a node's folders and files, and start its server.
+    pub fn portable_script(self: &Arc<Self>, node: &Node) -> Result<Vec<String>> {
+        let mut files = Settings::new(self, node).files()?;
+        files.extend(
+            self.definition
+                .secret
+                .iter()
+                .map(|path| (path.clone(), "0".repeat(64))),
+        );
+        let parents = files.keys().filter_map(|it| Some(it.rsplit_once('/')?.0));
+        let folders: BTreeSet<&str> = parents
+            .chain(self.definition.data.iter().map(String::as_str))
+            .collect();
+        let folders = folders.iter().map(|it| format!(".{it}"));
+        let mut lines = vec![self.line(["mkdir".into(), "-p".into()].into_iter().chain(folders))];
+        for (path, text) in &files {
+            let print = self.line(["printf".into(), "%s".into(), text.clone()]);
+            lines.push(format!("{print} > {}", self.line([path.clone()])));
+        }
+        lines.push(self.portable_command(node)?);
+        Ok(lines)
+    }
+
+    fn line(&self, words: impl IntoIterator<Item = String>) -> String {
+        let words: Vec<String> = words.into_iter().map(|it| self.portable(&it)).collect();
+        shlex::try_join(words.iter().map(String::as_str)).unwrap_or_default()
+    }
+
+    /// The commands that form the cluster, with its first node in the place of the leader.
+    pub fn portable_setup(&self) -> Vec<String> {
+        let (definition, node) = (&self.definition, self.first_server());
+        let all = [
+            &definition.once.init,
+            &definition.settle,
+            &definition.once.settle,
+        ];
+        let commands = all
+            .into_iter()
+            .flatten()
+            .map(|it| self.portable_line(it, node));
+        commands.filter(|it| !it.is_empty()).collect()
+    }
+
+    fn portable_line(&self, command: &[Argument], node: &Node) -> String {
+        let context =
+            minijinja::context! { leader => Value::from(Serde(node)), ..self.node_context(node) };
+        self.line(self.engine.command(command, &context).unwrap_or_default())
+    }
+
+    /// The steps of a chore on the first node. Templates that need an answer are left as they are.
+    pub fn portable_chore(&self, name: &str) -> Vec<String> {
+        let (node, steps) = (self.first_server(), self.chore(name).unwrap_or_default());
+        let lines = steps.iter().filter_map(|step| match step {
+            Query::Command(command) => Some(self.portable_line(command, node)),
+            Query::Http(request) => self.curl(request, node, None),
+        });
+        lines.collect()
+    }
+
+    /// An operation as a call of `curl`. None if a client program performs it.
+    pub fn portable_request(
+        &self,
+        kind: &str,
+        node: &Node,
+        process: u64,
+        invocation: &Invocation,
+    ) -> Option<String> {
+        let Invocation { f, key, value } = invocation;
+        let (f, key, value) = (f.as_ref(), key.as_deref(), Value::from(Serde(value)));
+        let context = minijinja::context! { f, key, value, process, ..self.node_context(node) };
+        self.curl(
+            self.operation(kind, f)?.request.as_ref()?,
+            node,
+            Some(&context),
+        )
+    }
+
+    fn curl(&self, request: &Request, node: &Node, context: Option<&Value>) -> Option<String> {
+        let render = |text: &str| match context {
+            Some(context) => self.engine.render(text, context).ok(),
+            None => Some(text.to_owned()),
+        };
+        let url = format!(
+            "http://{}{}",
+            self.address_for(request, node).ok()?,
+            render(&request.path)?
+        );
+        let mut words = vec!["curl".into(), "-X".into(), request.method.to_string(), url];
+        let shared = self
+            .definition
+            .client
+            .http
+            .iter()
+            .flat_map(|it| &it.headers);
+        for (name, value) in shared.chain(&request.headers) {
+            words.extend(["-H".into(), format!("{name}: {}", render(value)?)]);
+        }
+        if let Some(body) = request.body.as_deref().filter(|it| !it.is_empty()) {
+            words.extend(["--data-raw".into(), render(body)?]);
+        }
+        Some(self.line(words))
     }
 
     /// Packs the data and the configuration of a node whose daemon is not running into a `.tar.gz`.

@@ -188,6 +188,11 @@ impl Kind {
         self.0.conditional.contains(&f)
     }
 
+    /// What its clients do, and what they must see.
+    pub fn about(self) -> &'static str {
+        self.0.about
+    }
+
     /// True for an operation that only removes data.
     pub fn is_removal(self, f: &str) -> bool {
         self.0.removals.iter().any(|(name, _)| *name == f)

@@ -1,8 +1,8 @@
-//! A hunt finds a bug that no client can see, and remembers it.
+//! A hunt finds a bug that no client can see, and remembers it. A sound system passes.
 
 use serde_json::Value;
 
-use crate::support::{Lab, Run, built, skip};
+use crate::support::{Lab, Run, assert_contains, built, skip};
 
 const FORGETFUL: &str = "\
 name: forgetful
@@ -31,4 +31,29 @@ fn a_hunt_finds_a_broken_invariant_and_resumes() {
     assert_eq!(finding["failure"]["anomaly"], "vote-lost", "{summary}");
     assert_eq!(finding["smallest"]["failed"], 1, "{summary}");
     assert_eq!(hunt("0s"), summary);
+    let known = lab
+        .ordeal("hunt --for 0s --known vote-lost")
+        .arg(&playbook)
+        .exits(0);
+    assert_contains(&known.stdout, &["vote-lost in invariants (known)"]);
+}
+
+#[test]
+fn a_generated_episode_passes_on_a_sound_node_and_says_what_it_has_reached() {
+    let Some(lab) = Lab::up("episode", 3) else {
+        return;
+    };
+    let system = "extends: raft-node\npromises: {nodes: [3], workloads: [register], situations: {comet: a comet has struck}}";
+    lab.folder.write("node.yaml", system);
+    let summary = lab
+        .ordeal("hunt --system ./node.yaml --for 2s --labs 1 --json")
+        .exits(0)
+        .json();
+    let situations = summary["situations"].as_object().expect("a table");
+    assert_eq!(situations["comet"]["runs"], 0, "{summary:#}");
+    assert_eq!(situations["election"]["runs"], 1, "{summary:#}");
+    let struck = situations
+        .values()
+        .filter_map(|it| it["struck"].as_object());
+    assert!(struck.flatten().count() > 0, "{summary:#}");
 }

@@ -71,7 +71,17 @@ fn a_write_in_place_is_found_by_a_kill_and_comes_with_a_playbook() {
 fn missing_syncs_are_found_by_a_power_cut() {
     let Some(lab) = lab("no-sync") else { return };
     for flaw in ["no-sync", "no-folder-sync"] {
-        finding(&lab, flaw, "ext4", "a power cut");
+        let run = finding(&lab, flaw, "ext4", "a power cut")["run"].clone();
+        let issue = lab
+            .ordeal(&format!(
+                "report {} --upstream",
+                run.as_str().expect("a run")
+            ))
+            .exits(0);
+        assert_contains(
+            &issue.stdout,
+            &["curl -X GET http://127.0.0.1:8000/k", "*Without power*"],
+        );
     }
 }
 
@@ -106,6 +116,24 @@ fn a_server_that_never_starts_after_a_kill_in_its_first_start_fails_on_the_archi
     );
     let run = finding["run"].as_str().expect("a run");
     lab.ordeal(&format!("run {run}/playbook.yaml")).exits(1);
+
+    let issue = lab
+        .ordeal(&format!("report {run} --upstream"))
+        .exits(0)
+        .stdout;
+    let parts = [
+        "mkdir -p ./var/lib/files",
+        command,
+        "During the very first start",
+        "`kill -9`",
+        "unknown format",
+        "`n1.tar.gz`",
+    ];
+    assert_contains(&issue, &parts);
+    assert!(
+        !issue.contains(&*lab.folder.path().to_string_lossy()) && !issue.contains("10.77."),
+        "{issue}"
+    );
 }
 
 #[test]

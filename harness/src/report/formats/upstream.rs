@@ -1,0 +1,429 @@
+//! An issue for the maintainers of the system, who do not have Ordeal, and a small archive for it.
+//!
+//! It needs the run's system file, which is compiled but not executed. Its paths become relative ones, and the
+//! addresses of the nodes local ones, so that the commands work on one machine.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::Arc;
+
+use anyhow::{Context as _, Result, anyhow, ensure};
+use ordeal_checker::Verdict;
+use ordeal_checker::history::{Op, Process, Type, segments};
+use ordeal_control::yaml::source::Source;
+use ordeal_system::generator::Invocation;
+use ordeal_system::workload::Kind;
+use ordeal_system::{Node, System};
+use serde_json::Value;
+
+use super::markdown::escape;
+use crate::report::Report;
+use crate::report::analysis::findings::{Room, paragraphs};
+use crate::report::analysis::logs;
+use crate::report::text::{clip, many, plain, text};
+use crate::store;
+use crate::verdict::failure::Failure;
+use crate::verdict::{FaultRecord, Property, Results};
+
+/// The name of the archive in the run's folder.
+const ARCHIVE: &str = "upstream.tar.gz";
+
+/// The archive has the end of each log, and no larger history or data.
+const FILE_BYTES_MAX: usize = 8 << 20;
+
+const STEPS_MAX: usize = 40;
+const REQUESTS_MAX: usize = 12;
+
+/// What a fault means, for those kinds whose name does not say it.
+const MEANINGS: [(&str, &str); 7] = [
+    (
+        "kill",
+        "A *kill* is `kill -9` of all processes of the server. Its files stay as they are, and it is started again.",
+    ),
+    (
+        "stop",
+        "A *stop* is SIGTERM. The server is then started again.",
+    ),
+    ("pause", "A *pause* is SIGSTOP, and later SIGCONT."),
+    (
+        "power-cut",
+        "*Without power* means `kill -9`, after which the disk loses what no `fsync` had made durable, as ext4 does \
+         when the power fails. The server is then started again. On a virtual machine, \
+         `echo b > /proc/sysrq-trigger` has the same effect.",
+    ),
+    (
+        "partition",
+        "A *partition* drops all packets between the named servers, with iptables. Clients still reach every server.",
+    ),
+    (
+        "disk",
+        "A *faulty disk* is a FUSE file system over the data folder that delays or fails the named calls. A call \
+         that fails has no effect.",
+    ),
+    (
+        "clock",
+        "The *clock* is changed only for the server's processes.",
+    ),
+];
+
+struct Issue<'a> {
+    report: &'a Report,
+    system: Arc<System>,
+    property: &'a Property,
+    text: String,
+}
+
+impl Report {
+    /// Returns the issue in Markdown, and writes its archive into the run's folder.
+    pub fn upstream(&self) -> Result<(String, PathBuf)> {
+        let property = self.results().first(Verdict::Invalid);
+        let mut issue = Issue {
+            report: self,
+            property: property.context("this run is not invalid, so there is nothing to report")?,
+            system: Arc::new(self.system().context("cannot read the run's system file")?),
+            text: String::new(),
+        };
+        issue.summary();
+        issue.servers()?;
+        issue.steps();
+        issue.proof();
+        issue.logs();
+        issue.recurrence();
+        let archive = issue.archive()?;
+        Ok((issue.public(&issue.text), archive))
+    }
+
+    /// The system as it was deployed.
+    fn system(&self) -> Result<System> {
+        let (folder, file) = (&self.folder, self.folder.path.join("playbook.yaml"));
+        let playbook: Value = Source {
+            file,
+            text: folder.playbook.clone(),
+        }
+        .parse()?;
+        let name = playbook["system"]["use"].as_str().unwrap_or_default();
+        let source = ordeal_system::find(name, &folder.path).map_err(|why| anyhow!(why))?;
+        let with = playbook["system"]["with"].as_object().cloned();
+        let hosts = folder.run.cluster["hosts"].as_array().into_iter().flatten();
+        let nodes = playbook["nodes"].as_u64().unwrap_or(1);
+        let founders = playbook["founders"].as_u64().unwrap_or(nodes);
+        let nodes = (1..=nodes).zip(hosts).map(|(id, host)| {
+            Node::new(
+                text(&host["name"]),
+                id,
+                text(&host["address"]),
+                id > founders,
+            )
+        });
+        let with: BTreeMap<_, _> = with.into_iter().flatten().collect();
+        Ok(ordeal_system::compile(&source, &with, nodes.collect())?)
+    }
+}
+
+impl Issue<'_> {
+    /// A text without secrets, and without the paths of this machine.
+    fn public(&self, text: &str) -> String {
+        let folder = self.report.folder.absolute();
+        let own = folder
+            .ancestors()
+            .map(Path::to_owned)
+            .take(2)
+            .chain(std::env::home_dir());
+        let own = own.filter(|it| it.components().count() > 1);
+        own.fold(self.system.portable(text), |text, path| {
+            text.replace(&format!("{}/", path.display()), "…/")
+        })
+    }
+
+    fn paragraph(&mut self, text: &str) {
+        let _ = writeln!(self.text, "{text}\n");
+    }
+
+    /// An indented block has no fence that its text could close.
+    fn block(&mut self, lines: impl IntoIterator<Item = String>) {
+        for line in lines
+            .into_iter()
+            .flat_map(|it| Vec::from_iter(it.lines().map(plain)))
+        {
+            let _ = writeln!(self.text, "    {line}");
+        }
+        self.text.push('\n');
+    }
+
+    fn list(&mut self, bullet: &str, items: impl IntoIterator<Item = String>) {
+        for item in items {
+            let _ = writeln!(self.text, "{bullet} {}", escape(&self.public(&item)));
+        }
+        self.text.push('\n');
+    }
+
+    fn summary(&mut self) {
+        let (definition, property) = (&self.system.definition, self.property);
+        let version = self.report.folder.run.versions.get(&definition.name);
+        let server = [&definition.name].into_iter().chain(version);
+        let server = escape(&server.cloned().collect::<Vec<_>>().join(" "));
+        let finding = self.report.results().finding().unwrap_or_default();
+        let finding = finding.split(": ").next().unwrap_or_default();
+        let workload = self
+            .report
+            .folder
+            .run
+            .parts
+            .iter()
+            .find(|it| property.name.starts_with(&it.kind));
+        let promise = match workload.and_then(|it| Kind::named(&it.kind)) {
+            Some(kind) => kind.about(),
+            None => "No server crashes, and each one serves again with its data after the faults.",
+        };
+        let source = match &definition.promises.documented {
+            Some(place) => format!("It is promised in {}.", escape(place)),
+            None => "**Before you send this, add where the documentation promises that.**".into(),
+        };
+        self.paragraph(&format!("# {server}: {}", escape(finding)));
+        self.paragraph(&format!("## Expected\n\n{} {source}", escape(promise)));
+        self.paragraph(&format!(
+            "## Observed\n\n{}",
+            escape(&self.public(&property.reason))
+        ));
+    }
+
+    fn servers(&mut self) -> Result<()> {
+        let system = Arc::clone(&self.system);
+        let kernel = self.report.folder.run.versions.get("kernel");
+        let kernel = kernel
+            .map(|it| format!(" on Linux {}", escape(it)))
+            .unwrap_or_default();
+        self.paragraph(&format!(
+            "## Setup\n\n{}{kernel}. Start each one in an empty folder of its own; `./server` stands for the \
+             unpacked release.",
+            many(system.nodes.len(), "server")
+        ));
+        for node in &system.nodes {
+            self.paragraph(&format!("**{}**", escape(&node.name)));
+            self.block(system.portable_script(node)?);
+        }
+        let setup = system.portable_setup();
+        if !setup.is_empty() {
+            self.paragraph("Once they run:");
+            self.block(setup);
+        }
+        Ok(())
+    }
+
+    fn steps(&mut self) {
+        let (folder, results) = (&self.report.folder, self.report.results());
+        let proven_ns = self.property.violations().first().and_then(|it| it.time_ns);
+        let proven_ns = proven_ns.filter(|_| !self.property.is_observed());
+        let mut faults: Vec<&FaultRecord> = results.faults.iter().collect();
+        faults.retain(|it| it.is_effective() && proven_ns.is_none_or(|end| it.start_ns <= end));
+        faults.sort_by_key(|it| it.start_ns);
+        let omitted = faults.len().saturating_sub(STEPS_MAX);
+        let workloads = folder.run.parts.iter().map(|part| {
+            let about = Kind::named(&part.kind).map_or("", Kind::about);
+            let clients = many(part.clients, "client");
+            format!("Keep {clients} working on `{}`. {about}", part.kind)
+        });
+        let turns = faults[omitted..].iter().map(|it| {
+            let seconds = |nanos: u64| nanos as f64 / 1e9;
+            let when = match (it.start_ns, it.end_ns.unwrap_or(it.start_ns)) {
+                (0, _) => "During the very first start".to_owned(),
+                (start, end) => format!(
+                    "At {:.2} s, for {:.2} s",
+                    seconds(start),
+                    seconds(end.saturating_sub(start))
+                ),
+            };
+            format!("{when}: {}.", clip(&it.description, 500))
+        });
+        let earlier =
+            (omitted > 0).then(|| format!("{} are left out here.", many(omitted, "earlier fault")));
+        let steps: Vec<String> = workloads.chain(earlier).chain(turns).collect();
+        self.paragraph("## Steps");
+        self.list("1.", steps);
+        let kinds: BTreeSet<&str> = faults.iter().map(|it| &*it.kind).collect();
+        for (_, meaning) in MEANINGS.iter().filter(|it| kinds.contains(it.0)) {
+            self.paragraph(meaning);
+        }
+        if faults
+            .iter()
+            .any(|it| it.description.contains(" began to "))
+        {
+            self.paragraph(
+                "A fault that follows *began to* struck while that call was held, before it had any effect. A \
+                 breakpoint on the call, or `strace -e inject=CALL:signal=KILL:when=N`, reaches the same moment.",
+            );
+        }
+        for (name, _) in self.system.definition.chores.clone() {
+            if faults
+                .iter()
+                .any(|it| it.description.contains(&format!("`{name}`")))
+            {
+                self.paragraph(&format!("The chore {} is:", escape(&name)));
+                self.block(self.system.portable_chore(&name));
+            }
+        }
+    }
+
+    fn proof(&mut self) {
+        self.paragraph("## What shows it");
+        for paragraph in paragraphs(self.property, Room::FILE, Room::FILE)
+            .into_iter()
+            .take(1)
+        {
+            self.list("-", paragraph.operations);
+            self.list("1.", paragraph.steps);
+        }
+        let violations = self.property.violations();
+        let ops = violations.first().map_or(&[][..], |it| &it.ops);
+        let invoked = ops
+            .iter()
+            .enumerate()
+            .filter(|(_, it)| it.type_ == Type::Invoke);
+        let exchanges = invoked.filter_map(|(at, op)| {
+            let end = ops[at + 1..].iter().find(|it| it.process == op.process);
+            let answer = end.map_or("no answer".to_owned(), |end| match end.type_ {
+                Type::Ok => format!(
+                    "succeeded at {:.3} s, with the value {}",
+                    end.time as f64 / 1e9,
+                    end.value
+                ),
+                Type::Fail => "failed".to_owned(),
+                _ => "no answer".to_owned(),
+            });
+            let request = self.request(op)?;
+            Some(format!(
+                "# at {:.3} s\n{request}\n# {}",
+                op.time as f64 / 1e9,
+                clip(&answer, 300)
+            ))
+        });
+        let mut exchanges: Vec<String> = exchanges.collect();
+        exchanges.drain(..exchanges.len().saturating_sub(REQUESTS_MAX));
+        if !exchanges.is_empty() {
+            self.paragraph("The last of these operations as requests:");
+            self.block(exchanges);
+        } else if !ops.is_empty() {
+            self.paragraph(
+                "The program in `client/` of the archive shows the calls behind each operation.",
+            );
+        }
+    }
+
+    fn request(&self, op: &Op) -> Option<String> {
+        let Process::Client(process) = op.process else {
+            return None;
+        };
+        let mut parts = self.report.folder.run.parts.iter();
+        let part = parts.find(|it| {
+            (it.first..it.first + it.clients).contains(&(process as usize % it.all.max(1)))
+        })?;
+        let invocation = Invocation {
+            f: op.f.clone().into(),
+            key: op.key.as_str().map(Into::into),
+            value: op.value.clone(),
+        };
+        let node = self.system.node(op.node.as_deref()?)?;
+        self.system
+            .portable_request(&part.kind, node, process.into(), &invocation)
+    }
+
+    fn logs(&mut self) {
+        let notable = logs::notable(&self.report.folder);
+        if !notable.is_empty() {
+            self.paragraph("## Logs\n\nThe last warnings and errors, one of each kind:");
+        }
+        for (node, lines) in notable {
+            self.paragraph(&format!("**{}**", escape(&node)));
+            self.block(lines);
+        }
+    }
+
+    /// Counts the runs in the same store that had the same playbook.
+    fn recurrence(&mut self) {
+        let folder = &self.report.folder;
+        let plan = |text: &str| {
+            Vec::from_iter(
+                text.lines()
+                    .filter(|it| !it.starts_with("seed:"))
+                    .map(str::to_owned),
+            )
+        };
+        let store = folder.absolute().parent().map(store::list);
+        let mut runs = store.and_then(Result::ok).unwrap_or_default();
+        runs.retain(|it| {
+            fs::read_to_string(it.file("playbook.yaml"))
+                .is_ok_and(|it| plan(&it) == plan(&folder.playbook))
+        });
+        let results: Vec<Results> = runs
+            .iter()
+            .filter_map(|it| it.read_json("results.json").ok())
+            .collect();
+        let failure = Failure::of(self.report.results());
+        let failed = results
+            .iter()
+            .filter(|results| failure.as_ref().is_some_and(|it| it.is_in(results)));
+        let text = match results.len() {
+            0 | 1 => "It was seen once, and these steps were not repeated.".to_owned(),
+            all => format!(
+                "It occurred in {} of {all} runs with these steps.",
+                failed.count()
+            ),
+        };
+        self.paragraph(&format!("## How often\n\n{text}"));
+    }
+
+    fn archive(&mut self) -> Result<PathBuf> {
+        let (run, work) = (self.report.folder.absolute(), tempfile::tempdir()?);
+        let files = |folder: &str| {
+            fs::read_dir(run.join(folder))
+                .into_iter()
+                .flatten()
+                .flatten()
+                .map(|it| it.path())
+        };
+        let is_program =
+            |it: &PathBuf| it.extension().is_some_and(|it| it != "yaml" && it != "yml");
+        let logs = files("logs").map(|it| ("logs", it));
+        let programs = files("systems").filter(is_program).map(|it| ("client", it));
+        for (folder, path) in logs
+            .chain(programs)
+            .chain([(".", run.join(segments::FILE))])
+        {
+            let (Ok(bytes), Some(name)) = (fs::read(&path), path.file_name()) else {
+                continue;
+            };
+            let end = String::from_utf8_lossy(&bytes[bytes.len().saturating_sub(FILE_BYTES_MAX)..]);
+            fs::create_dir_all(work.path().join(folder))?;
+            fs::write(work.path().join(folder).join(name), self.public(&end))?;
+        }
+        let mut data = Vec::new();
+        for node in &self.system.nodes {
+            let name = format!("{}.tar.gz", node.name);
+            if fs::metadata(run.join(&name)).is_ok_and(|it| it.len() <= FILE_BYTES_MAX as u64) {
+                fs::copy(run.join(&name), work.path().join(&name))?;
+                data.push(format!("`{name}`"));
+            }
+        }
+        let (mut tar, archive) = (Command::new("tar"), run.join(ARCHIVE));
+        tar.args(["--owner=0", "--group=0", "--numeric-owner", "-czf"])
+            .arg(&archive);
+        let status = tar
+            .arg(".")
+            .current_dir(work.path())
+            .status()
+            .context("cannot run `tar`")?;
+        ensure!(status.success(), "cannot write {}", archive.display());
+        self.paragraph(&format!("## Attachment\n\n`{ARCHIVE}` has the logs, and the operations with their times and results."));
+        if !data.is_empty() {
+            self.paragraph(&format!(
+                "It also has the data as the fault leaves it, in {}. **This is the quickest way to see the failure:** \
+                 unpack it into the server's folder, and start the server with the command above.",
+                data.join(", ")
+            ));
+        }
+        Ok(archive)
+    }
+}
