@@ -93,9 +93,9 @@ pub(super) async fn boot(
         deployment.boot(probes).await?;
         if began.elapsed() > system.definition.ready.within.0.mul_f64(SLOW_SHARE) {
             let doubt = "it is slow to start without a fault, too; increase `ready.within`";
-            problems
-                .iter_mut()
-                .for_each(|it| it.doubt = Some(doubt.into()));
+            for problem in &mut problems {
+                problem.doubt = Some(doubt.into());
+            }
         }
     }
     seen.recovery = Some(Observed {

@@ -103,7 +103,13 @@ pub async fn run(context: RunContext<'_>) -> Result<(RunRecord, Results)> {
     let spare = (0..nodes.len()).filter(|at| nodes[*at].joins);
     let tally = Arc::new(Tally::new(nodes.len(), spare));
     let mut seen = Observations::default();
-    let result = deployment::execute(&context, &mut record, &tally, &mut seen).await;
+    let result = Box::pin(deployment::execute(
+        &context,
+        &mut record,
+        &tally,
+        &mut seen,
+    ))
+    .await;
     seen.collect(result);
     let (seconds, counts) = (record.phases.working_seconds(), tally.counts());
     seen.settle(plan, &counts);

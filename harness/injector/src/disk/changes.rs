@@ -61,10 +61,10 @@ impl Disk {
             || vec![entry.full_name()],
             |ledgers| {
                 let describe = |_| Change::Created(entry.clone());
-                let made = ledgers.change_names(describe, None, || make(&entry.folder))?;
+                let result = ledgers.change_names(describe, None, || make(&entry.folder))?;
                 let flags = AtFlags::SYMLINK_NOFOLLOW;
                 rustix::fs::chownat(&*entry.folder, &entry.name, uid, gid, flags)?;
-                Ok(made)
+                Ok(result)
             },
             |it| {
                 it.created(
@@ -199,13 +199,13 @@ impl Disk {
         } else {
             before.max(bytes.end)
         };
-        let zeroes = mode.intersects(FallocateFlags::PUNCH_HOLE | FallocateFlags::ZERO_RANGE);
+        let clears = mode.intersects(FallocateFlags::PUNCH_HOLE | FallocateFlags::ZERO_RANGE);
         let zeroed = bytes.start.min(length)..bytes.end.min(length);
         self.change(
             (Some(Call::Write), &[]),
             || vec![name(file)],
             |ledgers| {
-                if zeroes {
+                if clears {
                     ledgers.write(inode, file, &zeroed)?;
                 } else if length > before {
                     ledgers.resize(inode, file, length)?;
@@ -219,7 +219,7 @@ impl Disk {
             },
             |it| {
                 Ok(match it.id(inode) {
-                    file if zeroes => Effect::zeros(file, &zeroed),
+                    file if clears => Effect::zeros(file, &zeroed),
                     file if length > before => Effect::Resize { file, length },
                     _ => Effect::Nothing,
                 })

@@ -22,6 +22,9 @@ const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
 /// All changes of names are kept when there are this many.
 const NAMES_MAX: usize = 1024;
 
+/// The number of bytes that each file has lost.
+type Losses = Vec<(u64, PathBuf)>;
+
 /// The ledger of ext4, and that of strict POSIX if a run needs it.
 pub(super) struct Ledgers(Vec<Ledger>);
 
@@ -159,13 +162,13 @@ impl Ledgers {
         *self = Ledgers::new(self.0.len() > 1);
     }
 
-    /// Undoes the changes. Returns the number of bytes that each file has lost, and the affected names.
+    /// Undoes the changes. Also returns the affected names.
     pub(super) fn cut_power(
         &mut self,
         cut: Cut,
         unsynced: Unsynced,
         rng: &mut impl Rng,
-    ) -> Result<(Vec<(u64, PathBuf)>, Vec<Entry>)> {
+    ) -> Result<(Losses, Vec<Entry>)> {
         let ledger = self.each().find(|it| it.is_strict == cut.is_strict);
         let ledger =
             ledger.context("unsupported: `strict` must be set in the playbook of the run")?;

@@ -73,8 +73,8 @@ impl Disk {
             Ok(entries) => (self.clone(), entries),
             Err(error) => return execute(self, Err(error)),
         };
-        let named = Arc::clone(&entries);
-        let paths = move || named.iter().map(Entry::full_name).collect();
+        let shared = Arc::clone(&entries);
+        let paths = move || shared.iter().map(Entry::full_name).collect();
         self.gate.pass(request, call, paths, move |how| {
             execute(&disk, how.map(|_| &*entries));
         });
@@ -89,9 +89,9 @@ impl Disk {
         make: impl FnOnce(&OwnedFd, &OsStr) -> rustix::io::Result<()> + Send + 'static,
     ) {
         self.on_names((request, Call::Create), [name], move |disk, entries| {
-            let made = entries
+            let created = entries
                 .and_then(|it| disk.create_with(&it[0], owner, |folder| make(folder, &it[0].name)));
-            answer_entry(reply, made.map(|(attributes, ())| attributes));
+            answer_entry(reply, created.map(|(attributes, ())| attributes));
         });
     }
 

@@ -45,7 +45,10 @@ impl Hunter {
         progress: Progress,
     ) -> anyhow::Result<anyhow::Result<()>> {
         self.plans().try_for_each(|plan| self.place.check(plan))?;
-        let (place, plans) = (self.place.clone(), Vec::from_iter(self.plans().cloned()));
+        let (place, plans) = (
+            self.place.clone(),
+            self.plans().cloned().collect::<Vec<_>>(),
+        );
         // Before there are threads.
         for plan in &plans {
             prepare_systems(plan, place.kind(), &progress)?;

@@ -93,7 +93,9 @@ impl<'a> Agenda<'a> {
             options,
             tried_classes: HashSet::new(),
         };
-        own.iter().for_each(|point| agenda.review(*point));
+        for point in own {
+            agenda.review(*point);
+        }
         agenda
     }
 

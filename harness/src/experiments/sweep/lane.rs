@@ -16,7 +16,7 @@ use crate::experiments::launcher::{FinishedRun, Launcher, Place};
 use crate::runner::rebuilt::{self, Rebuilder, Symptom, Trouble};
 use crate::runner::{Plan, Progress};
 use crate::store::RunFolder;
-use crate::verdict::{Coverage, RECOVERY, Results};
+use crate::verdict::{Coverage, FaultRecord, RECOVERY, Results};
 
 /// How often a lab that only confirms looks for work.
 const IDLE_INTERVAL: Duration = Duration::from_millis(500);
@@ -204,7 +204,7 @@ pub(super) fn doubt(results: &Results) -> Option<String> {
 /// `fault` is the index of the entry that the run is about.
 fn outcome(results: &Results, fault: usize, model: Model) -> Outcome {
     let mut own = results.faults.iter().filter(|it| it.entry >= Some(fault));
-    let has_struck = own.next().is_some_and(|it| it.is_effective());
+    let has_struck = own.next().is_some_and(FaultRecord::is_effective);
     // A node may refuse to start on damaged data. Nothing can be read then.
     let has_refused = model == Model::Damage
         && results.harness.ok

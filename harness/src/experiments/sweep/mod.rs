@@ -102,8 +102,8 @@ pub(crate) fn run(
     notes.extend(
         missed.map(|it| format!("the recorded run lacks a `{}`: {}", it.kind, it.description)),
     );
-    let nodes: Vec<String> = recorded_nodes(&recorded, plan)?;
-    let timeline = Timeline::read(&recorded, nodes, place.kind() == Kind::Lab)?;
+    let hosts = recorded_nodes(&recorded, plan)?;
+    let timeline = Timeline::read(&recorded, hosts, place.kind() == Kind::Lab)?;
     notes.extend(
         timeline
             .flaw

@@ -55,15 +55,14 @@ fn timeline(writes: usize) -> Timeline {
         ];
         for (at, (call, effect)) in (1..).zip(effects) {
             let paths = vec!["/var/db/a.tmp".to_owned()];
-            file += &format!(
-                "{}\n",
-                json!(Change {
-                    time_ns: time + 10 * at,
-                    call: Some(call),
-                    paths,
-                    effect
-                })
-            );
+            file += &json!(Change {
+                time_ns: time + 10 * at,
+                call: Some(call),
+                paths,
+                effect
+            })
+            .to_string();
+            file.push('\n');
         }
         for (time, kind) in [(time, Type::Invoke), (time + 50, Type::Ok)] {
             timeline.lines.push(Op {

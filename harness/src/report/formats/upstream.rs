@@ -146,7 +146,7 @@ impl Issue<'_> {
     fn block(&mut self, lines: impl IntoIterator<Item = String>) {
         for line in lines
             .into_iter()
-            .flat_map(|it| Vec::from_iter(it.lines().map(plain)))
+            .flat_map(|it| it.lines().map(plain).collect::<Vec<_>>())
         {
             let _ = writeln!(self.text, "    {line}");
         }
@@ -345,11 +345,10 @@ impl Issue<'_> {
     fn recurrence(&mut self) {
         let folder = &self.report.folder;
         let plan = |text: &str| {
-            Vec::from_iter(
-                text.lines()
-                    .filter(|it| !it.starts_with("seed:"))
-                    .map(str::to_owned),
-            )
+            text.lines()
+                .filter(|it| !it.starts_with("seed:"))
+                .map(str::to_owned)
+                .collect::<Vec<_>>()
         };
         let store = folder.absolute().parent().map(store::list);
         let mut runs = store.and_then(Result::ok).unwrap_or_default();

@@ -283,7 +283,7 @@ impl Shared {
             let healed = self.events.nemesis.heal(id).await;
             let recorder = self.recorder();
             self.update(at, |it| {
-                errors.extend(effects::record_end(&mut it.record, healed, recorder))
+                errors.extend(effects::record_end(&mut it.record, healed, recorder));
             });
         }
         self.update(at, |turn| {
@@ -320,7 +320,7 @@ impl Shared {
             Err(error) => {
                 let recorder = self.recorder();
                 self.update(at, |it| {
-                    errors.extend(effects::record_failure(&mut it.record, &error, recorder))
+                    errors.extend(effects::record_failure(&mut it.record, &error, recorder));
                 });
                 return None;
             }
@@ -330,7 +330,7 @@ impl Shared {
             None => Vec::new(),
         };
         self.update(at, |it| {
-            effects::record_start(&mut it.record, &installed, &survivors, self.recorder())
+            effects::record_start(&mut it.record, &installed, &survivors, self.recorder());
         });
         let lasts = match entry.when.lasts {
             _ if installed.is_over => Duration::ZERO,

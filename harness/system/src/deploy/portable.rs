@@ -154,7 +154,7 @@ impl System {
             self.address_for(request, node).ok()?,
             render(&request.path)?
         );
-        let mut words = vec!["curl".into(), "-X".into(), request.method.to_string(), url];
+        let mut words = vec!["curl".into(), "-X".into(), request.method.clone(), url];
         let shared = self
             .definition
             .client
@@ -207,12 +207,12 @@ impl System {
     }
 }
 
-fn tar(mode: &str, archive: &Path, folder: &Path, more: &[&str]) -> Result<()> {
+fn tar(mode: &str, archive: &Path, folder: &Path, arguments: &[&str]) -> Result<()> {
     let mut tar = Command::new("tar");
     let output = tar
         .arg(mode)
         .arg(archive)
-        .args(more)
+        .args(arguments)
         .current_dir(folder)
         .output();
     let output = output.context("cannot run `tar`")?;
