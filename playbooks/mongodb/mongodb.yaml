@@ -35,7 +35,8 @@ daemon:
     - --wiredTigerCacheSizeGB=0.25
     - --oplogSize=100
     - --setParameter=diagnosticDataCollectionEnabled=false
-    - --setParameter=shutdownTimeoutMillisForSignaledShutdown=100    # by default, a stop takes 15 s
+    - when: "(version | string | split('.') | first | int) >= 5"    # by default, a stop then takes 15 s
+      args: [--setParameter=shutdownTimeoutMillisForSignaledShutdown=100]
   log: /var/log/ordeal-mongodb.log
 
 messages: {ports: ["{{ port }}"]}

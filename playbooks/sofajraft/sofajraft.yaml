@@ -4,7 +4,7 @@ about: Registers on the Java library SOFAJRaft. The service's source is sofajraf
 parameters:
   version: 1.4.1
   reads: index                  # ReadIndex; `lease` relies on clocks; `local` can return old values
-  sync_meta: true               # syncs the term and the vote; the library's default is false
+  sync_meta: true               # no effect: the library syncs the term and the vote whenever it syncs its log
   port: 8000
   peer_port: 8100
 

@@ -11,3 +11,6 @@ pub(crate) mod shrink;
 pub(crate) mod sweep;
 
 pub(crate) use launcher::{Launcher, Place};
+
+/// The style of the pages that sum up many runs.
+const STYLE: &str = include_str!("page.css");

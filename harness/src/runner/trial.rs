@@ -46,15 +46,18 @@ pub async fn try_operations(
     plan: &Plan,
     cluster: &Cluster,
     logs: &Path,
+    progress: &super::Progress,
 ) -> Result<Vec<TriedOperation>> {
     let control = Arc::new(Control::connect(&plan.hosts_of(cluster)).await?);
     let deployment = Deployment::new(Arc::clone(&plan.system), Arc::clone(&control))?;
     let probes = Probes::new(Arc::clone(&plan.system), control).map_err(anyhow::Error::msg)?;
     let trying = async {
+        progress.phase("deploy");
         let deployed = deployment.up(&probes).await;
         deployed.context("cannot deploy the system")?;
         let mut tried = Vec::new();
         for planned in plan.loads() {
+            progress.phase(&format!("try {}", planned.load.kind.name()));
             tried.extend(try_workload(plan, planned, logs).await?);
         }
         Ok(tried)

@@ -12,6 +12,7 @@ import com.alipay.sofa.jraft.core.StateMachineAdapter;
 import com.alipay.sofa.jraft.entity.LeaderChangeContext;
 import com.alipay.sofa.jraft.entity.PeerId;
 import com.alipay.sofa.jraft.entity.Task;
+import com.alipay.sofa.jraft.error.RaftException;
 import com.alipay.sofa.jraft.option.NodeOptions;
 import com.alipay.sofa.jraft.option.ReadOnlyOption;
 import com.sun.net.httpserver.HttpExchange;
@@ -76,6 +77,13 @@ public final class Store extends StateMachineAdapter {
                 exchange.close();
             }
         }
+    }
+
+    /** After an error, such as one of the disk, the library stops the node until it is started again. */
+    @Override
+    public void onError(RaftException error) {
+        super.onError(error);
+        Runtime.getRuntime().halt(1);
     }
 
     @Override

@@ -108,6 +108,10 @@ impl Hunt {
         if !self.time.0.is_zero() {
             result = hunter.search(self.time.0, Progress::brief(context.json))?;
         }
+        // A store may be read-only.
+        if let Err(error) = hunter.write_page() {
+            crate::stderr::note(format_args!("warning: {error:#}"));
+        }
         let summary = &hunter.summary;
         context.print(summary, summary)?;
         context.conclude(summary.exit(), result)

@@ -23,6 +23,7 @@ const SHOWN_MAX: usize = 400;
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  \
     ordeal try my-system.yaml\n  \
+    ordeal try my-system.yaml --nodes 3\n  \
     ordeal try etcd --set serializable=true\n  \
     ordeal try my-system.yaml --workload semaphore.py\n  \
     ordeal try my-system.yaml --json\n\n\
@@ -35,6 +36,10 @@ pub(super) struct Try {
     #[arg(long, value_name = "FILE")]
     workload: Vec<PathBuf>,
 
+    /// Start at least this many nodes, for a system that does not work alone
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=99))]
+    nodes: u8,
+
     #[command(flatten)]
     set: Set,
 }
@@ -46,10 +51,14 @@ impl Try {
         let progress = Progress::new(context.json);
         let launcher = Launcher::prepare(&context.place(), [&plan], false, progress)?;
         let plan = plan.on(&launcher.cluster).map_err(UsageError::wrap);
-        launcher.progress.phase("try");
         let tried = plan.and_then(|plan| {
             let logs = tempfile::tempdir()?;
-            launcher.block_on(try_operations(&plan, &launcher.cluster, logs.path()))
+            launcher.block_on(try_operations(
+                &plan,
+                &launcher.cluster,
+                logs.path(),
+                &launcher.progress,
+            ))
         });
         launcher.release()?;
         let tried = tried?;
@@ -81,7 +90,7 @@ impl Try {
         if file.is_file() {
             Plan::check_system_with(file, &with).map_err(UsageError::wrap)?;
         }
-        let nodes = nodes_needed(&source, &with, 1);
+        let nodes = nodes_needed(&source, &with, self.nodes.into());
         let system =
             compile(&source, &with, placeholders(nodes, nodes)).map_err(UsageError::wrap)?;
         check_parameters(&system.definition, &with).map_err(|(_, why)| UsageError(why))?;

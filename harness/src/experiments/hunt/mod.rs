@@ -23,6 +23,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
 use ordeal_checker::Verdict;
+use ordeal_control::digest::sha256;
 use ordeal_control::yaml::units::Span;
 use ordeal_system::generator;
 use rand::{Rng, RngExt};
@@ -170,6 +171,15 @@ impl Hunter {
             }
         }
         Ok(hunter)
+    }
+
+    /// Its name is the same for all parts of a hunt.
+    pub(crate) fn write_page(&mut self) -> anyhow::Result<()> {
+        if self.summary.runs == 0 {
+            return Ok(());
+        }
+        let name = format!("hunt-{:.8}.html", sha256(self.tracks[0].id.as_bytes()));
+        self.summary.write_page(self.place.store.join(name))
     }
 
     pub(crate) fn plans(&self) -> impl Iterator<Item = &Plan> {

@@ -2,13 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::path::PathBuf;
 
+use anyhow::Context as _;
+use minijinja::value::{Serde, Value};
+use ordeal_control::secrets;
 use serde::Serialize;
 
 use super::behaviours::words;
 use super::reach::Reach;
 use crate::exit::Exit;
 use crate::experiments::shrink::Shrunk;
+use crate::report::{many, template_engine};
 use crate::verdict::failure::Failure;
 use crate::verdict::{CRASHES, Property};
 
@@ -25,6 +30,9 @@ pub(crate) struct Summary {
     pub(super) dropped: Vec<Dropped>,
     #[serde(flatten)]
     pub(super) reach: Reach,
+    /// None until there is a run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) page: Option<PathBuf>,
 }
 
 /// All runs that failed in the same way.
@@ -74,6 +82,30 @@ impl Summary {
             self.findings.len() - 1
         });
         &mut self.findings[at]
+    }
+
+    /// Writes the page into the store, beside the runs.
+    pub(super) fn write_page(&mut self, path: PathBuf) -> anyhow::Result<()> {
+        let (kinds, idle): (Vec<_>, Vec<_>) =
+            self.faults.keys().partition(|it| self.faults[*it] > 0);
+        let values = minijinja::context! {
+            hunt => Value::from(Serde(&self)),
+            headline => format!("{} in {}", many(self.findings.len(), "finding"), many(self.runs, "run")),
+            verdict => match self.exit() {
+                Exit::Valid => "valid",
+                Exit::Invalid => "invalid",
+                _ => "unknown",
+            },
+            names => Value::from(Serde(self.failures().map(Failure::to_string).collect::<Vec<_>>())),
+            kinds => Value::from(Serde(kinds)),
+            idle => Value::from(Serde(idle)),
+            style => crate::experiments::STYLE,
+        };
+        let page = template_engine().render_str(include_str!("page.html"), values)?;
+        let written = std::fs::write(&path, secrets::mask(&page).as_bytes());
+        written.with_context(|| format!("cannot write {}", path.display()))?;
+        self.page = Some(path);
+        Ok(())
     }
 
     /// The findings that are still to be shrunk.
@@ -162,6 +194,9 @@ impl fmt::Display for Summary {
             write!(f, "\ndropped: {part}{scenario}: {reason}")?;
         }
         write!(f, "{}", self.reach)?;
+        if let Some(page) = &self.page {
+            write!(f, "\nreport: {}", page.display())?;
+        }
         for finding in findings {
             let known = if finding.known { " (known)" } else { "" };
             writeln!(f, "\n\n{}{known}", finding.failure)?;

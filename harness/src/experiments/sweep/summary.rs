@@ -261,6 +261,7 @@ impl Summary {
         let values = minijinja::context! {
             sweep => Value::from(Serde(&self)),
             headline => self.headline(),
+            style => crate::experiments::STYLE,
             folder => format!("{}/", folder.display()),
         };
         let page = template_engine().render_str(include_str!("page.html"), values);

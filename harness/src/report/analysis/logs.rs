@@ -75,7 +75,7 @@ pub(crate) fn notable(folder: &Folder) -> BTreeMap<String, Vec<String>> {
         "ftl]",
         "panic",
         "exception",
-        "corrupt",
+        "corrupted",
         " # ",
     ];
     let is_notable = |line: &&str| {

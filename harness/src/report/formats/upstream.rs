@@ -162,7 +162,13 @@ impl Issue<'_> {
 
     fn summary(&mut self) {
         let (definition, property) = (&self.system.definition, self.property);
-        let version = self.report.folder.run.versions.get(&definition.name);
+        let servers = self
+            .report
+            .folder
+            .setup
+            .iter()
+            .filter_map(|it| it.servers.as_ref());
+        let version = servers.flat_map(|it| it.deployed.values()).next();
         let server = [&definition.name].into_iter().chain(version);
         let server = escape(&server.cloned().collect::<Vec<_>>().join(" "));
         let finding = self.report.results().finding().unwrap_or_default();
@@ -224,7 +230,10 @@ impl Issue<'_> {
         let workloads = folder.run.parts.iter().map(|part| {
             let about = Kind::named(&part.kind).map_or("", Kind::about);
             let clients = many(part.clients, "client");
-            format!("Keep {clients} working on `{}`. {about}", part.kind)
+            format!(
+                "Keep {clients} working on the workload {}. {about}",
+                part.kind
+            )
         });
         let turns = faults[omitted..].iter().map(|it| {
             let seconds = |nanos: u64| nanos as f64 / 1e9;
@@ -236,7 +245,7 @@ impl Issue<'_> {
                     seconds(end.saturating_sub(start))
                 ),
             };
-            format!("{when}: {}.", clip(&it.description, 500))
+            format!("{when}: {}.", clip(&it.description, 500).replace('`', "\""))
         });
         let earlier =
             (omitted > 0).then(|| format!("{} are left out here.", many(omitted, "earlier fault")));
@@ -391,7 +400,8 @@ impl Issue<'_> {
             .chain(programs)
             .chain([(".", run.join(segments::FILE))])
         {
-            let (Ok(bytes), Some(name)) = (fs::read(&path), path.file_name()) else {
+            let name = path.file_name().filter(|_| !path.is_symlink());
+            let (Ok(bytes), Some(name)) = (fs::read(&path), name) else {
                 continue;
             };
             let end = String::from_utf8_lossy(&bytes[bytes.len().saturating_sub(FILE_BYTES_MAX)..]);
@@ -401,7 +411,9 @@ impl Issue<'_> {
         let mut data = Vec::new();
         for node in &self.system.nodes {
             let name = format!("{}.tar.gz", node.name);
-            if fs::metadata(run.join(&name)).is_ok_and(|it| it.len() <= FILE_BYTES_MAX as u64) {
+            if fs::symlink_metadata(run.join(&name))
+                .is_ok_and(|it| it.is_file() && it.len() <= FILE_BYTES_MAX as u64)
+            {
                 fs::copy(run.join(&name), work.path().join(&name))?;
                 data.push(format!("`{name}`"));
             }
@@ -418,8 +430,10 @@ impl Issue<'_> {
         self.paragraph(&format!("## Attachment\n\n`{ARCHIVE}` has the logs, and the operations with their times and results."));
         if !data.is_empty() {
             self.paragraph(&format!(
-                "It also has the data as the fault leaves it, in {}. **This is the quickest way to see the failure:** \
-                 unpack it into the server's folder, and start the server with the command above.",
+                "It also has the data as the fault leaves it, in {}. **This is the quickest way to see the failure.** \
+                 Unpack it into the server's folder, and start the server with the command above. If it starts, read \
+                 the data, write something, kill the server, start it, and read again. The data is from a recording \
+                 of the same steps, so its values can differ from those above.",
                 data.join(", ")
             ));
         }

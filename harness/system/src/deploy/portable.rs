@@ -150,7 +150,7 @@ impl System {
             None => Some(text.to_owned()),
         };
         let url = format!(
-            "http://{}{}",
+            "{}{}",
             self.address_for(request, node).ok()?,
             render(&request.path)?
         );

@@ -78,13 +78,16 @@ fn a_client_program_that_ends_now_and_then_is_restarted() {
             [ $n -lt 200 ] || { echo "that is enough" >&2; exit 7; }
             echo "{\"type\":\"ok\",\"value\":\"$$-$n\"}"
         done"#;
-    let text = run(&lab, "unique-ids", script, 0);
+    // The goal gives a slow machine more time.
+    let playbook =
+        PLAYBOOK.replace("WORKLOAD", "unique-ids") + "expect:\n  ok: {before: {generate: 450}}\n";
+    let text = run_playbook(&lab, &playbook, script, 0);
     let restarts = &lab.results()["figures"]["client_restarts"];
     assert!(restarts.as_u64() > Some(1), "{restarts}");
     assert_contains(&text, &["Client restarts"]);
     let log = lab.latest("logs/client-0.log");
     assert!(log.starts_with("that is enough"), "{log}");
-    let strict = PLAYBOOK.replace("WORKLOAD", "unique-ids") + "expect: {client_restarts: 0}\n";
+    let strict = playbook + "  client_restarts: 0\n";
     assert_contains(&lab.run(&strict).exits(2).stdout, &["client restarts"]);
 }
 

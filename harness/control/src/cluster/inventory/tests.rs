@@ -136,6 +136,22 @@ fn errors_say_what_is_wrong() {
 }
 
 #[test]
+fn the_login_is_the_one_that_ansible_would_use() {
+    let text = "\
+a ansible_ssh_host=192.0.2.1 ansible_host=192.0.2.9 ansible_ssh_user=long ansible_user=short ansible_ssh_port=1 ansible_port=9
+b ansible_host=192.0.2.2 ansible_user=short ansible_port=2 ansible_ssh_common_args='-o User=late -o Port=9'
+c ansible_host=192.0.2.3 ansible_ssh_common_args='-l common -p 3' ansible_ssh_extra_args='-l extra -p 9'
+d ansible_host=192.0.2.4 ansible_user=short ansible_port=9 ansible_ssh_args='-o User=early -o Port=4'
+";
+    let hosts = open_both("hosts", &[("hosts", text)]);
+    assert_eq!(users(&hosts), ["long", "short", "common", "early"]);
+    for (number, host) in (1..).zip(&hosts) {
+        assert_eq!(host.address.to_string(), format!("192.0.2.{number}"));
+        assert_eq!(ssh(host).port, Some(number));
+    }
+}
+
+#[test]
 fn an_ini_inventory_has_ranges_groups_variables_and_comments() {
     let text = r#"
 [db]  # the database

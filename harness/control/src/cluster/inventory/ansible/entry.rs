@@ -21,7 +21,7 @@ pub(super) fn read(name: &str, lookup: Lookup) -> Result<Option<Entry>, String> 
     if find(&["ansible_connection"])?.is_some_and(|it| it.rsplit('.').next() == Some("local")) {
         return Ok(None);
     }
-    let port = find(&["ansible_port", "ansible_ssh_port"])?;
+    let port = find(&["ansible_ssh_port", "ansible_port"])?;
     let port = port.map(|port| port.parse().map_err(|_| format!("invalid port {port:?}")));
     let tunnel = find(&["ordeal_tunnel"])?.map(|value| match value.to_lowercase().as_str() {
         "true" | "yes" | "on" | "1" => Ok(true),
@@ -32,28 +32,28 @@ pub(super) fn read(name: &str, lookup: Lookup) -> Result<Option<Entry>, String> 
     });
     let mut entry = Entry {
         name: name.to_owned(),
-        ssh: find(&["ansible_host", "ansible_ssh_host"])?.or_else(|| Some(name.to_owned())),
+        ssh: find(&["ansible_ssh_host", "ansible_host"])?.or_else(|| Some(name.to_owned())),
         address: find(&["ordeal_address"])?,
         peer_address: find(&["ordeal_peer_address"])?,
-        user: find(&["ansible_user", "ansible_ssh_user"])?,
-        port: port.transpose()?,
-        identity: find(&["ansible_ssh_private_key_file", "ansible_private_key_file"])?
-            .map(Into::into),
         tunnel: tunnel.transpose()?,
         ..Entry::default()
     };
-    for variable in [
-        "ansible_ssh_args",
-        "ansible_ssh_common_args",
-        "ansible_ssh_extra_args",
-    ] {
+    let apply = |entry: &mut Entry, variable: &str| {
         let arguments = find(&[variable])?.unwrap_or_default();
-        read_arguments(&mut entry, &arguments).map_err(|what| format!("{variable}: {what}"))?;
-    }
+        read_arguments(entry, &arguments).map_err(|what| format!("{variable}: {what}"))
+    };
+    // In the order of Ansible's command line. `ssh` takes the first value of each option.
+    apply(&mut entry, "ansible_ssh_args")?;
+    entry.port = entry.port.or(port.transpose()?);
+    entry.user = entry.user.or(find(&["ansible_ssh_user", "ansible_user"])?);
+    let identity = find(&["ansible_ssh_private_key_file", "ansible_private_key_file"])?;
+    entry.identity = entry.identity.or(identity.map(Into::into));
+    apply(&mut entry, "ansible_ssh_common_args")?;
+    apply(&mut entry, "ansible_ssh_extra_args")?;
     Ok(Some(entry))
 }
 
-/// Applies arguments of `ssh` to a host.
+/// Applies arguments of `ssh` to a host, unless it has a value already.
 fn read_arguments(entry: &mut Entry, arguments: &str) -> Result<(), String> {
     let words = shlex::split(arguments).ok_or("unbalanced quotes")?;
     let mut words = words.into_iter();
@@ -87,11 +87,12 @@ fn read_arguments(entry: &mut Entry, arguments: &str) -> Result<(), String> {
             _ => return Err(format!("-{flag} is not supported; use -o")),
         };
         match key.to_lowercase().as_str() {
-            "proxyjump" => entry.jump = Some(value),
-            "identityfile" => entry.identity = Some(value.into()),
-            "user" => entry.user = Some(value),
+            "proxyjump" => _ = entry.jump.get_or_insert(value),
+            "identityfile" => _ = entry.identity.get_or_insert(value.into()),
+            "user" => _ = entry.user.get_or_insert(value),
             "port" => {
-                entry.port = Some(value.parse().map_err(|_| format!("invalid port {value}"))?);
+                let port = value.parse().map_err(|_| format!("invalid port {value}"))?;
+                entry.port.get_or_insert(port);
             }
             "userknownhostsfile" if value != "/dev/null" => entry.known_hosts = Some(value.into()),
             // Host keys are always checked, and connections are always shared.
