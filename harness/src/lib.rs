@@ -27,4 +27,5 @@ mod signals;
 pub mod site;
 pub mod stderr;
 pub mod store;
+mod upstream;
 pub mod verdict;

@@ -177,3 +177,25 @@ fn a_new_log_line_freezes_the_daemon() {
         fs::read_to_string(&stat).unwrap().contains(") T ")
     });
 }
+
+#[test]
+fn a_write_that_has_failed_cannot_be_read() {
+    use std::os::unix::fs::FileExt;
+
+    let Some(disk) = Injector::start() else {
+        return;
+    };
+    let (path, before) = (disk.path("log"), vec![1; 1 << 16]);
+    fs::write(&path, &before).unwrap();
+    let file = File::options().read(true).write(true).open(&path).unwrap();
+    disk.add("1", &json!({"disk": {"full": true}}));
+    for (offset, length) in [(6168, 32), (4096, 4096), (8000, 300)] {
+        assert!(fs::read(&path).unwrap() == before);
+        file.write_all_at(&vec![2; length], offset).unwrap_err();
+        let is_gone = (0..500).any(|_| {
+            std::thread::sleep(std::time::Duration::from_millis(10));
+            fs::read(&path).unwrap() == before
+        });
+        assert!(is_gone, "{length} at {offset}");
+    }
+}

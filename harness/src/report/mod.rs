@@ -20,10 +20,13 @@ use analysis::faults;
 use analysis::timeline::Timeline;
 use folder::Folder;
 
+pub(crate) use analysis::findings::{Room, paragraphs};
+pub(crate) use analysis::logs::notable as notable_logs;
 pub(crate) use formats::axis::Linear;
 pub use formats::json::JsonReport;
+pub(crate) use formats::markdown::escape;
 pub(crate) use formats::page::{Hosting, STYLE, content_security_policy};
-pub(crate) use text::{many, plain, short, text};
+pub(crate) use text::{clip, many, plain, short, text};
 
 /// File name of the HTML page in a run's folder.
 pub const PAGE: &str = "report.html";
@@ -35,7 +38,7 @@ pub struct NotARun(PathBuf);
 /// The report on a run, ready to be rendered in any format.
 #[derive(Debug)]
 pub struct Report {
-    folder: Folder,
+    pub(crate) folder: Folder,
     timeline: Timeline,
     cluster: Cluster,
     /// The page has full detail around these.

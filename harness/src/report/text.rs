@@ -16,7 +16,7 @@ pub(super) fn serialize_seconds<S: serde::Serializer>(ns: &u64, to: S) -> Result
 }
 
 /// Cuts the middle out of a long text. The end stays, because lists grow there.
-pub(super) fn clip(text: &str, bytes_max: usize) -> String {
+pub(crate) fn clip(text: &str, bytes_max: usize) -> String {
     if text.len() <= bytes_max {
         return text.to_owned();
     }

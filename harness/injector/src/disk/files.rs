@@ -28,6 +28,8 @@ pub(super) struct Disk {
     /// The root's inode number in the backing file system.
     root: u64,
     pub(super) gate: Arc<Gate>,
+    /// Set once it is mounted.
+    pub(super) kernel: Arc<std::sync::OnceLock<fuser::Notifier>>,
 }
 
 /// The files that the kernel refers to.
@@ -75,6 +77,7 @@ impl Disk {
             mount,
             root: number,
             gate: Arc::clone(gate),
+            kernel: Arc::default(),
         })
     }
 

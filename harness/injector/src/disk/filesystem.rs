@@ -367,6 +367,9 @@ impl Filesystem for Disk {
         });
         self.on_file((request, Call::Write), file, move |disk, passed| {
             let written = passed.and_then(|(file, _)| disk.write_to(number, file, how, &content));
+            if written.is_err() && !how.is_mapped {
+                disk.uncache(number, offset, content.len());
+            }
             match (written, begun) {
                 (Ok(()), _) => reply.written(content.len() as u32),
                 (Err(_), Some(bytes)) => reply.written(bytes),

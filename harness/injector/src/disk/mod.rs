@@ -91,6 +91,7 @@ impl Disks {
             let failed = || format!("cannot mount a FUSE file system over {folder}");
             let disk = Disk::over(Path::new(folder), index, &gate, &books).with_context(failed)?;
             let session = Session::new(disk.clone(), folder, &config).with_context(failed)?;
+            disk.kernel.get_or_init(|| session.notifier());
             mounts.push((disk, session.notifier()));
             spawn(move || {
                 session

@@ -17,6 +17,9 @@ use crate::Call;
 /// How long the kernel may cache names and attributes. Only power cuts bypass it.
 pub(super) const CACHE_TIMEOUT: Duration = Duration::from_secs(3600);
 
+/// How long the answer to a failed write waits until its pages are dropped.
+const UNCACHE_WAIT: Duration = Duration::from_millis(20);
+
 pub(super) fn answer(reply: ReplyEmpty, result: Result<()>) {
     match result {
         Ok(()) => reply.ok(),
@@ -59,6 +62,21 @@ impl Disk {
                 execute(&disk, how.map(|how| (&*file, how)));
             },
         );
+    }
+
+    /// Drops the pages of a write that has failed. The kernel has copied its data there already, and would serve
+    /// it to readers. If the write holds a page locked, that page only goes after the answer.
+    pub(super) fn uncache(&self, number: INodeNo, offset: u64, length: usize) {
+        let (kernel, (done, wait)) = (Arc::clone(&self.kernel), std::sync::mpsc::channel::<()>());
+        std::thread::spawn(move || {
+            if let Some(kernel) = kernel.get() {
+                // It fails if the kernel has forgotten the file.
+                let _ =
+                    kernel.inval_inode(number, offset.cast_signed(), (length as u64).cast_signed());
+            }
+            drop(done);
+        });
+        let _ = wait.recv_timeout(UNCACHE_WAIT);
     }
 
     /// Takes a call on names through the gate.

@@ -78,8 +78,7 @@ impl ReportCommand {
             }
         })?;
         if self.upstream {
-            let (issue, archive) = report
-                .upstream()
+            let (issue, archive) = crate::upstream::issue(&report)
                 .map_err(|error| UsageError(format!("{error:#}")))?;
             note(format_args!(
                 "attach {}, and read both before you send them",

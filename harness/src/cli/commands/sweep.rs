@@ -19,7 +19,7 @@ use crate::runner::{Plan, Progress};
     ordeal sweep --system raft-node --nodes 3 --for 1h\n  \
     ordeal sweep my-test.yaml --models kill,posix --quick --fail-fast\n  \
     ordeal sweep my-test.yaml --for 0s      # only show the findings so far\n\n\
-    The same command continues a sweep. After fixing the system, start a new one with another --seed.")]
+    The same command continues a sweep. A changed system, or another --seed, starts a new one.")]
 pub(super) struct Sweep {
     /// Playbook whose system and workloads are used
     #[arg(required_unless_present = "system", conflicts_with = "system")]
@@ -30,8 +30,8 @@ pub(super) struct Sweep {
     system: Option<String>,
 
     /// Size of the cluster [default: the smallest that the system promises]
-    #[arg(long, value_name = "N", conflicts_with = "playbook")]
-    nodes: Option<usize>,
+    #[arg(long, value_name = "N", conflicts_with = "playbook", value_parser = clap::value_parser!(u8).range(1..=250))]
+    nodes: Option<u8>,
 
     #[command(flatten)]
     set: Set,
@@ -73,7 +73,7 @@ impl Sweep {
             (None, system) => playbooks::of_system(
                 system.as_deref().unwrap_or_default(),
                 &set,
-                self.nodes,
+                self.nodes.map(usize::from),
                 self.seed,
             ),
         };

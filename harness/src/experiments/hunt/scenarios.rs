@@ -6,8 +6,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::schedule::AT_ONCE;
-use super::subject::{Subject, standard_workloads};
-use super::summary::Dropped;
+use super::subject::{Dropped, Subject, standard_workloads};
 use crate::experiments::promises::workloads;
 use crate::playbook::FaultEntry;
 use crate::runner::Plan;

@@ -8,8 +8,7 @@ use serde_json::Value;
 
 use super::grammar::{self, Grammar};
 use super::scenarios;
-use super::subject::Subject;
-use super::summary::Dropped;
+use super::subject::{Dropped, Subject};
 use crate::runner::Plan;
 
 /// What a hunt tries, and what was left out.

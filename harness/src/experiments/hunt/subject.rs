@@ -6,6 +6,7 @@ use std::path::Path;
 use anyhow::{Result, anyhow};
 use ordeal_control::yaml::source::Source;
 use ordeal_system::System;
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::experiments::promises::{self, Draft};
@@ -20,6 +21,15 @@ pub(super) struct Subject {
     pub(super) draft: Draft,
     /// The parameters that the user has set.
     pub(super) fixed: BTreeSet<String>,
+}
+
+/// A scenario of the standard search, or one of its faults, that does not apply to the system.
+#[derive(Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct Dropped {
+    pub(super) scenario: String,
+    /// The kind of the fault. None for the whole scenario.
+    pub(super) fault: Option<String>,
+    pub(super) reason: String,
 }
 
 /// The workloads of `workloads.yml`.

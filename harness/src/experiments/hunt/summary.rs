@@ -11,6 +11,7 @@ use serde::Serialize;
 
 use super::behaviours::words;
 use super::reach::Reach;
+use super::subject::Dropped;
 use crate::exit::Exit;
 use crate::experiments::shrink::Shrunk;
 use crate::report::{many, template_engine};
@@ -48,15 +49,6 @@ pub(super) struct Finding {
     pub(super) known: bool,
     pub(super) runs: Vec<String>,
     pub(super) smallest: Option<Shrunk>,
-}
-
-/// A scenario of the standard search, or one of its faults, that does not apply to the system.
-#[derive(Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct Dropped {
-    pub(super) scenario: String,
-    /// The kind of the fault. None for the whole scenario.
-    pub(super) fault: Option<String>,
-    pub(super) reason: String,
 }
 
 impl Summary {

@@ -353,6 +353,9 @@ impl fmt::Display for Summary {
                     "  repeat it: ordeal run {}",
                     shlex::try_quote(&playbook).unwrap_or_default()
                 )?;
+                let run = run.display().to_string();
+                let run = shlex::try_quote(&run).unwrap_or_default();
+                writeln!(f, "  report it: ordeal report {run} --upstream")?;
             }
             writeln!(f)?;
         }
@@ -367,7 +370,10 @@ impl fmt::Display for Summary {
         }
         writeln!(f, "{}", self.headline())?;
         if !self.is_complete && self.total.states > 0 {
-            writeln!(f, "the same command continues the sweep")?;
+            writeln!(
+                f,
+                "the same command, without --quick and --fail-fast, continues the sweep"
+            )?;
         }
         write!(f, "report: {}", self.page.display())
     }

@@ -163,7 +163,7 @@ fn row(cells: &[&str]) -> String {
 }
 
 /// Escapes markup and joins lines.
-pub(super) fn escape(text: &str) -> String {
+pub(crate) fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for character in text.chars() {
         match character {

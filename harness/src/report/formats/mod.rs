@@ -3,9 +3,8 @@
 pub(super) mod axis;
 pub(super) mod json;
 mod junit;
-mod markdown;
+pub(super) mod markdown;
 pub(super) mod page;
 mod page_data;
 mod svg;
 mod terminal;
-mod upstream;

@@ -59,6 +59,8 @@ class Handler(socketserver.StreamRequestHandler):
         self.wfile.write(b"HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: %d\r\n\r\n%s" % (len(body), body))
 
 
+# A kill may have come between a rename and its sync.
+sync_folder()
 if not os.path.exists("format"):
     store("format", b"1", FLAW == "half-made")
 if load("format") != b"1":

@@ -19,8 +19,7 @@ use rand::{Rng, RngExt};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::subject::Subject;
-use super::summary::Dropped;
+use super::subject::{Dropped, Subject};
 use crate::experiments::launcher::changed;
 use crate::experiments::promises::Draft;
 use crate::playbook::When;

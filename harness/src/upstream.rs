@@ -19,11 +19,7 @@ use ordeal_system::workload::Kind;
 use ordeal_system::{Node, System};
 use serde_json::Value;
 
-use super::markdown::escape;
-use crate::report::Report;
-use crate::report::analysis::findings::{Room, paragraphs};
-use crate::report::analysis::logs;
-use crate::report::text::{clip, many, plain, text};
+use crate::report::{Report, Room, clip, escape, many, notable_logs, paragraphs, plain, text};
 use crate::store;
 use crate::verdict::failure::Failure;
 use crate::verdict::{FaultRecord, Property, Results};
@@ -76,51 +72,57 @@ struct Issue<'a> {
     text: String,
 }
 
-impl Report {
-    /// Returns the issue in Markdown, and writes its archive into the run's folder.
-    pub fn upstream(&self) -> Result<(String, PathBuf)> {
-        let property = self.results().first(Verdict::Invalid);
-        let mut issue = Issue {
-            report: self,
-            property: property.context("this run is not invalid, so there is nothing to report")?,
-            system: Arc::new(self.system().context("cannot read the run's system file")?),
-            text: String::new(),
-        };
-        issue.summary();
-        issue.servers()?;
-        issue.steps();
-        issue.proof();
-        issue.logs();
-        issue.recurrence();
-        let archive = issue.archive()?;
-        Ok((issue.public(&issue.text), archive))
-    }
+/// Returns the issue in Markdown, and writes its archive into the run's folder.
+pub(crate) fn issue(report: &Report) -> Result<(String, PathBuf)> {
+    let property = report.results().first(Verdict::Invalid);
+    let mut issue = Issue {
+        report,
+        property: property.context("this run is not invalid, so there is nothing to report")?,
+        system: Arc::new(system(report).context("cannot read the run's system file")?),
+        text: String::new(),
+    };
+    issue.summary();
+    issue.servers()?;
+    issue.steps();
+    issue.proof();
+    issue.logs();
+    issue.recurrence();
+    let archive = issue.archive()?;
+    Ok((issue.public(&issue.text), archive))
+}
 
-    /// The system as it was deployed.
-    fn system(&self) -> Result<System> {
-        let (folder, file) = (&self.folder, self.folder.path.join("playbook.yaml"));
-        let playbook: Value = Source {
-            file,
-            text: folder.playbook.clone(),
-        }
-        .parse()?;
-        let name = playbook["system"]["use"].as_str().unwrap_or_default();
-        let source = ordeal_system::find(name, &folder.path).map_err(|why| anyhow!(why))?;
-        let with = playbook["system"]["with"].as_object().cloned();
-        let hosts = folder.run.cluster["hosts"].as_array().into_iter().flatten();
-        let nodes = playbook["nodes"].as_u64().unwrap_or(1);
-        let founders = playbook["founders"].as_u64().unwrap_or(nodes);
-        let nodes = (1..=nodes).zip(hosts).map(|(id, host)| {
-            Node::new(
-                text(&host["name"]),
-                id,
-                text(&host["address"]),
-                id > founders,
-            )
-        });
-        let with: BTreeMap<_, _> = with.into_iter().flatten().collect();
-        Ok(ordeal_system::compile(&source, &with, nodes.collect())?)
+/// The system as it was deployed.
+fn system(report: &Report) -> Result<System> {
+    let (folder, file) = (&report.folder, report.folder.path.join("playbook.yaml"));
+    let playbook: Value = Source {
+        file,
+        text: folder.playbook.clone(),
     }
+    .parse()?;
+    let name = playbook["system"]["use"].as_str().unwrap_or_default();
+    let source = ordeal_system::find(name, &folder.path).map_err(|why| anyhow!(why))?;
+    let with = playbook["system"]["with"].as_object().cloned();
+    let hosts = folder.run.cluster["hosts"].as_array().into_iter().flatten();
+    let nodes = playbook["nodes"].as_u64().unwrap_or(1);
+    let founders = playbook["founders"].as_u64().unwrap_or(nodes);
+    let nodes = (1..=nodes).zip(hosts).map(|(id, host)| {
+        Node::new(
+            text(&host["name"]),
+            id,
+            text(&host["address"]),
+            id > founders,
+        )
+    });
+    let with: BTreeMap<_, _> = with.into_iter().flatten().collect();
+    Ok(ordeal_system::compile(&source, &with, nodes.collect())?)
+}
+
+fn files(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    fs::read_dir(folder)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|it| it.path())
 }
 
 impl Issue<'_> {
@@ -181,15 +183,19 @@ impl Issue<'_> {
             .iter()
             .find(|it| property.name.starts_with(&it.kind));
         let promise = match workload.and_then(|it| Kind::named(&it.kind)) {
-            Some(kind) => kind.about(),
-            None => "No server crashes, and each one serves again with its data after the faults.",
+            Some(kind) => format!(
+                "{} What was acknowledged must outlast the faults below.",
+                kind.about()
+            ),
+            None => "No server crashes, and each one serves again with its data after the faults."
+                .into(),
         };
         let source = match &definition.promises.documented {
             Some(place) => format!("It is promised in {}.", escape(place)),
             None => "**Before you send this, add where the documentation promises that.**".into(),
         };
         self.paragraph(&format!("# {server}: {}", escape(finding)));
-        self.paragraph(&format!("## Expected\n\n{} {source}", escape(promise)));
+        self.paragraph(&format!("## Expected\n\n{} {source}", escape(&promise)));
         self.paragraph(&format!(
             "## Observed\n\n{}",
             escape(&self.public(&property.reason))
@@ -202,14 +208,28 @@ impl Issue<'_> {
         let kernel = kernel
             .map(|it| format!(" on Linux {}", escape(it)))
             .unwrap_or_default();
+        let servers = many(system.nodes.len(), "server");
         self.paragraph(&format!(
-            "## Setup\n\n{}{kernel}. Start each one in an empty folder of its own; `./server` stands for the \
-             unpacked release.",
-            many(system.nodes.len(), "server")
+            "## Setup\n\n{servers}{kernel}. Start each one in an empty folder of its own."
         ));
+        let mut commands = String::new();
         for node in &system.nodes {
+            let script = system.portable_script(node)?;
+            commands += &script.concat();
             self.paragraph(&format!("**{}**", escape(&node.name)));
-            self.block(system.portable_script(node)?);
+            self.block(script);
+        }
+        if commands.contains("./server") {
+            self.paragraph("`./server` stands for the unpacked release.");
+        }
+        for program in self.programs() {
+            let name = program.file_name().unwrap_or_default().to_string_lossy();
+            if commands.contains(&format!("/{name}")) {
+                let name = escape(&name);
+                self.paragraph(&format!(
+                    "For the path that ends in {name}, use programs/{name} from the archive."
+                ));
+            }
         }
         let setup = system.portable_setup();
         if !setup.is_empty() {
@@ -316,7 +336,7 @@ impl Issue<'_> {
             self.block(exchanges);
         } else if !ops.is_empty() {
             self.paragraph(
-                "The program in `client/` of the archive shows the calls behind each operation.",
+                "The client in `programs/` of the archive shows the calls behind each operation.",
             );
         }
     }
@@ -340,7 +360,7 @@ impl Issue<'_> {
     }
 
     fn logs(&mut self) {
-        let notable = logs::notable(&self.report.folder);
+        let notable = notable_logs(&self.report.folder);
         if !notable.is_empty() {
             self.paragraph("## Logs\n\nThe last warnings and errors, one of each kind:");
         }
@@ -359,8 +379,10 @@ impl Issue<'_> {
                 .map(str::to_owned)
                 .collect::<Vec<_>>()
         };
-        let store = folder.absolute().parent().map(store::list);
-        let mut runs = store.and_then(Result::ok).unwrap_or_default();
+        // A sweep has a store of its own, two levels below the one that gets the repetitions.
+        let own = folder.absolute();
+        let stores = own.ancestors().skip(1).step_by(2).take(2);
+        let mut runs: Vec<_> = stores.flat_map(store::list).flatten().collect();
         runs.retain(|it| {
             fs::read_to_string(it.file("playbook.yaml"))
                 .is_ok_and(|it| plan(&it) == plan(&folder.playbook))
@@ -374,7 +396,7 @@ impl Issue<'_> {
             .iter()
             .filter(|results| failure.as_ref().is_some_and(|it| it.is_in(results)));
         let text = match results.len() {
-            0 | 1 => "It was seen once, and these steps were not repeated.".to_owned(),
+            0 | 1 => "It was seen once. No other run in the same store had these steps.".to_owned(),
             all => format!(
                 "It occurred in {} of {all} runs with these steps.",
                 failed.count()
@@ -383,19 +405,45 @@ impl Issue<'_> {
         self.paragraph(&format!("## How often\n\n{text}"));
     }
 
-    fn archive(&mut self) -> Result<PathBuf> {
-        let (run, work) = (self.report.folder.absolute(), tempfile::tempdir()?);
-        let files = |folder: &str| {
-            fs::read_dir(run.join(folder))
-                .into_iter()
-                .flatten()
-                .flatten()
-                .map(|it| it.path())
-        };
+    /// The scripts that the run has kept with its system file.
+    fn programs(&self) -> Vec<PathBuf> {
         let is_program =
             |it: &PathBuf| it.extension().is_some_and(|it| it != "yaml" && it != "yml");
-        let logs = files("logs").map(|it| ("logs", it));
-        let programs = files("systems").filter(is_program).map(|it| ("client", it));
+        files(&self.report.folder.path.join("systems"))
+            .filter(is_program)
+            .collect()
+    }
+
+    /// If the run confirms a finding of a sweep: the calls and answers that have led to the archived data.
+    fn recorded_calls(&self) -> Option<Vec<String>> {
+        let folder = &self.report.folder;
+        let summary: Value =
+            store::read_json(&folder.absolute().ancestors().nth(2)?.join("summary.json")).ok()?;
+        let is_own = |it: &&Value| {
+            it["run"]
+                .as_str()
+                .is_some_and(|it| Path::new(it).ends_with(folder.name()))
+        };
+        let finding = summary["findings"].as_array()?.iter().find(is_own)?;
+        let cells = finding["strip"].as_array()?.iter();
+        Some(
+            cells
+                .map(|it| {
+                    format!(
+                        "{:<13} {} {}",
+                        text(&it["mark"]),
+                        it["node"].as_str().unwrap_or_default(),
+                        text(&it["text"])
+                    )
+                })
+                .collect(),
+        )
+    }
+
+    fn archive(&mut self) -> Result<PathBuf> {
+        let (run, work) = (self.report.folder.absolute(), tempfile::tempdir()?);
+        let logs = files(&run.join("logs")).map(|it| ("logs", it));
+        let programs = self.programs().into_iter().map(|it| ("programs", it));
         for (folder, path) in logs
             .chain(programs)
             .chain([(".", run.join(segments::FILE))])
@@ -427,7 +475,7 @@ impl Issue<'_> {
             .status()
             .context("cannot run `tar`")?;
         ensure!(status.success(), "cannot write {}", archive.display());
-        self.paragraph(&format!("## Attachment\n\n`{ARCHIVE}` has the logs, and the operations with their times and results."));
+        self.paragraph(&format!("## Attachment\n\n`{ARCHIVE}` has the logs, the operations with their times and results, and the scripts of the test."));
         if !data.is_empty() {
             self.paragraph(&format!(
                 "It also has the data as the fault leaves it, in {}. **This is the quickest way to see the failure.** \
@@ -436,6 +484,10 @@ impl Issue<'_> {
                  of the same steps, so its values can differ from those above.",
                 data.join(", ")
             ));
+            if let Some(calls) = self.recorded_calls() {
+                self.paragraph("These are the last calls and operations of that recording. What is acknowledged must be in the data:");
+                self.block(calls);
+            }
         }
         Ok(archive)
     }
