@@ -6,11 +6,9 @@ pub(crate) mod campaign;
 pub(crate) mod explain;
 pub(crate) mod hunt;
 pub(crate) mod launcher;
+mod page;
 mod promises;
 pub(crate) mod shrink;
 pub(crate) mod sweep;
 
 pub(crate) use launcher::{Launcher, Place};
-
-/// The style of the pages that sum up many runs.
-const STYLE: &str = include_str!("page.css");

@@ -171,29 +171,11 @@ impl Filesystem for Disk {
     }
 
     fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        self.on_names(
-            (request, Call::Remove),
-            [(parent, name)],
-            |disk, entries| {
-                answer(
-                    reply,
-                    entries.and_then(|it| disk.remove(&it[0], AtFlags::empty())),
-                );
-            },
-        );
+        self.unmake(request, (parent, name), AtFlags::empty(), reply);
     }
 
     fn rmdir(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        self.on_names(
-            (request, Call::Remove),
-            [(parent, name)],
-            |disk, entries| {
-                answer(
-                    reply,
-                    entries.and_then(|it| disk.remove(&it[0], AtFlags::REMOVEDIR)),
-                );
-            },
-        );
+        self.unmake(request, (parent, name), AtFlags::REMOVEDIR, reply);
     }
 
     fn symlink(

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use fuser::{FileAttr, Generation, INodeNo, Owner, ReplyAttr, ReplyEmpty, ReplyEntry, Request};
+use rustix::fs::AtFlags;
 
 use super::files::{Disk, Result};
 use super::gate::Execute;
@@ -110,6 +111,19 @@ impl Disk {
             let created = entries
                 .and_then(|it| disk.create_with(&it[0], owner, |folder| make(folder, &it[0].name)));
             answer_entry(reply, created.map(|(attributes, ())| attributes));
+        });
+    }
+
+    /// Removes a file or a folder.
+    pub(super) fn unmake(
+        &self,
+        request: &Request,
+        name: (INodeNo, &OsStr),
+        flags: AtFlags,
+        reply: ReplyEmpty,
+    ) {
+        self.on_names((request, Call::Remove), [name], move |disk, entries| {
+            answer(reply, entries.and_then(|it| disk.remove(&it[0], flags)));
         });
     }
 

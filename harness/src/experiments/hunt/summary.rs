@@ -4,17 +4,16 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 
-use anyhow::Context as _;
 use minijinja::value::{Serde, Value};
-use ordeal_control::secrets;
 use serde::Serialize;
 
 use super::behaviours::words;
 use super::reach::Reach;
 use super::subject::Dropped;
 use crate::exit::Exit;
+use crate::experiments::page;
 use crate::experiments::shrink::Shrunk;
-use crate::report::{many, template_engine};
+use crate::report::many;
 use crate::verdict::failure::Failure;
 use crate::verdict::{CRASHES, Property};
 
@@ -82,20 +81,23 @@ impl Summary {
             self.faults.keys().partition(|it| self.faults[*it] > 0);
         let values = minijinja::context! {
             hunt => Value::from(Serde(&self)),
-            headline => format!("{} in {}", many(self.findings.len(), "finding"), many(self.runs, "run")),
-            verdict => match self.exit() {
-                Exit::Valid => "valid",
-                Exit::Invalid => "invalid",
-                _ => "unknown",
-            },
             names => Value::from(Serde(self.failures().map(Failure::to_string).collect::<Vec<_>>())),
             kinds => Value::from(Serde(kinds)),
             idle => Value::from(Serde(idle)),
-            style => crate::experiments::STYLE,
         };
-        let page = template_engine().render_str(include_str!("page.html"), values)?;
-        let written = std::fs::write(&path, secrets::mask(&page).as_bytes());
-        written.with_context(|| format!("cannot write {}", path.display()))?;
+        let headline = format!(
+            "{} in {}",
+            many(self.findings.len(), "finding"),
+            many(self.runs, "run")
+        );
+        let html = page::render(
+            "Hunt",
+            &headline,
+            self.exit(),
+            include_str!("page.html"),
+            values,
+        )?;
+        page::write(&path, &html)?;
         self.page = Some(path);
         Ok(())
     }

@@ -5,10 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use minijinja::value::{Serde, Value};
 use ordeal_checker::Verdict;
-use ordeal_control::secrets;
 use serde::Serialize;
 
 use super::agenda::Timing;
@@ -17,7 +16,7 @@ use super::outcomes::{Attempts, Outcome, causes};
 use super::points::{Model, Point};
 use super::strip::{self, Cell};
 use crate::exit::Exit;
-use crate::report::template_engine;
+use crate::experiments::page;
 use crate::runner::Plan;
 use crate::store::RunFolder;
 use crate::verdict::Results;
@@ -251,31 +250,25 @@ impl Summary {
     }
 
     fn store(mut self, folder: &Path, recorded: &RunFolder) -> Result<Summary> {
-        self.verdict = match self.exit() {
-            Exit::Valid => "valid",
-            Exit::Invalid => "invalid",
-            _ => "unknown",
-        };
+        self.verdict = page::verdict(self.exit());
         self.is_complete = self.total.states > 0 && self.total.states_tried == self.total.states;
         (self.recorded_run, self.page) = (recorded.path().to_owned(), folder.join("report.html"));
         let values = minijinja::context! {
             sweep => Value::from(Serde(&self)),
-            headline => self.headline(),
-            style => crate::experiments::STYLE,
             folder => format!("{}/", folder.display()),
         };
-        let page = template_engine().render_str(include_str!("page.html"), values);
-        let files = [
-            (self.page.clone(), page.context("cannot render the page")?),
-            (
-                folder.join("summary.json"),
-                serde_json::to_string_pretty(&self)?,
-            ),
-        ];
-        for (path, text) in files {
-            let written = std::fs::write(&path, secrets::mask(&text).as_bytes());
-            written.with_context(|| format!("cannot write {}", path.display()))?;
-        }
+        let html = page::render(
+            "Sweep",
+            &self.headline(),
+            self.exit(),
+            include_str!("page.html"),
+            values,
+        )?;
+        page::write(&self.page, &html)?;
+        page::write(
+            &folder.join("summary.json"),
+            &serde_json::to_string_pretty(&self)?,
+        )?;
         Ok(self)
     }
 

@@ -1,6 +1,6 @@
 //! A system's commands, requests and data in a form that works on one machine, without Ordeal.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -67,15 +67,17 @@ impl System {
         Ok(lines.join(" & "))
     }
 
+    /// A node's files by their paths, with zeros in the place of its secret.
+    fn portable_files(self: &Arc<Self>, node: &Node) -> Result<BTreeMap<String, String>> {
+        let mut files = Settings::new(self, node).files()?;
+        let secret = self.definition.secret.iter();
+        files.extend(secret.map(|path| (path.clone(), "0".repeat(64))));
+        Ok(files)
+    }
+
     /// The lines for a shell that make a node's folders and files, and start its server.
     pub fn portable_script(self: &Arc<Self>, node: &Node) -> Result<Vec<String>> {
-        let mut files = Settings::new(self, node).files()?;
-        files.extend(
-            self.definition
-                .secret
-                .iter()
-                .map(|path| (path.clone(), "0".repeat(64))),
-        );
+        let files = self.portable_files(node)?;
         let parents = files.keys().filter_map(|it| Some(it.rsplit_once('/')?.0));
         let folders: BTreeSet<&str> = parents
             .chain(self.definition.data.iter().map(String::as_str))
@@ -186,10 +188,7 @@ impl System {
             .await?;
         fs::create_dir(&top)?;
         tar("-xf", &packed, &top, &["--no-same-owner"])?;
-        let mut files = Settings::new(self, node).files()?;
-        let secret = self.definition.secret.iter();
-        files.extend(secret.map(|path| (path.clone(), "0".repeat(64))));
-        for (path, text) in files {
+        for (path, text) in self.portable_files(node)? {
             // The server may have rewritten a file among its data.
             let path = top.join(path.trim_start_matches('/'));
             let is_plain = path.symlink_metadata().is_ok_and(|it| it.is_file());
