@@ -109,6 +109,10 @@ async fn try_workload(
         if let Some(failure) = answer.client_failure.clone().filter(|_| position == 0) {
             return Err(failed(&invocation, failure));
         }
+        let leader = answer.refusal.and_then(|it| it.leader);
+        if let Some(leader) = leader.filter(|it| plan.system.servers().contains(it)) {
+            connection.move_to(leader).await;
+        }
         process += u64::from(answer.outcome == Outcome::Info);
         let result = kind.result(&invocation, answer.value.as_ref());
         let is_ok = answer.outcome == Outcome::Ok && result.is_ok();
