@@ -34,7 +34,7 @@ const STEPS_MAX: usize = 40;
 const REQUESTS_MAX: usize = 12;
 
 /// What a fault means, for those kinds whose name does not say it.
-const MEANINGS: [(&str, &str); 7] = [
+const MEANINGS: [(&str, &str); 8] = [
     (
         "kill",
         "A *kill* is `kill -9` of all processes of the server. Its files stay as they are, and it is started again.",
@@ -49,6 +49,11 @@ const MEANINGS: [(&str, &str); 7] = [
         "*Without power* means `kill -9`, after which the disk loses what no `fsync` had made durable, as ext4 does \
          when the power fails. The server is then started again. On a virtual machine, \
          `echo b > /proc/sysrq-trigger` has the same effect.",
+    ),
+    (
+        "reboot",
+        "*Reset* means that the machine restarts at once, as after `echo b > /proc/sysrq-trigger`. *Rebooted* means \
+         SIGTERM for the server, and then `reboot`. The server is then started again.",
     ),
     (
         "partition",

@@ -21,7 +21,7 @@ const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 /// The deployed system, for upgrades and chores.
 #[derive(Debug)]
 pub(super) struct Upgrader {
-    deployment: Arc<Deployment>,
+    pub(super) deployment: Arc<Deployment>,
     probes: Arc<Probes>,
     /// Locked while a node is upgraded. Holds the last fault that left a node unable to serve clients.
     halted: tokio::sync::Mutex<Option<u64>>,
@@ -55,8 +55,14 @@ impl Nemesis {
         }
         let (actions, role) = (plan.actions.iter(), plan.role.as_deref());
         let mut notes = Notes::default();
-        for result in join_all(actions.map(|(host, action)| self.act(id, host, role, action))).await
-        {
+        let acting = actions.map(async |(host, action)| {
+            if let Action::Reboot { is_hard } = action {
+                return self.reboot(id, host, *is_hard).await;
+            }
+            let _up = self.boots.of(host).read().await;
+            self.act(id, host, role, action).await
+        });
+        for result in join_all(acting).await {
             notes.add(result?);
         }
         let Some(members) = self.members.as_ref().filter(|_| !plan.steps.is_empty()) else {
@@ -95,7 +101,7 @@ impl Nemesis {
     }
 
     /// Fails unless a fault on the disk of a folder can only hit the system.
-    async fn check_disk(&self, host: &str, folder: &str) -> Result<(), NemesisError> {
+    pub(super) async fn check_disk(&self, host: &str, folder: &str) -> Result<(), NemesisError> {
         let inspection = Inspection {
             folder,
             pidfile: self.daemons.get(host).map(|daemon| daemon.pidfile.as_str()),
@@ -107,7 +113,12 @@ impl Nemesis {
         let ownership = inspection.run(self.session(host)).await?;
         let host = host.to_owned();
         match ownership {
-            Ownership::Layer | Ownership::Own => Ok(()),
+            Ownership::Layer => Ok(()),
+            _ if self.control.kind() == Kind::Services => Err(NemesisError::Unsupported {
+                host,
+                reason: "this fault must be listed in the playbook of the run".into(),
+            }),
+            Ownership::Own => Ok(()),
             Ownership::Used(why) => Err(NemesisError::Busy {
                 host,
                 reason: format!("the fault would hit another program: {why}"),
@@ -123,7 +134,7 @@ impl Nemesis {
     }
 
     /// Carries out an action and verifies its effect. Returns notes for the fault's description.
-    async fn act(
+    pub(super) async fn act(
         &self,
         id: u64,
         host: &str,
@@ -167,6 +178,7 @@ impl Nemesis {
                 }
                 return Ok(notes.into());
             }
+            Action::Reboot { .. } => unreachable!("it needs the host for itself"),
             Action::Pause => {
                 let daemon = self.daemon(host, role)?;
                 agent
@@ -187,7 +199,7 @@ impl Nemesis {
 
     /// Shuts a daemon down, and kills it after [`STOP_TIMEOUT`]. `undo` is the agent's undo step:
     /// `down` if the daemon stays down until the fault is healed, or else `start`.
-    async fn stop(
+    pub(super) async fn stop(
         &self,
         id: u64,
         host: &str,

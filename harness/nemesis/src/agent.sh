@@ -490,6 +490,26 @@ cut-power) # ID PIDFILE FOLDER UNSYNCED SEED [posix]
     shift
     cut_power "$@"
     ;;
+can-reboot) # TAG HOW DATA-FOLDER...
+    check_reboot "$@"
+    ;;
+disks) # FOLDER...
+    describe_disks "$@"
+    ;;
+save) # LOG...
+    save_state "$@"
+    ;;
+restore) # LOG...
+    restore_state "$@"
+    ;;
+reboot) # kernel|clean
+    begin_reboot "$1"
+    ;;
+imitate-reboot) # ID PIDFILE FOLDER [SEED]
+    id=$1
+    shift
+    imitate_reboot "$@"
+    ;;
 damage) # ID PIDFILE FILES HOW PER_MILLE BYTES WHICH DATA-FOLDER...
     id=$1
     shift

@@ -47,6 +47,8 @@ pub enum NemesisError {
         "the fault `{0}` is not possible in containers, because it would affect their host; use virtual machines"
     )]
     NotInContainers(&'static str),
+    #[error("the reboot of {host} failed: {why}")]
+    Reboot { host: String, why: String },
     #[error("upgrade failed: {0}")]
     Upgrade(String),
     #[error("no node reports the members")]

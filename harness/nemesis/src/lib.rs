@@ -25,6 +25,7 @@ mod kind;
 mod network;
 mod notes;
 mod plan;
+mod rebooting;
 mod recovery;
 mod target;
 mod trigger;
@@ -37,7 +38,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
-use ordeal_control::cluster::Kind;
 use ordeal_control::daemon::Daemon;
 use ordeal_control::journal::{Entry, Journal};
 use ordeal_control::{Control, Session, names};
@@ -49,7 +49,7 @@ use tokio::sync::OnceCell;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
-use agent::{Agent, Reply, Watchdogs};
+use agent::{Agent, Boots, Reply, Watchdogs};
 pub use error::NemesisError;
 pub use faults::Fault;
 use kind::FaultKind;
@@ -84,6 +84,9 @@ pub struct Nemesis {
     active: Mutex<BTreeMap<u64, Plan>>,
     next_id: AtomicU64,
     prepared: OnceCell<(Watchdogs, Network)>,
+    boots: Arc<Boots>,
+    /// For each fault, the counters that its hosts reported before they rebooted.
+    counted: Mutex<BTreeMap<u64, Vec<(String, Reply)>>>,
 }
 
 /// A fault that was installed and verified.
@@ -128,6 +131,8 @@ impl Nemesis {
     ) -> Self {
         Self {
             tag: journal.tag().to_owned(),
+            boots: Arc::new(Boots::new(&control)),
+            counted: Mutex::default(),
             control,
             daemons,
             system: None,
@@ -166,7 +171,8 @@ impl Nemesis {
     /// The addresses of the hosts, which they report when their watchdogs start.
     async fn network(&self) -> Result<&Network, NemesisError> {
         let start = || async {
-            let starting = Watchdogs::start(Arc::clone(&self.control), self.tag.clone());
+            let starting =
+                Watchdogs::start(Arc::clone(&self.control), self.tag.clone(), &self.boots);
             let (watchdogs, replies) = starting.await?;
             Ok::<_, NemesisError>((watchdogs, Network::new(&self.control, replies)))
         };
@@ -178,6 +184,16 @@ impl Nemesis {
     pub async fn can(&self, fault: &Fault) -> Result<(), NemesisError> {
         self.check_contained(fault)?;
         let network = self.network().await?;
+        if let Fault::Reboot(reboot) = fault {
+            let mut hosts = fault.names();
+            if hosts.is_empty() {
+                hosts.extend(self.control.sessions().map(|it| it.name().to_owned()));
+            }
+            let checks = hosts
+                .iter()
+                .map(|host| self.check_reboot(host, reboot.is_hard()));
+            return join_all(checks).await.into_iter().collect();
+        }
         let properties = fault.properties();
         let agents = || self.control.sessions().map(|host| self.agent(host.name()));
         if properties.counts_packets {
@@ -207,7 +223,7 @@ impl Nemesis {
 
     /// Refuses faults that would reach beyond a container: its clock and its volumes are the machine's.
     fn check_contained(&self, fault: &Fault) -> Result<(), NemesisError> {
-        if fault.properties().escapes_containers && self.control.kind() == Kind::Containers {
+        if fault.escapes(self.control.kind()) {
             return Err(NemesisError::NotInContainers(fault.kind()));
         }
         Ok(())
@@ -348,9 +364,10 @@ impl Nemesis {
         let plan = self.active.lock().get(&id).cloned();
         let plan = plan.ok_or(NemesisError::NoSuchFault(id))?;
         let (hosts, may_touch_daemon) = (plan.hosts(), !plan.is_network());
-        let undoing = hosts
-            .iter()
-            .map(async |host| self.agent(host).heal(id, may_touch_daemon).await);
+        let undoing = hosts.iter().map(async |host| {
+            let _up = self.boots.of(host).read().await;
+            self.agent(host).heal(id, may_touch_daemon).await
+        });
         let mut all = Vec::new();
         for (host, replies) in hosts.iter().zip(join_all(undoing).await) {
             all.extend(replies?.into_iter().map(|reply| (host.clone(), reply)));
@@ -359,6 +376,7 @@ impl Nemesis {
             let affected = system.gate.remove(id).await;
             all.push((String::new(), Reply::Affected(affected)));
         }
+        all.extend(self.counted.lock().remove(&id).into_iter().flatten());
         self.active.lock().remove(&id);
         if let Err(error) = self.journal.lock().healed(id) {
             warn!(%error, "fault {id} is healed, but remains in the journal until `ordeal heal`");

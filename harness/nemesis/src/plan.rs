@@ -105,6 +105,10 @@ pub(crate) enum Action {
         after: Duration,
     },
     Pause,
+    /// Reboots the host. The daemon stays down until the fault is healed.
+    Reboot {
+        is_hard: bool,
+    },
     /// Restarts the daemon with new system parameters.
     Upgrade(BTreeMap<String, serde_json::Value>),
 }
@@ -113,6 +117,14 @@ impl Action {
     /// Gives a rule to the injector.
     pub(crate) fn inject(rule: &Rule) -> Action {
         Action::Agent("inject", vec![rule.to_json()])
+    }
+
+    /// True if the action must be repeated after a reboot to stay in effect.
+    pub(crate) fn ends_with_host(&self) -> bool {
+        matches!(
+            self,
+            Self::Agent(..) | Self::AgentExclusive(..) | Self::Drop { .. } | Self::Shape { .. }
+        )
     }
 
     /// True if the daemon is stopped, if only for a moment.
@@ -124,7 +136,7 @@ impl Action {
     pub(crate) fn stops_daemon(&self) -> bool {
         matches!(
             self,
-            Self::Kill | Self::Stop | Self::Pause | Self::AgentKill(..)
+            Self::Kill | Self::Stop | Self::Pause | Self::AgentKill(..) | Self::Reboot { .. }
         )
     }
 }

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use ordeal_control::yaml::scalar;
-use ordeal_system::{System, quorum};
+use ordeal_system::{Services, System, quorum};
 use rand::Rng;
 use rand::seq::IndexedRandom;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
@@ -96,7 +96,9 @@ impl Target {
 
     /// The reason why the target's role never has such nodes in a system, if there is one.
     pub fn obstacle(&self, system: &System) -> Option<String> {
-        let role = self.role()?;
+        let role = self
+            .role()
+            .filter(|_| system.services != Services::Awaited)?;
         let (count, needed) = match system.nodes_of(role) {
             Ok(nodes) => (nodes.len(), self.nodes().nodes_min()),
             Err(why) => return Some(why),
@@ -181,7 +183,7 @@ impl Target {
             }
             Self::Learners => view.learners(),
             Self::There => vec![view.there()?.to_owned()],
-            Self::Names(names) => names.clone(),
+            Self::Names(names) => view.expand(names),
             Self::Role(target) => {
                 let view = view.among_role(&target.role)?;
                 let mut chosen = target.nodes.choose(&view, rng)?;

@@ -41,8 +41,14 @@ impl Nemesis {
     pub async fn fired(&self, id: u64) -> Result<(String, String), NemesisError> {
         let waiting = self.hosts_of(id)?.into_iter().map(|host| {
             Box::pin(async move {
-                let event = self.agent(&host).wait_for_trigger(id).await?;
-                Ok((host, event))
+                loop {
+                    let boot = self.boots.of(&host).read().await.clone();
+                    match self.agent(&host).wait_for_trigger(id).await {
+                        // A reboot has armed the trigger again.
+                        Err(_) if *self.boots.of(&host).read().await != boot => {}
+                        event => return Ok((host, event?)),
+                    }
+                }
             })
         });
         select_all(waiting).await.0

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use ordeal_system::{Configuration, Node, System};
+use ordeal_system::{Configuration, Node, Services, System};
 
 use super::NemesisError;
 
@@ -124,6 +124,21 @@ impl View {
     pub(crate) fn there(&self) -> Result<&str, NemesisError> {
         let missing = || NemesisError::BadOptions("`there` needs an event in `after:`".into());
         self.there.as_deref().ok_or_else(missing)
+    }
+
+    /// Replaces the name of each service of a Compose file by those of its containers.
+    pub(crate) fn expand(&self, names: &[String]) -> Vec<String> {
+        let nodes = |name: &String| {
+            let system = self
+                .system
+                .as_deref()
+                .filter(|it| it.services == Services::Known);
+            match system.and_then(|system| system.nodes_of(name).ok()) {
+                Some(nodes) => nodes.iter().map(|node| node.name.clone()).collect(),
+                None => vec![name.clone()],
+            }
+        };
+        names.iter().flat_map(nodes).collect()
     }
 
     pub(crate) fn check_name(&self, name: &str) -> Result<(), NemesisError> {

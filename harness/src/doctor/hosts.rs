@@ -69,10 +69,10 @@ async fn examine_ports(control: &Arc<Control>, needs: &Needs) -> Result<Vec<Find
     }
 }
 
-/// Checks the hosts that runs are about to use, and asks the user if they are new. Does nothing in a lab.
-/// Call it before locking the cluster.
+/// Checks the hosts that runs are about to use, and asks the user if they are new. Does nothing on hosts
+/// that Ordeal has made. Call it before locking the cluster.
 pub async fn admit(cluster: &Cluster, plans: &[&Plan], progress: &Progress) -> Result<()> {
-    if cluster.kind == Kind::Lab {
+    if matches!(cluster.kind, Kind::Lab | Kind::Services) {
         return Ok(());
     }
     progress.phase("check hosts");

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ordeal_control::cluster::Cluster;
+use ordeal_system::injector::Layer;
 use ordeal_system::{Node, System};
 
 use crate::runner::Plan;
@@ -34,7 +35,11 @@ impl Needs {
         for plan in plans {
             let playbook = &plan.loaded.playbook;
             needs.network_faults |= playbook.faults.iter().any(|it| it.fault.is_on_network());
-            needs.injector |= !playbook.faults.layers().is_empty();
+            needs.injector |= playbook
+                .faults
+                .layers()
+                .iter()
+                .any(|it| *it != Layer::DiskInLab);
             needs.client_hosts.extend(playbook.client_hosts.clone());
             let identities = plan.systems().map(|system| {
                 let parameters = serde_json::json!(system.parameters).to_string();

@@ -7,10 +7,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::Context as _;
+use ordeal_control::cluster::compose::{self, Project, Stack};
 use ordeal_control::cluster::{self, Cluster, Kind, lab};
 use ordeal_control::digest::sha256;
 use ordeal_control::lock::{ClusterLock, LockError, Use};
 use ordeal_control::{Control, packages, programs};
+use ordeal_system::{Services, System};
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
@@ -66,10 +68,29 @@ impl Place {
     /// Checks if the plan can run on the cluster, without starting anything.
     pub(crate) fn check(&self, plan: &Plan) -> anyhow::Result<()> {
         plan.check_files(self.kind()).map_err(UsageError::wrap)?;
-        if self.kind() == Kind::Lab {
+        if let Some(stack) = self.stack(&plan.system)? {
+            plan.clone()
+                .on(&stack.preview())
+                .map_err(UsageError::wrap)?;
+        } else if self.kind() == Kind::Lab {
             plan.check_for_lab().map_err(UsageError::wrap)?;
         }
         Ok(())
+    }
+
+    /// The services that are the nodes of a system, if it has no daemon.
+    pub(crate) fn stack(&self, system: &System) -> anyhow::Result<Option<Stack>> {
+        if system.services == Services::None {
+            return Ok(None);
+        }
+        let file = compose::file_of(&self.selector).ok_or_else(|| {
+            UsageError(format!(
+                "the system `{}` has no `daemon`, so its nodes are the services of a Compose file, and `{}` is \
+                 none; add `--on compose.yaml`, or give the system a `daemon`",
+                system.definition.name, self.selector
+            ))
+        })?;
+        Ok(Some(Stack::read(file)?))
     }
 }
 
@@ -82,6 +103,8 @@ pub(crate) struct Launcher {
     /// The lab that was started for the runs, and has to be stopped afterwards.
     started_lab: Option<String>,
     lock: ClusterLock,
+    /// The copy of the user's services that was brought up for the runs.
+    project: Option<Project>,
     /// The data folders of the systems that have run so far.
     used_folders: RefCell<BTreeSet<String>>,
     /// The signal that interrupted the runs.
@@ -118,6 +141,12 @@ impl Launcher {
             progress.log("install xfsprogs, for power cuts");
             packages::install(&["xfsprogs"]).map_err(anyhow::Error::msg)?;
         }
+        if let Some(first) = plans
+            .iter()
+            .find(|plan| plan.system.services != Services::None)
+        {
+            return Self::prepare_services(place, first, &plans, progress);
+        }
         cluster::acquire_privileges(selector)?;
         let mut started_lab = None;
         if let Some(name) = lab_name(selector)
@@ -127,7 +156,8 @@ impl Launcher {
             lab::up(name, nodes as u16, disk_mb)?;
             started_lab = Some(name.to_owned());
         }
-        match Self::open(place, &plans, nodes, progress) {
+        let opened = cluster::open(selector).map_err(anyhow::Error::from);
+        match opened.and_then(|cluster| Self::open(place, cluster, &plans, nodes, progress)) {
             Ok(launcher) => Ok(Self {
                 started_lab: started_lab.filter(|_| !keep),
                 ..launcher
@@ -142,14 +172,44 @@ impl Launcher {
         }
     }
 
+    /// Brings up a copy of the services that the plans test.
+    fn prepare_services(
+        place: &Place,
+        first: &Plan,
+        plans: &[&Plan],
+        progress: Progress,
+    ) -> anyhow::Result<Self> {
+        let stack = place
+            .stack(&first.system)?
+            .expect("its system has no daemon");
+        for plan in plans {
+            let mixed = "systems with and without a `daemon` cannot be tested by one command";
+            anyhow::ensure!(
+                plan.system.services != Services::None,
+                UsageError(mixed.into())
+            );
+            (*plan)
+                .clone()
+                .on(&stack.preview())
+                .map_err(UsageError::wrap)?;
+        }
+        progress.phase("services up");
+        let (project, cluster) = Project::up(&stack, &|text| progress.log(text))?;
+        let nodes = cluster.hosts.len();
+        Ok(Self {
+            project: Some(project),
+            ..Self::open(place, cluster, plans, nodes, progress)?
+        })
+    }
+
     /// Enters a cluster and locks the hosts that runs with this number of nodes use.
     fn open(
         place: &Place,
+        cluster: Cluster,
         plans: &[&Plan],
         nodes: usize,
         progress: Progress,
     ) -> anyhow::Result<Self> {
-        let cluster = cluster::open(&place.selector)?;
         cluster.enter()?;
         let mut used = cluster.clone();
         used.hosts.truncate(nodes);
@@ -171,6 +231,7 @@ impl Launcher {
             progress,
             cluster,
             started_lab: None,
+            project: None,
             lock,
             used_folders: RefCell::default(),
             interrupted,
@@ -249,9 +310,13 @@ impl Launcher {
         std::future::pending().await
     }
 
-    /// Stops the lab if `prepare` started it.
+    /// Stops the lab or the services that `prepare` has started.
     pub(crate) fn release(self) -> anyhow::Result<()> {
         drop(self.lock);
+        if let Some(project) = self.project {
+            self.progress.phase("services down");
+            project.down()?;
+        }
         if let Some(name) = self.started_lab {
             self.progress.phase("lab down");
             lab::down(&name).with_context(|| format!("cannot stop lab {name}"))?;

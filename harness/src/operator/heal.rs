@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
+use ordeal_control::cluster::compose::Project;
 use ordeal_control::cluster::{self, Cluster, Kind};
 use ordeal_control::daemon::{Daemon, State};
 use ordeal_control::journal::{self, Journal, JournalError, Outstanding};
@@ -167,6 +168,9 @@ fn heal_journal(
     outstanding: Outstanding,
 ) -> anyhow::Result<Healed> {
     let mut healed = Healed::new(path.parent().unwrap_or(path).display());
+    if outstanding.cluster.kind == Kind::Services {
+        Project::remove_abandoned(&outstanding.cluster)?;
+    }
     if is_gone(&outstanding.cluster)? {
         for fault in outstanding.faults {
             journal.healed(fault.id)?;
@@ -218,10 +222,11 @@ async fn running_daemons(control: &Control) -> BTreeMap<String, Vec<String>> {
     running
 }
 
-/// True for a lab that was stopped. Its faults are gone.
+/// True for a lab that was stopped, and for services, which end with their run. Their faults are gone.
 fn is_gone(cluster: &Cluster) -> anyhow::Result<bool> {
-    Ok(cluster.kind == Kind::Lab
-        && cluster::lab::status(&cluster.name)?.is_none_or(|status| status.keeper.is_none()))
+    Ok(cluster.kind == Kind::Services
+        || cluster.kind == Kind::Lab
+            && cluster::lab::status(&cluster.name)?.is_none_or(|status| status.keeper.is_none()))
 }
 
 impl Healed {

@@ -125,6 +125,13 @@ async fn test(
         phases::run(context, deployed, record, &mut injection, seen).await
     };
     let result = AssertUnwindSafe(running).catch_unwind().await;
+    injection.heal_rest().await;
+    // The boots that faults have caused are expected.
+    for (host, known) in &mut hosts {
+        if let Some(boot) = injection.last_boot(host).await {
+            *known = boot;
+        }
+    }
     let (faults, errors) = injection.close().await;
     seen.faults.extend(faults);
     seen.errors.extend(errors);
@@ -138,7 +145,11 @@ fn notice_reboots(
     after: &BTreeMap<String, String>,
     seen: &mut Observations,
 ) {
-    let is_new = |host: &&String| before.get(*host).is_some_and(|it| *it != after[*host]);
+    let is_new = |host: &&String| {
+        before
+            .get(*host)
+            .is_some_and(|it| !after[*host].starts_with(it))
+    };
     let hosts = names::join(after.keys().filter(is_new), ", ");
     let mut turns = seen
         .faults

@@ -24,7 +24,7 @@ use crate::template::Engine;
 use crate::template::request::CompiledRequest;
 use crate::template::variables::{MEMBER, NODE, PROBE, without_node};
 use crate::tls::Tls;
-use crate::{Node, System, roles};
+use crate::{Node, Services, System, roles, services};
 
 /// Compiles a system file for a cluster with these nodes. The caller reports mistakes in `with`, with
 /// [`check_parameters`].
@@ -59,7 +59,10 @@ fn compile_merged(
         added.map_err(|why| at.error(format!("secret `{name}`: {why}")))?;
     }
     let (sources, mut globals) = crate::sources::choose(&mut definition, &parameters, &root)?;
-    roles::assign(&definition, &Engine::strict(&parameters), &mut nodes, &root)?;
+    let services = services::adopt(&mut definition, &mut nodes, &root)?;
+    if services == Services::None {
+        roles::assign(&definition, &Engine::strict(&parameters), &mut nodes, &root)?;
+    }
     globals.extend(roles::variable(&definition, &nodes));
     let strict = Engine::strict(&globals);
     for (index, folder) in definition.data.iter_mut().enumerate() {
@@ -82,6 +85,7 @@ fn compile_merged(
         source: source.clone(),
         folder: extends::folder_of(&source.file).to_owned(),
         bases,
+        services,
         tls: None,
         gate: Arc::default(),
     };
@@ -296,7 +300,9 @@ impl Check<'_> {
             let nodes = self.system.nodes.iter().filter(|node| node.has_role(name));
             own.contexts
                 .extend(nodes.map(|node| self.system.node_context(node)));
-            own.daemon(&role.daemon, &at.join("daemon"))?;
+            role.daemon
+                .iter()
+                .try_for_each(|it| own.daemon(it, &at.join("daemon")))?;
             own.commands(&role.init, &at.join("init"))?;
             if let Some(ready) = &role.ready {
                 own.probe(ready, &at.join("ready"))?;

@@ -23,7 +23,10 @@ pub(crate) fn assign(
 ) -> Result<(), YamlError> {
     let at = root.join("roles");
     match (&definition.daemon, definition.roles.is_empty()) {
-        (Some(_), true) => return Ok(()),
+        (Some(_), true) => {
+            nodes.iter_mut().for_each(|node| node.roles.clear());
+            return Ok(());
+        }
         (None, true) => return Err(root.error("missing field `daemon`")),
         (Some(_), false) => {
             return Err(at.error(
@@ -42,7 +45,11 @@ pub(crate) fn assign(
     let all = Value::from(Serde(&*nodes));
     let mut logs = BTreeMap::new();
     for (name, role) in definition.roles.iter() {
-        if let Some(other) = logs.insert(&role.daemon.log, name) {
+        let daemon = role
+            .daemon
+            .as_ref()
+            .ok_or_else(|| at.join(name).error("missing field `daemon`"))?;
+        if let Some(other) = logs.insert(&daemon.log, name) {
             let at = at.join(name).join("daemon").join("log");
             return Err(at.error(format!(
                 "the role `{other}` has the same log; name another file"

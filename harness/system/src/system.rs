@@ -17,6 +17,7 @@ use crate::definition::{Definition, Messages, Operation, Request, Starts};
 use crate::former;
 use crate::gate::Gate;
 use crate::http::Address;
+use crate::services::Services;
 use crate::template::Engine;
 use crate::tls::Tls;
 
@@ -59,6 +60,7 @@ impl Node {
     pub fn on(host: &Host, joins: bool) -> Node {
         Node {
             peer_address: host.peer().to_string(),
+            roles: Vec::from_iter(host.service.clone()),
             ..Node::new(&host.name, host.id, host.address.to_string(), joins)
         }
     }
@@ -90,6 +92,7 @@ pub struct System {
     pub bases: Bases,
     /// The servers to fetch, as the parameters select them.
     pub(crate) sources: Vec<crate::sources::Chosen>,
+    pub services: Services,
     /// The certificates for `https` addresses.
     pub tls: Option<Arc<Tls>>,
     /// Applies faults to the connections of clients.

@@ -6,9 +6,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::process::Command;
 
-use crate::support::{Folder, Output, Run, assert_contains, ordeal, skip};
-use nix::sched::{CloneFlags, unshare};
-use ordeal_control::packages;
+use crate::support::{Engine, assert_contains, ordeal, skip};
 
 const COMPOSE: &str = "
 x-ordeal-nodes: [a, b, c]
@@ -59,79 +57,28 @@ case "$*" in
 esac
 "#;
 
-/// A Podman with a storage and a network of its own.
-struct Podman {
-    folder: Folder,
-}
-
-impl Podman {
-    /// Starts the containers, or returns why this machine cannot.
-    fn start() -> Result<Self, String> {
-        let needed = ["podman", "podman-compose", "runc"].map(|name| (name.into(), name.into()));
-        let needed = needed.into();
-        let missing = packages::missing(&needed);
-        if !missing.is_empty() {
-            packages::install(&missing)?;
-        }
-        unshare(CloneFlags::CLONE_NEWNET).map_err(|_| "containers require root")?;
-        let podman = Self {
-            folder: Folder::new(),
-        };
-        podman.write_files();
-        let script = "ip link set lo up && tar -C image -c . | podman import - localhost/empty &&
-                      podman-compose -p db up -d && podman exec db_c_1 /bin/true";
-        let output = podman.run(Command::new("sh").args(["-c", script]));
-        match output.code {
-            Some(0) => Ok(podman),
-            _ => Err(format!("podman does not work here: {}", output.text())),
-        }
+fn start() -> Result<Engine, String> {
+    let podman = Engine::podman(&[("podman-compose", "podman-compose")])?;
+    let folder = &podman.folder;
+    folder.write("compose.yaml", COMPOSE);
+    folder.write("partition.yaml", PLAYBOOK);
+    folder.write_executable("kubectl", KUBECTL);
+    fs::create_dir_all(folder.join("image/tmp")).expect("a folder");
+    for name in ["bin", "sbin", "lib", "lib64"] {
+        symlink(format!("usr/{name}"), folder.join("image").join(name)).expect("a link");
     }
-
-    fn write_files(&self) {
-        let folder = self.folder.path();
-        let place = folder.display();
-        let storage =
-            format!("[storage]\ndriver='vfs'\ngraphroot='{place}/root'\nrunroot='{place}/run'");
-        let engine = format!(
-            "[engine]\nruntime='runc'\ntmp_dir='{place}/tmp'\nexit_command_delay=1\nlock_type='file'\n\
-             [network]\nnetwork_config_dir='{place}/networks'"
-        );
-        for (name, text) in [
-            ("storage.conf", storage.as_str()),
-            ("containers.conf", &engine),
-            ("compose.yaml", COMPOSE),
-            ("partition.yaml", PLAYBOOK),
-        ] {
-            self.folder.write(name, text);
-        }
-        self.folder.write_executable("kubectl", KUBECTL);
-        fs::create_dir_all(folder.join("image/tmp")).expect("a folder");
-        for name in ["bin", "sbin", "lib", "lib64"] {
-            symlink(format!("usr/{name}"), folder.join("image").join(name)).expect("a link");
-        }
-    }
-
-    /// Runs a command that uses this Podman.
-    fn run(&self, command: &mut Command) -> Output {
-        let folder = self.folder.path();
-        command
-            .current_dir(folder)
-            .env("CONTAINERS_STORAGE_CONF", folder.join("storage.conf"))
-            .env("CONTAINERS_CONF", folder.join("containers.conf"))
-            .env("PATH", format!("{}:/usr/sbin:/usr/bin", folder.display()))
-            .attempt()
-    }
-}
-
-impl Drop for Podman {
-    fn drop(&mut self) {
-        self.run(Command::new("podman").args(["rm", "--all", "--force", "--time=0"]));
+    let script = "tar -C image -c . | podman import - localhost/empty &&
+                  podman-compose -p db up -d && podman exec db_c_1 /bin/true";
+    let output = podman.run(Command::new("sh").args(["-c", script]));
+    match output.code {
+        Some(0) => Ok(podman),
+        _ => Err(format!("podman does not work here: {}", output.text())),
     }
 }
 
 #[test]
 fn containers_are_hosts_like_any_other() {
-    let podman = match Podman::start() {
+    let podman = match start() {
         Ok(podman) => podman,
         Err(why) => return skip(&why),
     };

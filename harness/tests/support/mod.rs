@@ -9,6 +9,7 @@
 #![allow(dead_code, reason = "each test file uses only part of this module")]
 
 mod command;
+mod engine;
 mod folder;
 mod hosts;
 mod lab;
@@ -22,6 +23,7 @@ use std::time::{Duration, Instant};
 #[allow(unused_imports, reason = "each test file uses only some")]
 pub(crate) use {
     command::{Output, Run, finish, kill, ordeal, signal},
+    engine::Engine,
     folder::{Folder, read, read_json},
     hosts::{Hosts, State, Trait},
     lab::{Lab, processes_in},

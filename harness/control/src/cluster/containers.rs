@@ -59,13 +59,12 @@ impl Container {
             }
         };
         let exec = [engine, "exec", "--interactive", "--user=0", &self.id];
-        Ok(Host {
-            name: name.to_owned(),
+        Ok(Host::new(
+            name,
             id,
             address,
-            peer_address: None,
-            access: Access::Exec(exec.map(str::to_owned).to_vec()),
-        })
+            Access::Exec(exec.map(str::to_owned).to_vec()),
+        ))
     }
 }
 
@@ -113,13 +112,7 @@ pub(super) fn open_pods(place: &str) -> Result<Cluster, ClusterError> {
         let exec = exec
             .chain(["--stdin", "--quiet", name, "--"])
             .map(str::to_owned);
-        hosts.push(Host {
-            name: name.to_owned(),
-            id,
-            address,
-            peer_address: None,
-            access: Access::Exec(exec.collect()),
-        });
+        hosts.push(Host::new(name, id, address, Access::Exec(exec.collect())));
     }
     if hosts.is_empty() {
         let why =

@@ -4,7 +4,7 @@
 //! machine from a virtual machine or a remote host. This module handles the differences: how hosts
 //! are found, and that a lab's network must be entered before it can be reached.
 
-mod compose;
+pub mod compose;
 mod containers;
 mod error;
 mod inventory;
@@ -30,6 +30,8 @@ pub enum Kind {
     Inventory,
     /// Containers or pods. They share the kernel, the clock and the disks of the machines that run them.
     Containers,
+    /// The services of a Compose file, controlled from outside; see [`compose`].
+    Services,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -59,6 +61,22 @@ pub struct Host {
     pub peer_address: Option<IpAddr>,
     #[serde(flatten)]
     pub access: Access,
+    /// The service of a Compose file whose container this host controls.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub service: Option<String>,
+    /// How the host may be rebooted. None if it may not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reset: Option<Reset>,
+}
+
+/// How a host is reset, so that it loses its page cache.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Reset {
+    /// By its own kernel.
+    Kernel,
+    /// By a command on this machine, such as that of a hypervisor.
+    Command(Vec<String>),
 }
 
 /// How to run commands on a host.
@@ -100,7 +118,8 @@ pub struct Ssh {
 
 /// Opens a cluster by its selector: `lab`, `lab:NAME`, `vagrant`, `ssh:NAME,NAME…` with hosts from
 /// the user's `ssh` configuration, `podman:NAME,NAME…`, `docker:NAME,NAME…`,
-/// `kubernetes:NAMESPACE/LABELS`, the path of an inventory or of a Compose file, or `INVENTORY:GROUP`.
+/// `kubernetes:NAMESPACE/LABELS`, the path of an inventory or of a Compose file, `INVENTORY:GROUP`, or
+/// `compose:FILE` for the project that a run has brought up.
 pub fn open(selector: &str) -> Result<Cluster, ClusterError> {
     match selector.split_once(':') {
         None if selector == "lab" => lab::open(lab::DEFAULT_NAME),
@@ -108,8 +127,11 @@ pub fn open(selector: &str) -> Result<Cluster, ClusterError> {
         Some(("lab", name)) => lab::open(name),
         Some(("ssh", names)) => inventory::open_ssh(names),
         Some((engine @ ("podman" | "docker"), names)) => containers::open_named(engine, names),
+        Some(("compose", file)) => compose::Project::open(Path::new(file)),
         Some(("kubernetes", pods)) => containers::open_pods(pods),
-        _ if compose::is_compose_file(Path::new(selector)) => compose::open(Path::new(selector)),
+        _ if compose::is_compose_file(Path::new(selector)) => {
+            compose::running::open(Path::new(selector))
+        }
         _ => match inventory::split(selector) {
             Some((path, groups)) => inventory::open(selector, path, groups),
             None => Err(ClusterError::UnknownSelector(selector.to_owned())),
@@ -137,6 +159,18 @@ pub fn acquire_privileges(selector: &str) -> Result<(), ClusterError> {
 }
 
 impl Host {
+    pub(crate) fn new(name: impl Into<String>, id: u64, address: IpAddr, access: Access) -> Self {
+        Self {
+            name: name.into(),
+            id,
+            address,
+            peer_address: None,
+            access,
+            service: None,
+            reset: None,
+        }
+    }
+
     /// The address that the other nodes use.
     pub fn peer(&self) -> IpAddr {
         self.peer_address.unwrap_or(self.address)
@@ -171,7 +205,7 @@ impl Cluster {
     pub fn enter(&self) -> Result<(), ClusterError> {
         match self.kind {
             Kind::Lab => lab::enter(&self.name),
-            Kind::Inventory | Kind::Containers => Ok(()),
+            Kind::Inventory | Kind::Containers | Kind::Services => Ok(()),
         }
     }
 

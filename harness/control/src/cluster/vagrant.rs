@@ -9,8 +9,9 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::{Access, Cluster, ClusterError, Host, Kind, Ssh, inventory};
+use super::{Access, Cluster, ClusterError, Host, Kind, Reset, Ssh, inventory};
 use crate::digest::sha256;
+use crate::programs;
 
 /// The user created by our provisioning. Its sudo rights are limited to what faults need.
 const PROVISIONED_USER: &str = "ordeal";
@@ -40,11 +41,8 @@ pub(super) fn open() -> Result<Cluster, ClusterError> {
             ssh.user = Some(PROVISIONED_USER.into());
         }
         hosts.push(Host {
-            name,
-            id,
-            address,
-            peer_address: None,
-            access: Access::Ssh(ssh),
+            reset: Some(reset(&folder, &name)),
+            ..Host::new(name, id, address, Access::Ssh(ssh))
         });
     }
     Ok(Cluster::new(Kind::Inventory, "vagrant", "vagrant", hosts))
@@ -138,10 +136,34 @@ fn is_private(address: &IpAddr) -> bool {
     matches!(address, IpAddr::V4(it) if matches!(it.octets(), [192, 168, 56..=63, _]))
 }
 
+/// The folder in which Vagrant keeps what it knows about the machines.
+fn state(folder: &Path) -> PathBuf {
+    std::env::var_os("VAGRANT_DOTFILE_PATH").map_or_else(|| folder.join(".vagrant"), PathBuf::from)
+}
+
+/// A machine is reset by its hypervisor, if that is a known one and its program is installed.
+fn reset(folder: &Path, name: &str) -> Reset {
+    let id = |provider: &str, program: &str| {
+        let file = state(folder)
+            .join("machines")
+            .join(name)
+            .join(provider)
+            .join("id");
+        programs::find(program).and(fs::read_to_string(file).ok())
+    };
+    let uri = std::env::var("LIBVIRT_DEFAULT_URI").unwrap_or_else(|_| "qemu:///system".into());
+    let command =
+        |words: &[&str]| Reset::Command(words.iter().map(|it| it.trim().to_owned()).collect());
+    match (id("libvirt", "virsh"), id("virtualbox", "VBoxManage")) {
+        (Some(id), _) => command(&["virsh", "--connect", &uri, "reset", &id]),
+        (_, Some(id)) => command(&["VBoxManage", "controlvm", &id, "reset"]),
+        _ => Reset::Kernel,
+    }
+}
+
 /// The `known_hosts` file for these machines. Recreated machines get a new file.
 fn known_hosts(folder: &Path, machines: &[(String, Ssh)]) -> Result<PathBuf, ClusterError> {
-    let state = std::env::var_os("VAGRANT_DOTFILE_PATH")
-        .map_or_else(|| folder.join(".vagrant"), PathBuf::from);
+    let state = state(folder);
     let mut identity = String::new();
     for (name, ssh) in machines {
         writeln!(identity, "{name} {} {:?}", ssh.host, ssh.port)

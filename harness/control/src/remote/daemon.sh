@@ -5,6 +5,10 @@
 # script stopped it, the shell adds a line with its exit code to PIDFILE.exits. PIDFILE.told names the
 # process that a command is stopping, and the only exit code that the command explains, if it has one.
 # If PIDFILE.roles exists, the daemon stands for those whose pidfiles it lists.
+#
+# On the host of a container, ORDEAL_CONTAINER is set, and the daemon is the container's first process. The
+# engine starts that, so the command is a runner, which takes the place of the parent: it writes the pidfile,
+# PIDFILE.exits and PIDFILE.signal, and may start the container again until PIDFILE.halt exists.
 # Usage: COMMAND PIDFILE [...]; each command prints one line.
 set -u
 verb=$1
@@ -24,6 +28,7 @@ find_daemon() {
     [ $# -ge 20 ] && [ "${20}" = "$born" ] && [ "$1" != Z ] || return 1
     state=$1
     parent=$2
+    [ ! -r "$pidfile.runner" ] || read -r parent <"$pidfile.runner"
 }
 
 lives() { # PID
@@ -35,7 +40,7 @@ lives() { # PID
 # their environment, and the descendants of all these. The group alone is not enough, because some
 # daemons start children in sessions of their own, or let them outlive their parent.
 processes() { # [STATE]: leaves out processes in this state
-    marked=$(grep -lszxF -- "ORDEAL_DAEMON=$pidfile" /proc/[0-9]*/environ 2>/dev/null | tr -dc '0-9\n')
+    marked=$(grep -lszxF -- "ORDEAL_DAEMON=$pidfile${ORDEAL_CONTAINER-}" /proc/[0-9]*/environ 2>/dev/null | tr -dc '0-9\n')
     cat /proc/[0-9]*/stat 2>/dev/null | awk -v group="$pid" -v all="$all $marked" -v except="${1-}" '
         BEGIN {
             count = split(all, ids, " ")
@@ -93,6 +98,15 @@ awake_or_ended() { awake || ! find_daemon; }
 # Succeeds if the shell that waits for the daemon is still there.
 is_watched() { grep -qsF -- "$pidfile" "/proc/$parent/cmdline"; }
 
+runs_or_is_left() { find_daemon || ! { read -r parent <"$pidfile.runner" && is_watched; }; }
+
+# Waits while a runner is about to start its container, or to notice its end.
+await_runner() { # [halt]
+    [ -r "$pidfile.runner" ] || return 0
+    [ $# = 0 ] || : >"$pidfile.halt"
+    wait_for 2500 runs_or_is_left || fail "the container engine does not respond"
+}
+
 # Suspends all processes of the daemon, and sets `all`. Repeated until no new ones appear.
 freeze() {
     until now=$(processes) && [ "$now" = "$all" ]; do
@@ -123,6 +137,7 @@ start) # LOG CWD ARGV...
     log=$1
     cwd=$2
     shift 2
+    await_runner
     if find_daemon; then
         echo "already $pid"
         exit 0
@@ -130,6 +145,16 @@ start) # LOG CWD ARGV...
     mkdir -p -- "$(dirname -- "$pidfile")" "$(dirname -- "$log")" "$cwd" || exit 1
     # Arguments and logs may contain secrets.
     (umask 077 && printf '%s\0' "$log" "$cwd" "$@" >"$pidfile.start" && : >>"$log") || exit 1
+    if [ "${ORDEAL_CONTAINER-}" ] && [ "${pidfile%/*}" = /run/ordeal/daemons ]; then
+        rm -f -- "$pidfile" "$pidfile.halt"
+        setsid "$@" "$pidfile" >>"$log" 2>&1 </dev/null &
+        echo $! >"$pidfile.runner"
+        parent=$!
+        wait_for 500 is_watched && await_runner
+        find_daemon || fail "the container did not start; last lines of its log: $(tail -n 3 -- "$log")"
+        echo "started $pid"
+        exit 0
+    fi
     # The injector leaves this link if the daemon is to run on its virtual clock.
     [ ! -L "$pidfile.launcher" ] || set -- "$pidfile.launcher" exec "$@"
     # A run that collects assertions creates this folder. The daemon may change its user.
@@ -156,7 +181,7 @@ start) # LOG CWD ARGV...
         read -r stat </proc/$$/stat
         born=$(set -- ${stat##*) }; echo "${20}")
         echo "$$ $born" >"$pidfile.new" && mv -f -- "$pidfile.new" "$pidfile" &&
-            ORDEAL_DAEMON=$pidfile exec "$@"
+            ORDEAL_DAEMON=$pidfile${ORDEAL_CONTAINER-} exec "$@"
     ' "$@" >>"$log" 2>&1 </dev/null &
     parent=$!
     wait_for 500 begun_or_ended
@@ -192,6 +217,7 @@ activity) # LOG: the milliseconds that its threads have run and have waited for 
         END { printf "%.0f %.0f %d %.0f\n", run / 1e6, wait / 1e6, blocked + (is_timed ? 0 : runnable), news }'
     ;;
 kill)
+    await_runner halt
     if ! find_daemon; then
         # A daemon that has crashed may have left children.
         pid=none parent=none
@@ -210,12 +236,13 @@ kill)
     echo "killed $pid"
     ;;
 stop) # GRACE, in hundredths of a second
+    await_runner halt
     find_daemon || { echo stopped; exit 0; }
     echo "$pid $born" >"$pidfile.told"
     all=$(processes)
     kill -s CONT $all 2>/dev/null
     # The daemon itself signals children that have left its group.
-    kill -s TERM -- "-$pid" 2>/dev/null
+    if [ -r "$pidfile.signal" ]; then kill -"$(cat -- "$pidfile.signal")" "$pid"; else kill -s TERM -- "-$pid"; fi 2>/dev/null
     if wait_for "$1" gone; then
         rm -f -- "$pidfile" "$pidfile.told"
         echo "ended $pid"

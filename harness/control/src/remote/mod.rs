@@ -140,7 +140,9 @@ impl Control {
     /// whole core.
     pub fn polling_factor(&self) -> u16 {
         match self.kind {
-            Kind::Lab | Kind::Containers => self.sessions.len().div_ceil(20).max(1) as u16,
+            Kind::Lab | Kind::Containers | Kind::Services => {
+                self.sessions.len().div_ceil(20).max(1) as u16
+            }
             Kind::Inventory => 1,
         }
     }

@@ -216,10 +216,17 @@ impl Session {
     }
 
     /// True if the login comes from another host of the cluster, through a proxy.
-    pub(super) fn jumps_through(&self, other: &Host) -> bool {
+    pub fn jumps_through(&self, other: &Host) -> bool {
         let is_proxied = matches!(&self.host.access, Access::Ssh(ssh) if ssh.tunnel == Some(true));
         let is_from_it = |from| from == other.address || from == other.peer();
         is_proxied && other.name != self.host.name && self.login.from.is_some_and(is_from_it)
+    }
+
+    /// Makes the next command log in again. A host that was reset has not closed the connection.
+    pub async fn disconnect(&self) {
+        if let Transport::Ssh(connection) = &self.transport {
+            connection.disconnect().await;
+        }
     }
 
     pub fn host(&self) -> &Host {

@@ -207,7 +207,7 @@ impl Connection {
         }
     }
 
-    async fn disconnect(&self) {
+    pub(super) async fn disconnect(&self) {
         self.current.lock().await.take();
     }
 }

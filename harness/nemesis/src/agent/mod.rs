@@ -4,18 +4,21 @@
 //! [`claims`] of other faults, from which the harness decides what a command may do. Its [`watchdog`]
 //! heals the faults of a harness that has died.
 
+mod boots;
 mod claims;
 mod reply;
 #[cfg(test)]
 mod tests;
 mod watchdog;
 
+use std::path::Path;
 use std::time::Duration;
 
 use ordeal_control::daemon;
 use ordeal_control::{Call, ControlError, Session};
 
 use super::{Loss, NemesisError, Notes};
+pub(crate) use boots::Boots;
 use claims::Claims;
 pub(crate) use claims::Exclusive;
 pub(crate) use reply::{Family, Protocol, Reply, Socket};
@@ -25,6 +28,7 @@ const SCRIPT: &str = concat!(
     include_str!("claims.sh"),
     include_str!("disk.sh"),
     include_str!("network.sh"),
+    include_str!("reboot.sh"),
     include_str!("../agent.sh"),
 );
 /// Version 0.1.0 has its agent in `/run/ordeal/agent`, so both can act on a host at once.
@@ -207,6 +211,24 @@ impl<'a> Agent<'a> {
                 return Ok(event);
             }
         }
+    }
+
+    /// Copies what a reboot would take from the harness into a local file. `logs` are those of the daemon.
+    pub(super) async fn save_state(&self, logs: &[&str], file: &Path) -> Result<(), ControlError> {
+        let argv = ["sh", PATH, "save"].into_iter().chain(logs.iter().copied());
+        self.session.download(Call::new(argv), file).await
+    }
+
+    /// Puts back what [`save_state`](Self::save_state) has copied. The agent must be deployed again first.
+    pub(super) async fn restore_state(
+        &self,
+        logs: &[&str],
+        file: &Path,
+    ) -> Result<(), ControlError> {
+        self.session
+            .upload(file, "/run/ordeal/saved.tar", 0o600)
+            .await?;
+        self.call(&[&["restore"], logs].concat()).await.map(drop)
     }
 
     /// Undoes all faults with this tag on this host and returns their IDs.

@@ -11,7 +11,7 @@ use tokio::time::{MissedTickBehavior, interval};
 use tracing::warn;
 
 use super::reply::Reply;
-use super::{Agent, PATH};
+use super::{Agent, Boots, PATH};
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -19,7 +19,7 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
 fn heartbeat_timeout(kind: Kind) -> Duration {
     Duration::from_secs(match kind {
         Kind::Lab => 10,
-        Kind::Inventory | Kind::Containers => 40,
+        Kind::Inventory | Kind::Containers | Kind::Services => 40,
     })
 }
 
@@ -28,6 +28,8 @@ fn heartbeat_timeout(kind: Kind) -> Duration {
 pub(crate) struct Watchdogs {
     control: Arc<Control>,
     tag: String,
+    /// How long they wait for a heartbeat.
+    seconds: String,
     /// One task for each host, so that a slow host does not delay the others.
     heartbeats: JoinSet<()>,
 }
@@ -38,6 +40,7 @@ impl Watchdogs {
     pub(crate) async fn start(
         control: Arc<Control>,
         tag: String,
+        boots: &Arc<Boots>,
     ) -> Result<(Self, Vec<Vec<Reply>>), ControlError> {
         let factor = u32::from(control.polling_factor());
         let period = HEARTBEAT_INTERVAL * factor;
@@ -50,14 +53,30 @@ impl Watchdogs {
         .await?;
         let heartbeats = control
             .sessions()
-            .map(|session| send_heartbeats(Arc::clone(session), tag.clone(), period, timeout / 2))
+            .map(|session| {
+                send_heartbeats(
+                    Arc::clone(session),
+                    Arc::clone(boots),
+                    tag.clone(),
+                    (period, timeout / 2),
+                )
+            })
             .collect();
         let watchdogs = Self {
             control,
             tag,
+            seconds,
             heartbeats,
         };
         Ok((watchdogs, replies))
+    }
+
+    /// Starts the watchdog of a host that has rebooted, and has the agent again.
+    pub(crate) async fn restart(&self, agent: Agent<'_>) -> Result<(), ControlError> {
+        agent
+            .call(&["watch", &self.tag, &self.seconds])
+            .await
+            .map(drop)
     }
 
     pub(crate) async fn stop(mut self) {
@@ -75,13 +94,19 @@ impl Watchdogs {
     }
 }
 
-async fn send_heartbeats(session: Arc<Session>, tag: String, period: Duration, limit: Duration) {
+async fn send_heartbeats(
+    session: Arc<Session>,
+    boots: Arc<Boots>,
+    tag: String,
+    (period, limit): (Duration, Duration),
+) {
     let mut ticks = interval(period);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     // The watchdog has only just started.
     ticks.reset();
     for number in 1_u64.. {
         ticks.tick().await;
+        let _up = boots.of(session.name()).read().await;
         let number = number.to_string();
         let call = Call::new(["sh", PATH, "refresh", &tag, &number]).limit(limit);
         if let Err(error) = session.run_with(call).await {

@@ -21,15 +21,17 @@ mod partition;
 mod pause;
 mod power_cut;
 mod rate;
+mod reboot;
 mod reorder;
 mod restart;
 mod slow;
 mod stop;
 mod upgrade;
 
+use ordeal_control::cluster::Kind;
 use ordeal_control::yaml::shorthand;
-use ordeal_system::System;
 use ordeal_system::injector::Layer;
+use ordeal_system::{Services, System};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 
@@ -97,6 +99,7 @@ faults! {
     "client" => client::Client,
     "full-disk" => full_disk::FullDisk,
     "power-cut" => power_cut::PowerCut,
+    "reboot" => reboot::Reboot,
     "disk" => disk::Disk,
     "damage" => damage::Damage,
     "clock" => clock::Clock,
@@ -199,6 +202,11 @@ impl Fault {
         {
             return Some(why);
         }
+        if system.services != Services::None
+            && (self.escapes(Kind::Services) || matches!(self, Self::Upgrade(_)))
+        {
+            return Some("this fault is not possible on the services of a Compose file".into());
+        }
         if matches!(kind.layer(), Some(Layer::Disk | Layer::StrictDisk))
             && system.definition.data.is_empty()
         {
@@ -228,6 +236,17 @@ impl Fault {
         })
     }
 
+    /// True if the fault would reach beyond a container on this kind of cluster. The injector can cover the
+    /// volumes of services.
+    pub(super) fn escapes(&self, kind: Kind) -> bool {
+        let is_on_volume = matches!(
+            self.layer(),
+            Some(Layer::Disk | Layer::DiskIfShared | Layer::StrictDisk)
+        );
+        self.properties().escapes_containers
+            && (kind == Kind::Containers || kind == Kind::Services && !is_on_volume)
+    }
+
     /// The nodes that the fault mentions by name.
     pub fn names(&self) -> Vec<String> {
         self.as_kind().names()
@@ -235,7 +254,7 @@ impl Fault {
 
     /// True if the fault is most realistic on a separate disk for the data.
     pub fn needs_disk(&self) -> bool {
-        self.layer() == Some(Layer::DiskIfShared)
+        matches!(self.layer(), Some(Layer::DiskIfShared | Layer::DiskInLab))
     }
 
     /// The part of the injector that must be in place before the daemon starts.
@@ -277,6 +296,8 @@ mod tests {
             r#"{"full-disk":{"on":["n1"]}}"#,
             r#"{"power-cut":{"on":"minority"}}"#,
             r#"{"power-cut":{"strict":"posix"}}"#,
+            r#"{"reboot":"leader"}"#,
+            r#"{"reboot":{"on":"all","how":"clean"}}"#,
             r#"{"disk":{"stall-fsync":"3s","fail":"write"}}"#,
             r#"{"damage":{"files":"/var/lib/x/*.wal","how":"flip"}}"#,
             r#"{"clock":{"by":"1min","back":true}}"#,

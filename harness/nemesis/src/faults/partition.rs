@@ -117,8 +117,9 @@ impl Partition {
     }
 
     fn by_name(&self, view: &View) -> Result<Grudge, NemesisError> {
-        view.addresses_of(self.groups.iter().flatten())?;
-        Ok(between(&self.groups, self.one_way))
+        let groups: Vec<_> = self.groups.iter().map(|names| view.expand(names)).collect();
+        view.addresses_of(groups.iter().flatten())?;
+        Ok(between(&groups, self.one_way))
     }
 }
 

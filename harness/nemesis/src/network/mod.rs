@@ -139,6 +139,11 @@ impl Network {
         self.ports.get_or_try_init(survey).await.map(drop)
     }
 
+    /// A reset may have lost the packet engine's program.
+    pub(crate) fn forget_engine(&self, host: &str) {
+        self.engines.lock().remove(host);
+    }
+
     /// Drops a share of the packets that a host receives from some addresses.
     pub(crate) async fn drop_packets(
         &self,

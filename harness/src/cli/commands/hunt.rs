@@ -8,6 +8,7 @@ use ordeal_control::yaml::units::Span;
 
 use crate::cli::arguments::{Set, Shard};
 use crate::cli::{Context, Exit, UsageError};
+use crate::experiments::Place;
 use crate::experiments::hunt::standard::{self, Search};
 use crate::experiments::hunt::{Hunter, Options};
 use crate::runner::{Plan, Progress};
@@ -73,10 +74,11 @@ pub(super) struct Hunt {
 }
 
 impl Hunt {
-    fn search(&self) -> anyhow::Result<Search> {
+    fn search(&self, place: &Place) -> anyhow::Result<Search> {
         let Some(playbook) = &self.playbook else {
             let system = self.system.as_deref().unwrap_or_default();
-            let search = standard::search(system, &self.set.values(), self.seed, &self.scenario);
+            let search =
+                standard::search(system, &self.set.values(), self.seed, &self.scenario, place);
             return search.map_err(|error| UsageError(format!("{error:#}")).into());
         };
         let plan = Plan::read(playbook, &self.set.values(), Some(self.seed));
@@ -103,7 +105,7 @@ impl Hunt {
             labs: self.labs.map_or((processors + 1).min(8), usize::from),
             known: self.known.clone(),
         };
-        let mut hunter = Hunter::resume(context.place(), self.search()?, options)?;
+        let mut hunter = Hunter::resume(context.place(), self.search(&context.place())?, options)?;
         let mut result = Ok(());
         if !self.time.0.is_zero() {
             result = hunter.search(self.time.0, Progress::brief(context.json))?;

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand, ValueEnum};
+use ordeal_control::cluster::compose::{Part, Stack};
 use ordeal_system::program::is_name;
 use ordeal_system::shipped;
 
@@ -17,6 +18,7 @@ use crate::playbook::lint::is_valid_name;
 #[command(after_help = "Examples:\n  \
     ordeal new system my-db\n  \
     ordeal new system my-db --exec python --folder tests/my-db\n  \
+    ordeal new system --from compose.yaml\n  \
     ordeal new workload my-semaphore\n\n\
     The files work at once, with a small example server. Replace the server by your own system, then \
     adapt the requests.")]
@@ -29,8 +31,13 @@ pub(super) struct New {
 enum NewCommand {
     /// A system's folder: its system file, a playbook, its rows, and an example server to try them with
     System {
-        /// Name of the system, such as my-db
-        name: String,
+        /// Name of the system, such as my-db [default with --from: services]
+        #[arg(required_unless_present = "from")]
+        name: Option<String>,
+
+        /// Test the services of this Compose file as they are, instead of an example server
+        #[arg(long, value_name = "FILE", conflicts_with = "exec")]
+        from: Option<PathBuf>,
 
         /// The system speaks HTTP and needs no client program (the default)
         #[arg(long, conflicts_with = "exec")]
@@ -109,11 +116,29 @@ impl New {
         let (names, advice) = match self.command {
             NewCommand::System {
                 name,
+                from: Some(file),
+                folder,
+                ..
+            } => {
+                let files =
+                    service_files(name.as_deref().unwrap_or("services"), &Stack::read(&file)?)?;
+                let names = write_all(&folder, files)?;
+                let (system, test, on) = (&names[0], &names[1], file.display());
+                let advice = format!(
+                    "adapt the requests:  {system}\n\
+                     try each operation:  ordeal try {system} --on {on}\n\
+                     run the test:        ordeal run {test} --on {on}"
+                );
+                (names, advice)
+            }
+            NewCommand::System {
+                name,
                 http,
                 exec,
                 folder,
+                ..
             } => {
-                let mut files = system_files(&name, exec.filter(|_| !http))?;
+                let mut files = system_files(&name.unwrap_or_default(), exec.filter(|_| !http))?;
                 // Several systems can share a folder, and its rows.
                 if folder.join(shipped::ROWS).exists() {
                     files.retain(|(path, _)| !Path::new(path).starts_with(shipped::ROWS));
@@ -144,11 +169,54 @@ impl New {
 /// The path and the text of each file.
 type Files = Vec<(String, String)>;
 
+fn check_system_name(name: &str) -> anyhow::Result<()> {
+    let rule = crate::playbook::lint::NAME_RULE;
+    anyhow::ensure!(
+        is_valid_name(name),
+        UsageError(format!("invalid name `{name}`: {rule}"))
+    );
+    Ok(())
+}
+
+/// A system file and a playbook for the services of a Compose file.
+fn service_files(name: &str, stack: &Stack) -> anyhow::Result<Files> {
+    check_system_name(name)?;
+    let nodes = stack.services.iter().filter(|it| it.part == Part::Node);
+    // Clients probably call a service with such a name, or else the last to start that has a port.
+    let is_front = |name: &str| {
+        ["api", "app", "web", "server"]
+            .iter()
+            .any(|it| name.contains(it))
+    };
+    let called = nodes
+        .clone()
+        .max_by_key(|it| (is_front(&it.name), it.port.is_some()));
+    let called = called.context("no service is a node")?;
+    let names: Vec<&str> = nodes.map(|it| it.name.as_str()).collect();
+    let kills: Vec<String> = names
+        .iter()
+        .map(|it| format!("  - {{kill: [{it}], every: 8s ± 4s, for: 1s}}\n"))
+        .collect();
+    let files = [
+        ("my-system.yaml", "new/my-services.yaml"),
+        ("my-system-test.yaml", "new/my-services-test.yaml"),
+    ];
+    let files = files.map(|(path, source)| {
+        let text = shipped_file(source)?
+            .replace("my-services", name)
+            .replace("8080", &called.port.unwrap_or(8080).to_string())
+            .replace(
+                "  - {kill: [api], every: 8s ± 4s, for: 1s}\n",
+                &kills.concat(),
+            )
+            .replace("  api: {}", &format!("  {}: {{}}", called.name));
+        Ok((path.replace("my-system", name), text))
+    });
+    files.into_iter().collect()
+}
+
 fn system_files(name: &str, exec: Option<Language>) -> anyhow::Result<Files> {
-    if !is_valid_name(name) {
-        let rule = crate::playbook::lint::NAME_RULE;
-        return Err(UsageError(format!("invalid name `{name}`: {rule}")).into());
-    }
+    check_system_name(name)?;
     let mut files = vec![
         ("my-system.yaml", system_file(exec)?),
         ("my-system-test.yaml", shipped_file("new/my-test.yaml")?),

@@ -9,6 +9,7 @@ use serde_json::Value;
 use super::grammar::{self, Grammar};
 use super::scenarios;
 use super::subject::{Dropped, Subject};
+use crate::experiments::launcher::Place;
 use crate::runner::Plan;
 
 /// What a hunt tries, and what was left out.
@@ -25,8 +26,9 @@ pub(crate) fn search(
     set: &BTreeMap<String, String>,
     seed: u64,
     scenarios: &[String],
+    place: &Place,
 ) -> Result<Search> {
-    search_of(&Subject::find(name, set, seed)?, scenarios)
+    search_of(&Subject::find(name, set, seed)?.at(place)?, scenarios)
 }
 
 /// Finds the mistakes in what a system file promises. Those that it only inherits matter to nobody until a hunt.
@@ -89,8 +91,15 @@ fn search_of(subject: &Subject, names: &[String]) -> Result<Search> {
 mod tests {
     use super::*;
 
+    fn lab() -> Place {
+        Place {
+            selector: "lab".into(),
+            store: "store".into(),
+        }
+    }
+
     fn standard(system: &str) -> Vec<Plan> {
-        let found = search(system, &BTreeMap::new(), 1, &["all".into()]);
+        let found = search(system, &BTreeMap::new(), 1, &["all".into()], &lab());
         found
             .unwrap_or_else(|error| panic!("{system}: {error:#}"))
             .plans
@@ -99,7 +108,7 @@ mod tests {
     #[test]
     fn what_does_not_apply_to_a_system_is_listed_with_the_reason() {
         let dropped = |system| {
-            search(system, &BTreeMap::new(), 1, &["all".into()])
+            search(system, &BTreeMap::new(), 1, &["all".into()], &lab())
                 .unwrap()
                 .dropped
         };
@@ -117,7 +126,7 @@ mod tests {
     fn scenarios_are_chosen_by_their_names() {
         let chosen = |names: &[&str]| {
             let names: Vec<String> = names.iter().map(|it| (*it).into()).collect();
-            search("etcd", &BTreeMap::new(), 1, &names).map(|it| it.plans.len())
+            search("etcd", &BTreeMap::new(), 1, &names, &lab()).map(|it| it.plans.len())
         };
         assert_eq!(chosen(&["crashes", "hunt-members"]).unwrap(), 2);
         assert!(

@@ -9,6 +9,7 @@ use ordeal_system::System;
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use crate::experiments::launcher::Place;
 use crate::experiments::promises::{self, Draft};
 use crate::playbook::system_parameters;
 
@@ -21,6 +22,8 @@ pub(super) struct Subject {
     pub(super) draft: Draft,
     /// The parameters that the user has set.
     pub(super) fixed: BTreeSet<String>,
+    /// The names of the nodes, if they are the containers of a Compose file.
+    pub(super) containers: Vec<String>,
 }
 
 /// A scenario of the standard search, or one of its faults, that does not apply to the system.
@@ -43,6 +46,21 @@ impl Subject {
     pub(super) fn find(name: &str, set: &BTreeMap<String, String>, seed: u64) -> Result<Subject> {
         let source = ordeal_system::find(name, Path::new(".")).map_err(|why| anyhow!(why))?;
         Subject::of(source, set, seed)
+    }
+
+    /// A system of services has the one size that its Compose file gives it.
+    pub(super) fn at(mut self, place: &Place) -> Result<Subject> {
+        if let Some(stack) = place.stack(&self.system)? {
+            self.containers = stack
+                .preview()
+                .hosts
+                .into_iter()
+                .map(|host| host.name)
+                .collect();
+            self.sizes = vec![self.containers.len()];
+            self.draft = self.draft.with("nodes", self.containers.len());
+        }
+        Ok(self)
     }
 
     pub(super) fn of(source: Source, set: &BTreeMap<String, String>, seed: u64) -> Result<Subject> {
@@ -79,6 +97,7 @@ impl Subject {
             system,
             sizes,
             fixed: set.into_keys().collect(),
+            containers: Vec::new(),
         };
         for (index, fault) in subject.system.definition.promises.faults.iter().enumerate() {
             let at = ["promises".into(), "faults".into(), index.into()];

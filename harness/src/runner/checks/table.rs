@@ -19,7 +19,7 @@ const MOMENTS: [u64; 2] = [15, 60];
 fn complete(fault: &str) -> String {
     let options = match fault {
         "kill" | "stop" | "pause" | "partition" => "one",
-        "restart" | "slow" | "busy" | "power-cut" | "full-disk" => "{}",
+        "restart" | "slow" | "busy" | "power-cut" | "reboot" | "full-disk" => "{}",
         "upgrade" => "{with: {}}",
         "loss" | "duplicate" | "corrupt" => "{share: 5%}",
         "delay" | "clock" => "{by: 1s}",

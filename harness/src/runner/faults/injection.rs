@@ -107,6 +107,11 @@ impl Injection {
             .extend(failures.map(|error| chain("cannot heal all faults", &error)));
     }
 
+    /// The kernel's ID of the last boot of a host that a fault has caused.
+    pub(crate) async fn last_boot(&self, host: &str) -> Option<String> {
+        self.nemesis.last_boot(host).await
+    }
+
     /// The members now. The system is only asked if the plan or an operator may have changed them: it
     /// must not drop a member on its own. None if it is not asked, or does not answer.
     pub(crate) async fn configuration(&self, context: &RunContext<'_>) -> Option<Configuration> {
@@ -115,9 +120,8 @@ impl Injection {
         members.configuration().await
     }
 
-    /// Heals any remaining faults. Returns the records of all faults, and the harness's errors.
-    pub(crate) async fn close(mut self) -> (Vec<FaultRecord>, Vec<String>) {
-        self.heal_rest().await;
+    /// Returns the records of all faults, and the harness's errors. Call [`heal_rest`](Self::heal_rest) first.
+    pub(crate) async fn close(self) -> (Vec<FaultRecord>, Vec<String>) {
         drop((self.conditions, self.single_turns));
         if let Ok(nemesis) = Arc::try_unwrap(self.nemesis) {
             nemesis.close().await;

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use ordeal_control::yaml::source::{Step, YamlError, nearest};
 use ordeal_nemesis::{Fault, Target};
-use ordeal_system::{Argument, Node, System, check_parameters, compile, find};
+use ordeal_system::{Argument, Node, Services, System, check_parameters, compile, find};
 
 use crate::playbook::{Loaded, Until};
 
@@ -149,7 +149,11 @@ fn unknown_node(loaded: &Loaded, system: &System, path: &[Step], name: &str) -> 
 
 /// True if a name is certainly wrong although the hosts are not known yet: a number that is too high,
 /// or a misspelt target.
-pub(super) fn is_certainly_unknown(name: &str, nodes: &[Node]) -> bool {
+pub(super) fn is_certainly_unknown(name: &str, system: &System) -> bool {
+    if system.services == Services::Known {
+        return system.node(name).is_none() && system.nodes_of(name).is_err();
+    }
+    let nodes = &system.nodes;
     let number = name.strip_prefix('n').map(str::parse::<usize>);
     match number {
         Some(Ok(number)) => number == 0 || number > nodes.len(),

@@ -20,7 +20,7 @@ use ordeal_nemesis::Fault;
 use ordeal_system::generator::{self, Pace, PlannedFault, Schedule, Slot};
 use ordeal_system::program::Ability;
 use ordeal_system::workload::{GeneratorContext, Load, Shared};
-use ordeal_system::{Node, System, compile};
+use ordeal_system::{Node, Services, System, compile};
 use serde_json::{Value, json};
 
 use crate::playbook::bundle::Bundle;
@@ -97,17 +97,24 @@ impl Plan {
     }
 
     /// Checks a playbook and plans it with a seed.
-    pub fn of(mut loaded: Loaded, seed: u64) -> Result<Plan, YamlError> {
+    pub fn of(loaded: Loaded, seed: u64) -> Result<Plan, YamlError> {
         let nodes = placeholders(loaded.playbook.nodes, founders(&loaded));
+        Plan::among(loaded, seed, nodes)
+    }
+
+    fn among(mut loaded: Loaded, seed: u64, nodes: Vec<Node>) -> Result<Plan, YamlError> {
         let system = Arc::new(system(&loaded, nodes)?);
-        loaded.playbook.faults.fit(&system);
         for load in &mut loaded.playbook.workloads {
             load.fit(&system);
         }
-        playbook::check_faults(&loaded.playbook, &system, &loaded.source)?;
-        check_names(&loaded, &system, |name| {
-            is_certainly_unknown(name, &system.nodes)
-        })?;
+        let mut fitted = loaded.playbook.clone();
+        fitted.faults.fit(&system);
+        playbook::check_faults(&fitted, &system, &loaded.source)?;
+        // Groups of faults adapt to the number of nodes, which only the Compose file tells.
+        if system.services != Services::Awaited {
+            loaded.playbook = fitted;
+            check_names(&loaded, &system, |name| is_certainly_unknown(name, &system))?;
+        }
         let faults = plan_faults(&loaded, loaded.playbook.time.during.0, seed);
         Ok(Plan {
             loaded,
@@ -267,6 +274,9 @@ impl Plan {
 
     /// Compiles the plan for the hosts of a cluster.
     pub fn on(self, cluster: &Cluster) -> Result<Plan, YamlError> {
+        if self.system.services != Services::None {
+            return self.on_services(cluster);
+        }
         let wanted = self.loaded.playbook.nodes;
         if cluster.hosts.len() < wanted {
             let has = cluster.hosts.len();
@@ -281,6 +291,25 @@ impl Plan {
         let hosts = cluster.hosts[..wanted].iter().enumerate();
         let nodes = hosts.map(|(at, host)| Node::on(host, at >= founders));
         self.with_nodes(nodes.collect())
+    }
+
+    /// All containers of the services are nodes, whatever the playbook's `nodes` says.
+    fn on_services(mut self, cluster: &Cluster) -> Result<Plan, YamlError> {
+        self.loaded.playbook.nodes = cluster.hosts.len();
+        self.client_hosts(cluster)?;
+        let nodes = cluster.hosts.iter().map(|host| Node::on(host, false));
+        let Plan {
+            loaded,
+            system,
+            faults,
+            ..
+        } = Plan::among(self.loaded, self.seed, nodes.collect())?;
+        Ok(Plan {
+            loaded,
+            system,
+            faults,
+            ..self
+        })
     }
 
     pub(super) fn with_nodes(self, nodes: Vec<Node>) -> Result<Plan, YamlError> {

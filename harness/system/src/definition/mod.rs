@@ -8,7 +8,7 @@ mod messages;
 pub(crate) mod origin;
 pub(crate) mod parameters;
 mod promises;
-mod roles;
+pub(crate) mod roles;
 mod tls;
 
 use std::collections::BTreeMap;
@@ -54,7 +54,8 @@ pub struct Definition {
     /// Commands run on each node, in order, before the daemon starts.
     #[serde(default)]
     pub prepare: Vec<Vec<Argument>>,
-    /// The program that each node runs.
+    /// The program that each node runs. Without any, the nodes are the services of the Compose file that
+    /// `--on` names.
     pub daemon: Option<DaemonDefinition>,
     /// Instead of `daemon`: several programs, on the same nodes or on different ones. They start in this
     /// order.

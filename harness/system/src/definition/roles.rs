@@ -21,7 +21,8 @@ pub struct RoleDefinition {
     /// False if clients do not call this daemon. They only call nodes that have another role then.
     #[serde(default = "yes")]
     pub clients: bool,
-    pub daemon: DaemonDefinition,
+    /// Without one, the role is the service of this name in the Compose file that `--on` names.
+    pub daemon: Option<DaemonDefinition>,
     /// Commands run on the first node of the role, when its daemons are started. Each is repeated until
     /// it succeeds.
     #[serde(default)]
@@ -37,7 +38,7 @@ fn yes() -> bool {
 /// Roles by name, in the order of their start.
 #[derive(Debug, Clone, Default, JsonSchema)]
 pub struct Roles(
-    #[schemars(with = "BTreeMap<String, RoleDefinition>")] Vec<(String, RoleDefinition)>,
+    #[schemars(with = "BTreeMap<String, RoleDefinition>")] pub(crate) Vec<(String, RoleDefinition)>,
 );
 
 impl Roles {
@@ -73,15 +74,15 @@ impl<'de> Deserialize<'de> for Roles {
     }
 }
 
-/// The name becomes a part of file names and of expressions.
+/// The name becomes a part of file names.
 fn check_name(name: &str, earlier: &[(String, RoleDefinition)]) -> Result<(), String> {
-    let is_of_name = |it: char| it.is_ascii_alphanumeric() || it == '_';
+    let is_of_name = |it: char| it.is_ascii_alphanumeric() || "_-.".contains(it);
     if !name.starts_with(|it: char| it.is_ascii_alphabetic())
         || !name.chars().all(is_of_name)
-        || name.len() > 32
+        || name.len() > 40
     {
         return Err(format!(
-            "invalid role `{name}`; expected up to 32 letters, digits and `_`, beginning with a letter"
+            "invalid role `{name}`; expected up to 40 letters, digits, `_`, `-` and `.`, beginning with a letter"
         ));
     }
     if earlier.iter().any(|(other, _)| other == name) {
@@ -96,7 +97,10 @@ fn check_name(name: &str, earlier: &[(String, RoleDefinition)]) -> Result<(), St
 impl Definition {
     /// All daemons, in the order of their start, each with its role.
     pub fn daemons(&self) -> impl Iterator<Item = (Option<&str>, &DaemonDefinition)> {
-        let roles = self.roles.iter().map(|(name, it)| (Some(name), &it.daemon));
+        let roles = self
+            .roles
+            .iter()
+            .filter_map(|(name, it)| Some((Some(name), it.daemon.as_ref()?)));
         self.daemon.iter().map(|it| (None, it)).chain(roles)
     }
 

@@ -31,6 +31,8 @@ pub enum Layer {
     Disk,
     /// The same, unless the data is on a disk of its own that can be filled and shut down.
     DiskIfShared,
+    /// In a lab the same, to imitate a reset. Other hosts are really reset, and need none.
+    DiskInLab,
     /// The file system, with what a strict power cut needs.
     StrictDisk,
     /// The file system, with a recording of all changes.
@@ -58,7 +60,11 @@ pub(super) async fn start(
 ) -> Result<bool> {
     let definition = &system.definition;
     let mut layers = layers.clone();
-    if layers.remove(&Layer::DiskIfShared) && !has_own_disk(session, system).await? {
+    let imitates_reset = layers.remove(&Layer::DiskInLab) && kind == Kind::Lab;
+    // The volumes of services are on the machine's own disk.
+    if (layers.remove(&Layer::DiskIfShared) || imitates_reset)
+        && (kind == Kind::Services || !has_own_disk(session, system).await?)
+    {
         layers.insert(Layer::Disk);
     }
     let [is_strict, records] = [Layer::StrictDisk, Layer::Recording].map(|it| layers.contains(&it));

@@ -76,9 +76,8 @@ impl Deployment {
             dmesg 2>/dev/null | awk -F '[][]' -v now=\"$up\" -v ago=\"$1\" \
                 '$2 + ago > now + 0 && tolower($0) ~ /out of memory.*killed process/ {print int(now - $2), $0}'";
         let mut found = BTreeMap::new();
-        // The nodes of a lab share a kernel.
-        let is_lab = self.control.kind() == Kind::Lab;
-        let kernels = if is_lab { 1 } else { usize::MAX };
+        let is_shared = matches!(self.control.kind(), Kind::Lab | Kind::Services);
+        let kernels = if is_shared { 1 } else { usize::MAX };
         for session in self.control.sessions().take(kernels) {
             let call = Call::script(script, [format!("{}", since.as_secs())]);
             let lines = session.attempt(call).await.map(|output| output.stdout);

@@ -38,6 +38,8 @@ use crate::{Node, System};
 /// A daemon is killed if it does not exit within this time.
 const STOP_GRACE: Duration = Duration::from_secs(5);
 
+const SYNC_TIMEOUT: Duration = Duration::from_secs(600);
+
 /// A system and the hosts that it runs on.
 #[derive(Debug)]
 pub struct Deployment {
@@ -92,18 +94,25 @@ impl Deployment {
     }
 
     async fn start_injectors(&self) -> Result<()> {
-        let starting = self.system.nodes.iter().map(|node| async move {
-            let (session, kind) = (self.session(&node.name), self.control.kind());
-            let daemon = &self.daemons[&node.name];
-            let started =
-                injector::start(session, kind, &self.system, node, daemon, &self.layers).await;
-            if started.with_context(|| format!("cannot start the injector on {}", node.name))? {
-                self.injected.lock().await.insert(node.name.clone());
-            }
-            Ok(())
-        });
+        let starting = self
+            .system
+            .nodes
+            .iter()
+            .map(|node| self.start_injector(node));
         // All attempts must have ended before `down` cleans up after an error.
         join_all(starting).await.into_iter().collect()
+    }
+
+    /// Starts the injector of a node, if it needs one. A reboot ends it.
+    pub async fn start_injector(&self, node: &Node) -> Result<()> {
+        let (session, kind) = (self.session(&node.name), self.control.kind());
+        let daemon = &self.daemons[&node.name];
+        let started =
+            injector::start(session, kind, &self.system, node, daemon, &self.layers).await;
+        if started.with_context(|| format!("cannot start the injector on {}", node.name))? {
+            self.injected.lock().await.insert(node.name.clone());
+        }
+        Ok(())
     }
 
     /// Fails if an injector has died or has not worked correctly. The system is not to blame for
@@ -435,7 +444,14 @@ impl Deployment {
                     sync --file-system -- \"$place\" || exit
                 done
             done";
-        let call = Call::script(script, paths);
+        // A reset loses the unsynced writes on all disks.
+        let is_reset =
+            self.layers.contains(&injector::Layer::DiskInLab) && self.control.kind() != Kind::Lab;
+        let call = if is_reset {
+            Call::new(["sync"]).limit(SYNC_TIMEOUT)
+        } else {
+            Call::script(script, paths)
+        };
         self.session(&node.name).run_with(call).await?;
         if self.injected.lock().await.contains(&node.name) {
             injector::sync(self.session(&node.name)).await?;

@@ -8,7 +8,7 @@ use std::thread;
 
 use tracing::warn;
 
-use super::{Entry, in_home, resolve};
+use super::{Entry, Reboot, in_home, resolve};
 use crate::cluster::{Access, Host, JumpLogin, Ssh};
 
 /// The maximum number of hosts that are looked up at once.
@@ -21,6 +21,7 @@ pub(super) struct Login {
     /// The address for clients, if it is not that of the login.
     pub(super) address: Option<String>,
     peer_address: Option<String>,
+    reboot: Option<Reboot>,
     pub(super) ssh: Ssh,
     /// The name or address that `ssh.host` stands for.
     pub(super) hostname: String,
@@ -49,6 +50,7 @@ impl Login {
             name: entry.name,
             address: entry.address.filter(|address| *address != host),
             peer_address: entry.peer_address,
+            reboot: entry.reboot,
             ssh: Ssh {
                 host,
                 user: entry.user,
@@ -126,6 +128,8 @@ impl Login {
                 tunnel: self.ssh.tunnel.or(is_proxied.then_some(true)),
                 ..self.ssh.clone()
             }),
+            service: None,
+            reset: self.reboot.as_ref().and_then(|it| it.reset(&self.name)),
         })
     }
 

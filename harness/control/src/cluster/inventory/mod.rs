@@ -7,6 +7,7 @@
 //! identity: ~/.ssh/staging
 //! known_hosts: ./known_hosts
 //! jump: bastion.example
+//! reboot: true             # the fault `reboot` is allowed
 //! hosts:
 //!   - n1.example           # the address is resolved
 //!   - {name: n2, address: 10.0.0.2}
@@ -32,7 +33,7 @@ use tracing::{info, warn};
 
 use self::ansible::Ansible;
 use self::login::{Login, in_parallel};
-use super::{Cluster, ClusterError, Host, Kind};
+use super::{Cluster, ClusterError, Host, Kind, Reset};
 use crate::yaml::shorthand;
 use crate::yaml::source::Source;
 
@@ -49,6 +50,7 @@ struct Inventory {
     known_hosts: Option<PathBuf>,
     jump: Option<String>,
     tunnel: Option<bool>,
+    reboot: Option<Reboot>,
     hosts: Vec<Line>,
 }
 
@@ -62,8 +64,32 @@ impl Inventory {
             known_hosts: host.known_hosts.or_else(|| self.known_hosts.clone()),
             jump: host.jump.or_else(|| self.jump.clone()),
             tunnel: host.tunnel.or(self.tunnel),
+            reboot: host.reboot.or_else(|| self.reboot.clone()),
             ..host
         })
+    }
+}
+
+/// The consent to the fault `reboot`.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(
+    untagged,
+    expecting = "true, false, or a command such as `[virsh, reset, \"{name}\"]`"
+)]
+enum Reboot {
+    Allowed(bool),
+    Command(Vec<String>),
+}
+
+impl Reboot {
+    fn reset(&self, host: &str) -> Option<Reset> {
+        match self {
+            Self::Allowed(is_allowed) => is_allowed.then_some(Reset::Kernel),
+            Self::Command(words) => {
+                let named = words.iter().map(|word| word.replace("{name}", host));
+                (!words.is_empty()).then(|| Reset::Command(named.collect()))
+            }
+        }
     }
 }
 
@@ -93,6 +119,7 @@ struct Entry {
     known_hosts: Option<PathBuf>,
     jump: Option<String>,
     tunnel: Option<bool>,
+    reboot: Option<Reboot>,
     #[serde(skip)]
     config: Option<PathBuf>,
     #[serde(skip)]

@@ -337,12 +337,8 @@ pub fn open(name: &str) -> Result<Cluster, ClusterError> {
         .status()
         .filter(|status| status.keeper.is_some())
         .ok_or_else(|| lab.not_up())?;
-    let hosts = status.nodes.iter().zip(1..).map(|(node, id)| Host {
-        name: node.name.clone(),
-        id,
-        address: node.address,
-        peer_address: None,
-        access: Access::Ssh(Ssh {
+    let hosts = status.nodes.iter().zip(1..).map(|(node, id)| {
+        let ssh = Ssh {
             user: Some("root".into()),
             port: Some(22),
             identity: Some(lab.run.join("key")),
@@ -350,7 +346,8 @@ pub fn open(name: &str) -> Result<Cluster, ClusterError> {
             // The default key exchange costs a tenth of a second of processor time for each host.
             options: vec![("KexAlgorithms".into(), "curve25519-sha256".into())],
             ..Ssh::to(&node.address.to_string())
-        }),
+        };
+        Host::new(&node.name, id, node.address, Access::Ssh(ssh))
     });
     Ok(Cluster {
         name: name.into(),

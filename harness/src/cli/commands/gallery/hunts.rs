@@ -10,6 +10,7 @@ use serde::Serialize;
 
 use super::rows::OF_BUGS;
 use crate::cli::{Context, Exit, UsageError, table};
+use crate::experiments::Place;
 use crate::experiments::hunt::{Hunter, Options, standard};
 use crate::experiments::launcher::Launcher;
 use crate::playbook::matrix::{Cell, SingleRun};
@@ -44,7 +45,11 @@ pub(super) fn run(
                 shard: 1,
                 ..Options::default()
             };
-            let hunter = Hunter::new(place.clone(), search(row, cell, scenarios)?, options);
+            let hunter = Hunter::new(
+                place.clone(),
+                search(row, cell, scenarios, &place)?,
+                options,
+            );
             hunts.push((cell, symptom, hunter));
         }
     }
@@ -84,12 +89,17 @@ pub(super) fn run(
     context.conclude(exit, ended)
 }
 
-fn search(row: &SingleRun, cell: &Cell, scenarios: &[String]) -> anyhow::Result<standard::Search> {
+fn search(
+    row: &SingleRun,
+    cell: &Cell,
+    scenarios: &[String],
+    place: &Place,
+) -> anyhow::Result<standard::Search> {
     let plan = Plan::of(cell.loaded.clone(), cell.seed).map_err(UsageError::wrap)?;
     let file = plan.system.source.file.to_string_lossy();
     let set = row.set.iter();
     let set = set.map(|(name, value)| (name.clone(), value.to_string()));
-    standard::search(&file, &set.collect(), cell.seed, scenarios)
+    standard::search(&file, &set.collect(), cell.seed, scenarios, place)
 }
 
 fn described(labels: &BTreeMap<String, String>) -> [String; 4] {
@@ -124,7 +134,11 @@ mod tests {
         let at = rows.iter().position(is_wanted).unwrap();
         let cell = &Sheet::Bugs.cells(1).unwrap()[at];
         assert!(cell.loaded.playbook.system.with.contains_key("tick_ms"));
-        let plans = search(&rows[at], cell, &[]).unwrap().plans;
+        let place = Place {
+            selector: "lab".into(),
+            store: "store".into(),
+        };
+        let plans = search(&rows[at], cell, &[], &place).unwrap().plans;
         let with = serde_json::json!(plans[0].loaded.playbook.system.with);
         assert_eq!(
             with,

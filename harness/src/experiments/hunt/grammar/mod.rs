@@ -65,6 +65,8 @@ pub(crate) struct Grammar {
     call: Value,
     rate: Value,
     has_leader: bool,
+    /// See [`Subject::containers`].
+    containers: Vec<String>,
 }
 
 /// The kinds of faults that episodes can have.
@@ -118,6 +120,7 @@ impl Grammar {
             call: words.call,
             rate: words.rate,
             has_leader: definition.leader.is_some(),
+            containers: subject.containers.clone(),
         };
         Ok((grammar, dropped))
     }
@@ -138,7 +141,23 @@ impl Grammar {
             .draft
             .with("nodes", *nodes)
             .with("about", settings.to_string());
-        Ok(draft.with("faults", faults).plan()?)
+        Ok(draft.with("faults", self.named(faults.into())).plan()?)
+    }
+
+    /// Replaces `n1`, `n2`, … by the names of the containers.
+    fn named(&self, faults: Value) -> Value {
+        match faults {
+            Value::Array(items) => items.into_iter().map(|it| self.named(it)).collect(),
+            Value::Object(map) => map
+                .into_iter()
+                .map(|(key, it)| (key, self.named(it)))
+                .collect(),
+            other => {
+                let mut names = self.containers.iter().zip(1..);
+                let name = names.find(|(_, number)| other == format!("n{number}"));
+                name.map_or(other, |(name, _)| name.as_str().into())
+            }
+        }
     }
 
     pub(super) fn episode(
@@ -203,7 +222,7 @@ impl Grammar {
         let Acts { entries, aims, .. } = acts;
         let plan = draft
             .with("workloads", workloads)
-            .with("faults", entries)
+            .with("faults", self.named(entries.into()))
             .plan()?;
         if random.random_bool(0.7) {
             return Ok((plan, aims));

@@ -1,7 +1,7 @@
 //! The variables that say how to reach a host.
 
 use super::ini::without_comment;
-use crate::cluster::inventory::Entry;
+use crate::cluster::inventory::{Entry, Reboot};
 
 /// Returns the value of a host's variable, if it is set.
 type Lookup<'a> = &'a dyn Fn(&str) -> Result<Option<String>, String>;
@@ -23,12 +23,14 @@ pub(super) fn read(name: &str, lookup: Lookup) -> Result<Option<Entry>, String> 
     }
     let port = find(&["ansible_ssh_port", "ansible_port"])?;
     let port = port.map(|port| port.parse().map_err(|_| format!("invalid port {port:?}")));
-    let tunnel = find(&["ordeal_tunnel"])?.map(|value| match value.to_lowercase().as_str() {
-        "true" | "yes" | "on" | "1" => Ok(true),
-        "false" | "no" | "off" | "0" => Ok(false),
-        _ => Err(format!(
-            "ordeal_tunnel is {value:?}; expected true or false"
-        )),
+    let tunnel = find(&["ordeal_tunnel"])?.map(|value| {
+        truth(&value).ok_or_else(|| format!("ordeal_tunnel is {value:?}; expected true or false"))
+    });
+    let reboot = find(&["ordeal_reboot"])?.map(|value| match truth(&value) {
+        Some(is_allowed) => Ok(Reboot::Allowed(is_allowed)),
+        None => shlex::split(&value)
+            .map(Reboot::Command)
+            .ok_or("ordeal_reboot: unbalanced quotes"),
     });
     let mut entry = Entry {
         name: name.to_owned(),
@@ -36,6 +38,7 @@ pub(super) fn read(name: &str, lookup: Lookup) -> Result<Option<Entry>, String> 
         address: find(&["ordeal_address"])?,
         peer_address: find(&["ordeal_peer_address"])?,
         tunnel: tunnel.transpose()?,
+        reboot: reboot.transpose()?,
         ..Entry::default()
     };
     let apply = |entry: &mut Entry, variable: &str| {
@@ -51,6 +54,14 @@ pub(super) fn read(name: &str, lookup: Lookup) -> Result<Option<Entry>, String> 
     apply(&mut entry, "ansible_ssh_common_args")?;
     apply(&mut entry, "ansible_ssh_extra_args")?;
     Ok(Some(entry))
+}
+
+fn truth(value: &str) -> Option<bool> {
+    match value.to_lowercase().as_str() {
+        "true" | "yes" | "on" | "1" => Some(true),
+        "false" | "no" | "off" | "0" => Some(false),
+        _ => None,
+    }
 }
 
 /// Applies arguments of `ssh` to a host, unless it has a value already.

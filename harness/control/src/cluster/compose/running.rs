@@ -1,15 +1,14 @@
-//! A Compose file as an inventory: the containers of its services are the hosts.
+//! A Compose file as an inventory: the running containers of its services are the hosts.
 //!
 //! They are found by the labels that `docker compose` and `podman-compose` give them, so the name of the
 //! project does not matter.
 
-use std::fs;
 use std::path::Path;
 
 use serde::Deserialize;
 
-use super::containers::{self, Container};
-use super::{Cluster, ClusterError};
+use crate::cluster::containers::{self, Container};
+use crate::cluster::{Cluster, ClusterError};
 use crate::yaml::source::Source;
 
 const FOLDER_LABEL: &str = "com.docker.compose.project.working_dir";
@@ -25,12 +24,7 @@ struct ComposeFile {
     nodes: Option<Vec<String>>,
 }
 
-pub(super) fn is_compose_file(path: &Path) -> bool {
-    let has_services = |text: String| text.lines().any(|line| line.starts_with("services:"));
-    path.is_file() && fs::read_to_string(path).is_ok_and(has_services)
-}
-
-pub(super) fn open(path: &Path) -> Result<Cluster, ClusterError> {
+pub(in crate::cluster) fn open(path: &Path) -> Result<Cluster, ClusterError> {
     let file: ComposeFile = Source::read(path)?.parse()?;
     let all = file.services.keys().filter_map(|name| name.as_str());
     let services = file
@@ -89,7 +83,8 @@ fn running_containers(path: &Path) -> Result<(&'static str, Vec<Container>), Clu
         }
     }
     let why = format!(
-        "no running containers found; run `docker compose up -d` or `podman-compose up -d`\n  {}",
+        "no running containers found; run `docker compose up -d` or `podman-compose up -d`, or test \
+         the services as they are, with a system file that has no `daemon`\n  {}",
         problems.join("\n  ")
     );
     Err(ClusterError::failed(path.display().to_string(), why))

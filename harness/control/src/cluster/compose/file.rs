@@ -1,0 +1,412 @@
+//! Reads a Compose file: its services, in the order of their start.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+
+use super::mounts::{self, Mount};
+use super::options::{Keys, Options, Surroundings, entries, items, text};
+use super::variables::Variables;
+use crate::cluster::ClusterError;
+use crate::yaml::source::Source;
+
+/// Each container takes several processes and a few seconds to create.
+const CONTAINERS_MAX: usize = 100;
+
+/// The services of a Compose file.
+#[derive(Clone, Debug)]
+pub struct Stack {
+    /// An absolute path.
+    pub(super) file: PathBuf,
+    /// Each comes after those that it depends on.
+    pub services: Vec<Service>,
+    /// The options that create each network.
+    pub(super) networks: BTreeMap<String, Vec<String>>,
+}
+
+/// The part that a service has in a test.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Part {
+    /// Its containers are nodes.
+    Node,
+    /// It runs to its end before the services that depend on it start.
+    Job,
+    /// It is started, and left alone.
+    Bystander,
+}
+
+#[derive(Clone, Debug)]
+pub struct Service {
+    pub name: String,
+    pub part: Part,
+    /// The first port in its container that it publishes or exposes.
+    pub port: Option<u16>,
+    pub(super) image: Image,
+    pub(super) replicas: usize,
+    /// `always`, `on-failure` or `no`.
+    pub(super) restart: &'static str,
+    /// The services that it depends on, each with the condition.
+    needs: Vec<(String, String)>,
+    /// True if another service waits until this one is healthy.
+    pub(super) is_awaited: bool,
+    /// Its health check, in the form of the key `test`. Empty if that of the image holds.
+    pub(super) health: Vec<String>,
+    /// Its further names on all its networks.
+    pub(super) aliases: Vec<String>,
+    pub(super) networks: Vec<Attachment>,
+    pub(super) mounts: Vec<Mount>,
+    pub(super) options: Options,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Image {
+    /// A name, and whether it may be pulled.
+    Named(String, bool),
+    /// The arguments of `build`.
+    Built(Vec<String>),
+}
+
+/// A service's place on a network.
+#[derive(Clone, Debug)]
+pub(super) struct Attachment {
+    pub(super) network: String,
+    pub(super) aliases: Vec<String>,
+    /// Options such as `--ip`.
+    pub(super) options: Vec<String>,
+}
+
+impl Stack {
+    pub fn read(file: &Path) -> Result<Self, ClusterError> {
+        let known = std::env::vars_os().filter_map(|(name, value)| {
+            Some((name.into_string().ok()?, value.into_string().ok()?))
+        });
+        Self::read_with(file, Variables(known.collect()))
+    }
+
+    pub(super) fn read_with(file: &Path, variables: Variables) -> Result<Self, ClusterError> {
+        let document: serde_yaml::Value = Source::read(file)?.parse()?;
+        let path = file
+            .canonicalize()
+            .map_err(ClusterError::path("read", file))?;
+        Self::of(path, document, variables).map_err(|what| ClusterError::Inventory {
+            path: file.to_owned(),
+            what,
+        })
+    }
+
+    fn of(
+        file: PathBuf,
+        mut document: serde_yaml::Value,
+        mut variables: Variables,
+    ) -> Result<Self, String> {
+        let folder = file.parent().unwrap_or(&file).to_owned();
+        if let Ok(text) = std::fs::read_to_string(folder.join(".env")) {
+            let own = variables
+                .read(&text)
+                .map_err(|why| format!(".env: {why}"))?;
+            variables.0 = own.into_iter().chain(variables.0).collect();
+        }
+        document.apply_merge().map_err(|error| error.to_string())?;
+        let names = document["services"].as_mapping().into_iter().flatten();
+        let names: Vec<String> = names
+            .filter_map(|(name, _)| Some(name.as_str()?.to_owned()))
+            .collect();
+        let mut top = serde_json::to_value(&document).map_err(|error| error.to_string())?;
+        substitute(&mut top, &variables)?;
+        let known = [
+            "configs", "name", "networks", "secrets", "services", "version", "volumes",
+        ];
+        Keys::of(top.clone())?.finish(&known)?;
+
+        let around = Surroundings { folder, variables };
+        let (mut services, mut links) = (Vec::new(), Vec::new());
+        for name in names {
+            let read = Keys::of(top["services"][&name].clone()).and_then(|mut keys| {
+                if !is_enabled(&keys.texts("profiles"), &around.variables) {
+                    return Ok(None);
+                }
+                links.extend(
+                    items(top["services"][&name]["links"].clone())
+                        .iter()
+                        .map(text),
+                );
+                Service::of(&name, keys, &top, &around).map(Some)
+            });
+            services.extend(read.map_err(|why| format!("service `{name}`: {why}"))?);
+        }
+        services.retain(|service| service.replicas > 0);
+        for (name, alias) in links.iter().filter_map(|link| link.split_once(':')) {
+            let linked = services.iter_mut().filter(|it| it.name == name);
+            linked.for_each(|it| it.aliases.push(alias.to_owned()));
+        }
+        assign_parts(&mut services, top.get("x-ordeal-nodes"))?;
+        let used = services
+            .iter()
+            .flat_map(|it| &it.networks)
+            .map(|it| &it.network);
+        let networks = used.map(|name| (name.clone(), network_options(&top["networks"][name])));
+        Ok(Self {
+            networks: networks.collect(),
+            services: in_order(services)?,
+            file,
+        })
+    }
+}
+
+fn substitute(value: &mut Value, variables: &Variables) -> Result<(), String> {
+    match value {
+        Value::String(text) => *text = variables.substitute(text)?,
+        Value::Array(items) => items
+            .iter_mut()
+            .try_for_each(|it| substitute(it, variables))?,
+        Value::Object(map) => map
+            .values_mut()
+            .try_for_each(|it| substitute(it, variables))?,
+        _ => {}
+    }
+    Ok(())
+}
+
+fn is_enabled(profiles: &[String], variables: &Variables) -> bool {
+    let mut enabled = variables
+        .get("COMPOSE_PROFILES")
+        .unwrap_or_default()
+        .split(',');
+    profiles.is_empty() || enabled.any(|it| it == "*" || profiles.iter().any(|own| own == it))
+}
+
+/// Every network is a new bridge, whatever its name and its driver.
+fn network_options(network: &Value) -> Vec<String> {
+    let mut options = Vec::new();
+    for (key, option) in [("internal", "--internal"), ("enable_ipv6", "--ipv6")] {
+        options.extend((text(&network[key]) == "true").then(|| option.to_owned()));
+    }
+    for range in items(network["ipam"]["config"].clone()) {
+        for (key, option) in [
+            ("subnet", "subnet"),
+            ("ip_range", "ip-range"),
+            ("gateway", "gateway"),
+        ] {
+            options.extend(range.get(key).map(|it| format!("--{option}={}", text(it))));
+        }
+    }
+    options
+}
+
+fn assign_parts(services: &mut [Service], nodes: Option<&Value>) -> Result<(), String> {
+    let needs: BTreeSet<(String, String)> =
+        services.iter().flat_map(|it| it.needs.clone()).collect();
+    let nodes: Option<Vec<String>> = nodes.map(|it| items(it.clone()).iter().map(text).collect());
+    if let Some(name) = nodes
+        .iter()
+        .flatten()
+        .find(|name| services.iter().all(|it| it.name != **name))
+    {
+        return Err(format!("x-ordeal-nodes: there is no service `{name}`"));
+    }
+    for service in services.iter_mut() {
+        let is_needed =
+            |condition: &str| needs.contains(&(service.name.clone(), condition.to_owned()));
+        service.is_awaited = is_needed("service_healthy");
+        if is_needed("service_completed_successfully") {
+            service.part = Part::Job;
+        } else if nodes.as_ref().is_some_and(|it| !it.contains(&service.name)) {
+            service.part = Part::Bystander;
+        }
+    }
+    if services.iter().all(|it| it.part != Part::Node) {
+        return Err("no service is a node".into());
+    }
+    if services
+        .iter()
+        .map(|it| it.replicas.min(CONTAINERS_MAX + 1))
+        .sum::<usize>()
+        > CONTAINERS_MAX
+    {
+        return Err(format!("more than {CONTAINERS_MAX} containers"));
+    }
+    let mut names = BTreeSet::new();
+    match services
+        .iter()
+        .flat_map(Service::containers)
+        .find(|it| !names.insert(it.clone()))
+    {
+        Some(name) => Err(format!(
+            "two containers would have the name `{name}`; rename a service"
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Keeps the order of the file as far as the dependencies allow.
+fn in_order(mut waiting: Vec<Service>) -> Result<Vec<Service>, String> {
+    let mut ordered = Vec::new();
+    while let Some(first) = waiting.first() {
+        let is_waiting = |name: &String| waiting.iter().any(|it| it.name == *name);
+        let next = waiting
+            .iter()
+            .position(|it| !it.needs.iter().any(|(name, _)| is_waiting(name)));
+        let next = next.ok_or(format!(
+            "service `{}`: its dependencies form a circle",
+            first.name
+        ))?;
+        ordered.push(waiting.remove(next));
+    }
+    Ok(ordered)
+}
+
+/// The name becomes a part of the names of files and of containers.
+fn is_name(name: &str) -> bool {
+    let is_allowed = |it: char| it.is_ascii_alphanumeric() || "._-".contains(it);
+    name.len() <= 40
+        && name.starts_with(|it: char| it.is_ascii_alphanumeric())
+        && name.chars().all(is_allowed)
+}
+
+impl Service {
+    fn of(name: &str, mut keys: Keys, top: &Value, around: &Surroundings) -> Result<Self, String> {
+        if !is_name(name) {
+            return Err("expected a name of up to 40 letters, digits, `.`, `_` and `-`".into());
+        }
+        let deploy = keys.take("deploy");
+        let replicas = deploy.get("replicas").map(text).or(keys.text("scale"));
+        let replicas = replicas.map_or(Ok(1), |it| {
+            it.parse()
+                .map_err(|_| format!("invalid number of replicas `{it}`"))
+        });
+        for (limit, key) in [
+            ("cpus", "cpus"),
+            ("memory", "mem_limit"),
+            ("pids", "pids_limit"),
+        ] {
+            keys.0.extend(
+                deploy["resources"]["limits"]
+                    .get(limit)
+                    .map(|it| (key.to_owned(), it.clone())),
+            );
+        }
+        let restart = keys
+            .text("restart")
+            .or(deploy["restart_policy"].get("condition").map(text));
+        let mut needs = Vec::new();
+        for (other, how) in entries(keys.take("depends_on")) {
+            if top["services"].get(&other).is_none() {
+                return Err(format!("it depends on `{other}`, which is no service"));
+            }
+            needs.push((other, text(&how["condition"])));
+        }
+        for link in keys.texts("links") {
+            needs.extend(
+                link.split(':')
+                    .next()
+                    .map(|other| (other.to_owned(), String::new())),
+            );
+        }
+        let health = keys.take("healthcheck");
+        let health = match &health["test"] {
+            _ if health["disable"] == true => vec!["NONE".to_owned()],
+            Value::String(line) => vec!["CMD-SHELL".to_owned(), line.clone()],
+            test => items(test.clone()).iter().map(text).collect(),
+        };
+        let ports = ["ports", "expose"]
+            .into_iter()
+            .flat_map(|key| items(keys.take(key)));
+        let ports: Vec<String> = ports
+            .map(|it| text(it.get("target").unwrap_or(&it)))
+            .collect();
+        Ok(Self {
+            name: name.to_owned(),
+            part: Part::Node,
+            port: ports
+                .iter()
+                .find_map(|it| it.rsplit(':').next()?.split('/').next()?.parse().ok()),
+            replicas: replicas?,
+            restart: match restart.as_deref() {
+                Some("always" | "unless-stopped" | "any") => "always",
+                Some(policy) if policy.starts_with("on-failure") => "on-failure",
+                _ => "no",
+            },
+            needs,
+            is_awaited: false,
+            health,
+            aliases: Vec::from_iter(keys.text("container_name")),
+            networks: attachments(keys.take("networks"))?,
+            mounts: mounts::take(&mut keys, top, around)?,
+            image: Image::take(&mut keys, around)?,
+            options: Options::of(keys, around)?,
+        })
+    }
+
+    /// The names of its containers: that of the service, with a number if there are several.
+    pub fn containers(&self) -> Vec<String> {
+        if self.replicas == 1 {
+            return vec![self.name.clone()];
+        }
+        (1..=self.replicas)
+            .map(|number| format!("{}-{number}", self.name))
+            .collect()
+    }
+}
+
+fn attachments(networks: Value) -> Result<Vec<Attachment>, String> {
+    let mut networks = entries(networks);
+    if networks.is_empty() {
+        networks.push(("default".into(), Value::Null));
+    }
+    let attachment = |(network, keys): (String, Value)| {
+        if !is_name(&network) {
+            return Err(format!("invalid name `{network}`"));
+        }
+        let mut keys = Keys::of(keys)?;
+        let addresses = [("ipv4_address", "ip"), ("ipv6_address", "ip6")].into_iter();
+        let options =
+            addresses.filter_map(|(key, option)| Some(format!("--{option}={}", keys.text(key)?)));
+        let attachment = Attachment {
+            network,
+            options: options.collect(),
+            aliases: keys.texts("aliases"),
+        };
+        keys.finish(&["priority"]).map(|()| attachment)
+    };
+    let all: Result<_, String> = networks.into_iter().map(attachment).collect();
+    all.map_err(|why| format!("networks: {why}"))
+}
+
+impl Image {
+    fn take(keys: &mut Keys, around: &Surroundings) -> Result<Self, String> {
+        let (name, policy) = (keys.text("image"), keys.text("pull_policy"));
+        let mut build = match (keys.take("build"), name) {
+            (Value::Null, Some(name)) if name.starts_with('-') => {
+                return Err(format!("invalid image `{name}`"));
+            }
+            (Value::Null, Some(name)) => {
+                return Ok(Self::Named(name, policy.as_deref() != Some("never")));
+            }
+            // The key says why the image is missing.
+            (Value::Null, None) if keys.0.contains_key("extends") => {
+                return Ok(Self::Built(Vec::new()));
+            }
+            (Value::Null, None) => return Err("needs `image` or `build`".into()),
+            (context @ Value::String(_), _) => {
+                Keys([("context".to_owned(), context)].into_iter().collect())
+            }
+            (build, _) => Keys::of(build)?,
+        };
+        let context = around.path(&build.text("context").unwrap_or_default());
+        let file = build
+            .text("dockerfile")
+            .map(|it| format!("--file={}", context.join(it).display()));
+        let mut arguments = Vec::from_iter(file);
+        for key in ["target", "network"] {
+            arguments.extend(build.text(key).map(|it| format!("--{key}={it}")));
+        }
+        let values = around.assignments(build.take("args"));
+        arguments.extend(values.iter().map(|it| format!("--build-arg={it}")));
+        arguments.push(context.display().to_string());
+        let finished = build.finish(&["cache_from", "cache_to", "labels", "tags"]);
+        finished
+            .map(|()| Self::Built(arguments))
+            .map_err(|why| format!("build: {why}"))
+    }
+}

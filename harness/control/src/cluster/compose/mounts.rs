@@ -1,0 +1,142 @@
+//! The volumes, folders, secrets and configuration files of a service.
+
+use std::path::PathBuf;
+
+use serde_json::Value;
+
+use super::options::{Keys, Surroundings, items, text};
+
+/// Where the content of a mount comes from.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Content {
+    /// A volume with a name, which several containers can share.
+    Volume(String),
+    /// A volume of one container.
+    Anonymous,
+    /// A file or a folder of the user.
+    Path(PathBuf),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Mount {
+    pub(super) content: Content,
+    pub(super) target: String,
+    pub(super) is_read_only: bool,
+    /// True if an empty volume does not get the image's files.
+    pub(super) stays_empty: bool,
+}
+
+impl Mount {
+    pub(super) fn new(content: Content, target: &str) -> Self {
+        Self {
+            content,
+            target: target.to_owned(),
+            is_read_only: false,
+            stays_empty: false,
+        }
+    }
+
+    /// Reads `[SOURCE:]TARGET[:FLAGS]`.
+    fn of_line(line: &str, around: &Surroundings) -> Result<Self, String> {
+        let parts: Vec<&str> = line.split(':').collect();
+        let (source, target, flags) = match parts[..] {
+            [target] => ("", target, ""),
+            [source, target] if target.starts_with('/') => (source, target, ""),
+            [target, flags] => ("", target, flags),
+            [source, target, flags] => (source, target, flags),
+            _ => return Err(format!("invalid volume `{line}`")),
+        };
+        let content = match source {
+            "" => Content::Anonymous,
+            path if path.starts_with(['.', '/', '~']) => Content::Path(around.path(path)),
+            name => Content::Volume(name.to_owned()),
+        };
+        let has = |flag| flags.split(',').any(|it| it == flag);
+        Ok(Self {
+            is_read_only: has("ro"),
+            stays_empty: has("nocopy"),
+            ..Self::new(content, target)
+        })
+    }
+
+    fn of_keys(mut keys: Keys, around: &Surroundings) -> Result<Self, String> {
+        let content = match (keys.text("type").as_deref(), keys.text("source")) {
+            (Some("volume"), None) => Content::Anonymous,
+            (Some("volume"), Some(name)) => Content::Volume(name),
+            (Some("bind"), Some(path)) => Content::Path(around.path(&path)),
+            _ => return Err("expected the type `volume`, `bind` with a source, or `tmpfs`".into()),
+        };
+        let mut volume = keys.map("volume")?;
+        let mount = Self {
+            is_read_only: keys.text("read_only").as_deref() == Some("true"),
+            stays_empty: volume.text("nocopy").as_deref() == Some("true"),
+            ..Self::new(content, &keys.text("target").unwrap_or_default())
+        };
+        volume.finish(&["labels"])?;
+        keys.finish(&["bind", "consistency"]).map(|()| mount)
+    }
+
+    fn check(self) -> Result<Self, String> {
+        if !self.target.starts_with('/') {
+            return Err(format!("the target `{}` is no absolute path", self.target));
+        }
+        // Even through a read-only mount, a socket such as the engine's can change anything.
+        if let Content::Path(path) = &self.content
+            && path
+                .metadata()
+                .is_ok_and(|it| !it.is_file() && !it.is_dir())
+        {
+            return Err(format!(
+                "{} is a socket or a device, through which the test could reach beyond its containers; \
+                 use a Compose file without it",
+                path.display()
+            ));
+        }
+        Ok(self)
+    }
+}
+
+/// Takes the mounts of a service from its keys. Those in memory move to the key `tmpfs`. `top` is the whole file.
+pub(super) fn take(
+    keys: &mut Keys,
+    top: &Value,
+    around: &Surroundings,
+) -> Result<Vec<Mount>, String> {
+    let (mut mounts, mut in_memory) = (Vec::new(), items(keys.take("tmpfs")));
+    for item in items(keys.take("volumes")) {
+        let mount = match item {
+            Value::String(line) => Mount::of_line(&line, around),
+            item if item["type"] == "tmpfs" => {
+                let size = item["tmpfs"]
+                    .get("size")
+                    .map(|it| format!(":size={}", text(it)));
+                in_memory.push((text(&item["target"]) + &size.unwrap_or_default()).into());
+                continue;
+            }
+            item => Keys::of(item).and_then(|keys| Mount::of_keys(keys, around)),
+        };
+        mounts.push(
+            mount
+                .and_then(Mount::check)
+                .map_err(|why| format!("volumes: {why}"))?,
+        );
+    }
+    keys.0.insert("tmpfs".into(), in_memory.into());
+    for (key, folder) in [("secrets", "/run/secrets"), ("configs", "")] {
+        for item in items(keys.take(key)) {
+            let name = text(item.get("source").unwrap_or(&item));
+            let file = top[key][&name].get("file").map(text);
+            let file = file.ok_or(format!("{key}: `{name}` must be defined with `file:`"))?;
+            let target = match item.get("target").map_or(name, text) {
+                absolute if absolute.starts_with('/') => absolute,
+                name => format!("{folder}/{name}"),
+            };
+            let mount = Mount {
+                is_read_only: true,
+                ..Mount::new(Content::Path(around.path(&file)), &target)
+            };
+            mounts.push(mount.check().map_err(|why| format!("{key}: {why}"))?);
+        }
+    }
+    Ok(mounts)
+}

@@ -1,0 +1,102 @@
+# shellcheck shell=sh disable=SC2154  # layout.rs puts `project`, `folder`, `engine` and `create` in front
+# Acts on a project as a whole. It runs in the namespaces of the engine. Usage: COMMAND [ARGUMENT...]
+set -u
+label=io.ordeal.project=$project
+# The largest folder of the user that is copied for a run.
+copy_mb_max=2048
+
+fail() {
+    echo "$*" >&2
+    exit 1
+}
+
+project() { sh "$folder/project" "$@"; }
+
+volume() { # NAME FOLDER: the engine fills it with the image's files, as any new volume
+    mkdir -p -- "$2" && chmod 755 -- "$2" &&
+        engine volume create --label "$label" --opt type=none --opt o=bind --opt "device=$2" "$1" >/dev/null
+}
+
+copy() { # PATH PLACE: a container may write to its copy of the user's file or folder
+    mkdir -p -- "${2%/*}" || return
+    [ -e "$1" ] || { mkdir -m 755 -- "$2"; return; }
+    [ "$(du -Hsxm --apparent-size -- "$1" | cut -f 1)" -le $copy_mb_max ] ||
+        fail "$1 has more than $copy_mb_max MB, and a test works on a copy of it; mount it read-only, or use a volume"
+    cp -aHxT --reflink=auto -- "$1" "$2"
+}
+
+# Kills before it removes, because the engine would wait for a clean stop.
+remove_containers() { # PREFIX
+    names=$(engine ps --all --filter "label=$label" --format '{{.Names}}') || return
+    names=$(echo "$names" | grep "^$1") || return 0
+    # shellcheck disable=SC2086  # a list of names
+    {
+        engine kill $names 2>/dev/null
+        engine rm --force --volumes $names
+    } >/dev/null
+}
+
+remove_all() { # volume|network
+    names=$(engine "$1" ls --filter "label=$label" --format '{{.Name}}') || return
+    # shellcheck disable=SC2086  # a list of names
+    [ -z "$names" ] || engine "$1" rm $names >/dev/null
+}
+
+# Prints the processes on the hosts of the nodes.
+hosted() { grep -lsz "^ORDEAL_CONTAINER=$project-" /proc/[0-9]*/environ | cut -d / -f 3; }
+
+verb=$1
+shift
+case $verb in
+engine) engine "$@" ;;
+renew) # replaces the containers and the volumes by new ones
+    remove_containers "$project-" && remove_all volume || exit
+    rm -rf --one-file-system -- "$folder/shared" && create
+    ;;
+healthy) # CONTAINER COMMAND...
+    engine exec "$@" || fail "${1#"$project"-} is not healthy"
+    ;;
+complete) # CONTAINER: runs a job, unless it has succeeded before
+    [ "$(engine container inspect --format '{{.State.Status}} {{.State.ExitCode}}' "$1")" = "exited 0" ] ||
+        engine start --attach "$1" >&2 || fail "the job ${1#"$project"-} has failed"
+    ;;
+host) # NODE PID: starts the keeper of a node's host, in the network of a process
+    # The keeper holds the namespaces of the engine open, for the way back.
+    exec 8</proc/self/ns/mnt 9</proc/self/ns/net
+    ORDEAL_CONTAINER=$project-$1 exec nsenter --target "$2" --net unshare --mount --propagation unchanged \
+        sh "$folder/project" furnish "$1"
+    ;;
+furnish) # NODE
+    node=$folder/nodes/$1
+    mkdir -p /run/ordeal "$node/opt" "$node/tmp" || exit
+    # Only mounts inside the project's folder may reach the engine.
+    for place in /run/ordeal /dev/shm /opt /var/tmp /var/lib/ordeal; do
+        mount --make-slave "$(findmnt -no TARGET -T $place | tail -n 1)" || exit
+    done
+    mount -t tmpfs -o mode=755 tmpfs /run/ordeal && mount -t tmpfs tmpfs /dev/shm &&
+        mount --bind "$node/opt" /opt && mount --bind "$node/tmp" /var/tmp && mount --bind "$node" /var/lib/ordeal || exit
+    cd / || exit
+    setsid sleep infinity </dev/null >/dev/null 2>&1 &
+    echo $! >/var/lib/ordeal/keeper
+    ;;
+enter) # NODE COMMAND...
+    export ORDEAL_CONTAINER="$project-$1"
+    read -r keeper <"$folder/nodes/$1/keeper" || exit
+    # Another process with this number could be in the machine's own network.
+    grep -qszxF "ORDEAL_CONTAINER=$ORDEAL_CONTAINER" "/proc/$keeper/environ" || fail "the project $project is not running"
+    shift
+    exec nsenter --target "$keeper" --mount --net -- "$@"
+    ;;
+down)
+    # First, because a container that waits for the injector's disk cannot be killed.
+    for _ in $(seq 200); do
+        processes=$(hosted)
+        [ "$processes" ] || break
+        # shellcheck disable=SC2086  # a list of numbers
+        kill -s KILL $processes 2>/dev/null
+        sleep 0.02
+    done
+    remove_containers "$project-" && remove_containers "${project}_" && remove_all volume && remove_all network
+    ;;
+*) fail "unknown command $verb" ;;
+esac
