@@ -1,4 +1,12 @@
 //! The tests of the public interface, in one program so that it is linked once.
+//!
+//! Random tests compare each engine but `stats` with a brute-force reference, on small histories. They
+//! corrupt answers at random, so that only the reference knows the verdict. `ORDEAL_SEED` repeats a
+//! run, and `ORDEAL_ROUNDS` makes it longer. `examples/` has short histories with their verdicts, and
+//! `generated/` plants known anomalies in large ones.
+//!
+//! `.cargo/mutants.toml` says how to run mutation tests. A mutant that changes only speed, memory
+//! accounting, or the choice among correct explanations is expected to survive.
 
 mod blame;
 mod budgets;

@@ -1,6 +1,11 @@
 //! Gives a violation of linearizability the name that the field uses for it.
 //!
 //! The name is derived from the proof. If no name is certain, it is just "not linearizable".
+//!
+//! A stale read of a register is a *lost write* if the write was acknowledged, nothing sees it again,
+//! and the old value is read at least twice and never after a newer one. That value must come from most
+//! nodes, or be the last one seen and come from more than one. Without nodes, it must come from most
+//! readers or be the last one seen.
 
 use hashbrown::HashSet;
 use serde_json::Value;

@@ -12,6 +12,24 @@
 //!    verdicts. The proof for a [`custom`] model is a [`window`] of the history.
 //!
 //! The engines do not depend on the models: an object is a [`state_space`].
+//!
+//! # Fast paths
+//!
+//! | object | decided without a search if |
+//! | --- | --- |
+//! | register | each value that was read was written once |
+//! | queue | elements are unique |
+//! | stack, priority queue | elements are unique, and removals of unknown outcome can be placed |
+//! | set | nothing is removed, or each element can be checked by itself |
+//! | append-only log | the offset of each append is known |
+//! | key-value store | it is known which operation wrote each part of a string |
+//! | counter | all amounts are equal, or an answer is out of bounds |
+//!
+//! # Proofs
+//!
+//! A counterexample is a few operations that are invalid by themselves, whatever the others did. It is
+//! shrunk for up to three quarters of the time budget. A second engine, which is simple and
+//! independent, checks it again. An order that proves a valid verdict is replayed before it is reported.
 
 mod context;
 mod custom;

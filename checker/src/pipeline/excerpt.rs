@@ -2,6 +2,12 @@
 //!
 //! Neither the state at the beginning is known, nor the writes that had timed out by then and may
 //! still take effect. So only anomalies count whose proofs need neither.
+//!
+//! | models | an excerpt is |
+//! | --- | --- |
+//! | `bank`, `unique-ids`, `monotonic`, `long-fork` | checked like a whole history |
+//! | `fenced-lock`, `set-full`, `log`, `kafka`, `etcd`, `list-append` | invalid if it contradicts itself, and otherwise unknown |
+//! | all others | unknown |
 
 use hashbrown::HashSet;
 use serde_json::{Value, json};

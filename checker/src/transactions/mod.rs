@@ -28,6 +28,7 @@
 //! **Limits.** If a value is written twice to the same key, a read of it may be ambiguous. Only the
 //! search handles such reads, and only for registers. Reads of transactions that did not commit are
 //! ignored.
+#![doc = include_str!("method.md")]
 
 mod analysis;
 mod anomaly;

@@ -6,6 +6,15 @@
 //! responses. Requests of unknown outcome must fill the revisions that no acknowledged request
 //! made: a depth-first search tries them. So does the revocation of a lease, whose response does not
 //! say whether it deleted keys. Leases do not expire.
+//!
+//! Each watch is compared with the changes of its keys:
+//!
+//! | finding | a watch |
+//! | --- | --- |
+//! | `lost-event` | passed over a change, with a later event or a progress notification |
+//! | `duplicate-event`, `watch-rewind` | repeated an event, or went back to an earlier revision |
+//! | `late-event` | split a revision over two responses, or delivered it after its progress notification |
+//! | `garbage-event`, `wrong-previous-value` | delivered what was no change of its keys, or a wrong `PrevValue` or `IsCreate` |
 
 mod store;
 mod watches;

@@ -9,6 +9,20 @@
 //!
 //! A write or delete of unknown outcome may have happened or not. Once one watcher has received it,
 //! all others must. A watch that fails proves nothing, because the history may have been compacted.
+//!
+//! | finding | meaning |
+//! | --- | --- |
+//! | `lost-event` | A watch passed over a change that was acknowledged, or that another watcher got. |
+//! | `undelivered-event` | A watch stayed open and silent for the time to converge, although a change was due. |
+//! | `watch-rewind` | A watch went back in time: it delivered a revision before its position. |
+//! | `duplicate-event` | A watch delivered the revision at its position again. |
+//! | `garbage-event`, `aborted-event` | No client asked for a change, or its write failed. |
+//! | `revision-decreased` | A change did not get a higher revision than one that was known before it began. |
+//! | `duplicate`, `duplicate-revision` | One write has two revisions, or one revision has two changes. |
+//! | `false-absence` | A delete returned null, although the key existed. |
+//! | `stale-revision`, `wrong-snapshot` | A read is older than a known change, or its value is not that of its revision. |
+//!
+//! If all writes repeat their value and have the field `revision`, that field is their answer.
 
 mod changes;
 
