@@ -1,6 +1,9 @@
 //! Triggers: wait for a log line, a call to the disk or a message, and freeze the daemon at that moment.
 //!
 //! The harness then has time to install any fault. The daemon sees both at the same instant.
+//!
+//! While a call to the disk is held, the daemon runs on for 50 ms, so that an answer that does not wait
+//! for the call gets out. After a log line, the daemon runs until the injector has read that line.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;

@@ -1,6 +1,17 @@
 //! Checks that the system's ports are free, and open to the harness and to the other nodes.
 //!
 //! A small program listens on each port meanwhile, so the cluster must be locked.
+//!
+//! | port | must be open to | if it is closed |
+//! | --- | --- | --- |
+//! | of `client.http.address`, and of the probes `ready` and `leader` | the harness | the run stops |
+//! | a parameter `port` or `…_port` in the command of a client program | the harness | the run stops |
+//! | `messages.ports` | the nodes | the run stops |
+//! | a parameter `…_port` with `peer`, `cluster`, `raft`, `election`, `quorum` or `gossip` in its name | the nodes | the run stops |
+//! | without these two: any other port in the daemon's command or files | the nodes | a warning |
+//!
+//! The listener needs `perl` or `python3` on the host. Without one, a firewall that drops packets is still
+//! found, but not one that rejects them, nor a port that is in use.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;

@@ -3,6 +3,11 @@
 //! A command is either in a step or at rest. At rest, a signal ends it at once. In a step, the first
 //! signal lets the step finish, and a second one abandons it. Either way, the command says what state
 //! it left and which command continues.
+//!
+//! A command checks the quorum and acts under one lock on the hosts. `restart`, `upgrade` and the changes of
+//! members release this lock between two nodes and while a learner catches up, and check again before they
+//! continue. Only one of `restart`, `upgrade`, `wipe`, `backup`, `recover`, `deploy` and `members` runs at a
+//! time; a second one is refused.
 
 use std::cell::RefCell;
 use std::pin::pin;

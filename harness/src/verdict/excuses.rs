@@ -1,6 +1,10 @@
 //! What each turn of a fault excuses. Nothing is excused unless [`settle`] states it here.
 //!
 //! `docs/verdicts.md` has the resulting table, which a test holds against the checks.
+//!
+//! A removed node is excused until it is added again. A lying disk counts as damage from the next power cut
+//! of its node. A slow disk or a wrong clock casts no doubt on a panic within 5 s of a restart. While a
+//! damaged member is down, other members that do not recover leave the verdict unknown.
 
 use ordeal_checker::Verdict;
 use ordeal_nemesis::{Fault, Strain};

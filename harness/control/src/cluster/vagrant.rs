@@ -2,6 +2,9 @@
 //!
 //! Vagrant does not check host keys, but the harness does. It records the keys when it first sees a
 //! machine, and requires the same keys until the machine is recreated.
+//!
+//! If every machine has an address in 192.168.56.0/21, those are used. Otherwise the addresses are those of
+//! the logins or, with forwarded ports, the first IPv4 address that each machine has for itself.
 
 use std::fmt::Write as _;
 use std::fs;

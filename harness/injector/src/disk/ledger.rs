@@ -1,4 +1,12 @@
 //! The changes that a power cut would undo, by the rules of [`Cut`].
+//!
+//! As on ext4, creating, renaming, deleting and resizing become durable with the next sync of any file, or
+//! after 5 s. A file that was resized or renamed over another then takes its data along. Other writes
+//! become durable after 30 s.
+//!
+//! By the rules of POSIX, a change of a name needs a sync of its folder. All pending changes of names
+//! become durable when there are more than 1,024, when a folder moves to another parent, and when two
+//! names are exchanged.
 
 use std::collections::BTreeSet;
 use std::fs::File;

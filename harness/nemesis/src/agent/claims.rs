@@ -2,6 +2,11 @@
 //!
 //! Several harnesses can act on one host, such as a run and `ordeal fault`. So the claims come from the
 //! undo steps that all faults record on the host.
+//!
+//! If two kills or two pauses of a node overlap, its daemon runs again when the last one is healed. A
+//! restart or an upgrade does not start a daemon that another fault keeps down. Both end a pause, as a
+//! kill does; `slow` does not. With `starts: when-added`, adding a node cannot overlap with stopping,
+//! pausing, restarting or upgrading it: the later fault is skipped.
 
 /// Something that only one fault on a host can change at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

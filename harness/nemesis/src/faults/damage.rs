@@ -3,6 +3,9 @@
 //!
 //! Truncates one of the files that match, or flips one bit in it. A rollback first copies all files
 //! and folders that match, lets the daemon keep running, and then restores the copies.
+//!
+//! Refuses symbolic links, other mounts, files with a hard link elsewhere, and a rollback whose copy would
+//! take more than half of the free space in `/var/tmp`. A copy that cannot be restored stays there.
 
 use std::path::Path;
 use std::time::Duration;

@@ -2,6 +2,10 @@
 //!
 //! A fault covers every address of a host, because the system may use any of them. Its [`rules`] count
 //! the packets that it touches, apart from those on the [`ports`] of other programs.
+//!
+//! An address that several hosts have, such as that of Docker's bridge, is left out. A partition covers
+//! ports that a host forwards through NAT, but not packets that it only routes. ARP and neighbour
+//! discovery pass. In a tunnel between the nodes, a fault affects both the inner and the outer packet.
 
 pub(crate) mod netem;
 mod ports;

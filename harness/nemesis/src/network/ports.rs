@@ -1,6 +1,10 @@
 //! Tells the packets of other programs from the system's, by the ports on which they listen.
 //!
 //! The system's own ports cannot be listed instead: it may open more later, or run in a container.
+//!
+//! SSH, ICMP, and ports on which another program listened when the run began do not count as the
+//! system's. A VPN counts, and so does a proxy with a connection to the daemon. If the daemon itself
+//! listens on no port, as with `docker run`, every program counts.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,6 +1,16 @@
 //! Decides whether a fault may fill a real disk or shut it down.
 //!
-//! That is only safe if the disk holds nothing but the system's files and nothing else uses it.
+//! That is only safe if the disk holds nothing but the system's files and nothing else uses it:
+//!
+//! - The data is on a whole ext4 or xfs file system other than `/`.
+//! - It holds only `/var/lib/ordeal`, `lost+found`, and the paths of the system file.
+//! - It is not mounted a second time, in any mount namespace, and nothing is mounted on it. The copies in
+//!   the sandboxes of systemd services follow the original and do not count.
+//! - No process but the daemon has a file or its working directory on it.
+//! - The kernel releases it when it is unmounted. That finds users which the host cannot see.
+//!
+//! Mounts, processes and, outside a lab, files are checked again before each turn. If another process uses
+//! the disk by then, the turn is skipped. After any other change the run fails.
 
 use ordeal_control::{Call, ControlError, Session};
 

@@ -3,6 +3,17 @@
 //! A host may be shared, so a path in a system file is no proof of ownership. Whatever is at such a
 //! path before Ordeal first uses it is saved, and uninstalling restores it. Nor is it a proof that
 //! Ordeal has used the path before: `ownership.sh` examines what is there now. `footprint.sh` acts on that.
+//!
+//! A path is not Ordeal's if:
+//!
+//! - it was replaced, for example by moving `FOLDER.before-ordeal` back;
+//! - it is a file other than a log, and was changed after the run or deployment;
+//! - it is a folder into which older files were moved, or files of `FOLDER.before-ordeal` were copied;
+//! - it is a folder whose `FOLDER.before-ordeal` is gone or empty;
+//! - it has no proof, because an earlier release wrote it.
+//!
+//! Everything below `/var/lib/ordeal`, and `/var/log/ordeal-*.log`, needs no proof. Where `stat` reports no
+//! creation time, the proof is the inode with its generation, and files that were moved in are not noticed.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -3,6 +3,12 @@
 //!
 //! Where `ansible-inventory` is installed, it reads the inventory, with its plugins and its vault.
 //! The order of the hosts, which gives the nodes their ids, is that of the files in either case.
+//!
+//! As in Ansible, the variables for the host, the port and the user win over the options for `ssh`.
+//! Templates can use other variables, `hostvars`, `groups` and the environment, but no facts.
+//!
+//! If no group is selected, one group must list all hosts, and no other may have a part of them that could
+//! be a cluster: two hosts or more.
 
 mod entry;
 mod files;
