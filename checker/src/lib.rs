@@ -24,11 +24,6 @@
 #[doc = include_str!("../README.md")]
 struct Readme;
 
-/// The examples of `docs/transactions.md` compile.
-#[cfg(doctest)]
-#[doc = include_str!("../../docs/transactions.md")]
-struct Transactions;
-
 mod blame;
 mod budget;
 pub mod custom;

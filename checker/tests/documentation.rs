@@ -1,4 +1,4 @@
-//! The table of models in `docs/models.md` matches the registry.
+//! The table of models in `docs/checker.md` matches the registry.
 
 use std::fmt::Write;
 use std::path::Path;
@@ -40,7 +40,7 @@ fn table() -> String {
 
 #[test]
 fn the_manual_lists_all_models_and_their_operations() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/models.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/checker.md");
     let text = std::fs::read_to_string(&path).expect("the page");
     let (before, rest) = text.split_once(BEGIN).expect("the table begins");
     let (found, after) = rest.split_once(END).expect("the table ends");

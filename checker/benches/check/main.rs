@@ -1,5 +1,5 @@
-//! Produces the figures in `docs/checker-speed.md` and `docs/peers.md`, on generated histories and
-//! with the allocator of `ordeal`.
+//! Produces the figures in `docs/speed.md`, on generated histories and with the
+//! allocator of `ordeal`.
 //!
 //! `cargo bench -p ordeal-checker -- WORD…` measures only the rows whose names contain one of the words.
 //! `cargo bench -p ordeal-checker -- corpus FOLDER [LEVEL]` checks the histories of a paper.

@@ -1,4 +1,8 @@
 //! Compares with other checkers on the same files: whole processes, in turns.
+//!
+//! Measures elapsed time, processor time and peak resident memory with GNU `time`. The two weaker levels
+//! of AWDIT include the order of sessions, and ours do not. So in those rows each transaction is a session
+//! of its own. Most of Porcupine's time goes to decoding JSON, so the checks alone are compared too.
 
 use std::ffi::OsString;
 use std::fmt::Write;
@@ -16,7 +20,7 @@ const ROUNDS: usize = 5;
 /// `ORDEAL_AWDIT` names the program.
 pub(crate) fn awdit(row: &Row) -> String {
     let Some(program) = std::env::var_os("ORDEAL_AWDIT") else {
-        return "SKIPPED awdit: ORDEAL_AWDIT is not set; see docs/peers.md".into();
+        return "SKIPPED awdit: ORDEAL_AWDIT is not set; see docs/speed.md".into();
     };
     let file = tempfile::Builder::new().suffix(".txt").tempfile().unwrap();
     std::fs::write(

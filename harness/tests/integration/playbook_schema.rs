@@ -108,7 +108,7 @@ fn the_manual_explains_every_key() {
     let (playbook, system) = (schema::playbook(), schema::system());
     let table = [
         (
-            "docs/playbook-keys.md",
+            "docs/playbooks.md",
             &playbook,
             &["", "SystemRef", "Time", "Load", "Expect", "MinimumOk"][..],
         ),
@@ -155,7 +155,7 @@ fn the_manual_explains_every_key() {
 
 #[test]
 fn the_manual_lists_the_operations_as_they_are() {
-    const FILE: &str = "docs/clients.md";
+    const FILE: &str = "docs/workloads.md";
     let (begin, end) = ("<!-- operations: generated -->\n", "<!-- /operations -->");
     let text = read(&repository(FILE));
     let (before, rest) = text.split_once(begin).expect("a table");

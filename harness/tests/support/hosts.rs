@@ -82,7 +82,7 @@ const PACKAGES: [(&str, &str); 5] = [
     ("procps", "ps"),
 ];
 
-/// The prefixes of the paths that Ordeal may write to, as `docs/host-requirements.md` lists them.
+/// The prefixes of the paths that Ordeal may write to, as `docs/hosts.md` lists them.
 const OUR_PATHS: [&str; 4] = [
     "/opt/ordeal",
     "/run/ordeal",

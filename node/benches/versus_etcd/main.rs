@@ -1,4 +1,4 @@
-//! Benchmarks of the node, compared with etcd. `docs/node-speed.md` has the results.
+//! Benchmarks of the node, compared with etcd. `docs/speed.md` has the results.
 //!
 //! Three nodes and their clients share this machine and its loopback interface. The systems take
 //! turns within each round, so that disturbances affect all of them. Ratios are computed within a
@@ -6,6 +6,9 @@
 //!
 //! A client has its own connection with HTTP/1.1. With HTTP/2, and with etcd's gRPC, eight clients
 //! share one.
+//!
+//! With 64 or more clients the processor is the limit, and most of its time is spent in the kernel's TCP
+//! stack on the leader. A put needs two system calls, so more throughput requires shared connections.
 
 mod baseline;
 mod client;

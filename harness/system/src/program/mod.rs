@@ -2,7 +2,7 @@
 //!
 //! A program answers each line on its stdin with one line on its stdout. [`Program`] is a running
 //! instance, and its first answer is a [`Description`]. A [`Script`] is a file whose description is
-//! known. `docs/workload-programs.md` specifies the requests.
+//! known. `docs/own-workload.md` specifies the requests.
 
 mod description;
 mod process;
