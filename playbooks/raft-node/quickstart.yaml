@@ -10,9 +10,10 @@ parameters:
   during: 20s
   after: 5s
   clients: 20
+  nodes: 5
 
 system: {use: raft-node}
-nodes: 5
+nodes: ${nodes}
 time: {before: "${before}", during: "${during}", after: "${after}"}
 
 workloads:

@@ -1,6 +1,6 @@
 name: vagrant
 about: >-
-  Three virtual machines under kills, partitions, packet delay and clock jumps. `vagrant/try` boots
+  Three virtual machines under kills, partitions, packet delay, clock jumps and hard resets. `vagrant/try` boots
   the machines and runs this playbook. The defaults suit software emulation, which is about twenty
   times slower than the host: long ticks, a light load, and time to install and heal each fault.
   With hardware virtualisation, use `--set tick_ms=10 --set rate=500`.
@@ -36,11 +36,14 @@ faults:
   - clock: {by: 10min, back: true}
     at: 190s
     for: 5s
+  - {reboot: n1, from: recovery, for: 1s}
+  - {reboot: n2, from: recovery, for: 1s}
+  - {reboot: n3, from: recovery, for: 1s}
 
 expect:
   ok:
     before: {read: 5, write: 5}
     during: {read: 50, write: 50}
     after: {read: 10, write: 10}
-  faults: {kill: 1, partition: 1, delay: 1, clock: 2}
+  faults: {kill: 1, partition: 1, delay: 1, clock: 2, reboot: 3}
   recovery: 20s

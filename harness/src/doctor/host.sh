@@ -1,6 +1,6 @@
 # Checks a host, running as root. Each line of output is `SUBJECT|GRADE|FOUND|FIX`. Faults are tested
-# in new namespaces where possible, so that nothing needs to be undone. The argument is the grade if
-# partitions do not work.
+# in new namespaces where possible, so that nothing needs to be undone. The arguments are the grade if
+# partitions do not work, and `container` or `machine`.
 set -u
 
 say() { echo "$1|$2|$3|${4-}"; }
@@ -53,14 +53,19 @@ if has iptables && is_capable 12; then
         rule nat -p tcp -m mark ! --mark 1 -j REDIRECT --to-ports 1
 fi
 if is_capable 21; then
-    try "disk faults, power cuts" limited "modprobe fuse; a container also needs the device /dev/fuse" unshare --mount \
+    subject="disk faults, power cuts" remedy="modprobe fuse"
+    [ "$2" = machine ] || subject="disk faults" remedy="give the container the device /dev/fuse"
+    try "$subject" limited "$remedy" unshare --mount \
         sh -c 'test -c /dev/fuse && exec 3<>/dev/fuse && mount -i -t fuse -o fd=3,rootmode=40000,user_id=0,group_id=0 none /mnt'
 else
     say "capabilities" limited "root lacks SYS_ADMIN, which disk faults and the kernel's packet delay need" \
         "add SYS_ADMIN to the capabilities of the container"
 fi
 
-if [ "$(uname -m)" != x86_64 ]; then
+if [ "$2" = container ]; then
+    say "clock, power cuts, full disks, reboots" limited "refused, because they would hit the machine that runs the container" \
+        "use virtual machines"
+elif [ "$(uname -m)" != x86_64 ]; then
     say "clock" limited "no virtual clock on $(uname -m)" "use virtual machines or remote hosts, whose clocks can jump"
 elif grep -qsx 3 /proc/sys/kernel/yama/ptrace_scope; then
     say "clock" limited "ptrace is disabled" "boot with kernel.yama.ptrace_scope below 3"

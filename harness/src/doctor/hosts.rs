@@ -156,7 +156,12 @@ async fn examine(session: &Session, needs: &Needs) -> Result<Vec<Finding>, Contr
     } else {
         "limited"
     };
-    let call = Call::script(SCRIPT, [grade]).limit(Duration::from_secs(60));
+    let is_container = matches!(session.host().access, Access::Exec(_));
+    let call = Call::script(
+        SCRIPT,
+        [grade, if is_container { "container" } else { "machine" }],
+    )
+    .limit(Duration::from_secs(60));
     let output = session.run_with(call).await?.stdout;
     findings.extend(output.lines().filter_map(|line| finding(name, line)));
     Ok(findings)
@@ -196,5 +201,6 @@ async fn clock_offset(session: &Session) -> Result<Finding, ControlError> {
     );
     let fix = format!("on {}, run `timedatectl set-ntp true`", session.name());
     let finding = Finding::limited(session.name(), "clock offset", found, fix);
-    Ok(finding.only_if(offset_ms.abs() > OFFSET_MAX_MS))
+    let error_ms = round_trip.as_millis().cast_signed() / 2;
+    Ok(finding.only_if(offset_ms.abs() - error_ms > OFFSET_MAX_MS))
 }

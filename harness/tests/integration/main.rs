@@ -37,6 +37,7 @@ mod run_injector;
 mod run_lab;
 mod run_plan;
 mod run_postgresql;
+mod run_reboot;
 mod run_services;
 mod run_sources;
 mod run_system_files;

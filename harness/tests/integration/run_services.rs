@@ -165,7 +165,7 @@ fn a_service_that_exits_is_reported_and_restarted_by_its_policy() {
     let Some(engine) = stack() else { return };
     let output = command(&engine, &["kill: store"], "")
         .env("WORKER", "gives-up")
-        .exits(1);
+        .exits(2);
     assert_contains(&output.text(), &["the store is gone"]);
     let waiver = "expect: {crashes: allowed}";
     command(&engine, &["kill: store", "kill: worker"], waiver)

@@ -25,7 +25,7 @@ impl Engine {
         Self::podman(packages)
     }
 
-    /// `packages` has further ones that the test needs, each with a program. Moves this thread to a new network.
+    /// `packages` has further ones that the test needs, each with a program. Moves this thread to new namespaces.
     pub(crate) fn podman(packages: &[(&str, &str)]) -> Result<Self, String> {
         let needed = [("podman", "podman"), ("runc", "runc")]
             .iter()
@@ -37,7 +37,11 @@ impl Engine {
         if !missing.is_empty() {
             packages::install(&missing)?;
         }
-        unshare(CloneFlags::CLONE_NEWNET).map_err(|_| "containers require root")?;
+        unshare(CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWNS)
+            .map_err(|_| "containers require root")?;
+        Command::new("mount")
+            .args(["--make-rprivate", "/"])
+            .exits(0);
         Command::new("ip")
             .args(["link", "set", "lo", "up"])
             .exits(0);

@@ -17,8 +17,11 @@ fn main() -> ExitCode {
         ["verify", "manual"] => verify::manual(),
         ["verify", "upgrade"] => verify::upgrade(),
         ["verify", "semver"] => verify::semver(),
+        ["verify", "containers"] => verify::containers(),
         _ => {
-            eprintln!("usage: cargo demo | cargo verify [quick | manual | upgrade | semver]");
+            eprintln!(
+                "usage: cargo demo | cargo verify [quick | manual | upgrade | semver | containers]"
+            );
             return ExitCode::from(64);
         }
     };

@@ -73,6 +73,20 @@ pub(crate) fn upgrade() -> bool {
         && run("upgrade", script("try-upgrade").arg(binaries("debug"))).ok
 }
 
+/// `cargo verify containers`: tests with a real Docker and a real Kubernetes.
+pub(crate) fn containers() -> bool {
+    let on = |engine| {
+        run(
+            engine,
+            script("try-containers").arg(engine).arg(binaries("debug")),
+        )
+        .ok
+    };
+    run("build", &mut cargo("test --no-run --workspace")).ok
+        && run("doctor", &mut ordeal("doctor --fix")).ok
+        && ["docker", "kubernetes"].map(on) == [true; 2]
+}
+
 /// `cargo verify semver`: compares the public items of the libraries with the last release.
 pub(crate) fn semver() -> bool {
     run("semver", &mut script("check-semver")).ok

@@ -9,9 +9,9 @@
 # If a shard finds a violation, the others continue, and the Job ends as Failed. `kubectl wait` would
 # miss that, because it waits for one condition, and by default for 30 s.
 #
-# IMAGE needs `ordeal`, `ordeal-node`, openssh-server, iptables, and the playbooks in /playbooks. All
-# pods must be able to write to the volume `campaign`. The lab creates network namespaces, so the pods
-# are privileged. To avoid that, run on other hosts with `--on inventory.yaml`.
+# IMAGE is the one of `.ci/Containerfile`, or any with `ordeal`, `ordeal-node`, openssh-server, openssh-client,
+# iproute2, iptables and procps. All pods must be able to write to the volume `campaign`. The lab creates network
+# namespaces, so the pods are privileged. To avoid that, run on other hosts with `--on inventory.yaml`.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -39,7 +39,7 @@ spec:
           command: [sh, -c]
           args:
             - >-
-              exec ordeal run --matrix /playbooks/campaigns/node.yaml --seed 1 --resume
+              exec ordeal run --matrix campaigns/node --seed 1 --resume
               --shard $((JOB_COMPLETION_INDEX + 1))/8
               --store /campaign/shard-$JOB_COMPLETION_INDEX
           volumeMounts:

@@ -56,6 +56,17 @@ pub(super) fn take_exit_code(stderr: &mut String) -> Result<i32, String> {
     Ok(code)
 }
 
+/// Adds the remedy to the message of an engine that has found no shell in a container.
+pub(super) fn with_remedy(message: &str) -> String {
+    if !(message.contains("sh") && message.contains("executable file")) {
+        return message.to_owned();
+    }
+    format!(
+        "{message}; a system with a `daemon` needs a shell in the image. To test the services of a Compose \
+         file as they are, write a system without one: `ordeal new system --from compose.yaml`"
+    )
+}
+
 /// The address from which this machine reaches a host. Consults the routes, and sends nothing.
 pub(super) fn source_address(host: IpAddr) -> Option<IpAddr> {
     let any = match host {

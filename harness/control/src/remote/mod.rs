@@ -21,6 +21,7 @@ pub mod lock;
 mod login_shell;
 pub mod route;
 mod session;
+mod shells;
 mod ssh;
 mod upload;
 

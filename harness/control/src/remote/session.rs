@@ -13,6 +13,7 @@ use tracing::{debug, warn};
 
 use super::channel::{Channel, Ending};
 use super::route::Tunnel;
+use super::shells::{INPUT_BYTES_MAX, Shells};
 use super::{ControlError, exec, ssh};
 use crate::cluster::{Access, Host};
 use crate::programs;
@@ -107,7 +108,7 @@ pub struct Session {
 enum Transport {
     Ssh(Arc<ssh::Connection>),
     /// See [`Access::Exec`].
-    Exec(Vec<String>),
+    Exec(Shells),
 }
 
 /// The login user, and the address that the host sees as the source of the connection.
@@ -126,8 +127,7 @@ async fn read(pipe: impl AsyncRead + Unpin) -> io::Result<Vec<u8>> {
     let max = OUTPUT_MEBIBYTES_MAX << 20;
     pipe.take(max + 1).read_to_end(&mut output).await?;
     if output.len() as u64 > max {
-        let message = format!("more than {OUTPUT_MEBIBYTES_MAX} MiB of output");
-        return Err(io::Error::new(ErrorKind::FileTooLarge, message));
+        return Err(ErrorKind::FileTooLarge.into());
     }
     Ok(output)
 }
@@ -139,7 +139,7 @@ impl Session {
             Access::Ssh(options) => {
                 Transport::Ssh(ssh::Connection::open(host, options, folder).await?)
             }
-            Access::Exec(command) => Transport::Exec(command.clone()),
+            Access::Exec(command) => Transport::Exec(Shells::new(command)),
         };
         let mut session = Self {
             host: host.clone(),
@@ -308,6 +308,24 @@ impl Session {
             command: call.display(),
             why,
         };
+        let unread = |error: io::Error| match error.kind() {
+            ErrorKind::FileTooLarge => ControlError::Failed {
+                host: self.host.name.clone(),
+                command: call.display(),
+                status: "stopped".into(),
+                output: format!("more than {OUTPUT_MEBIBYTES_MAX} MiB of output"),
+            },
+            _ => lost(error.to_string()),
+        };
+        if let Transport::Exec(shells) = &self.transport
+            && call.stdin.len() <= INPUT_BYTES_MAX
+        {
+            let (shell, argv) = (shells.take()?, self.argv(call));
+            return shells
+                .run(shell, &argv, &call.stdin, OUTPUT_MEBIBYTES_MAX << 20)
+                .await
+                .map_err(unread);
+        }
         let Channel {
             mut stdin,
             stdout,
@@ -321,18 +339,9 @@ impl Session {
             Ok(())
         };
         let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
-        let (stdout, mut stderr) = match tokio::try_join!(feed, read(stdout), read(stderr)) {
-            Ok(((), stdout, stderr)) => (text(stdout), text(stderr)),
-            Err(error) if error.kind() == ErrorKind::FileTooLarge => {
-                return Err(ControlError::Failed {
-                    host: self.host.name.clone(),
-                    command: call.display(),
-                    status: "stopped".into(),
-                    output: error.to_string(),
-                });
-            }
-            Err(error) => return Err(lost(error.to_string())),
-        };
+        let ((), stdout, stderr) =
+            tokio::try_join!(feed, read(stdout), read(stderr)).map_err(unread)?;
+        let (stdout, mut stderr) = (text(stdout), text(stderr));
         let code = match ending.await {
             Ending::Exited(code) => code,
             Ending::InStderr => Some(exec::take_exit_code(&mut stderr).map_err(lost)?),
@@ -347,6 +356,16 @@ impl Session {
 
     /// Starts a command as root, under its time limit. A limit of zero means none.
     pub async fn open_channel(&self, call: &Call) -> Result<Channel, ControlError> {
+        let argv = self.argv(call);
+        let argv: Vec<&str> = argv.iter().map(String::as_str).collect();
+        match &self.transport {
+            Transport::Ssh(connection) => connection.start(&argv).await,
+            Transport::Exec(shells) => exec::start(&shells.exec, &argv),
+        }
+    }
+
+    /// The words that run a command as root, under its time limit.
+    fn argv(&self, call: &Call) -> Vec<String> {
         let path = format!("PATH={}", programs::PATH);
         let seconds = format!("{:.3}", call.limit.as_secs_f64());
         let mut argv = Vec::new();
@@ -354,10 +373,9 @@ impl Session {
             argv.extend(["sudo", "-n"]);
         }
         argv.extend(["env", &path, "timeout", "--kill-after=2", &seconds]);
-        argv.extend(call.argv.iter().map(String::as_str));
-        match &self.transport {
-            Transport::Ssh(connection) => connection.start(&argv).await,
-            Transport::Exec(command) => exec::start(command, &argv),
-        }
+        argv.into_iter()
+            .map(str::to_owned)
+            .chain(call.argv.iter().cloned())
+            .collect()
     }
 }

@@ -280,10 +280,13 @@ impl Plan {
         let wanted = self.loaded.playbook.nodes;
         if cluster.hosts.len() < wanted {
             let has = cluster.hosts.len();
-            let message = format!(
+            let mut message = format!(
                 "{wanted} nodes required, but the cluster {} has {has} hosts",
                 cluster.name
             );
+            if self.loaded.parameters.contains_key("nodes") {
+                message = format!("{message}; add `--set nodes={has}`");
+            }
             return Err(self.loaded.source.error(&["nodes".into()], message));
         }
         self.client_hosts(cluster)?;

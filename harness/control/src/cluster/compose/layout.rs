@@ -14,11 +14,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
+use super::FOLDER;
 use super::file::{Part, Service, Stack};
 use super::mounts::{Content, Mount};
 use crate::digest::sha256;
-
-pub(super) const FOLDER: &str = "/var/lib/ordeal/compose";
 
 /// The label of everything that belongs to a project. Its value is the project's name.
 pub(super) const LABEL: &str = "io.ordeal.project";

@@ -32,6 +32,9 @@ pub use project::Project;
 /// The beginning of the selector of a [`Project`]. The path of its Compose file follows.
 pub const PREFIX: &str = "compose:";
 
+/// The folder with the files and the mounts of all projects.
+pub(super) const FOLDER: &str = "/var/lib/ordeal/compose";
+
 /// On the host of a service: the program that controls its container. See `container.sh`.
 pub const CONTAINER: &str = "/var/lib/ordeal/container";
 

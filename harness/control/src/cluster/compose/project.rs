@@ -12,12 +12,12 @@ use std::process::Command;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use serde_json::Value;
 
-use super::PREFIX;
 use super::engine::Engine;
 use super::file::{Image, Part, Service, Stack};
-use super::layout::{Container, FOLDER, Layout};
+use super::layout::{Container, Layout};
 use super::mounts::{Content, Mount};
 use super::options::{items, text};
+use super::{FOLDER, PREFIX};
 use crate::cluster::{Access, Cluster, ClusterError, Host, Kind};
 use crate::programs;
 

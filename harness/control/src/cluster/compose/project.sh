@@ -73,9 +73,14 @@ furnish) # NODE
     for place in /run/ordeal /dev/shm /opt /var/tmp /var/lib/ordeal; do
         mount --make-slave "$(findmnt -no TARGET -T $place | tail -n 1)" || exit
     done
-    mount -t tmpfs -o mode=755 tmpfs /run/ordeal && mount -t tmpfs tmpfs /dev/shm &&
-        mount --bind "$node/opt" /opt && mount --bind "$node/tmp" /var/tmp && mount --bind "$node" /var/lib/ordeal || exit
-    cd / || exit
+    # The host must not see the mounts of other nodes and projects. Meanwhile, its own folder waits in /opt.
+    cd / && mount --bind "$node" /opt || exit
+    for other in "${folder%/*}"/*; do
+        ! mountpoint -q -- "$other" || { mount --make-rprivate "$other" && umount --lazy "$other"; } || exit
+    done
+    mount --bind /opt /var/lib/ordeal && umount /opt &&
+        mount --bind /var/lib/ordeal/opt /opt && mount --bind /var/lib/ordeal/tmp /var/tmp &&
+        mount -t tmpfs -o mode=755 tmpfs /run/ordeal && mount -t tmpfs tmpfs /dev/shm || exit
     setsid sleep infinity </dev/null >/dev/null 2>&1 &
     echo $! >/var/lib/ordeal/keeper
     ;;

@@ -8,7 +8,7 @@ use std::thread;
 use std::time::Duration;
 
 use nix::errno::Errno;
-use nix::mount::{MsFlags, mount};
+use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sys::statvfs::{FsFlags, statvfs};
 use nix::sys::wait::wait;
 
@@ -16,6 +16,7 @@ use super::namespaces::{bind, make_namespaces, mount_proc, spawn_init};
 use super::network::{self, ip, mac_address, node_address};
 use super::processes::{self, Step};
 use super::{ClusterError, Lab, node_name};
+use crate::cluster::compose;
 use crate::programs::PATH;
 
 /// Removes capabilities from a node's root user that would affect the whole machine.
@@ -127,6 +128,14 @@ fn set_up_file_system(
     disk_mb: Option<u32>,
 ) -> Result<Option<fs::File>, ClusterError> {
     mount_proc()?;
+    // The node would take the injectors of a test of services for its own.
+    for (_, place) in mounts()
+        .iter()
+        .filter(|it| it.1.starts_with(compose::FOLDER))
+    {
+        // Fails for a mount that has gone with its parent.
+        let _ = umount2(place, MntFlags::MNT_DETACH);
+    }
     let machine = mounts();
     let plain = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
     mount_new("sysfs", "/sys", plain | MsFlags::MS_NOEXEC, None)?;
