@@ -7,8 +7,8 @@ runs:
     verdict: invalid
     symptom: "^lost:"
   - playbook: ../record/etcd-power-cut.yaml
-    set: {system.version: "3.4.23"}
-    labels: {bug: "14370", system: etcd, version: "3.4.23"}
+    set: {system.version: "3.5.16"}
+    labels: {bug: "14370", system: etcd, version: "3.5.16"}
 
   - playbook: ../record/etcd-snapshot.yaml
     set: {system.version: "3.4.7"}
@@ -21,8 +21,8 @@ runs:
     labels: {bug: "10219", system: etcd, version: "3.4.16"}
 
   - playbook: ../record/etcd-leases.yaml
-    set: {system.version: "3.4.23"}
-    labels: {bug: "15247", system: etcd, version: "3.4.23",
+    set: {system.version: "3.4.16"}
+    labels: {bug: "15247", system: etcd, version: "3.4.16",
              report: "https://github.com/etcd-io/etcd/issues/15247"}
     verdict: invalid
     symptom: "^held-twice:"
@@ -31,8 +31,8 @@ runs:
     labels: {bug: "15247", system: etcd, version: "3.5.16"}
 
   - playbook: ../record/etcd-watch-snapshot.yaml
-    set: {system.version: "3.4.23"}
-    labels: {bug: "15271", system: etcd, version: "3.4.23",
+    set: {system.version: "3.4.16"}
+    labels: {bug: "15271", system: etcd, version: "3.4.16",
              report: "https://github.com/etcd-io/etcd/issues/15271"}
     verdict: invalid
     symptom: "^watch-rewind:"
@@ -51,8 +51,8 @@ runs:
     labels: {bug: "20221", system: etcd, version: "3.6.18"}
 
   - playbook: ../canary/etcd-watch-compaction.yaml
-    set: {system.version: "3.4.23"}
-    labels: {bug: "18089", system: etcd, version: "3.4.23",
+    set: {system.version: "3.4.16"}
+    labels: {bug: "18089", system: etcd, version: "3.4.16",
              report: "https://github.com/etcd-io/etcd/issues/18089"}
     verdict: invalid
     symptom: "^lost-event:"
