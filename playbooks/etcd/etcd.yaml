@@ -20,9 +20,10 @@ parameters:
 install:
   sources:
     etcd:
+      - {when: "release == 'trixie' and not machine.debian", go: go.etcd.io/etcd/server/v3@v3.5.16}
       - {when: server, path: "{{ server }}", sha256: "{{ sha256 or '' }}"}
-      - {when: "version == '3.4.23'", debian: etcd-server/bookworm=3.4.23}
-      - {when: "version == '3.5.16'", debian: etcd-server/trixie=3.5.16}
+      - {when: "version == '3.4.23'", debian: etcd-server/bookworm=3.4.23}    # no other registry has it
+      - {when: "version == '3.5.16' and machine.debian", debian: etcd-server/trixie=3.5.16}
       - {when: "version and version is startingwith('3.4.')", conda: "etcd=={{ version }}"}
       - {when: version, go: "go.etcd.io/etcd/server/v3@v{{ version }}"}
       - {packages: {etcd-server: etcd}}
@@ -36,13 +37,18 @@ install:
     commands: [[sh, etcd-gofail.sh, build/etcd]]
   upload:
     - {when: failpoints, from: ./build/etcd, to: /var/lib/ordeal/bin/etcd}
-    - {when: release, package: "etcd-server/{{ release }}", from: usr/bin/etcd, to: /var/lib/ordeal/bin/etcd}
+    - when: release and (release != 'trixie' or machine.debian)
+      package: etcd-server/{{ release }}
+      from: usr/bin/etcd
+      to: /var/lib/ordeal/bin/etcd
 
 data: [/var/lib/ordeal/etcd]
 
 daemon:
   argv:
-    - "{{ '/var/lib/ordeal/bin/' if release or failpoints else sources.etcd ~ '/bin/' if sources.etcd else '' }}etcd"
+    - >-
+      {{ '/var/lib/ordeal/bin/' if failpoints or release and (release != 'trixie' or machine.debian)
+      else sources.etcd ~ '/bin/' if sources.etcd else '' }}etcd
     - --name={{ node.name }}
     - --data-dir=/var/lib/ordeal/etcd
     - --listen-client-urls=http://{{ node.address }}:{{ client_port }}

@@ -7,17 +7,10 @@ parameters:
 
 install:
   packages: {python3: /usr/bin/python3}
-  build:
-    packages: {python3-pip: /usr/lib/python3/dist-packages/pip}
-    commands:
-      - - sh
-        - -c
-        - >-
-          test -e build/antithesis-0.4.0/antithesis ||
-          /usr/bin/python3 -m pip install --quiet --no-compile --target build/antithesis-0.4.0 antithesis==0.4.0
+  sources:
+    antithesis: [{pypi: antithesis==0.4.0}]
   upload:
     - {from: ./journal-store.py, to: /var/lib/ordeal/bin/journal-store.py}
-    - {from: ./build/antithesis-0.4.0, to: /var/lib/ordeal/python}
 
 data: [/var/lib/ordeal/journal-store]
 
@@ -29,7 +22,7 @@ daemon:
     - "{{ port }}"
     - /var/lib/ordeal/journal-store/journal
     - "{{ bug }}"
-  env: {PYTHONPATH: /var/lib/ordeal/python}
+  env: {PYTHONPATH: "{{ sources.antithesis }}/lib"}
   log: /var/log/ordeal-journal-store.log
 
 ready: {http: {path: /}, answer: status == 200}

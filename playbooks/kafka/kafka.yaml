@@ -16,7 +16,9 @@ install:
   sources:
     kafka:
       - maven: org.apache.kafka:kafka_2.13:{{ version }} org.slf4j:slf4j-simple:1.7.36
-        packages: {default-jre-headless: java}
+    java:
+      - {when: "machine.debian or machine.java >= 17", packages: {default-jre-headless: java}}
+      - {conda: openjdk==17.0.18}
     confluent-kafka: [{pypi: confluent-kafka==2.16.2, packages: {python3: /usr/bin/python3}}]
   upload:
     - {from: ./kafka-admin.py, to: /var/lib/ordeal/bin/kafka-admin.py, mode: "644"}
@@ -28,7 +30,8 @@ files:
       '{{ node.address }}:{{ port }}' "$@"
   # The options after the first let it start faster.
   /var/lib/ordeal/kafka-java.sh: |
-    exec java -Xmx384m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp '{{ sources.kafka }}/lib/*' "$@"
+    exec {{ sources.java ~ '/bin/' if sources.java else '' }}java -Xmx384m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 \
+      -cp '{{ sources.kafka }}/lib/*' "$@"
   /var/lib/ordeal/kafka.properties: |
     node.id={{ node.id }}
     process.roles={{ node.roles | join(",") }}

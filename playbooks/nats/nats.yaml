@@ -1,7 +1,7 @@
 name: nats
 about: >-
-  NATS with JetStream: a replicated stream as a log, and a key-value bucket as registers. The server is
-  Debian's, and the client library comes from PyPI.
+  NATS with JetStream: a replicated stream as a log, and a key-value bucket as registers. The server is by
+  default the version of Debian 13, and the client library comes from PyPI.
 
 parameters:
   version: ""                   # such as 2.14.7
@@ -20,11 +20,12 @@ install:
   sources:
     nats-server:
       - {when: server, path: "{{ server }}", sha256: "{{ sha256 or '' }}"}
-      - {when: "version == '2.10.27'", debian: nats-server/trixie=2.10.27}
+      - {when: "version == '2.10.27' and machine.debian", debian: nats-server/trixie=2.10.27}
       - {when: version, go: "github.com/nats-io/nats-server/v2@v{{ version }}"}
+      - {when: "release == 'trixie' and not (binary or machine.debian)", go: github.com/nats-io/nats-server/v2@v2.10.27}
   upload:
     - {when: binary, from: "{{ binary }}", to: /var/lib/ordeal/bin/nats-server}
-    - when: not (binary or server or version)
+    - when: not (binary or sources['nats-server'])
       package: nats-server/{{ release }}
       from: usr/sbin/nats-server
       to: /var/lib/ordeal/bin/nats-server

@@ -79,12 +79,13 @@ promises: {nodes: [1], level: serializable, workloads: [append, register, bank]}
 client:
   exec:
     argv:
-      - /usr/bin/python3        # the one that sees Debian's packages
+      - "{{ '/usr/bin/' if machine.apt else '' }}python3"    # the one that sees its library
       - ./postgresql-client.py
       - "{{ port }}"
       - "{{ isolation }}"
     shared: true
     packages: {python3-psycopg2: /usr/lib/python3/dist-packages/psycopg2}
+    python_without_apt: [psycopg2-binary==2.9.11]
   timeout: 2s
 
 operations:

@@ -14,6 +14,7 @@ install:
     raft-rs:
       - crate: raft@{{ version }} protobuf@2.28.0 tiny_http@0.12.0 crc32fast@1.4.2
         main: ./raft-rs/main.rs
+        lock: "{{ './raft-rs/Cargo.lock' if version == '0.7.0' else '' }}"
 
 data: [/var/lib/ordeal/raft-rs]
 

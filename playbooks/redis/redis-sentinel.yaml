@@ -20,7 +20,9 @@ install:
       - {when: server, path: "{{ server }}", sha256: "{{ sha256 or '' }}"}
       - {when: version, conda: "redis-server=={{ version }}"}
       - {packages: {redis-server: redis-server, redis-sentinel: redis-sentinel}}
-  packages: {redis-tools: redis-cli}
+    redis-cli:
+      - {when: version and not (server or machine.apt), conda: "redis-server=={{ version }}"}
+      - {packages: {redis-tools: redis-cli}}
 
 data: [/var/lib/ordeal/redis]
 files:                          # Redis and its sentinels keep their roles in these files
@@ -61,14 +63,15 @@ daemon:
   log: /var/log/ordeal-redis.log
 
 version:
-  command: [redis-cli, -h, "{{ node.address }}", -p, "{{ port }}", info, server]
+  command: [&cli "{{ sources['redis-cli'] ~ '/bin/' if sources['redis-cli'] else '' }}redis-cli",
+            -h, "{{ node.address }}", -p, "{{ port }}", info, server]
   answer: (text | split("redis_version:") | list)[1] | split | first
 
 ready:                          # the sentinels must have found each other
-  command: [redis-cli, -h, "{{ node.address }}", -p, "{{ sentinel_port }}", info, sentinel]
+  command: [*cli, -h, "{{ node.address }}", -p, "{{ sentinel_port }}", info, sentinel]
   answer: "'status=ok' in text and 'sentinels=' ~ (nodes | length) in text"
 leader:
-  command: [redis-cli, -h, "{{ node.address }}", -p, "{{ sentinel_port }}", sentinel,
+  command: [*cli, -h, "{{ node.address }}", -p, "{{ sentinel_port }}", sentinel,
             get-master-addr-by-name, ordeal]
   answer: text | split | first
 
@@ -77,9 +80,10 @@ promises: {with: {appendonly: "yes", appendfsync: always}, nodes: [1]}
 
 client:
   exec:
-    argv: [/usr/bin/python3, ./redis-client.py, "{{ sentinel_port }}"]
+    argv: ["{{ '/usr/bin/' if machine.apt else '' }}python3", ./redis-client.py, "{{ sentinel_port }}"]
     shared: true
     packages: {python3-redis: /usr/lib/python3/dist-packages/redis}
+    python_without_apt: [redis==4.3.4]
   timeout: 2s
 
 operations:

@@ -15,7 +15,9 @@ install:
     redis-server:
       - {when: server, path: "{{ server }}", sha256: "{{ sha256 or '' }}"}
       - {conda: "redis-server=={{ version }}"}
-  packages: {redis-tools: redis-cli}
+    redis-cli:
+      - {when: not (server or machine.apt), conda: "redis-server=={{ version }}"}
+      - {packages: {redis-tools: redis-cli}}
 
 data: [/var/lib/ordeal/redis]
 
@@ -26,14 +28,15 @@ daemon:
   log: /var/log/ordeal-redis.log
 
 version:
-  command: [redis-cli, -h, "{{ node.address }}", -p, "{{ port }}", info, server]
+  command: [&cli "{{ sources['redis-cli'] ~ '/bin/' if sources['redis-cli'] else '' }}redis-cli",
+            -h, "{{ node.address }}", -p, "{{ port }}", info, server]
   answer: (text | split("redis_version:") | list)[1] | split | first
 ready:
-  command: [redis-cli, -h, "{{ node.address }}", -p, "{{ port }}", ping]
+  command: [*cli, -h, "{{ node.address }}", -p, "{{ port }}", ping]
   answer: text | trim == 'PONG'
 
 chores:
-  rewrite-log: [[redis-cli, -e, -h, "{{ node.address }}", -p, "{{ port }}", bgrewriteaof]]
+  rewrite-log: [[*cli, -e, -h, "{{ node.address }}", -p, "{{ port }}", bgrewriteaof]]
 
 promises:
   nodes: [1]
@@ -41,9 +44,10 @@ promises:
 
 client:
   exec:
-    argv: [/usr/bin/python3, ./redis-waitaof-client.py, "{{ port }}"]
+    argv: ["{{ '/usr/bin/' if machine.apt else '' }}python3", ./redis-waitaof-client.py, "{{ port }}"]
     shared: true
     packages: {python3-redis: /usr/lib/python3/dist-packages/redis}
+    python_without_apt: [redis==4.3.4]
   timeout: 4s
 
 operations:

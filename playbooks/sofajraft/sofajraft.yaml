@@ -13,13 +13,15 @@ install:
     sofajraft:
       - maven: com.alipay.sofa:jraft-core:{{ version }} org.slf4j:slf4j-simple:1.7.36
         main: ./sofajraft/Store.java
-        packages: {default-jre-headless: java}
+    java:
+      - {when: "machine.debian or machine.java >= 11", packages: {default-jre-headless: java}}
+      - {conda: openjdk==17.0.18}
 
 data: [/var/lib/ordeal/sofajraft]
 
 daemon:
   argv:
-    - java
+    - "{{ sources.java ~ '/bin/' if sources.java else '' }}java"
     - -Xmx256m
     - -XX:+UseSerialGC          # this and the next option let it start faster
     - -XX:TieredStopAtLevel=1

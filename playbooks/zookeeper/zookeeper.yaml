@@ -19,7 +19,7 @@ parameters:
 install:
   sources:
     zookeeper:
-      - {when: server, path: "{{ server }}", sha256: "{{ sha256 or '' }}", packages: {default-jre-headless: java}}
+      - {when: server, path: "{{ server }}", sha256: "{{ sha256 or '' }}"}
       - when: version
         # The server needs the other libraries, but its project file leaves them to the user.
         maven: >-
@@ -27,13 +27,17 @@ install:
           org.xerial.snappy:snappy-java:1.1.10.5 commons-cli:commons-cli:1.5.0
           org.eclipse.jetty:jetty-servlet:9.4.56.v20240826 com.fasterxml.jackson.core:jackson-databind:2.15.2
           org.slf4j:slf4j-api:1.7.36 org.slf4j:slf4j-simple:1.7.36
-        packages: {default-jre-headless: java}
       - {packages: {zookeeper: /usr/share/java/zookeeper.jar}}
+    java:
+      - when: (server or version) and (machine.debian or machine.java >= 8)
+        packages: {default-jre-headless: java}
+      - {when: server or version, conda: openjdk==17.0.18}
 
 data: [/var/lib/ordeal/zookeeper]
 files:
   /var/lib/ordeal/zookeeper-cli.sh: |
-    {% if sources.zookeeper %}exec java -cp '{{ sources.zookeeper }}/lib/*' org.apache.zookeeper.ZooKeeperMain "$@"
+    {% if sources.zookeeper %}exec {{ sources.java ~ '/bin/' if sources.java else '' }}java \
+      -cp '{{ sources.zookeeper }}/lib/*' org.apache.zookeeper.ZooKeeperMain "$@"
     {% else %}exec /usr/share/zookeeper/bin/zkCli.sh "$@"{% endif %}
   /var/lib/ordeal/zookeeper-logback.xml: |
     <configuration>
@@ -61,7 +65,7 @@ files:
 
 daemon:
   argv:
-    - java
+    - "{{ sources.java ~ '/bin/' if sources.java else '' }}java"
     - -Xmx256m
     - -XX:+UseSerialGC          # this and the next option let it start faster
     - -XX:TieredStopAtLevel=1
@@ -123,12 +127,13 @@ promises:
 client:
   exec:
     argv:
-      - /usr/bin/python3        # the one that sees Debian's packages
+      - "{{ '/usr/bin/' if machine.apt else '' }}python3"    # the one that sees its library
       - ./zookeeper-client.py
       - "{{ client_port }}"
       - "{{ reads }}"
     shared: true
     packages: {python3-kazoo: /usr/lib/python3/dist-packages/kazoo}
+    python_without_apt: [kazoo==2.10.0]
   timeout: 2s
 
 operations:

@@ -124,7 +124,9 @@ fn no_path_or_registry_of_one_machine_is_committed() {
         ["npmjs", ".org"].concat(),
         ["deb.debian", ".org"].concat(),
     ];
-    let files = sources().into_iter().filter(|it| it.path != "Cargo.lock");
+    let files = sources()
+        .into_iter()
+        .filter(|it| !it.path.ends_with("Cargo.lock"));
     // Vagrant's guests have this user by convention.
     let vagrant = ["/home", "/vagrant/"].concat();
     let is_foreign =

@@ -5,11 +5,11 @@ set -eu
 package=$1
 release=$2
 folder=$3
-mirror() { apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | head -n 1; }
+mirror() { apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' 2>/dev/null | head -n 1; }
 # The package lists may be missing.
-[ "$(mirror)" ] || apt-get update -q >&2
+[ "$(mirror)" ] || ! command -v apt-get >/dev/null || apt-get update -q >&2 || true
 if [ -z "$(mirror)" ]; then
-    echo "apt knows no Debian mirror on this machine" >&2
+    echo "this needs apt with a Debian mirror, which this machine lacks; choose another version, or give your own build" >&2
     exit 1
 fi
 mkdir -p -- "${folder%/*}"

@@ -433,6 +433,9 @@ pub struct ExecDefinition {
     /// in an environment of their own, whose `python3` is the first one in the PATH.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub python: Vec<String>,
+    /// Python packages that replace `packages` on a machine without apt. They are installed like `python`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub python_without_apt: Vec<String>,
     /// The timeout until a program has started and answered its first operation.
     #[serde(default = "half_a_minute")]
     pub within: Span,

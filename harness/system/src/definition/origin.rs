@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Origin {
-    /// An expression over the parameters. The first origin for which it holds is used.
+    /// An expression over the parameters and `machine`. The first origin for which it holds is used.
     pub when: Option<String>,
     /// A package of any Debian release, which is not installed: `etcd-server/trixie=3.5.16`.
     pub debian: Option<String>,
@@ -27,6 +27,8 @@ pub struct Origin {
     pub rust_crate: Option<String>,
     /// A source file in Java, Go or Rust that is built with the packages.
     pub main: Option<String>,
+    /// The `Cargo.lock` that fixes the dependencies of a `main` in Rust. None if it is empty.
+    pub lock: Option<String>,
     /// A program, an archive, a folder, or the URL of a program or an archive.
     pub path: Option<String>,
     /// The checksum of `path`. A URL needs one.

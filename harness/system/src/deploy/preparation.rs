@@ -16,10 +16,8 @@ use ordeal_control::{Call, Session, packages, user_state};
 
 use crate::System;
 use crate::definition::ExecDefinition;
+use crate::sources::tools;
 use crate::{former, shipped};
-
-/// Debian's Python, which sees the libraries of Debian's packages.
-const PYTHON: &str = "/usr/bin/python3";
 
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -34,10 +32,13 @@ impl System {
         let is_built = is_built.map_err(|why| anyhow!("install: build: when: {why}"))?;
         let build = build.filter(|_| is_built);
         if let Some(build) = build {
-            install_missing(&build.packages, &format!("the build of {name}"), progress)?;
+            let installed =
+                install_missing(&build.packages, &format!("the build of {name}"), progress);
+            installed.map_err(|error| self.advise_version(error))?;
         }
         if kind == Kind::Lab {
-            install_missing(&install.packages, name, progress)?;
+            let installed = install_missing(&install.packages, name, progress);
+            installed.map_err(|error| self.advise_version(error))?;
         }
         for upload in self.all_uploads()? {
             if let Some(package) = upload.package.filter(|package| package.version().is_none()) {
@@ -63,6 +64,15 @@ impl System {
             run(&argv, folder)?;
         }
         Ok(())
+    }
+
+    /// A system that uses the machine's packages by default can come from a registry instead.
+    fn advise_version(&self, error: anyhow::Error) -> anyhow::Error {
+        let is_unset = self.parameters.get("version").is_some_and(|it| it == "");
+        if is_unset && self.sources.is_empty() && !self.definition.install.sources.is_empty() {
+            return anyhow!("{error}\nor fetch a version with `--set system.version=VERSION`");
+        }
+        error
     }
 
     /// Installs the libraries of the client program on this machine.
@@ -170,21 +180,7 @@ pub(crate) fn install_python(packages: &[String], progress: &dyn Fn(&str)) -> Re
         return Ok(());
     }
     progress(&format!("install Python packages: {}", packages.join(" ")));
-    let here = Path::new("/");
-    let python = |arguments: &[&str]| run(&[&[PYTHON][..], arguments].concat(), here);
-    if python(&["-c", "import ensurepip, venv"]).is_err() {
-        progress("install python3-venv, because the client's libraries need a Python environment");
-        packages::install(&["python3-venv"]).map_err(anyhow::Error::msg)?;
-    }
-    let path = folder
-        .to_str()
-        .context("the path of the cache is not UTF-8")?;
-    python(&["-m", "venv", "--clear", "--system-site-packages", path])?;
-    let own_python = format!("{path}/bin/python3");
-    let mut pip = vec![own_python.as_str(), "-m", "pip", "install", "--quiet"];
-    pip.extend(["--disable-pip-version-check", "--no-input", "--"]);
-    pip.extend(packages.iter().map(String::as_str));
-    if let Err(error) = run(&pip, here) {
+    if let Err(error) = tools::python_environment(&folder, packages, progress) {
         fs::remove_dir_all(&folder).ok();
         return Err(error);
     }

@@ -3,25 +3,22 @@
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use ordeal_control::digest::sha256;
 use ordeal_control::packages::{self, ReleasePackage};
-use ordeal_control::{Call, Session, programs, secrets, user_state};
+use ordeal_control::{Call, Session, secrets, user_state};
 use tokio::sync::Semaphore;
 
 use super::pin::{Pin, Registry};
+use super::tools::{self, Failure};
 use super::{Chosen, Location};
 
 const FETCH: &str = include_str!("fetch.sh");
 const UNPACK: &str = include_str!("unpack.sh");
 
 const UNPACK_TIMEOUT: Duration = Duration::from_secs(900);
-
-/// The number of lines of a client's output in an error.
-const ERROR_LINES: usize = 8;
 
 /// Limits concurrent uploads, because each one holds its archive in memory.
 static UPLOADS: Semaphore = Semaphore::const_new(3);
@@ -58,20 +55,18 @@ impl Chosen {
         };
         self.install_clients(progress)?;
         progress(&format!("fetch {what}"));
-        let packed = self.pack(&cache);
-        let private = packed.with_context(|| format!("cannot fetch {what}"))?;
-        if let Some(private) = private.lines().next() {
-            let private = private.strip_prefix("./").unwrap_or("everything");
-            progress(&format!(
-                "{private} in {what} is private, so only root can read it on the nodes; a daemon \
-                 of another user needs `chmod -R a+rX` first"
-            ));
-        }
-        Ok(())
+        let packed = self.pack(&cache, &|line| match line.strip_prefix("private:") {
+            Some(private) => progress(&format!(
+                "{} in {what} is private, so only root can read it on the nodes; a daemon \
+                 of another user needs `chmod -R a+rX` first",
+                private.strip_prefix("./").unwrap_or("everything")
+            )),
+            None => progress(line),
+        });
+        packed.with_context(|| format!("cannot fetch {what}"))
     }
 
-    /// Returns the first of the user's files that others cannot read, or nothing.
-    fn pack(&self, cache: &Path) -> Result<String> {
+    fn pack(&self, cache: &Path, progress: &dyn Fn(&str)) -> Result<()> {
         let (kind, arguments): (&str, Vec<OsString>) = match &self.from {
             Location::Registry(Registry::Debian, pins) => {
                 ("debian", vec![unpack_debian(&pins[0])?.into()])
@@ -86,52 +81,36 @@ impl Chosen {
             }
             Location::Url(url, digest) => ("url", vec![url.into(), digest.into()]),
         };
-        let main = self.main().map(|main| self.find(main)).transpose()?;
-        let output = Command::new("sh")
-            .args(["-c", FETCH, "fetch", kind, &self.name])
-            .arg(cache)
-            .arg(self.folder())
-            .arg(main.unwrap_or_default())
-            .args(arguments)
-            .env("PATH", search_path())
-            .stdin(Stdio::null())
-            .output()
-            .context("cannot run sh")?;
-        if output.status.success() {
-            return Ok(String::from_utf8_lossy(&output.stdout).into());
+        let mut all: Vec<OsString> = vec![kind.into(), (&self.name).into(), cache.into()];
+        all.push(self.folder().into());
+        for file in [self.main(), self.lock.as_deref()] {
+            let file = file.map(|file| self.find(file)).transpose()?;
+            all.push(file.unwrap_or_default().into());
         }
-        let text = String::from_utf8_lossy(&output.stderr);
-        let lines: Vec<&str> = text
-            .lines()
-            .filter(|it| it.contains(char::is_alphabetic))
-            .collect();
-        // Maven explains itself first, and then how to get help.
-        let shown = match kind {
-            "maven" => &lines[..lines.len().min(ERROR_LINES / 2)],
-            _ => &lines[lines.len().saturating_sub(ERROR_LINES)..],
+        all.extend(arguments);
+        let Err(failure) = tools::run(FETCH, all, progress)? else {
+            return Ok(());
         };
-        let shown = shown.join("\n");
+        let shown = match failure {
+            Failure::Explained(why) => bail!("{}", secrets::mask(&why)),
+            // Maven explains itself first, and then how to get help.
+            Failure::Output(lines) if kind == "maven" => {
+                lines[..lines.len().min(tools::ERROR_LINES / 2)].join("\n")
+            }
+            Failure::Output(lines) => tools::tail(&lines),
+        };
         if matches!(self.from, Location::Registry(..)) {
             bail!("check that this version exists there. The client said:\n{shown}");
         }
         bail!("{}", secrets::mask(&shown));
     }
 
-    /// Installs the Debian packages of the missing programs that `fetch.sh` needs.
+    /// Installs the Debian packages of the missing programs that download and unpack the user's files.
     fn install_clients(&self, progress: &dyn Fn(&str)) -> Result<()> {
-        const PIP: (&str, &str) = ("python3-pip", "/usr/lib/python3/dist-packages/pip");
-        let path = search_path();
-        let has = |file: &str| std::env::split_paths(&path).any(|it| it.join(file).exists());
+        let has = |file: &str| tools::find(file).is_some();
         let mut needed = match &self.from {
-            Location::Registry(Registry::Debian, _) | Location::Path(..) => vec![],
-            Location::Registry(Registry::Conda, _) if has("micromamba") => vec![],
-            Location::Registry(Registry::Conda | Registry::Pypi, _) => vec![PIP],
-            Location::Registry(Registry::Maven, _) => {
-                vec![("maven", "mvn"), ("default-jdk-headless", "javac")]
-            }
-            Location::Registry(Registry::Go, _) => vec![("golang-go", "go")],
-            Location::Registry(Registry::Crate, _) => vec![("cargo", "cargo")],
             Location::Url(..) => vec![("curl", "curl")],
+            _ => vec![],
         };
         if let Location::Path(name, _) | Location::Url(name, _) = &self.from {
             let unpackers = [(".zip", ("unzip", "unzip")), (".xz", ("xz-utils", "xz"))];
@@ -145,11 +124,11 @@ impl Chosen {
         Ok(())
     }
 
-    /// The folder in the cache. It changes with the content of `main`, and with the processor.
+    /// The folder in the cache. It changes with the contents of `main` and `lock`, and with the processor.
     fn cache(&self) -> Result<PathBuf> {
         let mut name = format!("{}-{}", self.id(), std::env::consts::ARCH);
-        if let Some(main) = self.main() {
-            name = format!("{name}-{}", &sha256(&fs::read(self.find(main)?)?)[..8]);
+        for file in self.main().into_iter().chain(self.lock.as_deref()) {
+            name = format!("{name}-{}", &sha256(&fs::read(self.find(file)?)?)[..8]);
         }
         // The same relative path can name the servers of several projects.
         if let Location::Path(path, _) = &self.from {
@@ -187,14 +166,6 @@ impl Chosen {
         unpacked.with_context(failure)?;
         Ok(true)
     }
-}
-
-/// The user's own clients come first.
-fn search_path() -> OsString {
-    let mut path = std::env::var_os("PATH").unwrap_or_default();
-    path.push(if path.is_empty() { "" } else { ":" });
-    path.push(programs::PATH);
-    path
 }
 
 /// Returns the folder with the files of a Debian package.

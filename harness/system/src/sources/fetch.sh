@@ -1,65 +1,49 @@
 #!/bin/sh
 # Fetches a server with its registry's client, and packs it into CACHE/files.tar, with the digest in
 # CACHE/digest. Programs end up in bin/, and libraries for Java and Python in lib/.
+# It runs after `tools.sh`.
 #
-# Usage: KIND NAME CACHE FOLDER MAIN ARGUMENT...
+# Usage: KIND NAME CACHE FOLDER MAIN LOCK ARGUMENT...
 #   NAME    the name of a program that is built here, or that is given as a single file
 #   FOLDER  where the nodes unpack the files
 #   MAIN    a source file to build with the packages, or nothing
+#   LOCK    its Cargo.lock, or nothing
 # The arguments are pinned packages; for `debian` and `path` a path; for `path` and `url` then a digest.
+# shellcheck disable=SC2154
 set -euf
-kind=$1 name=$2 cache=$3 folder=$4 main=$5
-shift 5
-umask 022
-mkdir -p -- "$cache"
-work=$(mktemp -d -- "$cache/work.XXXXXX")
-trap 'chmod -R u+w -- "$work" && rm -rf -- "$work"' EXIT
-trap 'exit 1' HUP INT TERM
+kind=$1 name=$2 cache=$3 folder=$4 main=$5 cargo_lock=$6
+shift 6
+begin "$cache"
 files=$work/files
 mkdir "$work/build"
 cd "$work/build"
 
-fail() {
-    echo "$*" >&2
-    exit 1
-}
-
-# Debian has no client for conda-forge. The conda project's library on PyPI installs one.
-install_micromamba() { # PREFIX
-    /usr/bin/python3 -m pip install --quiet --no-input --disable-pip-version-check --target rattler py-rattler==0.28.0
-    PYTHONPATH=rattler /usr/bin/python3 - "$work/micromamba" "$work/build/packages" <<'END'
-import asyncio, os, pathlib, sys
-import rattler
-
-async def main():
-    records = await rattler.solve(["conda-forge"], ["micromamba"], virtual_packages=rattler.VirtualPackage.detect())
-    await rattler.install(records, sys.argv[1], cache_dir=pathlib.Path(sys.argv[2]), show_progress=False)
-
-asyncio.run(main())
-os._exit(0)  # the library's threads can crash while Python shuts down
-END
-    mkdir -p -- "$1" && mv -f -- "$work/micromamba/bin/micromamba" "$1"
-}
-
 fetch_conda() {
-    root=${cache%/*}/conda
-    PATH=$PATH:$root/bin
-    command -v micromamba >/dev/null || install_micromamba "$root/bin"
+    need_micromamba
     # Some programs have their folder compiled in, so the client must know the one on the nodes.
-    micromamba create --yes --root-prefix "$root" --prefix "$files" --relocate-prefix "$folder" \
-        --always-copy --override-channels --channel conda-forge "$@"
+    conda create --yes --prefix "$files" --relocate-prefix "$folder" --always-copy "$@" ||
+        { check_processor "$@" && exit 1; }
     rm -rf "$files/include" "$files/share/doc" "$files/share/man" "$files/conda-meta"
     find "$files" -name '*.a' -type f -delete
 }
 
 fetch_pypi() {
+    need_pip
     # With this variable, compiled modules stay valid although the times of the files change.
-    SOURCE_DATE_EPOCH=315532800 /usr/bin/python3 -m pip install --quiet --no-input --disable-pip-version-check \
-        --target "$files/lib" -- "$@"
+    export SOURCE_DATE_EPOCH=315532800
+    pip_install --target "$files/lib" -- "$@"
     [ ! -d "$files/lib/bin" ] || mv "$files/lib/bin" "$files/bin"
 }
 
 fetch_maven() {
+    about=$(mvn --batch-mode --version 2>/dev/null) || about=
+    java=$(echo "$about" | sed -n 's/^Java version: \([0-9.]*\).*/\1/p') minimum=1.8
+    [ -z "$main" ] || java=$(javac -version 2>/dev/null | cut -d ' ' -f 2) minimum=11
+    is_at_least "$(echo "$about" | sed -n 's/.*Apache Maven \([0-9.]*\).*/\1/p')" 3.6.3 || java=
+    with_toolchain java "$java" $minimum 'class file has wrong version' build_maven "$@"
+}
+
+build_maven() {
     {
         echo '<project><modelVersion>4.0.0</modelVersion>'
         echo '<groupId>ordeal</groupId><artifactId>server</artifactId><version>1</version><dependencies>'
@@ -77,6 +61,12 @@ fetch_maven() {
 }
 
 fetch_go() {
+    # Older versions ignore which one a module needs.
+    with_toolchain go "$(go env GOVERSION 2>/dev/null | sed 's/^go//; s/[ -].*//')" 1.21 \
+        'requires go >=|toolchain not available|download go1' build_go "$@"
+}
+
+build_go() {
     export GO111MODULE=on GOWORK=off CGO_ENABLED=0
     go mod init ordeal/server 2>/dev/null
     go get "$@"
@@ -85,6 +75,11 @@ fetch_go() {
 }
 
 fetch_crate() {
+    cargo=$(has cc && cargo --version 2>/dev/null | cut -d ' ' -f 2) || cargo=
+    with_toolchain rust "$cargo" 1.85 'requires rustc|requires the Cargo feature' build_crate "$@"
+}
+
+build_crate() {
     if [ -z "$main" ]; then
         cargo install --quiet --locked --no-track --root "$files" -- "$@"
         return
@@ -92,7 +87,11 @@ fetch_crate() {
     printf '[workspace]\n[package]\nname = "%s"\nversion = "0.0.0"\nedition = "2021"\n[dependencies]\n' "$name" >Cargo.toml
     for package; do printf '"%s" = "=%s"\n' "${package%@*}" "${package#*@}" >>Cargo.toml; done
     mkdir src && cp -- "$main" src/main.rs
-    cargo install --quiet --no-track --root "$files" --path .
+    if [ "$cargo_lock" ]; then
+        # `cargo install --locked` would replace the versions that do not fit.
+        cp -- "$cargo_lock" Cargo.lock && cargo fetch --quiet --locked
+    fi
+    cargo install --quiet --no-track ${cargo_lock:+--locked} --root "$files" --path .
 }
 
 fetch_debian() { # FOLDER
@@ -142,12 +141,14 @@ fetch_url() { # URL DIGEST
     take_file "$PWD/download" "${1%%[?#]*}"
 }
 
-"fetch_$kind" "$@" >&2
+"fetch_$kind" "$@"
 [ -e "$files/bin" ] || ln -s . "$files/bin"
-# Daemons that are not root must be able to read a published server. The user's private files stay private, so
-# the first of them is printed.
+# Daemons that are not root must be able to read a published server. The user's private files stay private.
 case $kind in
-path | url) readers=u && (cd "$files" && find . ! -type l ! -perm -o=r -print -quit) ;;
+path | url)
+    readers=u private=$(cd "$files" && find . ! -type l ! -perm -o=r -print -quit)
+    [ -z "$private" ] || note "private:$private"
+    ;;
 *) readers=a ;;
 esac
 umask 077

@@ -4,7 +4,9 @@
 //! whose name depends on the packages and their versions, so versions lie side by side.
 
 mod fetch;
+mod machine;
 mod pin;
+pub(crate) mod tools;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -14,6 +16,7 @@ use ordeal_control::digest::sha256;
 use ordeal_control::yaml::cursor::Cursor;
 use ordeal_control::yaml::source::YamlError;
 
+use self::machine::Machine;
 use self::pin::{Pin, Registry};
 use crate::definition::Definition;
 use crate::definition::origin::Origin;
@@ -25,6 +28,9 @@ const HOME: &str = "/opt/ordeal-sources";
 /// The variable that has the folder of each source.
 const VARIABLE: &str = "sources";
 
+/// The variable that describes this machine, unless a parameter has its name.
+const MACHINE: &str = "machine";
+
 type Parameters = BTreeMap<String, serde_json::Value>;
 
 /// A source, with the origin that the parameters select.
@@ -34,6 +40,8 @@ pub(crate) struct Chosen {
     from: Location,
     /// A source file to build with the packages, relative to the system file.
     main: Option<String>,
+    /// The `Cargo.lock` for `main`.
+    lock: Option<String>,
     /// Where the local files would be next to the system file.
     beside: BTreeMap<String, PathBuf>,
 }
@@ -53,7 +61,25 @@ pub(crate) fn choose(
     parameters: &Parameters,
     root: &Cursor,
 ) -> Result<(Vec<Chosen>, Parameters), YamlError> {
+    choose_on(Machine::this(), definition, parameters, root)
+}
+
+fn choose_on(
+    machine: Machine,
+    definition: &mut Definition,
+    parameters: &Parameters,
+    root: &Cursor,
+) -> Result<(Vec<Chosen>, Parameters), YamlError> {
     let (install, mut globals) = (&mut definition.install, parameters.clone());
+    let description = serde_json::json!(machine);
+    globals.entry(MACHINE.into()).or_insert(description);
+    if let Some(exec) = &mut definition.client.exec
+        && !machine.apt
+        && !exec.python_without_apt.is_empty()
+    {
+        exec.packages.clear();
+        exec.python.append(&mut exec.python_without_apt);
+    }
     if install.sources.is_empty() {
         return Ok((Vec::new(), globals));
     }
@@ -61,7 +87,7 @@ pub(crate) fn choose(
     if parameters.contains_key(VARIABLE) {
         return Err(all_at.error("a parameter is called `sources`, too; rename it"));
     }
-    let engine = Engine::strict(parameters);
+    let engine = Engine::strict(&globals);
     let (mut chosen, mut folders) = (Vec::new(), serde_json::Map::new());
     for (name, origins) in &install.sources {
         let at = all_at.join(name.as_str());
@@ -120,7 +146,11 @@ fn check(origin: &Origin, engine: &Engine) -> Result<(), String> {
     if origin.main.is_some() && !registries(origin).any(|(registry, _)| registry.builds()) {
         return Err("`main` needs `maven`, `go` or `crate`".into());
     }
-    let mut templates = places.into_iter().chain(&origin.sha256).chain(&origin.main);
+    if origin.lock.is_some() && (origin.rust_crate.is_none() || origin.main.is_none()) {
+        return Err("`lock` needs `crate` and `main`".into());
+    }
+    let others = [&origin.sha256, &origin.main, &origin.lock];
+    let mut templates = places.into_iter().chain(others.into_iter().flatten());
     templates.try_for_each(|template| engine.text(template, &[]).map(drop))
 }
 
@@ -136,10 +166,12 @@ impl Chosen {
         } else {
             return Ok(None);
         };
+        let lock = origin.lock.as_ref().map(render).transpose()?;
         Ok(Some(Chosen {
             name: name.to_owned(),
             from,
             main: origin.main.as_ref().map(render).transpose()?,
+            lock: lock.filter(|it| !it.is_empty()),
             beside: BTreeMap::new(),
         }))
     }
@@ -187,7 +219,9 @@ impl Chosen {
             Location::Path(path, _) => Some(path.as_str()),
             _ => None,
         };
-        path.into_iter().chain(self.main())
+        path.into_iter()
+            .chain(self.main())
+            .chain(self.lock.as_deref())
     }
 }
 
