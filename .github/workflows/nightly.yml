@@ -30,6 +30,7 @@ jobs:
             cargo build --release && cargo build --release --bin ordeal-node-bugs --features ordeal-node/bugs &&
             target/release/ordeal doctor --fix && target/release/ordeal run --matrix campaigns/examples
           - cargo build --release && target/release/ordeal doctor --fix && target/release/ordeal run --matrix campaigns/clients
+          - cargo build --release && .ci/try-linux bookworm && .ci/try-linux trixie
           - cargo verify manual
           - cargo verify upgrade && cargo verify semver
     runs-on: ubuntu-24.04
