@@ -240,7 +240,7 @@ fn a_toolchain_is_only_replaced_if_it_is_missing_or_too_old() {
         let seen = std::cell::RefCell::new(Vec::new());
         let arguments = [folder.path().to_str().unwrap(), version, message];
         let result = tools::run(script, arguments, &|line| {
-            seen.borrow_mut().push(line.to_owned())
+            seen.borrow_mut().push(line.to_owned());
         });
         let mut seen = seen.into_inner();
         if let Err(Failure::Output(lines)) = result.unwrap() {
