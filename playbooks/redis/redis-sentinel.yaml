@@ -76,7 +76,7 @@ leader:
   answer: text | split | first
 
 # A failover can lose writes.
-promises: {with: {appendonly: "yes", appendfsync: always}, nodes: [1]}
+promises: {with: {appendonly: "yes", appendfsync: always}, nodes: [1], workloads: [register, set, queue, append]}
 
 client:
   exec:

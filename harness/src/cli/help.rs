@@ -1,8 +1,8 @@
-//! The list of commands in `ordeal --help`, grouped by job. clap has no headings for subcommands.
+//! The help texts. `--help` fits a screen, and `ordeal help COMMAND` has everything.
 
 use std::fmt::Write as _;
 
-use clap::Command;
+use clap::{Arg, ArgAction, Command};
 
 /// Each heading with its commands, the most common first.
 const GROUPS: [(&str, &[&str]); 4] = [
@@ -26,8 +26,65 @@ const GROUPS: [(&str, &[&str]); 4] = [
     ("Set up", &["doctor", "lab", "uninstall"]),
 ];
 
-/// Replaces the flat list of commands in the help text. Commands that are in no group are listed
-/// under the last heading.
+/// For some commands, the flags that `--help` only names.
+const RARE: [(&str, &[&str]); 4] = [
+    (
+        "check",
+        &[
+            "option",
+            "by",
+            "failed-cas-differs",
+            "answers",
+            "total",
+            "accounts",
+            "negative-balances",
+            "threads",
+            "format",
+            "independent",
+        ],
+    ),
+    ("gallery", &["recorded", "hunt", "scenario"]),
+    ("hunt", &["scenario", "shard", "confirm"]),
+    ("run", &["shard", "only", "flight-recorder", "keep"]),
+];
+
+/// Makes `--help` print the short text, for a command and all its subcommands.
+pub(super) fn concise(command: Command) -> Command {
+    let help = Arg::new("help")
+        .short('h')
+        .long("help")
+        .action(ArgAction::HelpShort)
+        .global(true);
+    let help = help.help("Print help; `ordeal help COMMAND` has details");
+    let mut command = command.disable_help_flag(true).arg(help);
+    for (verb, flags) in RARE {
+        command = command.mut_subcommand(verb, |command| {
+            let examples = command
+                .get_after_help()
+                .map(ToString::to_string)
+                .unwrap_or_default();
+            let names = flags.join(", --");
+            let is_rare =
+                |argument: &Arg| argument.get_long().is_some_and(|it| flags.contains(&it));
+            command
+                .mut_args(|argument| {
+                    if is_rare(&argument) {
+                        argument.hide_short_help(true)
+                    } else {
+                        argument
+                    }
+                })
+                .after_help(format!(
+                    "Rarely needed, see `ordeal help {verb}`:\n  --{names}\n\n{examples}"
+                ))
+                .after_long_help(examples)
+        });
+    }
+    command
+}
+
+/// Replaces the flat list of commands in the help text, because clap has no headings for subcommands.
+/// Commands that are in no group are listed under the last heading.
 pub(super) fn grouped(command: Command) -> Command {
     let styles = command.get_styles();
     let (header, literal) = (styles.get_header(), styles.get_literal());
@@ -64,6 +121,38 @@ pub(super) fn grouped(command: Command) -> Command {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_help_of_each_command_fits_a_screen_and_names_all_flags() {
+        fn check(command: &mut Command) {
+            let help = command.render_help().to_string();
+            assert!(help.lines().count() <= 56, "{help}");
+            for flag in command
+                .get_arguments()
+                .filter(|it| !it.is_hide_set())
+                .filter_map(Arg::get_long)
+            {
+                assert!(help.contains(&format!("--{flag}")), "{flag} in:\n{help}");
+            }
+            command.get_subcommands_mut().for_each(check);
+        }
+        let mut command = crate::cli::command().term_width(100);
+        command.build();
+        check(&mut command);
+        for (verb, flags) in RARE {
+            let known = || {
+                command
+                    .find_subcommand(verb)
+                    .unwrap()
+                    .get_arguments()
+                    .filter_map(Arg::get_long)
+            };
+            assert!(
+                flags.iter().all(|flag| known().any(|it| it == *flag)),
+                "{verb}"
+            );
+        }
+    }
 
     #[test]
     fn the_help_lists_every_command_once_under_a_heading() {

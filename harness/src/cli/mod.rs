@@ -24,7 +24,7 @@ pub use context::{Context, Global};
 
 /// The clap command, also used for completions and man pages.
 pub fn command() -> clap::Command {
-    help::grouped(Cli::command().mut_subcommands(with_examples))
+    help::grouped(help::concise(Cli::command().mut_subcommands(with_examples)))
 }
 
 /// Copies a command's examples to the help texts of the subcommands that they use.

@@ -380,7 +380,7 @@ fn text(report: &Report, explain: bool) -> String {
     lines.extend(report.notes.iter().map(|note| format!("note: {note}")));
     if !report.not_understood.is_empty() {
         lines.push(
-            "hint: `ordeal check --help` lists the operations of each model; --map renames yours"
+            "hint: `ordeal help check` lists the operations of each model; --map renames yours"
                 .into(),
         );
     }

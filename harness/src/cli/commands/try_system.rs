@@ -100,15 +100,32 @@ impl Try {
             // No history is checked, and `stats` accepts all operations.
             loads.push(json!({"use": file.to_string_lossy(), "clients": 1, "check": "stats"}));
         }
+        let mut possible = Vec::new();
         for kind in Kind::all().filter(|_| self.workload.is_empty()) {
             let load = json!({"kind": kind, "clients": 1, "keys": 2});
             let mut load: Load = serde_json::from_value(load)?;
             load.fit(&system);
-            let needed = kind.needs(&load);
-            if system.check_operations(kind.name(), needed).is_ok() {
-                loads.push(json!(load));
+            if system
+                .check_operations(kind.name(), kind.needs(&load))
+                .is_ok()
+            {
+                possible.push(load);
             }
         }
+        // Workloads share names such as `add`. Those that the system promises say what a name means.
+        let is_promised = |load: &&Load| {
+            system
+                .definition
+                .promises
+                .workloads
+                .iter()
+                .any(|it| it == load.kind.name())
+        };
+        let promised = possible.iter().filter(is_promised);
+        let taken: Vec<&str> = promised.flat_map(|load| load.kind.needs(load)).collect();
+        let is_meant =
+            |load: &&Load| is_promised(load) || load.kind.needs(load).any(|f| !taken.contains(&f));
+        loads.extend(possible.iter().filter(is_meant).map(|load| json!(load)));
         if loads.is_empty() {
             let message = format!(
                 "{}: no workload can use these operations; see `ordeal playbook operations`, \

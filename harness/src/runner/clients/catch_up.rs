@@ -35,7 +35,7 @@ pub(super) async fn run(plan: &Plan, workers: &mut [Worker], members: &[usize], 
 }
 
 async fn work(worker: &mut Worker, converge: Duration, knows_all_writes: bool, sink: &dyn Sink) {
-    let (started, mut failures) = (Instant::now(), 0);
+    let (started, mut failures, mut begins) = (Instant::now(), 0, true);
     loop {
         let elapsed = started.elapsed();
         let gives_up = failures >= FAILURES_MAX && elapsed >= converge;
@@ -43,6 +43,7 @@ async fn work(worker: &mut Worker, converge: Duration, knows_all_writes: bool, s
             return;
         }
         let stage = CatchUp {
+            begins: std::mem::take(&mut begins),
             elapsed,
             knows_all_writes,
         };

@@ -62,6 +62,8 @@ pub enum Completion<'a> {
 /// The circumstances in which a process catches up.
 #[derive(Debug, Clone, Copy)]
 pub struct CatchUp {
+    /// True for its first operation. A process catches up once for each `read_back`, and at the end.
+    pub begins: bool,
     /// The time since it began to.
     pub elapsed: Duration,
     /// False if other client hosts have written, too.

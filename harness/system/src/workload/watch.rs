@@ -216,6 +216,9 @@ impl Generator for Watches {
     }
 
     fn catch_up(&mut self, stage: CatchUp) -> Option<Invocation> {
+        for watcher in self.watchers.iter_mut().filter(|_| stage.begins) {
+            (watcher.is_done, watcher.idle_since) = (false, None);
+        }
         let count = self.watchers.len();
         let mut in_turn = (1..=count).map(|step| (self.at + step) % count);
         self.at = in_turn.find(|at| !self.watchers[*at].is_done)?;
@@ -276,6 +279,7 @@ mod tests {
     /// Answers the next operation at a second of the catch-up, and returns it.
     fn step(watches: &mut Watches, second: u64, answer: Result<Value, &str>) -> Option<Invocation> {
         let invocation = watches.catch_up(CatchUp {
+            begins: false,
             elapsed: Duration::from_secs(second),
             knows_all_writes: true,
         })?;
@@ -304,6 +308,20 @@ mod tests {
             assert_eq!(watch.value["overdue"] == true, is_overdue, "{second}");
         }
         assert_eq!(step(&mut watches, 26, Ok(json!([]))), None);
+    }
+
+    #[test]
+    fn a_watcher_that_has_caught_up_once_does_so_again() {
+        let mut watches = watcher();
+        step(&mut watches, 0, Ok(json!([[9, 1]])));
+        assert_eq!(step(&mut watches, 0, Ok(json!([]))), None);
+        watches.shared.note_change("k0".into(), 12);
+        let again = watches.catch_up(CatchUp {
+            begins: true,
+            elapsed: Duration::ZERO,
+            knows_all_writes: true,
+        });
+        assert_eq!(again.unwrap().value, json!({"after": 9, "final": true}));
     }
 
     #[test]

@@ -61,7 +61,7 @@ fn verbs_and_flags_stay() {
 
 /// Collects the flags of a command with their possible values, and those of its subcommands.
 fn read_help(name: &str, verbs: &str, folder: &Folder, items: &mut Items) {
-    let help = command(name, &format!("{verbs} --help"), folder)
+    let help = command(name, &format!("help {verbs}"), folder)
         .exits(0)
         .stdout;
     let whole = format!("{name}{verbs}");

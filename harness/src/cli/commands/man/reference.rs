@@ -49,7 +49,7 @@ fn help(command: &mut clap::Command) -> String {
         let is_hidden = it.is_hide_set() || (it.is_global_set() && name != "ordeal");
         it.hide(is_hidden)
     });
-    let mut text = format!("## {name}\n\n```text\n{}```\n\n", shown.render_help());
+    let mut text = format!("## {name}\n\n```text\n{}```\n\n", shown.render_long_help());
     text.extend(
         command
             .get_subcommands_mut()
