@@ -74,6 +74,11 @@ impl EdgeKinds {
     pub(crate) const fn contains(self, kind: EdgeKind) -> bool {
         self.0 & kind.bit() != 0
     }
+
+    /// True if it has any kind that comes from reads and writes.
+    const fn has_data(self) -> bool {
+        self.contains(EdgeKind::Ww) || self.contains(EdgeKind::Wr) || self.contains(EdgeKind::Rw)
+    }
 }
 
 /// An edge is stored as its target and, in the lowest bits, its kind.
@@ -117,7 +122,12 @@ impl Graph {
                 builder.add_txns(&txns)?;
             }
         } else {
-            let expected = 3 * table.len() + 2 * table.value_count();
+            // Without data: one edge for the order within processes, and three for real time.
+            let expected = if kinds.has_data() {
+                3 * table.len() + 2 * table.value_count()
+            } else {
+                4 * table.len()
+            };
             budget.check_memory(expected * size_of::<(u32, u32)>())?;
             builder.edges.reserve(expected);
             let txns: Vec<u32> = history.writers.effective_txns().collect();
@@ -231,7 +241,8 @@ impl Builder<'_> {
     fn add_txns(&mut self, txns: &[u32]) -> Result<(), Exhausted> {
         self.hubs.clear();
         self.chains.clear();
-        for (round, &txn) in (0_u32..).zip(txns) {
+        let with_data = if self.kinds.has_data() { txns } else { &[] };
+        for (round, &txn) in (0_u32..).zip(with_data) {
             if round.is_multiple_of(CHECK_EVERY) {
                 self.budget.check()?;
                 let edges = self.edges.capacity() * size_of::<(u32, u32)>();

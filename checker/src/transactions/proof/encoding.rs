@@ -58,7 +58,7 @@ pub(super) fn encode<'a>(
     if level.implies(Level::StrongSnapshotIsolation) {
         kinds = kinds.with(EdgeKinds::REALTIME);
     }
-    let own_graph;
+    let mut own_graph = None;
     let (graph, components) = if let Some(ListGraph { graph, components }) = lists {
         (
             graph,
@@ -67,8 +67,8 @@ pub(super) fn encode<'a>(
     } else {
         let unknown = VersionOrder::Registers(Rows::default());
         let history = VersionedHistory::new(table, writers, &unknown);
-        own_graph = Graph::new(history, None, kinds, budget)?;
-        (&own_graph, None)
+        let graph = Graph::new(history, None, kinds, budget)?;
+        (&*own_graph.insert(graph), None)
     };
     let nodes: Vec<u32> = match &components {
         Some(components) => components.members.concat(),
@@ -94,6 +94,7 @@ pub(super) fn encode<'a>(
     let edges = graph.memory() + graph.edge_count() * size_of::<(u32, u32)>();
     let _memory = budget.hold(encoding.memory() + edges + accesses)?;
     let mut problem = encoding.without_accesses(graph, kinds, budget)?;
+    drop(own_graph);
     if lists.is_some() {
         encoding.add_unread_appends(&mut problem);
     } else if !encoding.add_registers(&mut problem, budget)? {
@@ -118,6 +119,11 @@ impl Encoding<'_> {
     ) -> Result<Problem, Exhausted> {
         let points = self.points;
         let (mut edges, mut sessions) = (Vec::new(), Vec::new());
+        if self.components.is_none() {
+            // The solver adds an edge for each read.
+            edges.reserve_exact(graph.edge_count() + self.table.read_count());
+            sessions.reserve_exact(self.table.len());
+        }
         for (from, &node) in (0..).zip(&self.nodes) {
             budget.check_round(from)?;
             for (kind, next) in graph.edges(node) {
@@ -204,6 +210,10 @@ impl Encoding<'_> {
         budget: &BudgetTracker,
     ) -> Result<bool, Exhausted> {
         let (table, writers) = (self.table, self.writers);
+        // Long vectors that grow step by step would touch three times as much memory.
+        let reads = table.read_count();
+        problem.reads.reserve_exact(reads);
+        problem.writes.reserve_exact(table.op_count() - reads);
         let left_out = table.left_out_values();
         let value_of = |version: u32| {
             let alike = left_out.find(version);

@@ -112,5 +112,6 @@ fn first_order(problem: &Problem, edges: Pairs, meter: &Meter) -> Result<Option<
         let middle = earliest[point as usize].midpoint(latest[point as usize]);
         (middle / 4 + (1 << 30)).clamp(0, u32::MAX.into()) as u32
     });
+    drop((earliest, latest));
     Ok(Some(Order::new(points, successors, predecessors)))
 }

@@ -84,7 +84,7 @@ impl Order {
             marks: vec![0; count],
             search: 0,
             reached: [Vec::new(), Vec::new()],
-            came_from: vec![(NONE, NONE); count],
+            came_from: vec![(0, 0); count],
             unchanged: 0,
             steps: 0,
         }

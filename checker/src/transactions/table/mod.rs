@@ -129,7 +129,7 @@ pub(crate) struct Table {
     rereads: Vec<Reread>,
     has_retries: bool,
     has_real_time: bool,
-    /// True if it has all [misses](steps) of its predicate reads.
+    /// True if it has all [misses](steps::shadows) of its predicate reads.
     pub(crate) has_misses: bool,
     /// True if null stands for other initial values.
     pub(crate) has_initial_values: bool,
@@ -275,6 +275,11 @@ impl Table {
 
     pub(crate) fn op_count(&self) -> usize {
         self.ops.len()
+    }
+
+    /// The number of micro-operations that read.
+    pub(crate) fn read_count(&self) -> usize {
+        self.ops.iter().filter(|op| op.kind == OpKind::Read).count()
     }
 
     /// The number of values that were written or read. Smaller versions are not initial.
