@@ -21,11 +21,41 @@ const FIELDS: [&str; 3] = ["time", "timestamp", "ts"];
 
 /// Nanoseconds, the name, and the endings of a field's name that state the unit.
 const UNITS: [(i128, &str, &[&str]); 4] = [
-    (1, "nanoseconds", &["ns", "nanos"]),
-    (1_000, "microseconds", &["us", "micros"]),
-    (1_000_000, "milliseconds", &["ms", "millis"]),
+    (1, "nanoseconds", &["ns", "nsec", "nano", "nanos"]),
+    (1_000, "microseconds", &["us", "usec", "micro", "micros"]),
+    (
+        1_000_000,
+        "milliseconds",
+        &["ms", "msec", "milli", "millis"],
+    ),
     (BILLION, "seconds", &["s", "sec", "secs", "seconds"]),
 ];
+
+/// Words in the name of a field that say that it holds a time.
+const TIME_WORDS: &str = "clock date datetime time timestamp ts when";
+
+/// Words that say so if the values are times.
+const EVENT_WORDS: &str = "at begin call complete completed end ended finish finished invoke invoked return returned \
+     start started t";
+
+/// True if a name such as `invoked_at`, `startTime` or `meta.time` has one of these words.
+fn has_word(field: &str, words: &str) -> bool {
+    let is_one_word = |one: &u8, next: &u8| {
+        let is_hump = one.is_ascii_lowercase() && next.is_ascii_uppercase();
+        one.is_ascii_alphabetic() && next.is_ascii_alphabetic() && !is_hump
+    };
+    let is_listed = |word: &[u8]| {
+        words
+            .split(' ')
+            .any(|it| word.eq_ignore_ascii_case(it.as_bytes()))
+    };
+    field.as_bytes().chunk_by(is_one_word).any(is_listed)
+}
+
+/// True if the name of a field suggests a time, even if it is not that of a clock.
+pub(super) fn may_be_time(field: &str) -> bool {
+    of_field(field).is_some() || has_word(field, TIME_WORDS) || has_word(field, EVENT_WORDS)
+}
 
 /// The priority of a field as a clock, and the unit that its name states. None for other fields.
 pub(super) fn of_field(field: &str) -> Option<(usize, Option<i128>)> {
@@ -82,6 +112,17 @@ impl Stamp {
     }
 }
 
+/// The time with which a logger begins a line: a date, or a number.
+pub(super) fn of_prefix(prefix: &str) -> Option<impl Ord + use<>> {
+    let mut words = prefix
+        .split([' ', '\t', '[', ']', '{'])
+        .filter(|it| !it.is_empty());
+    let (first, second) = (words.next()?, words.next().unwrap_or_default());
+    let date = date_ns(first).or_else(|| date_ns(&format!("{first} {second}")));
+    date.map(Stamp::Nanoseconds)
+        .or_else(|| billionths(first).map(Stamp::Number))
+}
+
 /// Parses a decimal number.
 fn billionths(text: &str) -> Option<i128> {
     let digits = text.strip_prefix('-').unwrap_or(text);
@@ -95,6 +136,8 @@ fn billionths(text: &str) -> Option<i128> {
 /// Parses a date and time of RFC 3339, with any offset or none.
 fn date_ns(text: &str) -> Option<i128> {
     const DATE_LENGTH: usize = "2001-01-01T".len();
+    // Java adds the name of the zone in brackets.
+    let text = text.split_once('[').map_or(text, |it| it.0);
     let zone = text.get(DATE_LENGTH..)?.find(['Z', 'z', '+', '-', ' ']);
     let (local, zone) = text.split_at(zone.map_or(text.len(), |at| DATE_LENGTH + at));
     let local = humantime::parse_rfc3339_weak(&local.replace(',', ".")).ok()?;
@@ -157,7 +200,7 @@ impl Clock {
             fields.push("time".to_owned());
         }
         fields.sort_by_key(|it| of_field(it).map_or(usize::MAX, |(priority, _)| priority));
-        let mut doubt = None;
+        let (mut doubt, mut others) = (None, Vec::new());
         for field in fields {
             let column = Column::read(history, &field, &plain);
             if of_field(&field).is_some() && column.is_complete() {
@@ -167,7 +210,11 @@ impl Clock {
                 }
             }
             doubt = doubt.or_else(|| column.doubt(history, &field));
+            if may_be_time(&field) && column.varies() && column.is_steady(history) {
+                others.push((field, column));
+            }
         }
+        let doubt = doubt.or_else(|| doubt_of_spans(history, &others));
         if let Some(doubt) = doubt.filter(|_| order::may_be_grouped(history)) {
             history.doubt_order(doubt);
         }
@@ -221,6 +268,27 @@ impl Clock {
     }
 }
 
+/// Why these fields together cast doubt on the order of the file. They may have the start and the end
+/// of each operation, so an invocation has the least of their times and a completion the greatest.
+fn doubt_of_spans(history: &History, columns: &[(String, Column)]) -> Option<String> {
+    let times = history.rows().enumerate().filter_map(|(row, op)| {
+        let stamps = columns.iter().filter_map(|it| it.1.stamps[row]);
+        match op.type_ {
+            _ if op.process == Process::Nemesis => None,
+            Type::Invoke => stamps.min(),
+            _ => stamps.max(),
+        }
+    });
+    let names: Vec<String> = columns.iter().map(|it| format!("{:?}", it.0)).collect();
+    (!times.is_sorted()).then(|| {
+        format!(
+            "the times in {} contradict the order of the ops: give each op its own time in the \
+             field \"time\", or remove them",
+            names.join(" and ")
+        )
+    })
+}
+
 /// The values of a field, as times.
 struct Column {
     stamps: Vec<Option<Stamp>>,
@@ -261,8 +329,12 @@ impl Column {
         let known = || self.stamps.iter().flatten();
         let has_one_notation = known().all(|it| matches!(it, Stamp::Number(_)))
             || known().all(|it| matches!(it, Stamp::Nanoseconds(_)));
-        if of_field(field).is_none() {
-            let is_clock = self.is_complete() && !known().is_sorted() && self.advances(history);
+        let is_unreadable_time = self.unreadable.is_some() && has_word(field, TIME_WORDS);
+        if of_field(field).is_none() && !is_unreadable_time {
+            let is_clock = self.is_complete()
+                && !known().is_sorted()
+                && self.is_steady(history)
+                && self.advances(history);
             return is_clock.then(|| {
                 format!(
                     "the unknown field {field:?} looks like a clock that contradicts the order of \
@@ -285,17 +357,30 @@ impl Column {
         ))
     }
 
-    /// True if the values never decrease within a process, and increase during some operation.
+    fn varies(&self) -> bool {
+        let known = || self.stamps.iter().flatten();
+        known().min() != known().max()
+    }
+
+    /// True if the values never decrease within a process.
+    fn is_steady(&self, history: &History) -> bool {
+        self.steps(history)
+            .all(|(_, before, after)| before <= after)
+    }
+
+    /// True if the values increase during some operation.
     fn advances(&self, history: &History) -> bool {
-        let (mut last, mut has_advanced) = (HashMap::new(), false);
-        let clients = history.rows().zip(&self.stamps);
-        for (op, stamp) in clients.filter(|(op, _)| op.process != Process::Nemesis) {
-            let before = last.insert(op.process, stamp).unwrap_or(stamp);
-            if stamp < before {
-                return false;
-            }
-            has_advanced |= op.type_ != Type::Invoke && stamp > before;
-        }
-        has_advanced
+        let mut steps = self.steps(history);
+        steps.any(|(type_, before, after)| type_ != Type::Invoke && before < after)
+    }
+
+    /// For each op of a client: its type, the value before it in its process, and its own.
+    fn steps(&self, history: &History) -> impl Iterator<Item = (Type, Stamp, Stamp)> {
+        let mut last = HashMap::new();
+        let ops = history.rows().zip(&self.stamps);
+        let ops = ops.filter(|(op, _)| op.process != Process::Nemesis);
+        ops.filter_map(move |(op, &stamp)| {
+            Some((op.type_, last.insert(op.process, stamp?)?, stamp?))
+        })
     }
 }

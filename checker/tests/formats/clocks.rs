@@ -23,7 +23,7 @@ fn date(hour: u64, ms: u64, zone: &str) -> Value {
     ))
 }
 
-const NOTATIONS: [Notation; 10] = [
+const NOTATIONS: [Notation; 12] = [
     // Whole seconds have no fraction, as in JavaScript.
     ("time", |ms| match ms % 1000 {
         0 => json!((EPOCH_MS + ms) / 1000),
@@ -38,6 +38,8 @@ const NOTATIONS: [Notation; 10] = [
         1 => date(12, ms, "+02:00"),
         _ => date(3, ms, " -0700 MST"),
     }),
+    ("time", |ms| date(11, ms, "+01:00[Europe/Paris]")),
+    ("time_usec", |ms| json!(ms * 1000)),
     ("@timestamp", |ms| date(10, ms, "")),
     ("timestamp", |ms| json!(EPOCH_MS + ms)),
     ("ts", |ms| json!((EPOCH_MS + ms) * 1000)),
@@ -154,6 +156,89 @@ fn an_order_that_stays_ambiguous_gives_no_verdict() {
         (overlapping, Verdict::Valid),
     ] {
         assert_eq!(check_text(&texts(&records)[0]).verdict, verdict);
+    }
+}
+
+#[test]
+fn times_in_other_fields_are_not_dropped() {
+    /// The fields of an invocation and of a completion, given the times of both.
+    type Fields = fn(u64, u64) -> [Value; 2];
+    let forms: [(Fields, &str); 6] = [
+        (
+            |a, b| [json!({"start": a}), json!({"end": b})],
+            "\"start\" and \"end\"",
+        ),
+        (
+            |a, b| [json!({}), json!({"invokedAt": a, "completedAt": b})],
+            "\"invokedAt\"",
+        ),
+        (
+            |a, b| [(); 2].map(|()| json!({"call_ns": a, "return_ns": b})),
+            "\"call_ns\"",
+        ),
+        (|_, b| [json!({}), json!({"at": date(1, b, "Z")})], "\"at\""),
+        (
+            |a, b| [a, b].map(|it| json!({"meta": {"time": it}})),
+            "\"meta.time\"",
+        ),
+        (
+            |a, b| [a, b].map(|it| json!({"wall-clock": format!("9:{it}")})),
+            "neither a number",
+        ),
+    ];
+    let with = |fields: Fields, read| {
+        let mut records = stale_read(("time", |ms| json!(ms)), read);
+        for call in records.chunks_mut(2) {
+            let [start, end] = [0, 1].map(|it| call[it]["time"].take().as_u64().unwrap());
+            for (record, fields) in call.iter_mut().zip(fields(start, end)) {
+                let record = record.as_object_mut().unwrap();
+                record.extend(fields.as_object().unwrap().clone());
+                record.extend((0..20).map(|it| (format!("a{it}"), json!(1))));
+            }
+        }
+        texts(&records)
+    };
+    for (fields, why) in forms {
+        for text in with(fields, [30, 40]) {
+            assert_misread(&check_text(&text), &[why]);
+        }
+    }
+    // The read starts and ends later than the second write, but they overlap.
+    assert_misread(&check_text(&with(forms[0].0, [55, 70])[0]), &[forms[0].1]);
+    let no_times: Fields = |a, _| {
+        [
+            json!({"lease_time": 5, "attempt": 99 - a}),
+            json!({"complete": true}),
+        ]
+    };
+    let agreeing = forms[..5].iter().map(|it| it.0).chain([no_times]);
+    for text in agreeing.flat_map(|fields| with(fields, [70, 80])) {
+        assert_eq!(check_text(&text).verdict, Verdict::Invalid, "{text}");
+    }
+}
+
+#[test]
+fn the_times_of_log_lines_are_not_dropped() {
+    for prefix in [
+        "2024-02-29 10:30:#,000{GMT}\tINFO",
+        "[2024-02-29T10:30:#Z]",
+        "1700000000.#",
+    ] {
+        let log = |read: [u32; 2]| {
+            let lines = [
+                (10, "0 :invoke :write 1"),
+                (11, "0 :ok :write 1"),
+                (30, "0 :invoke :write 2"),
+                (31, "0 :ok :write 2"),
+                (read[0], "1 :invoke :read nil"),
+                (read[1], "1 :ok :read 1"),
+            ];
+            let line =
+                |(time, op): (u32, _)| format!("{} {op}\n", prefix.replace('#', &time.to_string()));
+            check_text(&lines.map(line).concat())
+        };
+        assert_misread(&log([20, 21]), &["sort the lines"]);
+        assert_eq!(log([40, 41]).verdict, Verdict::Invalid, "{prefix}");
     }
 }
 

@@ -185,6 +185,14 @@ fn an_unknown_file_or_field_is_named_and_prevents_a_verdict() {
     ] {
         assert_misread(&check_folder(&sound(), name), &[name]);
     }
+    assert_misread(
+        &check_folder(&sound(), "older/client-3/watch.json"),
+        &["older"],
+    );
+    assert_eq!(
+        check_folder(&sound(), "server-0/member/wal").verdict,
+        Verdict::Valid
+    );
     for (pointer, name) in [
         ("/calls/5/Input/Range/Serializable", "Range.Serializable"),
         ("/watch/Request/NoDeletes", "Request.NoDeletes"),

@@ -84,13 +84,20 @@ impl History {
         })
     }
 
-    /// Records an unrecognized field of the next op.
-    pub(in crate::history) fn ignore_field(&mut self, name: &str, value: &Value) {
+    /// Records an unrecognized field of the next op. Only the first few names are kept, with extra
+    /// room for those that may be times.
+    pub(in crate::history) fn ignore_field(
+        &mut self,
+        name: &str,
+        value: &Value,
+        may_be_time: fn(&str) -> bool,
+    ) {
         const NAMES_MAX: usize = 16;
         const LENGTH_MAX: usize = 64;
         let known = self.ignored_fields.iter().position(|(it, _)| it == name);
         let at = known.unwrap_or(self.ignored_fields.len());
-        if at == NAMES_MAX {
+        let is_full = at >= 2 * NAMES_MAX || (at >= NAMES_MAX && !may_be_time(name));
+        if known.is_none() && is_full {
             return;
         }
         if known.is_none() {

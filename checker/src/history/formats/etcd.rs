@@ -52,7 +52,7 @@ pub(crate) fn open(folder: &Path) -> io::Result<Option<(Box<dyn Read>, u64)>> {
         let is_client = FILES.iter().any(|it| entry.join(it).is_file())
             || (entry.is_dir() && name(&entry).to_string_lossy().starts_with("client-"));
         if !is_client {
-            let role = if has_name(&entry) {
+            let role = if has_client_file(&entry) {
                 "unknown"
             } else {
                 "irrelevant"
@@ -76,6 +76,12 @@ pub(crate) fn open(folder: &Path) -> io::Result<Option<(Box<dyn Read>, u64)>> {
 
 fn has_name(file: &Path) -> bool {
     FILES.iter().any(|it| file.ends_with(it))
+}
+
+/// True for the file of a client, or a folder with one at any depth.
+fn has_client_file(path: &Path) -> bool {
+    let entries = (!path.is_symlink()).then(|| visible_entries(path).unwrap_or_default());
+    has_name(path) || entries.iter().flatten().any(|it| has_client_file(it))
 }
 
 fn visible_entries(folder: &Path) -> io::Result<BTreeSet<PathBuf>> {

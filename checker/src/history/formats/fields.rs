@@ -53,14 +53,7 @@ impl Records {
             Some(time) => op.time = time,
             None => self.clock.add_untimed(history.len()),
         }
-        // Clocks come first, because only the first few unknown fields are kept.
-        let is_clock = |field: &str| clock::of_field(field).is_some();
-        let clocks = map.iter().filter(|(field, _)| is_clock(field));
-        let is_client = op.process != Process::Nemesis;
-        let others = map.iter().filter(|(it, _)| is_client && !is_clock(it));
-        for (field, value) in clocks.chain(others) {
-            history.ignore_field(field, value);
-        }
+        keep_unknown(history, &map, op.process != Process::Nemesis);
         self.count += 1;
         history.try_push(&op)
     }
@@ -181,6 +174,21 @@ impl Records {
             node,
             revision: take_number(map, "revision"),
         })
+    }
+}
+
+/// Records the unknown fields of the next op, and the times within them. Of the nemesis only its
+/// clocks are kept.
+fn keep_unknown(history: &mut History, map: &Map<String, Value>, is_client: bool) {
+    for (field, value) in map
+        .iter()
+        .filter(|it| is_client || clock::of_field(it.0).is_some())
+    {
+        history.ignore_field(field, value, clock::may_be_time);
+        let inner = value.as_object().into_iter().flatten();
+        for (name, value) in inner.filter(|it| clock::may_be_time(it.0)) {
+            history.ignore_field(&format!("{field}.{name}"), value, clock::may_be_time);
+        }
     }
 }
 

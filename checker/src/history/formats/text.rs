@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::edn;
 use crate::budget::Limits;
-use crate::history::{History, Op, Process, ReadError, Type, Unexpected};
+use crate::history::{History, Op, Process, ReadError, Type, Unexpected, clock, order};
 
 pub(crate) fn read(text: &[u8], mut limits: Limits) -> Result<History, ReadError> {
     let text = String::from_utf8_lossy(text);
@@ -19,7 +19,7 @@ pub(crate) fn read(text: &[u8], mut limits: Limits) -> Result<History, ReadError
     let mut skipped = 0_u64;
     for (number, line) in (1..).zip(text.split_inclusive('\n')) {
         limits.tick()?;
-        let Some((process, type_, f, rest)) = fields(line) else {
+        let Some((_, process, type_, f, rest)) = fields(line) else {
             skipped += u64::from(!line.trim().is_empty());
             continue;
         };
@@ -60,6 +60,14 @@ pub(crate) fn read(text: &[u8], mut limits: Limits) -> Result<History, ReadError
     if skipped > 0 {
         history.note(format!("skipped {skipped} lines that are not ops"));
     }
+    let times = text
+        .lines()
+        .filter_map(|line| clock::of_prefix(fields(line)?.0));
+    if order::may_be_grouped(&history) && !times.is_sorted() {
+        let why = "the file seems to group its ops by client, and the times of its lines contradict \
+                   their order: sort the lines";
+        history.doubt_order(why.to_owned());
+    }
     Ok(history)
 }
 
@@ -70,9 +78,11 @@ fn may_be_cut(value: &str, text: &str) -> bool {
     words.any(|word| word.len() > value.len() && word.starts_with(value))
 }
 
-/// The process, type and function of a line, and the text after them. A logger's prefix is skipped.
-fn fields(mut line: &str) -> Option<(Process, Type, &str, &str)> {
+/// A logger's prefix, the process, type and function of a line, and the text after them.
+fn fields(whole: &str) -> Option<(&str, Process, Type, &str, &str)> {
+    let mut line = whole;
     loop {
+        let prefix = &whole[..whole.len() - line.len()];
         let (process, rest) = word(line)?;
         line = rest;
         let process = match process.parse() {
@@ -88,7 +98,13 @@ fn fields(mut line: &str) -> Option<(Process, Type, &str, &str)> {
             .and_then(|it| Type::from_name(it.as_bytes()))
         {
             let (f, rest) = word(rest)?;
-            return Some((process, type_, f.trim_start_matches(':'), rest.trim()));
+            return Some((
+                prefix,
+                process,
+                type_,
+                f.trim_start_matches(':'),
+                rest.trim(),
+            ));
         }
     }
 }
