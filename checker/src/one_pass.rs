@@ -11,6 +11,7 @@ use crate::glossary;
 use crate::history::entry::{Entry, entries};
 use crate::history::{Extent, History, Outcome, ValueId};
 use crate::integer;
+use crate::model::initial::Initial;
 use crate::model::options::Options;
 use crate::model::survey::Survey;
 use crate::model::{Finding, Weight};
@@ -32,6 +33,7 @@ pub(crate) fn check_keys(
         history,
         options,
         key: Value::Null,
+        initial: Initial::of_keys(&options.initial, history),
         report: Report::new(options.model.name, Verdict::Valid),
         found: Vec::new(),
         unusable: None,
@@ -112,6 +114,7 @@ pub(crate) struct Tally<'a> {
     pub(crate) options: &'a Options,
     /// The key that findings are about, or null.
     pub(crate) key: Value,
+    initial: Initial<'a>,
     /// The report, still without the findings.
     pub(crate) report: Report,
     /// Each kind of finding with its count and its first example.
@@ -184,6 +187,11 @@ impl Tally<'_> {
     pub(crate) fn count(&mut self, name: &str, more: u64) {
         let count = &mut self.report.details[name];
         *count = Value::from(count.as_u64().unwrap_or(0) + more);
+    }
+
+    /// The initial value of the current key.
+    pub(crate) fn initial(&self) -> &Value {
+        self.initial.of(&self.key)
     }
 
     pub(crate) fn value(&self, id: ValueId) -> Value {

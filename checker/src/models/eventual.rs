@@ -45,6 +45,7 @@ pub const SET: Model = Model {
 
 const FINDINGS: &[Finding] = &[
     Finding::violation("garbage-read", "{+what} was read as {+value} before anyone began to write that"),
+    Finding::violation("duplicated", "one read has element {element} twice").plural("duplicated elements"),
     Finding::at_the_end("not-converged", "{+what} is {+value} in the final read of {replica}, and {+other} in that of {other_replica}")
         .plural("objects on which the final reads disagree"),
     Finding::at_the_end("lost", "{+what} is {+value} in the end, although {+f} was acknowledged after that")
@@ -95,7 +96,7 @@ fn check_register(tally: &mut Tally, entries: &[Entry]) {
     let (reads, finals) = reads(tally, entries);
     let object = Object {
         name: "the register".to_owned(),
-        initial: tally.options.initial.to_string(),
+        initial: tally.initial().to_string(),
         writes: writes(entries)
             .map(|it| (it, tally.value(it.argument).to_string()))
             .collect(),
@@ -152,7 +153,11 @@ fn check_set(tally: &mut Tally, entries: &[Entry]) {
             .push((write, state(write.f == "add").to_owned()));
     }
     for read in &reads {
-        for element in list(&tally.value(read.answer)) {
+        let (answer, mut seen) = (tally.value(read.answer), HashSet::new());
+        for element in list(&answer) {
+            if !seen.insert(element) {
+                tally.found("duplicated", &[*read], || json!({"element": element}));
+            }
             let mut writes = places
                 .get(element)
                 .into_iter()
