@@ -22,6 +22,11 @@ impl Key {
         known.unwrap_or_else(|| Key::Other(key.to_string()))
     }
 
+    /// True for a decimal, or an integer of more than 63 bits.
+    pub(crate) fn is_other_number(&self) -> bool {
+        matches!(self, Key::Other(json) if json.parse::<f64>().is_ok())
+    }
+
     pub(crate) fn json(&self) -> String {
         match self {
             Key::Integer(number) => number.to_string(),
@@ -130,6 +135,11 @@ impl Predicate {
             filter: Filter::Equal(value.clone()),
             filter_text: format!(r#"["=",{value}]"#),
         }
+    }
+
+    /// True if a key has the type of the bounds, or there are none.
+    pub(crate) fn can_compare(&self, key: &Key) -> bool {
+        self.from.as_ref().is_none_or(|it| is_same_type(it, key))
     }
 
     /// True if a key is in the range.

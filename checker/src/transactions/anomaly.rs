@@ -213,6 +213,12 @@ impl Step {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Evidence {
     Cycle(Vec<Step>),
+    /// A cycle in which some steps are [`Dependency::Visible`].
+    CycleOfViews {
+        steps: Vec<Step>,
+        /// How the writes of those steps reached their readers.
+        paths: Vec<Step>,
+    },
     /// `reader` read `version`, written by `writer` if by anyone.
     Read {
         reader: u32,
@@ -282,10 +288,22 @@ pub(crate) enum Evidence {
 }
 
 impl Evidence {
+    /// The steps that a cycle relies on, but that are not a part of it.
+    pub(crate) fn paths(&self) -> &[Step] {
+        match self {
+            Self::CycleOfViews { paths, .. } => paths,
+            _ => &[],
+        }
+    }
+
     /// The transactions involved, each once.
     pub(crate) fn transactions(&self) -> Vec<u32> {
         let mut txns = match self {
-            Self::Cycle(steps) => steps.iter().flat_map(Step::transactions).collect(),
+            Self::Cycle(steps) | Self::CycleOfViews { steps, .. } => steps
+                .iter()
+                .chain(self.paths())
+                .flat_map(Step::transactions)
+                .collect(),
             Self::Read { reader, writer, .. } => std::iter::once(*reader).chain(*writer).collect(),
             Self::Duplicate { txn, .. } | Self::Internal { txn, .. } | Self::Reread { txn, .. } => {
                 vec![*txn]

@@ -17,7 +17,7 @@
 //!    ([`proof::order_search`], [`solver`]).
 //! 6. [`report`] explains the result.
 //!
-//! Predicate reads become reads of registers ([`table::steps`], [`analysis::phantoms`]).
+//! Predicate reads become reads of registers ([`table::steps::shadows`], [`analysis::phantoms`]).
 //!
 //! Lists take a shortcut: [`proof::serial_order`] sorts the transactions without a graph, which
 //! suffices if they are strictly serializable.

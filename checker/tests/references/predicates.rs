@@ -72,6 +72,11 @@ impl Service for Database {
             let [snapshot, mut latest] = [rng.random_range(0..3), 0]
                 .map(|age| self.0[(self.0.len() - 1).saturating_sub(age)].clone());
             call.answer = execute(&call.argument, &mut snapshot.clone());
+            // Sometimes the last step sees a later state.
+            if rng.random_bool(0.2) {
+                let last = call.argument.as_array().unwrap().len() - 1;
+                call.answer[last] = execute(&call.argument, &mut latest.clone())[last].take();
+            }
             execute(&call.argument, &mut latest);
             self.0.push(latest);
         }
@@ -86,7 +91,7 @@ fn written(call: &Call) -> impl Iterator<Item = &Value> {
 }
 
 /// True if a transaction returns its answers in this state. With phantoms, a predicate read may lack
-/// the rows that are not always there and that the transaction has not written.
+/// the rows that are not always there and that the transaction has neither written nor found.
 fn explains(call: &Call, rows: &Rows, may_lack: &dyn Fn(&Value, &Value) -> bool) -> bool {
     let right = execute(&call.argument, &mut rows.clone());
     let steps = right.as_array().unwrap();
@@ -95,9 +100,16 @@ fn explains(call: &Call, rows: &Rows, may_lack: &dyn Fn(&Value, &Value) -> bool)
         let Some(rows) = step[2].as_array() else {
             return step[2] == *got;
         };
-        let is_own = |key: &Value| steps[..at].iter().any(|it| it[0] != "r" && it[1] == *key);
+        let is_accessed = |key: &Value| steps[..at].iter().any(|it| it[1] == *key);
+        let was_found = |row: &Value| {
+            let mut earlier = call.answer.as_array().unwrap()[..at].iter();
+            earlier.any(|it| it[2].as_array().is_some_and(|rows| rows.contains(row)))
+        };
         let is_due = |row: &&Value| {
-            got.as_array().unwrap().contains(row) || is_own(&row[0]) || !may_lack(&step[1], &row[0])
+            got.as_array().unwrap().contains(row)
+                || is_accessed(&row[0])
+                || was_found(row)
+                || !may_lack(&step[1], &row[0])
         };
         json!(rows.iter().filter(is_due).collect::<Vec<_>>()) == *got
     })

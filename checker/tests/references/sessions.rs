@@ -138,6 +138,16 @@ fn levels_of_registers_agree_with_trying_every_order() {
                 show(&calls),
                 json!(report)
             );
+            if verdict == Verdict::Invalid {
+                let proof = report.counterexample.iter().cloned().collect();
+                let alone = check(&proof, &options).verdict;
+                assert_ne!(
+                    alone,
+                    Verdict::Valid,
+                    "round {round}, {level}\n{}",
+                    json!(report)
+                );
+            }
             *violated += u64::from(!is_valid);
         }
     }

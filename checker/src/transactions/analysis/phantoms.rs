@@ -1,5 +1,5 @@
 //! Histories with predicate reads. Repeatable read allows phantoms, and so do all levels that it
-//! implies. These levels are decided without the [misses](crate::transactions::table::steps), and all
+//! implies. These levels are decided without the [misses](crate::transactions::table::steps::shadows), and all
 //! others with them.
 
 use super::analyze;

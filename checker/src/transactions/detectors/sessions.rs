@@ -321,7 +321,7 @@ impl Sessions<'_> {
         let rows = Rows::new(table.version_count(), &pairs);
         let components = Components::of_rows(&rows, budget)?;
         for members in &components.members {
-            let (mut steps, mut readers) = (Vec::new(), HashSet::new());
+            let (mut steps, mut paths, mut readers) = (Vec::new(), Vec::new(), HashSet::new());
             for pair in components.shortest_cycle(&rows, members[0]).windows(2) {
                 let (before, after) = (pair[0], pair[1]);
                 let step =
@@ -331,6 +331,7 @@ impl Sessions<'_> {
                     Some(&demand) if self.is_of_write(demand) => steps.extend(self.path(demand)),
                     Some(demand) => {
                         readers.insert(table.process(demand.txn));
+                        paths.extend(self.path(*demand));
                         steps.push(step(Dependency::Visible {
                             reader: demand.txn,
                             read: after,
@@ -340,7 +341,7 @@ impl Sessions<'_> {
                 }
             }
             if guarantee != Guarantee::Pram || readers.len() < 2 {
-                return Ok(Outcome::Violated(Evidence::Cycle(steps)));
+                return Ok(Outcome::Violated(Evidence::CycleOfViews { steps, paths }));
             }
         }
         Ok(if components.is_empty() {

@@ -104,7 +104,12 @@ impl Visibility<'_> {
             });
         }
         if let Some(steps) = self.cycle(&open, through.with(EdgeKinds::WW))? {
-            findings.add(kind, || Evidence::Cycle(steps));
+            let path = |step: &Step| match step.dependency {
+                Dependency::Visible { reader, .. } => self.path(step.from, reader, through),
+                _ => Vec::new(),
+            };
+            let paths = steps.iter().flat_map(path).collect();
+            findings.add(kind, || Evidence::CycleOfViews { steps, paths });
         }
         Ok(())
     }

@@ -94,7 +94,8 @@ fn compare_analyses(data: Data) -> f64 {
         let analysis = analyze(&table, Goal::default(), &BudgetTracker::unlimited());
         assert_eq!(analysis.interrupted, None, "round {round}");
         for anomaly in &analysis.findings.examples {
-            if let Evidence::Cycle(steps) = &anomaly.evidence {
+            if let Evidence::Cycle(steps) | Evidence::CycleOfViews { steps, .. } = &anomaly.evidence
+            {
                 let mut pairs = steps.iter().zip(steps.iter().cycle().skip(1));
                 let is_closed = pairs.all(|(step, next)| step.to == next.from);
                 assert!(is_closed, "round {round}: {steps:?}\n{}", show(&txns));

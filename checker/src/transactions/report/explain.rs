@@ -13,6 +13,7 @@ use crate::transactions::anomaly::{
     Anomaly, AnomalyKind, Dependency, Evidence, ExtraOrder, Guarantee, Shape, Step,
 };
 use crate::transactions::detectors::lost_writes::LostWrite;
+use crate::transactions::table::steps::shadows::REPEATED;
 use crate::transactions::table::{Data, MicroOp, NEVER, Status, Table};
 
 /// Explains an anomaly, one sentence per line.
@@ -306,7 +307,7 @@ impl Explainer<'_> {
         let key = self.table.key_of(version);
         match self.table.shadow(key) {
             None => self.table.key_text(key).to_owned(),
-            Some((key, "true" | "false")) => key.to_owned(),
+            Some((key, "true" | "false" | REPEATED)) => key.to_owned(),
             Some((key, filter)) => format!("{key} where {filter}"),
         }
     }
@@ -316,8 +317,9 @@ impl Explainer<'_> {
         let key = |version: &u32| self.key(*version);
         let name = |txn: &u32| self.name(*txn);
         let conclusion = match evidence {
-            Evidence::Cycle(steps) => {
-                lines.extend(steps.iter().map(|step| self.step(step)));
+            Evidence::Cycle(steps) | Evidence::CycleOfViews { steps, .. } => {
+                let all = evidence.paths().iter().chain(steps);
+                lines.extend(all.map(|step| self.step(step)));
                 "This is a cycle: no order of the transactions is possible.".to_owned()
             }
             Evidence::MissedWrite {
@@ -408,10 +410,11 @@ impl Explainer<'_> {
     }
 
     fn wrong_read(&self, reader: u32, version: u32, writer: Option<u32>) -> String {
-        let is_shadow = self.table.shadow(self.table.key_of(version)).is_some();
+        let filter = self.table.shadow(self.table.key_of(version)).map(|it| it.1);
         let cause = match writer {
             Some(writer) => format!("written by {}", self.name(writer)),
-            None if !is_shadow => "written by nobody".to_owned(),
+            None if filter.is_none() => "written by nobody".to_owned(),
+            None if filter == Some(REPEATED) => "and another row with that key".to_owned(),
             None if self.table.is_no_match(version) => "although every version matches".to_owned(),
             None => "which does not match".to_owned(),
         };
@@ -427,6 +430,13 @@ impl Explainer<'_> {
     }
 
     fn reread(&self, txn: u32, before: u32, after: u32) -> String {
+        if self.table.shadow(self.table.key_of(after)).is_some() && self.table.is_no_match(after) {
+            let (miss, value) = (self.read(txn, after), self.value(before));
+            return capitalized(format!(
+                "{miss}, although it had the value {value} earlier in {}.",
+                self.name(txn)
+            ));
+        }
         format!(
             "Within {}, key {} changes from {} to {}, although it did not write that.",
             self.name(txn),

@@ -427,7 +427,9 @@ impl Reporter<'_> {
         let txns = anomaly.evidence.transactions();
         let transactions = txns.iter().map(|&txn| self.transaction(&txns, txn));
         let steps = match &anomaly.evidence {
-            Evidence::Cycle(steps) | Evidence::MissedWrite { path: steps, .. } => steps.as_slice(),
+            Evidence::Cycle(steps)
+            | Evidence::CycleOfViews { steps, .. }
+            | Evidence::MissedWrite { path: steps, .. } => steps.as_slice(),
             _ => &[],
         };
         let details = json!({

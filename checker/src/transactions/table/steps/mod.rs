@@ -1,19 +1,17 @@
 //! Loads the transactions on registers that the fast [parser](super::load) does not know: those with
 //! initial values, inserts, deletes and predicate reads. The operations of the model `register` are
 //! transactions too, each on one key.
-//!
-//! A row that a predicate read returns is an ordinary read. A row in its range that it does not
-//! return is a *miss*: a read of any version that does not match. To express that, the key gets a
-//! *shadow* for the filter. Each write of the key also writes the shadow, with one and the same value
-//! if it does not match, and a miss reads that value. All engines then see only registers.
+//! [`shadows`] turns them into a table.
+
+pub(crate) mod shadows;
 
 use std::collections::BTreeMap;
 
-use hashbrown::{HashMap, HashSet};
+use hashbrown::HashMap;
 use serde_json::{Value, json};
 
 use super::load::{MALFORMED, mismatch};
-use super::{Data, Header, OpKind, ParsedOp, Status, Table, Token};
+use super::{Header, Status};
 use crate::budget::{BudgetTracker, Meter};
 use crate::history::entry::{Entry, entries};
 use crate::history::operation::abridged;
@@ -22,11 +20,8 @@ use crate::model::confirmation::changes_steps;
 use crate::model::initial::Initial;
 use crate::model::operation::list;
 use crate::model::options::{Level, Options};
-use crate::model::predicate::{Filter, Key, Predicate, STEPS, is_step};
+use crate::model::predicate::{Key, Predicate, STEPS, is_step};
 use crate::sort::Sort;
-
-/// The value of a shadow that does not match, if the initial value does. Otherwise it is null.
-const NO_MATCH: &str = r#"{"matches":false}"#;
 
 /// Keys and predicates are numbers.
 enum Step {
@@ -42,8 +37,16 @@ struct Register {
     key: Key,
     json: String,
     initial: Value,
+    /// True if the recording has null in place of the initial value.
+    is_initial_null: bool,
     /// The values of the writes that may have happened.
     written: Vec<Value>,
+}
+
+impl Register {
+    fn values(&self) -> impl Iterator<Item = &Value> {
+        self.written.iter().chain([&self.initial])
+    }
 }
 
 /// The transactions of a history, before they become a table.
@@ -119,6 +122,7 @@ impl<'a> Steps<'a> {
         }
         this.set_initial(history, &entries, &options.initial)?;
         this.settle_unknown();
+        this.check_ranges()?;
         Ok(this)
     }
 
@@ -128,6 +132,7 @@ impl<'a> Steps<'a> {
                 key: key.clone(),
                 json: key.json(),
                 initial: Value::Null,
+                is_initial_null: false,
                 written: Vec::new(),
             });
             self.registers.len() as u32 - 1
@@ -295,8 +300,32 @@ impl<'a> Steps<'a> {
                 self.registers[key as usize].initial = value.clone();
             }
         } else {
+            let is_unused = !initial.is_null() && !is_value();
             for register in &mut self.registers {
                 register.initial = initial.clone();
+                register.is_initial_null = is_unused && !register.written.contains(&Value::Null);
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails if a range may have a key that cannot be compared with its bounds: one that it returned,
+    /// or a number that is no integer.
+    fn check_ranges(&self) -> Result<(), String> {
+        let number = self.registers.iter().find(|it| it.key.is_other_number());
+        for step in self.txns.iter().flat_map(|it| &it.1) {
+            let Step::Select(predicate, rows) = step else {
+                continue;
+            };
+            let predicate = &self.predicates[*predicate as usize];
+            let mut returned = rows.iter().map(|it| &self.registers[it.0 as usize]);
+            let odd = returned.find(|it| !predicate.can_compare(&it.key));
+            let is_of_integers = matches!(predicate.from, Some(Key::Integer(_)));
+            if let Some(Register { json, .. }) = odd.or(number.filter(|_| is_of_integers)) {
+                return Err(format!(
+                    "key {json} cannot be compared with the bounds of a range: expected integers \
+                     for both, or strings for both"
+                ));
             }
         }
         Ok(())
@@ -304,218 +333,6 @@ impl<'a> Steps<'a> {
 
     pub(crate) fn has_predicates(&self) -> bool {
         !self.predicates.is_empty()
-    }
-
-    /// For each predicate, the keys in its range that can match.
-    fn candidates(&self) -> Result<Vec<Vec<u32>>, String> {
-        let is_equal = |it: &Predicate| matches!(it.filter, Filter::Equal(_)) && it.from.is_none();
-        let mut by_value: HashMap<&Value, Vec<u32>> = HashMap::new();
-        let registers = self
-            .predicates
-            .iter()
-            .any(is_equal)
-            .then_some(&self.registers);
-        for (key, register) in (0..).zip(registers.into_iter().flatten()) {
-            for value in register.values() {
-                by_value.entry(value).or_default().push(key);
-            }
-        }
-        let (mut memory, mut bytes) = (Meter::new(self.memory.tracker(), 0), 0);
-        let candidates = self.predicates.iter().map(|predicate| {
-            let can_match = |key: &u32| {
-                let mut values = self.registers[*key as usize].values();
-                values.any(|it| predicate.filter.matches(it))
-            };
-            let mut keys: Vec<u32> = match (&predicate.from, &predicate.filter) {
-                (Some(from), _) => {
-                    let range = self
-                        .numbers
-                        .range(from..)
-                        .take_while(|it| predicate.covers(it.0));
-                    range.map(|it| *it.1).filter(can_match).collect()
-                }
-                (None, Filter::Equal(value)) => by_value.get(value).cloned().unwrap_or_default(),
-                (None, _) => self.numbers.values().copied().filter(can_match).collect(),
-            };
-            keys.dedup();
-            bytes += size_of_val(&keys[..]);
-            memory.check().and_then(|()| memory.hold(bytes))?;
-            Ok(keys)
-        });
-        candidates.collect()
-    }
-
-    /// The position of the step, the predicate and the key of each miss of a transaction.
-    /// Unless `all` are wanted, these are only the misses that no level allows, or that
-    /// follow a write of the transaction itself.
-    fn misses<'s>(
-        &'s self,
-        steps: &[Step],
-        candidates: &[Vec<u32>],
-        all: bool,
-    ) -> Vec<(usize, &'s Predicate, u32)> {
-        let mut misses = Vec::new();
-        for (at, step) in steps.iter().enumerate() {
-            if let (Step::Differs(number, key), true) = (step, all) {
-                misses.push((at, &self.predicates[*number as usize], *key));
-            }
-            let Step::Select(number, rows) = step else {
-                continue;
-            };
-            let predicate = &self.predicates[*number as usize];
-            let counts = |key: &&u32| {
-                let mut values = self.registers[**key as usize].values();
-                let is_own = |it: &Step| matches!(it, Step::Write(own, _) if own == *key);
-                rows.binary_search_by_key(*key, |row| row.0).is_err()
-                    && (all
-                        || steps[..at].iter().any(is_own)
-                        || values.all(|it| predicate.filter.matches(it)))
-            };
-            let keys = candidates[*number as usize].iter().filter(counts);
-            misses.extend(keys.map(|&key| (at, predicate, key)));
-        }
-        misses
-    }
-
-    /// The table, with or without the misses that only phantoms can make wrong.
-    pub(crate) fn table(&self, has_misses: bool) -> Result<Table, String> {
-        let (budget, candidates) = (self.memory.tracker(), self.candidates()?);
-        let mut shadows: Vec<Vec<&Predicate>> = vec![Vec::new(); self.registers.len()];
-        let mut known = HashSet::new();
-        for (_, steps) in self.txns.iter().filter(|_| self.has_predicates()) {
-            budget.check()?;
-            for (_, predicate, key) in self.misses(steps, &candidates, has_misses) {
-                let is_new = known.insert((key, &predicate.filter_text));
-                shadows[key as usize].extend(is_new.then_some(predicate));
-            }
-        }
-        let mut table = Table {
-            has_real_time: self.has_real_time,
-            has_misses,
-            has_initial_values: self.registers.iter().any(|it| !it.initial.is_null()),
-            ..Table::new(Data::Registers)
-        };
-        let mut memory = Meter::new(budget, 0);
-        for (round, (header, steps)) in (0_u32..).zip(&self.txns) {
-            if round.is_multiple_of(1 << 10) {
-                budget.check().and_then(|()| memory.hold(table.memory()))?;
-            }
-            let mut misses = self
-                .misses(steps, &candidates, has_misses)
-                .into_iter()
-                .peekable();
-            let mut ops = Vec::new();
-            for (at, step) in steps.iter().enumerate() {
-                self.add_ops(step, &shadows, &mut ops);
-                while let Some((_, predicate, key)) = misses.next_if(|it| it.0 == at) {
-                    ops.push(self.registers[key as usize].on_shadow(OpKind::Read, predicate, None));
-                }
-            }
-            let parsed = ops.iter().map(|(kind, key, value)| ParsedOp {
-                kind: *kind,
-                key: Token::new(key.as_bytes()),
-                value: value.as_ref().map(|it| Token::new(it.as_bytes())),
-            });
-            let pushed = table.push_parsed(*header, &parsed.collect::<Vec<_>>());
-            pushed.expect("registers take every value");
-        }
-        table.resolve(budget)?;
-        Ok(table)
-    }
-
-    fn add_ops(&self, step: &Step, shadows: &[Vec<&Predicate>], ops: &mut Vec<TextOp>) {
-        let register = |key: &u32| &self.registers[*key as usize];
-        match step {
-            Step::Read(key, value) => ops.push(register(key).op(OpKind::Read, value)),
-            Step::Write(key, value) => {
-                ops.push(register(key).op(OpKind::Write, value));
-                ops.extend(shadows[*key as usize].iter().map(|it| {
-                    let value = it.filter.matches(value).then_some(value);
-                    register(key).on_shadow(OpKind::Write, it, value)
-                }));
-            }
-            Step::Differs(..) => {}
-            Step::Select(number, rows) => {
-                let predicate = &self.predicates[*number as usize];
-                for (key, value) in rows {
-                    let register = register(key);
-                    ops.push(register.op(OpKind::Read, value));
-                    if !predicate.covers(&register.key) || !predicate.filter.matches(value) {
-                        // Nobody writes this shadow, so that is a garbage read.
-                        ops.push((
-                            OpKind::Read,
-                            register.shadow("false"),
-                            Some(value.to_string()),
-                        ));
-                    }
-                }
-            }
-        }
-    }
-}
-
-/// A micro-operation with its key and its value as JSON. None stands for the initial version.
-type TextOp = (OpKind, String, Option<String>);
-
-impl Register {
-    fn values(&self) -> impl Iterator<Item = &Value> {
-        self.written.iter().chain([&self.initial])
-    }
-
-    /// The initial value becomes null, so a delete needs a value of its own.
-    fn op(&self, kind: OpKind, value: &Value) -> TextOp {
-        let text = if *value == self.initial {
-            None
-        } else if value.is_null() {
-            let is_deleted = kind == OpKind::Write || self.written.contains(value);
-            is_deleted.then(|| format!(r#"{{"deleted":{}}}"#, self.json))
-        } else {
-            Some(value.to_string())
-        };
-        (kind, self.json.clone(), text)
-    }
-
-    fn shadow(&self, filter: &str) -> String {
-        format!("{SHADOW}{}{WHERE}{filter}}}", self.json)
-    }
-
-    /// An operation with a value that matches, or with none.
-    fn on_shadow(&self, kind: OpKind, predicate: &Predicate, value: Option<&Value>) -> TextOp {
-        let no_match = || {
-            predicate
-                .filter
-                .matches(&self.initial)
-                .then(|| NO_MATCH.to_owned())
-        };
-        (
-            kind,
-            self.shadow(&predicate.filter_text),
-            value
-                .map(|it| {
-                    if it.is_null() {
-                        "[null]".into()
-                    } else {
-                        it.to_string()
-                    }
-                })
-                .or_else(no_match),
-        )
-    }
-}
-
-const SHADOW: &str = r#"{"predicate read of":"#;
-const WHERE: &str = r#","where":"#;
-
-impl Table {
-    /// If a key is a shadow: the key that it belongs to and its filter, as JSON.
-    pub(crate) fn shadow(&self, key: u32) -> Option<(&str, &str)> {
-        let text = self.key_text(key).strip_prefix(SHADOW)?;
-        text.strip_suffix('}')?.split_once(WHERE)
-    }
-
-    /// True if a version of a shadow does not match. Its initial version counts as such.
-    pub(crate) fn is_no_match(&self, version: u32) -> bool {
-        ["null", NO_MATCH].contains(&self.value_text(version))
     }
 }
 
