@@ -1,16 +1,33 @@
 //! If one answer of a correct history is changed, the reason names that operation, its client and its
 //! node.
 
-use ordeal_checker::history::generate::{Isolation, Object, Recipe, generate};
+use std::collections::{BTreeMap, BTreeSet};
+
+use ordeal_checker::history::generate::Isolation::StrictSerializable;
+use ordeal_checker::history::generate::{Object, Recipe, generate};
 use ordeal_checker::history::{History, Op, Type};
-use ordeal_checker::{Options, Report, Verdict, check};
+use ordeal_checker::{Options, Report, Verdict, check, models};
 use rand::rngs::StdRng;
-use rand::seq::IndexedRandom;
+use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 
 use crate::examples::{history, options};
 use crate::random::{rounds, seed};
+use crate::references::etcd;
+
+#[test]
+fn every_model_has_a_case() {
+    let of_calls = CALLS
+        .lines()
+        .map(|it| it.split_whitespace().next().unwrap());
+    let tested: BTreeSet<&str> = (OBJECTS.iter().map(|it| it.1))
+        .chain(TRANSACTIONS.iter().map(|it| it.1))
+        .chain(of_calls)
+        .chain([models::etcd::MODEL.name, models::stats::MODEL.name])
+        .collect();
+    assert_eq!(tested, models::ALL.iter().map(|it| it.name).collect());
+}
 
 fn with_nodes(ops: &[Op]) -> History {
     let with_node = |op: &Op| Op {
@@ -45,24 +62,48 @@ fn repeat_an_answer(ops: &mut [Op], rng: &mut StdRng) -> Option<[usize; 2]> {
     Some([invoked, row])
 }
 
-/// The changed answer is only evidently wrong if the history is invalid as soon as it has arrived.
+/// Takes histories with the rows of the call whose answer was changed, until enough are invalid. The
+/// answer is only evidently wrong if the history is invalid as soon as it has arrived.
+fn assert_blames_changed_answers(
+    model: &str,
+    mut plant: impl FnMut() -> Option<(Vec<Op>, [usize; 2])>,
+) {
+    let options = Options::new(model.parse().unwrap());
+    let is_evident = |(ops, [_, completed]): &(Vec<Op>, [usize; 2])| {
+        check(&with_nodes(&ops[..=*completed]), &options).verdict == Verdict::Invalid
+    };
+    let attempts = (0..20 * rounds(1000)).filter_map(|_| plant());
+    let mut blamed = 0;
+    for (ops, [invoked, _]) in attempts.filter(is_evident).take(rounds(1000) as usize) {
+        let report = check(&with_nodes(&ops), &options);
+        assert!(
+            names(&report, &ops[invoked]),
+            "op {invoked} of {}: {report:#?}",
+            json!(ops)
+        );
+        blamed += 1;
+    }
+    assert_eq!(blamed, rounds(1000), "{model}: too few violations");
+}
+
+/// Each object with its model, and the number of its values if they repeat.
+const OBJECTS: [(Object, &str, Option<u32>); 9] = [
+    (Object::Register, "register", None),
+    (Object::Register, "register", Some(3)),
+    (Object::Kv, "kv", None),
+    (Object::Queue, "queue", None),
+    (Object::Stack, "stack", None),
+    (Object::PriorityQueue, "priority-queue", None),
+    (Object::Set, "set", None),
+    (Object::Counter, "counter", None),
+    (Object::AppendLog, "append-log", None),
+];
+
 #[test]
 fn a_repeated_answer_is_blamed() {
     let mut rng = StdRng::seed_from_u64(seed());
-    for (object, model, values) in [
-        (Object::Register, "register", None),
-        (Object::Register, "register", Some(3)),
-        (Object::Kv, "kv", None),
-        (Object::Queue, "queue", None),
-        (Object::Stack, "stack", None),
-        (Object::PriorityQueue, "priority-queue", None),
-        (Object::Set, "set", None),
-        (Object::Counter, "counter", None),
-        (Object::AppendLog, "append-log", None),
-    ] {
-        let options = Options::new(model.parse().unwrap());
-        let mut blamed = 0;
-        for _ in 0..rounds(1000) {
+    for (object, model, values) in OBJECTS {
+        assert_blames_changed_answers(model, || {
             let recipe = Recipe {
                 object,
                 operations: 14,
@@ -74,28 +115,135 @@ fn a_repeated_answer_is_blamed() {
                 ..Recipe::default()
             };
             let mut ops: Vec<Op> = generate(&recipe).ops().collect();
-            let Some([invoked, completed]) = repeat_an_answer(&mut ops, &mut rng) else {
-                continue;
-            };
-            if check(&with_nodes(&ops[..=completed]), &options).verdict != Verdict::Invalid {
-                continue;
-            }
-            let report = check(&with_nodes(&ops), &options);
-            blamed += 1;
-            assert!(names(&report, &ops[invoked]), "op {invoked}: {report:#?}");
-        }
-        assert!(blamed > rounds(1000) / 10, "{model}: {blamed}");
+            let rows = repeat_an_answer(&mut ops, &mut rng)?;
+            Some((ops, rows))
+        });
     }
 }
+
+/// A correct run of etcd with a watch of all keys, and for each call the answers that a faulty one
+/// might have given.
+fn etcd_run(rng: &mut StdRng) -> (Vec<Op>, Vec<Vec<Value>>) {
+    const WATCHER: u32 = 3;
+    let mut stores: Vec<etcd::Store> = vec![(1, BTreeMap::new())];
+    let (mut ops, mut wrong, mut events) = (Vec::new(), Vec::new(), Vec::<Value>::new());
+    let mut add = |process, f: String, values: [Value; 2]| {
+        for (type_, value) in [Type::Invoke, Type::Ok].into_iter().zip(values) {
+            let index = ops.len() as u64;
+            ops.push(Op {
+                index,
+                time: index,
+                ..Op::new(process, type_, &f, value)
+            });
+        }
+    };
+    for _ in 0..10 {
+        let (request, before) = (etcd::request(rng), stores.last().unwrap());
+        let mut store = before.clone();
+        let response = etcd::respond(&mut store, &request);
+        for key in ["a", "b"]
+            .into_iter()
+            .filter(|&it| store.1.get(it) != before.1.get(it))
+        {
+            let value = store.1.get(key).map(|it| &it["Value"]);
+            let type_ = value.map_or("delete-operation", |_| "put-operation");
+            events.push(json!({"Type": type_, "Key": key, "Value": value, "Revision": store.0}));
+        }
+        let stale = etcd::respond(&mut stores.choose(rng).unwrap().clone(), &request);
+        let mut stale_contents = stale.clone();
+        stale_contents["Revision"] = response["Revision"].clone();
+        wrong.push(vec![stale, stale_contents]);
+        let f = format!("etcd-{}", request["Type"].as_str().unwrap());
+        add(rng.random_range(0..WATCHER), f, [request, response]);
+        stores.push(store);
+        if events.len() > 1 {
+            let events = std::mem::take(&mut events);
+            let [first, second] = [&events[0], &events[1]];
+            let mut garbage = second.clone();
+            garbage["Key"] = "c".into();
+            let flawed = [
+                json!([second]),
+                json!([first, first, second]),
+                json!([second, first]),
+                json!([first, garbage]),
+            ];
+            wrong.push(flawed.map(|it| json!({"Events": it})).into());
+            let watch = json!({"WithPrefix": true, "Revision": 2});
+            add(
+                WATCHER,
+                "etcd-watch".into(),
+                [watch, json!({"Events": events})],
+            );
+        }
+    }
+    (ops, wrong)
+}
+
+#[test]
+fn a_wrong_response_of_etcd_is_blamed() {
+    let mut rng = StdRng::seed_from_u64(seed());
+    assert_blames_changed_answers(models::etcd::MODEL.name, || {
+        let (mut ops, wrong) = etcd_run(&mut rng);
+        let correct = check(&with_nodes(&ops), &Options::new(models::etcd::MODEL));
+        assert_eq!(
+            crate::verdict_of_model(&correct),
+            Verdict::Valid,
+            "{correct:#?}"
+        );
+        let call = rng.random_range(0..wrong.len());
+        ops[2 * call + 1].value = wrong[call].choose(&mut rng)?.clone();
+        Some((ops, [2 * call, 2 * call + 1]))
+    });
+}
+
+/// No single call is to blame here, so the reason names the function and counts its outcomes.
+#[test]
+fn a_function_that_never_succeeds_is_blamed() {
+    let mut rng = StdRng::seed_from_u64(seed());
+    let options = Options::new(models::stats::MODEL);
+    for _ in 0..rounds(1000) {
+        let functions = ["read", "write", "cas"];
+        let planted = *functions.choose(&mut rng).unwrap();
+        let (mut calls, mut expected) = (Vec::new(), String::new());
+        for f in functions {
+            let [fail, info] = [0..4, 1..4].map(|range| rng.random_range(range));
+            let ok = if f == planted {
+                0
+            } else {
+                rng.random_range(1..4)
+            };
+            for (outcome, count) in [("", ok), (":fail ", fail), (":info ", info)] {
+                calls.extend(vec![format!("{outcome}{f}"); count]);
+            }
+            if f == planted {
+                expected = format!(
+                    "no {f:?} was ever acknowledged: {fail} failed, {info} have an unknown outcome"
+                );
+            }
+        }
+        calls.shuffle(&mut rng);
+        let reason = check(&history(&calls.join(" || ")), &options).reason;
+        assert!(
+            reason.as_ref().is_some_and(|it| it.ends_with(&expected)),
+            "{calls:?}: {reason:?}"
+        );
+    }
+}
+
+/// Each object with its model, and a value that nobody writes.
+const TRANSACTIONS: [(Object, &str, &str); 2] = [
+    (
+        Object::ListAppend(StrictSerializable),
+        "list-append",
+        "[-1]",
+    ),
+    (Object::RwRegister(StrictSerializable), "rw-register", "-1"),
+];
 
 #[test]
 fn a_transaction_that_reads_garbage_is_blamed() {
     let mut rng = StdRng::seed_from_u64(seed());
-    let isolation = Isolation::StrictSerializable;
-    for (object, model, garbage) in [
-        (Object::ListAppend(isolation), "list-append", json!([-1])),
-        (Object::RwRegister(isolation), "rw-register", json!(-1)),
-    ] {
+    for (object, model, garbage) in TRANSACTIONS {
         for _ in 0..rounds(1000) {
             let recipe = Recipe {
                 object,
@@ -111,7 +259,7 @@ fn a_transaction_that_reads_garbage_is_blamed() {
             let Some(&row) = rows.choose(&mut rng) else {
                 continue;
             };
-            ops[row].value[0][2] = Value::clone(&garbage);
+            ops[row].value[0][2] = garbage.parse().unwrap();
             let invocation = ops[..row].iter().rfind(|it| it.process == ops[row].process);
             let report = check(&with_nodes(&ops), &Options::new(model.parse().unwrap()));
             assert!(names(&report, invocation.unwrap()), "{row}: {report:#?}");
@@ -205,17 +353,27 @@ fn the_call_that_proves_a_violation_is_blamed() {
 
 #[test]
 fn a_history_without_times_shows_none() {
-    let calls = history(":fail txn [[:w :x 1]], txn [[:r :x 1]]");
-    let untimed = calls.ops().map(|op| Op {
-        time: op.index,
-        ..op
-    });
-    let report = check(&untimed.collect(), &options("--model rw-register"));
-    let text = report.explanation.concat();
-    assert!(
-        text.contains("began at op 2,") && !text.contains(" s)"),
-        "{text}"
-    );
+    for (model, calls, expected) in [
+        (
+            "rw-register",
+            ":fail txn [[:w :x 1]], txn [[:r :x 1]]",
+            "began at op 2,",
+        ),
+        (
+            "register",
+            "write 1, write 2, 1 read → 1",
+            "at most 1 version old",
+        ),
+    ] {
+        let calls = history(calls);
+        let untimed = calls.ops().map(|op| Op {
+            time: op.index,
+            ..op
+        });
+        let report = check(&untimed.collect(), &Options::new(model.parse().unwrap()));
+        let text = report.explanation.concat();
+        assert!(text.contains(expected) && !text.contains(" s)"), "{text}");
+    }
 }
 
 #[test]

@@ -27,7 +27,7 @@ impl Moment {
     }
 
     /// False for positions and other counters, which would all be shown as 0.000 s.
-    fn has_clock(self) -> bool {
+    pub(crate) fn has_clock(self) -> bool {
         self.time_ns > self.index.max(999_999)
     }
 

@@ -11,9 +11,9 @@ use crate::random::{rounds, seed};
 use crate::read_text;
 
 /// The revision, and each key as a range returns it.
-type Store = (u64, BTreeMap<String, Value>);
+pub(crate) type Store = (u64, BTreeMap<String, Value>);
 
-fn request(rng: &mut StdRng) -> Value {
+pub(crate) fn request(rng: &mut StdRng) -> Value {
     let key = ["a", "b"][rng.random_range(0..2)];
     let step = match rng.random_range(0..5) {
         limit @ 0..2 => {
@@ -29,7 +29,7 @@ fn request(rng: &mut StdRng) -> Value {
     json!({"Type": "txn", "Txn": {"Conditions": conditions, "OperationsOnSuccess": [step]}})
 }
 
-fn respond((revision, keys): &mut Store, request: &Value) -> Value {
+pub(crate) fn respond((revision, keys): &mut Store, request: &Value) -> Value {
     if let Some(limit) = request["Range"]["Limit"].as_u64() {
         let found: Vec<_> = keys.values().take(limit as usize).collect();
         return json!({"Revision": revision, "Range": {"KVs": found, "Count": keys.len()}});

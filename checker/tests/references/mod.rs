@@ -3,7 +3,7 @@
 //! number of histories.
 
 mod definitions;
-mod etcd;
+pub(crate) mod etcd;
 mod eventual;
 mod eventual_counter;
 mod fallback_consistency;

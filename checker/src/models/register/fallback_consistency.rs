@@ -22,6 +22,7 @@ use hashbrown::HashMap;
 use serde_json::{Value, json};
 
 use crate::budget::{Budget, BudgetTracker, Exhausted};
+use crate::history::operation::Moment;
 use crate::history::{History, ValueId};
 use crate::model::options::Options;
 use crate::objects::register::{Action, Decoder, NEVER, Operation};
@@ -65,6 +66,7 @@ struct Guarantees {
     sequential: LevelStatus,
     causal: LevelStatus,
     staleness: Staleness,
+    has_clock: bool,
 }
 
 impl Guarantees {
@@ -83,6 +85,7 @@ impl Guarantees {
             sequential,
             causal,
             staleness: Staleness::of(history, &mut steps, initial, tracker)?,
+            has_clock: Moment::of(&history.op(history.len() - 1)).has_clock(),
         })
     }
 
@@ -112,10 +115,15 @@ impl Guarantees {
         } else if staleness.stale == 0 {
             "every read is regular: none returned a replaced value".to_owned()
         } else {
+            let ms = staleness.longest_ns.div_ceil(1_000_000);
             format!(
-                "{} returned a replaced value, at most {} ms and {} old",
+                "{} returned a replaced value, at most {}{} old",
                 count(staleness.stale, "read"),
-                staleness.longest_ns.div_ceil(1_000_000),
+                if self.has_clock {
+                    format!("{ms} ms and ")
+                } else {
+                    String::new()
+                },
                 count(staleness.versions, "version"),
             )
         };
