@@ -6,6 +6,7 @@
 
 mod process_memory;
 
+use std::error::Error;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -41,6 +42,31 @@ impl Budget {
     /// The memory, as far as the limits of the process allow it.
     pub(crate) fn available_bytes(&self) -> u64 {
         self.memory_bytes.min(available_bytes())
+    }
+}
+
+/// The number of threads for parallel work. Each takes 66 MB of address space, so a limit of that
+/// lowers it.
+pub(crate) fn threads_max() -> usize {
+    const BYTES_PER_THREAD: u64 = 1 << 30;
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    address_space().map_or(cores, |it| {
+        ((it / BYTES_PER_THREAD) as usize).clamp(1, cores)
+    })
+}
+
+/// Under a limit of the address space, starts the threads of checks while there is room for them.
+/// One that fails to start on first use ends the process.
+pub(crate) fn start_threads() -> Result<(), Exhausted> {
+    let start = |_| {
+        rayon::ThreadPoolBuilder::new()
+            .num_threads(threads_max())
+            .build_global()
+    };
+    match address_space().map(start) {
+        // An error without a source means that they run already.
+        Some(Err(error)) if error.source().is_some() => Err(Exhausted::Memory),
+        _ => Ok(()),
     }
 }
 

@@ -25,13 +25,22 @@ pub enum ReadError {
     Binary(String),
     /// An I/O error.
     #[error("reading the history: {0}")]
-    Io(#[from] io::Error),
+    Io(#[source] io::Error),
     /// The deadline passed.
     #[error("the time budget ran out while the history was read")]
     OutOfTime,
     /// The process grew by more than [`ReadOptions::memory_bytes`](super::ReadOptions).
     #[error("{} while the history was read", Exhausted::Memory)]
     OutOfMemory,
+}
+
+impl From<io::Error> for ReadError {
+    fn from(error: io::Error) -> Self {
+        match error.kind() {
+            io::ErrorKind::OutOfMemory => Self::OutOfMemory,
+            _ => Self::Io(error),
+        }
+    }
 }
 
 impl From<Exhausted> for ReadError {

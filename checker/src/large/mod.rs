@@ -99,6 +99,7 @@ impl Task<'_> {
 /// ```
 pub fn check_source(source: Source<'_>, tasks: &[Task<'_>]) -> Result<Vec<Report>, ReadError> {
     let started = Instant::now();
+    crate::budget::start_threads()?;
     let bytes_max = tasks
         .iter()
         .map(Task::bytes_max)
@@ -120,8 +121,10 @@ pub fn check_source(source: Source<'_>, tasks: &[Task<'_>]) -> Result<Vec<Report
     let (all, whole) = std::thread::scope(|scope| {
         let mut writer: Option<Writer<'_>> = None;
         let whole = read_parts(input, options, bytes_max, &mut |mut part| {
-            let writer =
-                writer.get_or_insert_with(|| Writer::start(scope, folder, tasks.len(), bytes_max));
+            let writer = match &mut writer {
+                Some(writer) => writer,
+                None => writer.insert(Writer::start(scope, folder, tasks.len(), bytes_max)?),
+            };
             part.rename_functions(renames);
             notes.extend_from_slice(part.notes());
             if needs_choice {

@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, sync_channel};
-use std::thread::{Scope, ScopedJoinHandle};
+use std::thread::{Builder, Scope, ScopedJoinHandle};
 
 use super::buckets::Buckets;
 use super::router::Route;
@@ -29,12 +29,12 @@ impl<'scope> Writer<'scope> {
         folder: &'scope Path,
         tasks: usize,
         bytes_max: usize,
-    ) -> Self {
+    ) -> io::Result<Self> {
         const QUEUED_MAX: usize = 8;
         /// A generous estimate of a batch with its part.
         const BATCH_BYTES: usize = 8 << 20;
         let (queue, batches) = sync_channel::<Batch>(QUEUED_MAX.min(bytes_max / BATCH_BYTES));
-        let thread = scope.spawn(move || -> io::Result<Vec<Buckets>> {
+        let thread = Builder::new().spawn_scoped(scope, move || -> io::Result<Vec<Buckets>> {
             let all = (0..tasks).map(|_| Buckets::new(folder, bytes_max / tasks));
             let mut all = all.collect::<io::Result<Vec<Buckets>>>()?;
             for batch in batches {
@@ -42,7 +42,8 @@ impl<'scope> Writer<'scope> {
             }
             Ok(all)
         });
-        Writer { queue, thread }
+        let thread = thread.map_err(|_| io::ErrorKind::OutOfMemory)?;
+        Ok(Writer { queue, thread })
     }
 
     /// Queues ops, and waits while the queue is full. After an error, [`Writer::finish`] returns

@@ -8,6 +8,7 @@ use std::io::{BufRead, Read};
 use std::thread;
 
 use super::jsonl::{Reader, scan_line};
+use crate::budget::threads_max;
 use crate::history::{History, ReadError};
 
 /// A shorter history is not worth a thread.
@@ -32,8 +33,7 @@ impl Pieces {
     ) -> Result<bool, ReadError> {
         self.bytes.clear();
         if self.reader.ops() >= OPS_MIN {
-            let cores = || thread::available_parallelism().map_or(1, usize::from);
-            let threads = self.threads.get_or_insert_with(cores);
+            let threads = self.threads.get_or_insert_with(threads_max);
             let length = PIECE_BYTES * THREADS_MAX.min(*threads);
             Read::take(&mut *input, length as u64).read_to_end(&mut self.bytes)?;
         }
