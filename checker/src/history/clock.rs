@@ -203,7 +203,8 @@ impl Clock {
         let (mut doubt, mut others) = (None, Vec::new());
         for field in fields {
             let column = Column::read(history, &field, &plain);
-            if of_field(&field).is_some() && column.is_complete() {
+            let is_stopped = is_whole && !column.varies() && order::may_be_grouped(history);
+            if of_field(&field).is_some() && column.is_complete() && !is_stopped {
                 let is_plain = field == "time" && column.stamps == plain && self.unit.is_none();
                 if is_plain || self.convert(history, &field, &column.stamps, is_whole) {
                     return;
@@ -348,6 +349,7 @@ impl Column {
                 history.index(row)
             ),
             _ if !has_one_notation => "mixes numbers and dates".to_owned(),
+            (None, None) if !self.varies() => "is the same in all ops".to_owned(),
             _ if known().is_sorted() => return None,
             (None, Some(row)) => format!("is missing from op {}", history.index(row)),
             (None, None) => "spans more than 500 years".to_owned(),

@@ -138,6 +138,10 @@ fn an_order_that_stays_ambiguous_gives_no_verdict() {
         (partly_timed, "is missing from op 5"),
         (set_back, "time runs backwards within one"),
         (stale_read(words, [30, 40]), "neither a number nor a date"),
+        (
+            stale_read(("ts", |ms| json!(ms / 1000)), [30, 40]),
+            "is the same in all ops",
+        ),
         (stale_read(mixed, [30, 40]), "mixes numbers and dates"),
         (
             stale_read(("wall", plain.1), [30, 40]),
