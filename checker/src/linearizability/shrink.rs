@@ -27,6 +27,10 @@ use crate::sort::Sort;
 /// The limit of each attempt.
 const ATTEMPT_STEPS: u64 = 200_000;
 
+/// A longer prefix is only tried with the fast paths: a search for an earlier violation in it takes
+/// longer than the rest of the proof.
+const SEARCHED_MAX: usize = 10_000;
+
 /// Proofs of this many operations are short enough to read.
 const SHORT: usize = 8;
 
@@ -120,7 +124,13 @@ pub(super) fn end_at_first_violation(
     while low < invalid && tracker.check().is_ok() {
         let at = invalid.saturating_sub(stride).max(low.midpoint(invalid));
         let shorter = until(space, core.iter().copied(), returns[at].0);
-        if is_linearizable(space, &shorter, tracker) == Some(false) {
+        let found = if shorter.len() > SEARCHED_MAX {
+            let operations: Vec<TimedOp> = shorter.iter().map(|&(_, it)| it).collect();
+            space.decide(&operations, &mut Meter::new(tracker, ATTEMPT_STEPS))
+        } else {
+            is_linearizable(space, &shorter, tracker)
+        };
+        if found == Some(false) {
             (*core, invalid) = (shorter, at);
         } else {
             low = at + 1;
