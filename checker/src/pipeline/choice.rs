@@ -74,7 +74,7 @@ pub(crate) fn choose(
             let most = models.iter().map(|it| known(it)).max().unwrap_or(0);
             let closest = models.into_iter().filter(|it| known(it) == most);
             let advice = match most {
-                0 => "`ordeal check --help` lists the operations of each model".to_owned(),
+                0 => "`ordeal help check` lists the operations of each model".to_owned(),
                 _ => format!("the closest are {}", list(&closest.collect::<Vec<_>>())),
             };
             Err(format!(
