@@ -45,6 +45,5 @@ pub use probe::Probes;
 pub use probe::raft::{RaftProbe, RaftState};
 pub use probe::status::StatusCondition;
 pub use roles::nodes_needed;
-pub use services::Services;
-pub use system::{Node, System};
+pub use system::{Node, Services, System};
 pub use tls::Tls;

@@ -7,18 +7,9 @@ use ordeal_control::cluster::compose::{CONTAINER, VOLUMES};
 use ordeal_control::yaml::cursor::Cursor;
 use ordeal_control::yaml::source::YamlError;
 
-use crate::Node;
 use crate::definition::roles::{RoleDefinition, Roles};
 use crate::definition::{Argument, DaemonDefinition, Definition};
-
-/// Whether the nodes of a system are the services of a Compose file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Services {
-    None,
-    /// They are, but the file is not known yet. Only the roles that the system file names exist.
-    Awaited,
-    Known,
-}
+use crate::{Node, Services};
 
 /// Gives a definition without daemons a role for each service of the nodes.
 pub(crate) fn adopt(

@@ -17,9 +17,17 @@ use crate::definition::{Definition, Messages, Operation, Request, Starts};
 use crate::former;
 use crate::gate::Gate;
 use crate::http::Address;
-use crate::services::Services;
 use crate::template::Engine;
 use crate::tls::Tls;
+
+/// Whether the nodes of a system are the services of a Compose file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Services {
+    None,
+    /// They are, but the file is not known yet. Only the roles that the system file names exist.
+    Awaited,
+    Known,
+}
 
 /// A node of the cluster, as available in templates.
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -19,6 +19,7 @@ mod forward;
 mod jump;
 pub mod lock;
 mod login_shell;
+mod output;
 pub mod route;
 mod session;
 mod shells;
@@ -39,7 +40,8 @@ use crate::cluster::{Cluster, Kind};
 
 pub use channel::Channel;
 pub use error::{ConnectProblem, ControlError};
-pub use session::{Call, Output, Session};
+pub use output::Output;
+pub use session::{Call, Session};
 
 /// The minimum timeout of [`Control::connect_responsive`], once the first host has responded.
 const SLOW_HOST_TIMEOUT: Duration = Duration::from_secs(2);

@@ -12,6 +12,7 @@ use tokio::time::timeout;
 use tracing::{debug, warn};
 
 use super::channel::{Channel, Ending};
+use super::output::Output;
 use super::route::Tunnel;
 use super::shells::{INPUT_BYTES_MAX, Shells};
 use super::{ControlError, exec, ssh};
@@ -84,15 +85,6 @@ impl Call {
         };
         self.argv.iter().map(part).collect::<Vec<_>>().join(" ")
     }
-}
-
-/// The result of a command.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Output {
-    /// The exit code, or `None` if a signal killed the command.
-    pub code: Option<i32>,
-    pub stdout: String,
-    pub stderr: String,
 }
 
 /// A connection to one host.
