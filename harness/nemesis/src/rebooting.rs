@@ -151,12 +151,12 @@ impl Nemesis {
         let began = Instant::now();
         match &session.host().reset {
             Some(Reset::Command(command)) if is_hard => {
-                reset_by(command).await.map_err(|why| failed(host, why))?
+                reset_by(command).await.map_err(|why| failed(host, why))?;
             }
             _ => {
-                _ = agent
+                agent
                     .ask(&["reboot", if is_hard { "kernel" } else { "clean" }])
-                    .await?
+                    .await?;
             }
         }
         *boot = Some(await_boot(session, &old).await?);

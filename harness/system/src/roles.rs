@@ -24,7 +24,9 @@ pub(crate) fn assign(
     let at = root.join("roles");
     match (&definition.daemon, definition.roles.is_empty()) {
         (Some(_), true) => {
-            nodes.iter_mut().for_each(|node| node.roles.clear());
+            for node in nodes {
+                node.roles.clear();
+            }
             return Ok(());
         }
         (None, true) => return Err(root.error("missing field `daemon`")),

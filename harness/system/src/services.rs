@@ -26,13 +26,13 @@ pub(crate) fn adopt(
     let mut services: Vec<String> = if is_known {
         nodes.iter().flat_map(|node| node.roles.clone()).collect()
     } else {
-        let mut names: Vec<String> = named.iter().map(|(name, _)| name.clone()).collect();
-        names.extend(named.is_empty().then(|| "service".to_owned()));
+        let mut all: Vec<String> = named.iter().map(|(name, _)| name.clone()).collect();
+        all.extend(named.is_empty().then(|| "service".to_owned()));
         // Until the real nodes are known, each stands for all of them.
-        nodes
-            .iter_mut()
-            .for_each(|node| node.roles.clone_from(&names));
-        names
+        for node in nodes {
+            node.roles.clone_from(&all);
+        }
+        all
     };
     services.dedup();
     let (at, list) = (root.join("roles"), services.join(", "));

@@ -98,6 +98,7 @@ awake_or_ended() { awake || ! find_daemon; }
 # Succeeds if the shell that waits for the daemon is still there.
 is_watched() { grep -qsF -- "$pidfile" "/proc/$parent/cmdline"; }
 
+runs_or_ended() { find_daemon || ! lives "$parent"; }
 runs_or_is_left() { find_daemon || ! { read -r parent <"$pidfile.runner" && is_watched; }; }
 
 # Waits while a runner is about to start its container, or to notice its end.
@@ -150,7 +151,8 @@ start) # LOG CWD ARGV...
         setsid "$@" "$pidfile" >>"$log" 2>&1 </dev/null &
         echo $! >"$pidfile.runner"
         parent=$!
-        wait_for 500 is_watched && await_runner
+        # Not by its command line, which is empty for a moment whenever it replaces its program.
+        wait_for 2500 runs_or_ended || fail "the container engine does not respond"
         find_daemon || fail "the container did not start; last lines of its log: $(tail -n 3 -- "$log")"
         echo "started $pid"
         exit 0

@@ -72,7 +72,8 @@ fn read_help(name: &str, verbs: &str, folder: &Folder, items: &mut Items) {
         match words[..] {
             [] => {}
             _ if indent == 0 => heading = line,
-            _ if heading == "Examples:" || heading == "Global options:" && !verbs.is_empty() => {}
+            _ if heading == "Examples:" => {}
+            [first, ..] if heading == "Global options:" && !verbs.is_empty() && first != "-h" => {}
             ["-", value, ..] if !flag.is_empty() => {
                 items.insert(format!("{whole} {flag} {}", value.trim_end_matches(':')));
             }

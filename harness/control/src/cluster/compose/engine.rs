@@ -70,13 +70,12 @@ impl Engine {
         }
         // Podman can be installed as `docker`.
         let podman = info.get("host");
-        let is_own = match podman {
-            Some(host) => host["serviceIsRemote"] != true && host["security"]["rootless"] != true,
-            None => {
-                let here = nix::unistd::gethostname().unwrap_or_default();
-                info["Name"].as_str() == here.to_str()
-                    && !info["SecurityOptions"].to_string().contains("rootless")
-            }
+        let is_own = if let Some(host) = podman {
+            host["serviceIsRemote"] != true && host["security"]["rootless"] != true
+        } else {
+            let here = nix::unistd::gethostname().unwrap_or_default();
+            info["Name"].as_str() == here.to_str()
+                && !info["SecurityOptions"].to_string().contains("rootless")
         };
         let is_podman = podman.is_some();
         is_own

@@ -60,9 +60,12 @@ fn function(name: &str, lines: &[String]) -> String {
 
 /// The value of `--mount`, which is a line of CSV.
 fn mount_option(kind: &str, source: &str, mount: &Mount) -> String {
-    let quoted = |key: &str, value: &str| match value.contains([',', '"']) {
-        true => format!("\"{key}={}\"", value.replace('"', "\"\"")),
-        false => format!("{key}={value}"),
+    let quoted = |key: &str, value: &str| {
+        if value.contains([',', '"']) {
+            format!("\"{key}={}\"", value.replace('"', "\"\""))
+        } else {
+            format!("{key}={value}")
+        }
     };
     let (source, target) = (quoted("source", source), quoted("target", &mount.target));
     let read_only = if mount.is_read_only { ",readonly" } else { "" };

@@ -208,13 +208,14 @@ impl Project {
                 mounts.push(Mount::new(Content::Anonymous, target));
             }
         }
-        let health = match service.is_awaited {
-            true => health_command(service, &described).ok_or_else(|| {
+        let health = if service.is_awaited {
+            health_command(service, &described).ok_or_else(|| {
                 failed(
                     "another service waits until it is healthy, but it has no `healthcheck`".into(),
                 )
-            })?,
-            false => Vec::new(),
+            })?
+        } else {
+            Vec::new()
         };
         let container = |name| Container {
             name,
