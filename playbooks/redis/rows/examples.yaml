@@ -1,3 +1,4 @@
 name: redis-examples
 playbooks:
   - ../queue.yaml
+  - ../reboot.yaml

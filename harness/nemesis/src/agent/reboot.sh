@@ -31,7 +31,7 @@ describe_disks() { # FOLDER...
 # Writes an archive of what the harness needs after the reboot: the commands and exits of the daemons, the
 # undo steps, the assertions, and the end of each log.
 save_state() { # LOG...
-    mkdir -m 700 -p "$home/logs" && cd "$home" || exit 1
+    (umask 077 && mkdir -p "$home/logs") && cd "$home" || exit 1
     number=0
     for log; do
         number=$((number + 1))

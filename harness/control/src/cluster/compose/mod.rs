@@ -10,7 +10,7 @@
 //!
 //! The containers are created with the engine's own command line, which Docker and Podman share. The
 //! Compose programs cannot be told to leave the user's volumes, ports and folders alone, and some of them
-//! ignore keys in silence. [`file`] refuses every key that it does not carry over.
+//! ignore keys in silence. [`mod@file`] refuses every key that it does not carry over.
 
 mod engine;
 mod file;
