@@ -94,7 +94,7 @@ fn write_campaign(folder: &Path) -> Result<()> {
         "name": "big", "playbooks": ["workloads/register"], "seeds": RUNS / COMBINATIONS,
         "set": set,
     });
-    fs::write(&file, serde_yaml::to_string(&campaign)?)?;
+    fs::write(&file, ordeal_yaml::source::write(&campaign))?;
     let cells = matrix::read(&file)?.cells(&BTreeMap::new(), 1)?;
     let results = format!("{:#}", results());
     let mut cache = BTreeMap::new();

@@ -13,10 +13,10 @@ use std::sync::Arc;
 use anyhow::{Context as _, Result, anyhow, ensure};
 use ordeal_checker::Verdict;
 use ordeal_checker::history::{Op, Process, Type, segments};
-use ordeal_control::yaml::source::Source;
 use ordeal_system::generator::Invocation;
 use ordeal_system::workload::Kind;
 use ordeal_system::{Node, System};
+use ordeal_yaml::source::Source;
 use serde_json::Value;
 
 use crate::report::{Report, Room, clip, escape, many, notable_logs, paragraphs, plain, text};

@@ -17,7 +17,6 @@ mod remote;
 pub mod secrets;
 pub mod user_state;
 pub mod wall_clock;
-pub mod yaml;
 
 pub use remote::{
     Call, Channel, ConnectProblem, Control, ControlError, Output, Session, daemon, lock, route,

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use ordeal_control::yaml::scalar;
 use ordeal_system::{Services, System, quorum};
+use ordeal_yaml::scalar;
 use rand::Rng;
 use rand::seq::IndexedRandom;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::Context as _;
 use clap::Args;
-use ordeal_control::yaml::source::shortened;
 use ordeal_control::{secrets, user_state};
+use ordeal_yaml::source::shortened;
 use serde::Serialize;
 use serde_json::json;
 use tracing_subscriber::filter::Targets;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use anyhow::{Result, bail};
-use ordeal_control::yaml::source::{self, Source, YamlError};
 use ordeal_system::System;
 use ordeal_system::workload::is_path;
+use ordeal_yaml::source::{self, Source, YamlError};
 use serde_json::{Value, json};
 
 use crate::playbook;

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use ordeal_control::yaml::units::{Count, Span};
+use ordeal_yaml::units::{Count, Span};
 use serde::{Deserialize, Serialize};
 
 use super::launcher::{Launcher, changed};

@@ -11,8 +11,8 @@ use ordeal_control::digest::sha256;
 use ordeal_control::lock::{ClusterLock, Use};
 use ordeal_control::operator_log::{OperatorAction, Outcome};
 use ordeal_control::user_state;
-use ordeal_control::yaml::source::Source;
 use ordeal_system::{Node, System, check_parameters};
+use ordeal_yaml::source::Source;
 use serde_json::Value;
 
 use super::Operator;

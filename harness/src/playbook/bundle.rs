@@ -14,8 +14,8 @@ use std::ffi::OsStr;
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::Context as _;
-use ordeal_control::yaml::source::{self, Source, Step};
 use ordeal_system::System;
+use ordeal_yaml::source::{self, Source, Step};
 use serde_json::json;
 
 use super::{Loaded, Playbook};

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use ordeal_control::yaml::cursor::Cursor;
-use ordeal_control::yaml::source::YamlError;
-use ordeal_control::yaml::units::Span;
 use ordeal_system::{Argument, LocalProgram, former};
+use ordeal_yaml::cursor::Cursor;
+use ordeal_yaml::source::YamlError;
+use ordeal_yaml::units::Span;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

@@ -12,9 +12,9 @@
 
 use std::fmt;
 
-use ordeal_control::yaml::scalar;
-use ordeal_control::yaml::units::{JitteredSpan, Share, Span};
 use ordeal_nemesis::{Fault, Target};
+use ordeal_yaml::scalar;
+use ordeal_yaml::units::{JitteredSpan, Share, Span};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer, StrDeserializer};
 use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, Visitor};

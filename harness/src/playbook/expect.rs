@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ordeal_control::yaml::units::{Share, Span};
+use ordeal_yaml::units::{Share, Span};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

@@ -2,11 +2,11 @@
 
 use ordeal_checker::Model;
 use ordeal_checker::transactions::NamedLevel;
-use ordeal_control::yaml::cursor::Cursor;
-use ordeal_control::yaml::source::{Source, YamlError, nearest};
 use ordeal_nemesis::{Fault, Target};
 use ordeal_system::System;
 use ordeal_system::workload::Load;
+use ordeal_yaml::cursor::Cursor;
+use ordeal_yaml::source::{Source, YamlError, nearest};
 
 use super::{Cue, FaultEntry, Playbook, Until};
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use ordeal_control::secrets;
-use ordeal_control::yaml::source::{self, Document, Source, YamlError};
 use ordeal_system::former;
+use ordeal_yaml::source::{self, Document, Source, YamlError};
 
 use super::named::find;
 use super::parameters::Parameter;
@@ -190,7 +190,7 @@ fn resolve(
     for (at, name) in head.include.iter().enumerate() {
         let other = included(source, at, name, depth)?;
         let other = resolve(&other, parameters, depth + 1)?;
-        let have: BTreeMap<String, serde_yaml::Value> = merged.parse()?;
+        let have: BTreeMap<String, ordeal_yaml::Value> = merged.parse()?;
         for (key, text) in top_level(&other.text) {
             if !have.contains_key(key) && is_inherited(key) {
                 if !merged.text.ends_with('\n') {
@@ -199,8 +199,8 @@ fn resolve(
                 merged.text.push_str(text);
             }
         }
-        let wanted: BTreeMap<String, serde_yaml::Value> = other.parse()?;
-        let have: BTreeMap<String, serde_yaml::Value> = merged.parse()?;
+        let wanted: BTreeMap<String, ordeal_yaml::Value> = other.parse()?;
+        let have: BTreeMap<String, ordeal_yaml::Value> = merged.parse()?;
         let is_lost = |key: &&String| !have.contains_key(*key) && is_inherited(key);
         if let Some(key) = wanted.keys().find(is_lost) {
             let message = format!(

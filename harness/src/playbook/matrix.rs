@@ -22,12 +22,12 @@ use std::fmt;
 use std::path::Path;
 
 use ordeal_checker::Verdict;
-use ordeal_control::yaml::cursor::Cursor;
-use ordeal_control::yaml::scalar;
-use ordeal_control::yaml::source::{Source, Step, YamlError};
-use ordeal_control::yaml::units::Span;
 use ordeal_system::former;
 use ordeal_system::workload::Load;
+use ordeal_yaml::cursor::Cursor;
+use ordeal_yaml::scalar;
+use ordeal_yaml::source::{Source, Step, YamlError};
+use ordeal_yaml::units::Span;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, de};
 
@@ -553,14 +553,14 @@ mod tests {
 
     #[test]
     fn an_empty_list_of_seeds_is_an_error() {
-        assert!(serde_yaml::from_str::<Seeds>("[7]").is_ok());
-        assert!(serde_yaml::from_str::<Seeds>("[]").is_err());
+        assert!(ordeal_yaml::parse::<Seeds>("[7]").is_ok());
+        assert!(ordeal_yaml::parse::<Seeds>("[]").is_err());
     }
 
     #[test]
     fn a_variant_can_allow_crashes_and_uncertain_clocks() {
         let text = "expect: {crashes: allowed, clock_uncertainty: 1s}";
-        let variant: Variant = serde_yaml::from_str(text).unwrap();
+        let variant: Variant = ordeal_yaml::parse(text).unwrap();
         let mut loaded = load(Path::new("quickstart"), &BTreeMap::new()).unwrap();
         variant.change(&mut loaded.playbook);
         let expect = loaded.playbook.expect.without_coverage();

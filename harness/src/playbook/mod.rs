@@ -24,8 +24,8 @@ mod system_ref;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ordeal_control::yaml::units::Span;
 use ordeal_system::workload::Load;
+use ordeal_yaml::units::Span;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use ordeal_control::yaml::source::{Document, YamlError, nearest};
 use ordeal_system::{former, shipped};
+use ordeal_yaml::source::{Document, YamlError, nearest};
 
 /// A playbook or campaign that is part of this program.
 #[derive(Debug, Clone)]

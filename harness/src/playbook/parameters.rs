@@ -7,9 +7,9 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use ordeal_control::yaml::scalar;
-use ordeal_control::yaml::source::{Place, Source, YamlError, nearest};
-use ordeal_control::yaml::units::{Count, JitteredSpan, Rate, Share};
+use ordeal_yaml::scalar;
+use ordeal_yaml::source::{Place, Source, YamlError, nearest};
+use ordeal_yaml::units::{Count, JitteredSpan, Rate, Share};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

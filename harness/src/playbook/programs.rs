@@ -2,10 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use ordeal_control::yaml::cursor::Cursor;
-use ordeal_control::yaml::source::{self, Source, Step, YamlError};
 use ordeal_system::program::{Ability, Description, Options, Script};
 use ordeal_system::workload::{Kind, Load};
+use ordeal_yaml::cursor::Cursor;
+use ordeal_yaml::source::{self, Source, Step, YamlError};
 use serde_json::json;
 
 use super::Playbook;

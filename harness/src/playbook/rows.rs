@@ -5,7 +5,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use ordeal_control::yaml::source::{Source, YamlError};
+use ordeal_yaml::source::{Source, YamlError};
 
 /// The keys that a file of rows may have. Any other would be lost when it is collected.
 const KEYS: [&str; 4] = ["name", "about", "playbooks", "runs"];
@@ -13,7 +13,7 @@ const KEYS: [&str; 4] = ["name", "about", "playbooks", "runs"];
 /// Reads a file of rows.
 pub(super) fn read(file: &Path) -> Result<Source, YamlError> {
     let source = Source::read(file)?;
-    let keys: BTreeMap<String, serde_yaml::Value> = source.parse()?;
+    let keys: BTreeMap<String, ordeal_yaml::Value> = source.parse()?;
     if let Some(key) = keys.keys().find(|key| !KEYS.contains(&key.as_str())) {
         let message = format!(
             "cannot collect `{key}`: a file of rows has only `{}`",

@@ -2,9 +2,9 @@
 
 use ordeal_checker::models;
 use ordeal_checker::transactions::NamedLevel;
-use ordeal_control::yaml::layers::INHERITED;
-use ordeal_control::yaml::scalar::BOOLEANS;
 use ordeal_system::Definition;
+use ordeal_yaml::layers::INHERITED;
+use ordeal_yaml::scalar::BOOLEANS;
 use schemars::transform::{Transform, transform_subschemas};
 use schemars::{Schema, json_schema};
 use serde_json::{Value, json};

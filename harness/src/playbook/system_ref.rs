@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use ordeal_control::yaml::source::{Source, Step};
-use ordeal_control::yaml::{scalar, shorthand};
+use ordeal_yaml::source::{Source, Step};
+use ordeal_yaml::{scalar, shorthand};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Value, json};

@@ -9,8 +9,8 @@ use std::time::Instant;
 
 use anyhow::{Context, Result};
 use ordeal_control::memory;
-use ordeal_control::yaml::source::Source;
 use ordeal_system::Node;
+use ordeal_yaml::source::Source;
 use serde::Serialize;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};

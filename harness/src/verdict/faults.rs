@@ -202,7 +202,7 @@ impl FaultRecord {
         seconds: std::ops::Range<u64>,
         outcome: TurnOutcome,
     ) -> FaultRecord {
-        let keys: Value = serde_yaml::from_str(fault).expect(fault);
+        let keys: Value = ordeal_yaml::parse(fault).expect(fault);
         let planned = (fault != super::BY_HAND).then(|| serde_json::from_value(keys).expect(fault));
         let kind = planned.as_ref().map_or(fault, |it: &Fault| it.kind());
         let mut record = FaultRecord {

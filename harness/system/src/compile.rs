@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use minijinja::value::Value;
-use ordeal_control::yaml::cursor::Cursor;
-use ordeal_control::yaml::source::{Source, YamlError};
 use ordeal_control::{memory, secrets};
+use ordeal_yaml::cursor::Cursor;
+use ordeal_yaml::source::{Source, YamlError};
 
 use crate::client::http;
 use crate::client::outcome::Rules;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use minijinja::value::{Serde, Value};
-use ordeal_control::yaml::cursor::Cursor;
-use ordeal_control::yaml::source::{Source, YamlError};
+use ordeal_yaml::cursor::Cursor;
+use ordeal_yaml::source::{Source, YamlError};
 use serde_json::{Value as Json, json};
 
 use crate::definition::{DaemonDefinition, Definition, extends};

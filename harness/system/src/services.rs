@@ -4,8 +4,8 @@
 //! deployed and tested like any other.
 
 use ordeal_control::cluster::compose::{CONTAINER, VOLUMES};
-use ordeal_control::yaml::cursor::Cursor;
-use ordeal_control::yaml::source::YamlError;
+use ordeal_yaml::cursor::Cursor;
+use ordeal_yaml::source::YamlError;
 
 use crate::definition::roles::{RoleDefinition, Roles};
 use crate::definition::{Argument, DaemonDefinition, Definition};

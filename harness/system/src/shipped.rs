@@ -13,7 +13,7 @@ use std::sync::OnceLock;
 
 use ordeal_control::digest::sha256;
 use ordeal_control::user_state;
-use ordeal_control::yaml::source::{Document, Source};
+use ordeal_yaml::source::{Document, Source};
 
 /// Paths and contents.
 type Files = &'static [(&'static str, &'static str)];

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use minijinja::value::{Serde, Value};
 use ordeal_control::cluster::Host;
 use ordeal_control::names;
-use ordeal_control::yaml::source::Source;
 use ordeal_injector::Pattern;
+use ordeal_yaml::source::Source;
 use serde::{Deserialize, Serialize};
 
 use crate::definition::extends::{Bases, folder_of};

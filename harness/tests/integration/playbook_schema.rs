@@ -3,8 +3,8 @@
 use crate::support::{read, repository};
 use boon::{Compiler, SchemaIndex, Schemas};
 use ordeal::playbook::schema;
-use ordeal_control::yaml::source::Document;
 use ordeal_system::shipped;
+use ordeal_yaml::source::Document;
 use serde_json::Value;
 
 struct Schema {
@@ -23,7 +23,7 @@ impl Schema {
     }
 
     fn validate(&self, text: &str) -> Result<(), String> {
-        let value: Value = serde_yaml::from_str(text).expect("YAML");
+        let value: Value = ordeal_yaml::parse(text).expect("YAML");
         let result = self.schemas.validate(&value, self.index);
         result.map_err(|error| format!("{error:#}"))
     }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use crate::support::{Folder, assert_contains, read, repository};
 use ordeal::playbook::{matrix, schema};
 use ordeal::runner::Plan;
-use ordeal_control::yaml::source::Source;
+use ordeal_yaml::source::Source;
 use serde_json::{Value, json};
 
 const PLAYBOOK: &str = "\

@@ -106,7 +106,7 @@ fn shell(folder: &Path, script: &str) -> Command {
 
 fn read_yaml(file: &str) -> Value {
     let text = read(&repository(file));
-    serde_yaml::from_str(&text).expect("YAML")
+    ordeal_yaml::parse(&text).expect("YAML")
 }
 
 fn text(value: &Value) -> &str {

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use crate::support::{Folder, assert_contains, read, repository};
 use ordeal::playbook::{self, matrix};
 use ordeal::runner::Plan;
-use ordeal_control::yaml::source::Source;
+use ordeal_yaml::source::Source;
 use proptest::prelude::*;
 
 /// Valid files to start from.

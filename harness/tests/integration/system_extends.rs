@@ -6,9 +6,9 @@ use std::path::Path;
 
 use ordeal::playbook::bundle::Bundle;
 use ordeal::runner::Plan;
-use ordeal_control::yaml::layers::Merged;
-use ordeal_control::yaml::source::{Source, YamlError};
 use ordeal_system::{Node, System, compile, is_complete, shipped};
+use ordeal_yaml::layers::Merged;
+use ordeal_yaml::source::{Source, YamlError};
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};

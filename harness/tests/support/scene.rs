@@ -8,9 +8,9 @@ use ordeal_control::Control;
 use ordeal_control::cluster::Cluster;
 use ordeal_control::daemon::{Daemon, State};
 use ordeal_control::journal::{self, Journal};
-use ordeal_control::yaml::source::Source;
 use ordeal_nemesis::{Fault, Healed, Installed, Nemesis, NemesisError};
 use ordeal_system::{Node, System, compile};
+use ordeal_yaml::source::Source;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 

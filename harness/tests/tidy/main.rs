@@ -165,17 +165,18 @@ fn crates_depend_only_on_the_layers_below_them() {
     // The folder, its dependencies, and those of its tests, without the prefix `ordeal-`.
     let table = [
         ("checker", "", ""),
-        ("harness/control", "", ""),
-        ("harness/system", "control injector sys", "checker"),
-        ("harness/nemesis", "control injector system", ""),
+        ("harness/control", "yaml", ""),
+        ("harness/system", "control injector sys yaml", "checker"),
+        ("harness/nemesis", "control injector system yaml", ""),
         (
             "harness",
-            "checker control injector nemesis node system",
+            "checker control injector nemesis node system yaml",
             "",
         ),
         ("harness/injector", "sys", "injector"),
         ("harness/injector/sys", "", ""),
         ("harness/xtask", "", ""),
+        ("harness/yaml", "", ""),
         ("node", "raft", "checker node"),
         ("node/raft", "", ""),
     ];

@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Output;
 
-use crate::yaml::source::YamlError;
+use ordeal_yaml::source::YamlError;
 
 /// Returned when a cluster cannot be started, opened or stopped.
 #[derive(Debug, thiserror::Error)]

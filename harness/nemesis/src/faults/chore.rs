@@ -2,8 +2,8 @@
 //!
 //! It must not change what clients see, so it excuses nothing but a pause in the service.
 
-use ordeal_control::yaml::shorthand;
 use ordeal_system::System;
+use ordeal_yaml::shorthand;
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

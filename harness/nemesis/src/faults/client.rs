@@ -3,9 +3,9 @@
 //! The clients' [gate](ordeal_system::gate) applies it, so no host is changed. Probes and the connections
 //! between nodes are not affected.
 
-use ordeal_control::yaml::shorthand;
-use ordeal_control::yaml::units::{Share, Span};
 use ordeal_system::gate::Effect;
+use ordeal_yaml::shorthand;
+use ordeal_yaml::units::{Share, Span};
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

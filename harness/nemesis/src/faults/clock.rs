@@ -6,9 +6,9 @@
 //! Without a virtual clock, only jumps are possible. They set the clock of a virtual machine or real
 //! host and stop its time services. Labs and containers share the machine's clock and are refused.
 
-use ordeal_control::yaml::units::Span;
 use ordeal_injector::{ClockRule, Rule};
 use ordeal_system::injector::Layer;
+use ordeal_yaml::units::Span;
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -3,8 +3,8 @@
 //! Each node keeps the commands that heal and verify the fault, so that it is healed even if the harness
 //! dies.
 
-use ordeal_control::yaml::shorthand;
 use ordeal_system::System;
+use ordeal_yaml::shorthand;
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -2,7 +2,7 @@
 //!
 //! Checksums are not corrected, so TCP discards such a packet and sends it again.
 
-use ordeal_control::yaml::units::Share;
+use ordeal_yaml::units::Share;
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

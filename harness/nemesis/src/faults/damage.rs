@@ -10,8 +10,8 @@
 use std::path::Path;
 use std::time::Duration;
 
-use ordeal_control::yaml::units::Span;
 use ordeal_system::System;
+use ordeal_yaml::units::Span;
 use rand::{Rng, RngExt};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,6 +1,6 @@
 //! Delay: delays the packets that a node sends to the other nodes. See [`netem`].
 
-use ordeal_control::yaml::units::Span;
+use ordeal_yaml::units::Span;
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

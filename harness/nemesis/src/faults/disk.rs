@@ -5,9 +5,9 @@
 
 use std::num::NonZero;
 
-use ordeal_control::yaml::units::{Share, Span};
 use ordeal_injector::{Call, DiskError, DiskRule, Pattern, Rule};
 use ordeal_system::injector::Layer;
+use ordeal_yaml::units::{Share, Span};
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

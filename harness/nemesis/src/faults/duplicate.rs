@@ -1,6 +1,6 @@
 //! Duplicate: sends some packets from a node to the other nodes twice. See [`netem`].
 
-use ordeal_control::yaml::units::Share;
+use ordeal_yaml::units::Share;
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

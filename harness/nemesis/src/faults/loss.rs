@@ -2,7 +2,7 @@
 //!
 //! Uses the statistic match of iptables. Packets from the control host are never dropped.
 
-use ordeal_control::yaml::units::Share;
+use ordeal_yaml::units::Share;
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

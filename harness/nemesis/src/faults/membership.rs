@@ -7,8 +7,8 @@
 
 use std::fmt;
 
-use ordeal_control::yaml::shorthand;
 use ordeal_system::{Change, ChangeStep, Configuration, Join};
+use ordeal_yaml::shorthand;
 use rand::Rng;
 use rand::seq::IndexedRandom;
 use schemars::JsonSchema;

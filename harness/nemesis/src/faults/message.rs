@@ -3,10 +3,10 @@
 //! A connection passes through the relay of the node that has opened it. That can be either end, so
 //! both senders and receivers get the rule.
 
-use ordeal_control::yaml::units::Share;
 use ordeal_injector::{MessageAction, MessageRule, Rule};
 use ordeal_system::System;
 use ordeal_system::injector::Layer;
+use ordeal_yaml::units::Share;
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

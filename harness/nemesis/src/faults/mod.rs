@@ -29,9 +29,9 @@ mod stop;
 mod upgrade;
 
 use ordeal_control::cluster::Kind;
-use ordeal_control::yaml::shorthand;
 use ordeal_system::injector::Layer;
 use ordeal_system::{Services, System};
+use ordeal_yaml::shorthand;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 

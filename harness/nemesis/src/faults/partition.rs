@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ordeal_control::names::join;
-use ordeal_control::yaml::shorthand;
 use ordeal_system::quorum;
+use ordeal_yaml::shorthand;
 use rand::seq::SliceRandom;
 use rand::{Rng, RngExt};
 use schemars::JsonSchema;

@@ -1,8 +1,8 @@
 //! Reboot: resets the hosts, or shuts them down cleanly, and waits until they are back. Healing starts the
 //! daemon again. [`crate::rebooting`] has the steps.
 
-use ordeal_control::yaml::shorthand;
 use ordeal_system::injector::Layer;
+use ordeal_yaml::shorthand;
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

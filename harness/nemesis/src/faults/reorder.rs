@@ -1,7 +1,7 @@
 //! Reorder: lets some packets from a node to the other nodes overtake the rest. See
 //! [`netem`].
 
-use ordeal_control::yaml::units::{Share, Span};
+use ordeal_yaml::units::{Share, Span};
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

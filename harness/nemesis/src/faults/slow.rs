@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use ordeal_control::yaml::units::{Share, Span};
+use ordeal_yaml::units::{Share, Span};
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -5,7 +5,7 @@
 //! On a kernel without netem, and on a device with a queue of its own, the injector does the same. A node
 //! can have only one of these faults at a time.
 
-use ordeal_control::yaml::units::{Share, Span};
+use ordeal_yaml::units::{Share, Span};
 use rand::Rng;
 
 use crate::{Action, NemesisError, Plan, Properties, Target, View};

@@ -110,8 +110,9 @@ impl FaultCommand {
     }
 
     fn fault(&self, nodes: &[&str]) -> anyhow::Result<Fault> {
-        let mut what: Value = serde_yaml::from_str(&self.what)
-            .map_err(|error| UsageError(format!("{:?} is not YAML: {error}", self.what)))?;
+        let mut what: Value = ordeal_yaml::parse(&self.what).map_err(|error| {
+            UsageError(format!("{:?} is not YAML: {}", self.what, error.message))
+        })?;
         if self.kind == "partition" {
             // `partition n2` separates n2 from the others.
             let named = what

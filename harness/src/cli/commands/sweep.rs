@@ -4,7 +4,7 @@ use std::num::NonZero;
 use std::path::PathBuf;
 
 use clap::Args;
-use ordeal_control::yaml::units::Span;
+use ordeal_yaml::units::Span;
 
 use crate::cli::arguments::{Set, Shard};
 use crate::cli::{Context, Exit, UsageError};

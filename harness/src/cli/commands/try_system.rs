@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use ordeal_control::yaml::source::{Document, Source, shortened};
 use ordeal_system::program::{Options, Script};
 use ordeal_system::workload::{Kind, Load};
 use ordeal_system::{check_parameters, compile, find, nodes_needed};
+use ordeal_yaml::source::{Document, Source, shortened};
 use serde_json::json;
 
 use crate::cli::arguments::Set;

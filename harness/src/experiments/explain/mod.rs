@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use ordeal_checker::Verdict;
-use ordeal_control::yaml::units::Span;
+use ordeal_yaml::units::Span;
 
 use super::launcher::{Launcher, Place, changed};
 use crate::playbook::{FaultEntry, Faults};

@@ -24,8 +24,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, bail};
 use ordeal_checker::Verdict;
 use ordeal_control::digest::sha256;
-use ordeal_control::yaml::units::Span;
 use ordeal_system::generator;
+use ordeal_yaml::units::Span;
 use rand::{Rng, RngExt};
 use serde::{Deserialize, Serialize};
 

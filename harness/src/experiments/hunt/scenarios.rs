@@ -1,7 +1,7 @@
 //! The fixed playbooks that a hunt can vary in place of its episodes. `scenarios.yml` has their parts.
 
 use anyhow::Result;
-use ordeal_control::yaml::source::Source;
+use ordeal_yaml::source::Source;
 use serde::Deserialize;
 use serde_json::Value;
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use ordeal_control::yaml::units::{Count, Span};
 use ordeal_nemesis::Fault;
+use ordeal_yaml::units::{Count, Span};
 use rand::seq::{IndexedMutRandom, IndexedRandom};
 use rand::{Rng, RngExt};
 use serde::{Deserialize, Serialize};

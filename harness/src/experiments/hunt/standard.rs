@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Result, bail};
-use ordeal_control::yaml::source::Source;
+use ordeal_yaml::source::Source;
 use serde_json::Value;
 
 use super::grammar::{self, Grammar};

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use anyhow::{Result, anyhow};
-use ordeal_control::yaml::source::Source;
 use ordeal_system::System;
+use ordeal_yaml::source::Source;
 use serde::Serialize;
 use serde_json::{Value, json};
 

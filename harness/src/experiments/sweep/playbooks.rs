@@ -5,8 +5,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
-use ordeal_control::yaml::units::Span;
 use ordeal_injector::Call;
+use ordeal_yaml::units::Span;
 use serde_json::{Value, json};
 
 use super::points::{Model, Point};

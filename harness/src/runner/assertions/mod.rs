@@ -14,9 +14,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::{Context, Result};
-use ordeal_control::yaml::source::Step;
 use ordeal_control::{Control, daemon};
 use ordeal_system::sdk;
+use ordeal_yaml::source::Step;
 use tempfile::TempDir;
 use tokio::sync::watch;
 

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use ordeal_checker::{Anomaly, Verdict};
 use ordeal_control::names;
-use ordeal_control::yaml::source::shortened;
+use ordeal_yaml::source::shortened;
 use serde_json::json;
 
 use super::decode::{Assertion, Event};
@@ -234,7 +234,7 @@ mod tests {
 
     /// Judges lines that n1, n2, … wrote a second apart, from a second before the history on.
     fn judge(expected: &str, lines: &[String]) -> Judged {
-        let mut table = Table::new(serde_yaml::from_str(expected).unwrap());
+        let mut table = Table::new(ordeal_yaml::parse(expected).unwrap());
         for (line, second) in lines.iter().zip(0..) {
             let time = table.origin + Duration::from_secs(second);
             for event in Decoder::default().push(line) {

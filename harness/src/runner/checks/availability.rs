@@ -75,7 +75,7 @@ pub(crate) fn judge(
 
 #[cfg(test)]
 mod tests {
-    use ordeal_control::yaml::units::Span;
+    use ordeal_yaml::units::Span;
 
     use super::*;
     use crate::verdict::{BY_HAND, TurnOutcome, excuses};

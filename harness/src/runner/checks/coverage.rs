@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use ordeal_control::names;
-use ordeal_control::yaml::source::Step;
-use ordeal_control::yaml::units::Span;
 use ordeal_nemesis::Fault;
+use ordeal_yaml::source::Step;
+use ordeal_yaml::units::Span;
 use serde_json::json;
 
 use crate::playbook::{Expect, Loaded};
@@ -320,7 +320,7 @@ fn within(name: &str, wanted: Span, got: Option<Duration>, line: Option<usize>) 
 
 #[cfg(test)]
 mod tests {
-    use ordeal_control::yaml::source::Source;
+    use ordeal_yaml::source::Source;
 
     use super::*;
     use crate::verdict::TurnOutcome::{Effective, Skipped};

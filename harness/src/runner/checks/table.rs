@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use ordeal_checker::Verdict;
-use ordeal_control::yaml::units::Span;
 use ordeal_nemesis::Fault;
+use ordeal_yaml::units::Span;
 
 use super::{availability, crashes, recovery};
 use crate::playbook::{Availability, Tolerance};

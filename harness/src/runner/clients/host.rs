@@ -6,10 +6,10 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use ordeal_control::yaml::source::Source;
 use ordeal_system::ClientFailure;
 use ordeal_system::gate::{Gate, Report};
 use ordeal_system::workload::Shared;
+use ordeal_yaml::source::Source;
 use serde::de::DeserializeOwned;
 use tokio::runtime::Runtime;
 use tokio::sync::watch;

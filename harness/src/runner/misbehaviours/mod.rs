@@ -9,8 +9,8 @@ use std::time::Instant;
 
 use futures::{StreamExt, stream};
 use ordeal_checker::Verdict;
-use ordeal_control::yaml::source::Source;
 use ordeal_system::workload::Kind;
+use ordeal_yaml::source::Source;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 

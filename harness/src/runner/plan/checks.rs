@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use ordeal_control::yaml::source::{Step, YamlError, nearest};
 use ordeal_nemesis::{Fault, Target};
 use ordeal_system::{Argument, Node, Services, System, check_parameters, compile, find};
+use ordeal_yaml::source::{Step, YamlError, nearest};
 
 use crate::playbook::{Loaded, Until};
 

@@ -14,13 +14,13 @@ use ordeal_checker::models::fenced_lock;
 use ordeal_control::cluster::{Cluster, Kind};
 use ordeal_control::digest::sha256;
 use ordeal_control::secrets;
-use ordeal_control::yaml::source::{Source, YamlError};
-use ordeal_control::yaml::units::{JitteredSpan, Span};
 use ordeal_nemesis::Fault;
 use ordeal_system::generator::{self, Pace, PlannedFault, Schedule, Slot};
 use ordeal_system::program::Ability;
 use ordeal_system::workload::{GeneratorContext, Load, Shared};
 use ordeal_system::{Node, Services, System, compile};
+use ordeal_yaml::source::{Source, YamlError};
+use ordeal_yaml::units::{JitteredSpan, Span};
 use serde_json::{Value, json};
 
 use crate::playbook::bundle::Bundle;

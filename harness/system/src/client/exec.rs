@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use minijinja::value::{Serde, Value};
-use ordeal_control::yaml::source::shortened;
+use ordeal_yaml::source::shortened;
 use rustix::io::ioctl_fionread;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value as Json;

@@ -66,6 +66,6 @@ impl<'de> Deserialize<'de> for Argument {
                 Group::deserialize(de::value::MapAccessDeserializer::new(map)).map(Argument::Group)
             }
         }
-        deserializer.deserialize_newtype_struct(ordeal_control::yaml::WORD, ArgumentVisitor)
+        deserializer.deserialize_newtype_struct(ordeal_yaml::WORD, ArgumentVisitor)
     }
 }

@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use ordeal_control::yaml::layers::Merged;
-use ordeal_control::yaml::source::{Source, YamlError};
+use ordeal_yaml::layers::Merged;
+use ordeal_yaml::source::{Source, YamlError};
 use serde::Deserialize;
 
 use super::find::locate;

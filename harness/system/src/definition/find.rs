@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use ordeal_control::yaml::source::{Document, Source, nearest};
+use ordeal_yaml::source::{Document, Source, nearest};
 
 use crate::{former, shipped};
 

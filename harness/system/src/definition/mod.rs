@@ -14,7 +14,7 @@ mod tls;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ordeal_control::yaml::units::Span;
+use ordeal_yaml::units::Span;
 use schemars::JsonSchema;
 use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
 use serde::de::{MapAccess, SeqAccess};

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use ordeal_control::yaml::scalar::{self, BOOLEANS};
-use ordeal_control::yaml::source::{Source, nearest};
+use ordeal_yaml::scalar::{self, BOOLEANS};
+use ordeal_yaml::source::{Source, nearest};
 use serde_json::Value;
 
 use super::Definition;

@@ -110,7 +110,7 @@ impl Settings {
 mod tests {
     use std::path::Path;
 
-    use ordeal_control::yaml::source::Source;
+    use ordeal_yaml::source::Source;
 
     use super::*;
     use crate::compile;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use minijinja::value::Value;
-use ordeal_control::yaml::cursor::Cursor;
-use ordeal_control::yaml::source::YamlError;
+use ordeal_yaml::cursor::Cursor;
+use ordeal_yaml::source::YamlError;
 use serde::Deserialize;
 use serde_json::Value as Json;
 

@@ -13,8 +13,8 @@ use std::path::PathBuf;
 
 use minijinja::value::Value;
 use ordeal_control::digest::sha256;
-use ordeal_control::yaml::cursor::Cursor;
-use ordeal_control::yaml::source::YamlError;
+use ordeal_yaml::cursor::Cursor;
+use ordeal_yaml::source::YamlError;
 
 use self::machine::Machine;
 use self::pin::{Pin, Registry};

@@ -1,6 +1,6 @@
 //! Tests of the choice of origins. `harness/tests/integration/run_sources.rs` fetches them.
 
-use ordeal_control::yaml::source::Source;
+use ordeal_yaml::source::Source;
 use rand::seq::IndexedRandom;
 use serde_json::json;
 

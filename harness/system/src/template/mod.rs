@@ -10,7 +10,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD as BASE64;
 use minijinja::value::{Serde, Value};
 use minijinja::{Environment, Error, ErrorKind, Expression, Template, UndefinedBehavior};
-use ordeal_control::yaml::source::nearest;
+use ordeal_yaml::source::nearest;
 
 use self::brackets::{Brackets, bracketed, unbracketed};
 use crate::definition::Argument;

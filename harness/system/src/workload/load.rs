@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ordeal_control::yaml::source::Step;
-use ordeal_control::yaml::units::{Count, Rate, Span};
+use ordeal_yaml::source::Step;
+use ordeal_yaml::units::{Count, Rate, Span};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

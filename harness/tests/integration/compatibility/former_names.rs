@@ -8,8 +8,8 @@ use std::process::Command;
 use ordeal::playbook::{matrix, named};
 use ordeal::runner::Plan;
 use ordeal::store::RunFolder;
-use ordeal_control::yaml::source::{Document, Source};
 use ordeal_system::{find, former};
+use ordeal_yaml::source::{Document, Source};
 
 use super::fixtures::{self, LATEST};
 use crate::support::{Folder, Run, assert_contains, read, read_json, repository};

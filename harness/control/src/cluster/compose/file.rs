@@ -9,7 +9,7 @@ use super::mounts::{self, Mount};
 use super::options::{Keys, Options, Surroundings, entries, items, text};
 use super::variables::Variables;
 use crate::cluster::ClusterError;
-use crate::yaml::source::Source;
+use ordeal_yaml::source::Source;
 
 /// Each container takes several processes and a few seconds to create.
 const CONTAINERS_MAX: usize = 100;
@@ -85,7 +85,7 @@ impl Stack {
     }
 
     pub(super) fn read_with(file: &Path, variables: Variables) -> Result<Self, ClusterError> {
-        let document: serde_yaml::Value = Source::read(file)?.parse()?;
+        let document: ordeal_yaml::Value = Source::read(file)?.parse()?;
         let path = file
             .canonicalize()
             .map_err(ClusterError::path("read", file))?;
@@ -97,7 +97,7 @@ impl Stack {
 
     fn of(
         file: PathBuf,
-        mut document: serde_yaml::Value,
+        mut document: ordeal_yaml::Value,
         mut variables: Variables,
     ) -> Result<Self, String> {
         let folder = file.parent().unwrap_or(&file).to_owned();

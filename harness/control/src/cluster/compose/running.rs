@@ -9,7 +9,7 @@ use serde::Deserialize;
 
 use crate::cluster::containers::{self, Container};
 use crate::cluster::{Cluster, ClusterError};
-use crate::yaml::source::Source;
+use ordeal_yaml::source::Source;
 
 const FOLDER_LABEL: &str = "com.docker.compose.project.working_dir";
 const PROJECT_LABEL: &str = "com.docker.compose.project";
@@ -18,7 +18,7 @@ const NUMBER_LABEL: &str = "com.docker.compose.container-number";
 
 #[derive(Debug, Deserialize)]
 struct ComposeFile {
-    services: serde_yaml::Mapping,
+    services: ordeal_yaml::Mapping,
     /// The services that are nodes. Defaults to all of them.
     #[serde(rename = "x-ordeal-nodes")]
     nodes: Option<Vec<String>>,

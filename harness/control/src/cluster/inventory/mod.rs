@@ -34,8 +34,8 @@ use tracing::{info, warn};
 use self::ansible::Ansible;
 use self::login::{Login, in_parallel};
 use super::{Cluster, ClusterError, Host, Kind, Reset};
-use crate::yaml::shorthand;
-use crate::yaml::source::Source;
+use ordeal_yaml::shorthand;
+use ordeal_yaml::source::Source;
 
 const USER_CONFIG: &str = "~/.ssh/config";
 

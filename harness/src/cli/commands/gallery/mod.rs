@@ -11,7 +11,7 @@ use anyhow::Context as _;
 use clap::Args;
 use comfy_table::presets;
 use ordeal_checker::Verdict;
-use ordeal_control::yaml::units::Span;
+use ordeal_yaml::units::Span;
 use serde_json::json;
 
 use crate::campaign::CampaignRun;

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use ordeal_control::cluster::Kind;
-use ordeal_control::yaml::source::{Document, Source};
+use ordeal_yaml::source::{Document, Source};
 use serde_json::{Value, json};
 
 use crate::cli::arguments::Set;

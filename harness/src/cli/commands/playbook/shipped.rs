@@ -5,8 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
-use ordeal_control::yaml::source::{Document, Source};
 use ordeal_system::{former, shipped};
+use ordeal_yaml::source::{Document, Source};
 use serde::Serialize;
 
 use crate::cli::UsageError;

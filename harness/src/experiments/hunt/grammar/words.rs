@@ -1,6 +1,6 @@
 //! The faults and situations of `grammar.yml`.
 
-use ordeal_control::yaml::source::Source;
+use ordeal_yaml::source::Source;
 use rand::Rng;
 use serde::Deserialize;
 use serde_json::{Value, json};

@@ -12,7 +12,7 @@ const HEALTHY: &str = "id: 1, term: 2, leader: 1, vote: 1, commit: 5, last: 9, t
 /// which come first.
 fn broken(samples: &[&str]) -> String {
     let parse =
-        |text: &str| serde_yaml::from_str::<Map<String, Value>>(&format!("{{{text}}}")).unwrap();
+        |text: &str| ordeal_yaml::parse::<Map<String, Value>>(&format!("{{{text}}}")).unwrap();
     let mut invariants = Invariants::default();
     for (time, text) in (0..).zip(["id: 1", "id: 2", "id: 3"].iter().chain(samples)) {
         let mut fields = parse(HEALTHY);

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use serde_yaml::Value;
+use ordeal_yaml::Value;
 use tracing::warn;
 
 use super::groups::{ALL, Groups, Variables};

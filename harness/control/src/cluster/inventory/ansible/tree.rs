@@ -2,11 +2,11 @@
 
 use std::path::PathBuf;
 
-use serde_yaml::Value;
+use ordeal_yaml::Value;
 
 use super::groups::{Groups, UNGROUPED, Variables};
 use super::ini::add_hosts;
-use crate::yaml::source::{Place, Source};
+use ordeal_yaml::source::{Place, Source};
 
 /// The key under which Ansible lists an encrypted value.
 pub(super) const VAULT: &str = "__ansible_vault";
@@ -27,7 +27,8 @@ pub(super) fn parse(text: &str) -> Result<Value, String> {
 pub(super) fn from_listing(text: &str) -> Result<Groups, String> {
     let listing: serde_json::Value = serde_json::from_str(text).map_err(|it| it.to_string())?;
     let mut groups = Groups::default();
-    let tree = serde_yaml::to_value(listing).map_err(|error| error.to_string())?;
+    let tree =
+        <Value as serde::Deserialize>::deserialize(listing).map_err(|error| error.to_string())?;
     read(&tree, &mut groups)?;
     Ok(groups)
 }

@@ -56,9 +56,9 @@ impl Place {
 
 /// Why a text is not a YAML document.
 #[derive(Debug)]
-pub(super) struct Malformed {
-    pub(super) place: Place,
-    pub(super) message: String,
+pub(crate) struct Malformed {
+    pub(crate) place: Place,
+    pub(crate) message: String,
 }
 
 impl Malformed {
@@ -81,18 +81,18 @@ impl Malformed {
 
 /// A value of a document. Its copies share their content.
 #[derive(Debug, Clone)]
-pub(super) struct Node {
-    pub(super) place: Place,
-    pub(super) content: Content,
+pub(crate) struct Node {
+    pub(crate) place: Place,
+    pub(crate) content: Content,
     /// A tag that YAML itself does not define, without its `!`.
-    pub(super) tag: Option<Rc<str>>,
+    pub(crate) tag: Option<Rc<str>>,
     /// The size of the value with all aliases expanded.
     bytes: usize,
     depth: usize,
 }
 
 #[derive(Debug, Clone)]
-pub(super) enum Content {
+pub(crate) enum Content {
     /// A scalar without quotes, which may be a number, a boolean or null.
     Plain(Rc<str>),
     /// A scalar in quotes or in a block.
@@ -102,7 +102,7 @@ pub(super) enum Content {
 }
 
 impl Node {
-    pub(super) fn new(place: Place, content: Content) -> Node {
+    pub(crate) fn new(place: Place, content: Content) -> Node {
         let children: Vec<&Node> = match &content {
             Content::Plain(_) | Content::Text(_) => Vec::new(),
             Content::List(items) => items.iter().collect(),
@@ -123,21 +123,21 @@ impl Node {
     }
 
     /// The text of a scalar.
-    pub(super) fn text(&self) -> Option<&str> {
+    pub(crate) fn text(&self) -> Option<&str> {
         match &self.content {
             Content::Plain(text) | Content::Text(text) => Some(text),
             Content::List(_) | Content::Map(_) => None,
         }
     }
 
-    pub(super) fn is_null(&self) -> bool {
+    pub(crate) fn is_null(&self) -> bool {
         let nulls = ["", "~", "null", "Null", "NULL"];
         matches!(&self.content, Content::Plain(text) if nulls.contains(&&**text))
     }
 
     /// The value that a step leads to, with the position of its key or else its own. A single item
     /// stands for a list.
-    pub(super) fn child(&self, step: &Step) -> Option<(Place, &Node)> {
+    pub(crate) fn child(&self, step: &Step) -> Option<(Place, &Node)> {
         match (&self.content, step) {
             (Content::Map(entries), Step::Key(wanted)) => {
                 let found = entries.iter().rfind(|(key, _)| key.text() == Some(wanted));
@@ -153,7 +153,7 @@ impl Node {
 }
 
 /// Parses a text with one document. Empty documents before and after it are ignored.
-pub(super) fn parse(text: &str) -> Result<Node, Malformed> {
+pub(crate) fn parse(text: &str) -> Result<Node, Malformed> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let masked = masked(text);
     let mut builder = Builder {

@@ -41,7 +41,7 @@ pub fn number(text: &str) -> Option<Number> {
 
 /// Reads a finite number of YAML 1.2. Digits with a leading zero are text, because they are octal in
 /// YAML 1.1.
-pub(super) fn plain_number(text: &str) -> Option<Number> {
+pub(crate) fn plain_number(text: &str) -> Option<Number> {
     let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
     if !digits.starts_with(|first: char| first.is_ascii_digit() || first == '.') {
         return None;

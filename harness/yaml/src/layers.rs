@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, HashSet};
 use std::fmt::Write as _;
 
-use super::source::{Place, Source, Step, YamlError};
-use super::tree::{Content, Node};
+use crate::source::{Place, Source, Step, YamlError};
+use crate::tree::{Content, Node};
 
 /// The key that names the next layer. The merged text does not have it.
 const EXTENDS: &str = "extends";

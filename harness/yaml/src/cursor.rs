@@ -1,6 +1,6 @@
 //! Positions in a YAML document, for the errors of checks that follow parsing.
 
-use super::source::{Source, Step, YamlError};
+use crate::source::{Source, Step, YamlError};
 
 /// A path into a document. It does not have to exist: errors then point to its nearest parent.
 #[derive(Debug)]

@@ -10,9 +10,9 @@ use std::path::{Path, PathBuf};
 use serde::de::DeserializeOwned;
 use serde_yaml::with::singleton_map_recursive;
 
-use super::reader;
-use super::tree::{self, Content, Node};
-pub use super::tree::{Place, Step};
+use crate::reader;
+use crate::tree::{self, Content, Node};
+pub use crate::tree::{Place, Step};
 
 /// The maximum size of a YAML file.
 const TEXT_BYTES_MAX: usize = 1 << 20;
@@ -106,7 +106,7 @@ impl Source {
     /// Determines the kind from keys that only one kind has.
     pub fn kind(&self) -> Result<Document, YamlError> {
         use std::collections::BTreeMap;
-        let keys: BTreeMap<String, serde_yaml::Value> = self.parse()?;
+        let keys: BTreeMap<String, crate::Value> = self.parse()?;
         Ok(match () {
             () if OF_CAMPAIGNS.iter().any(|key| keys.contains_key(*key)) => Document::Matrix,
             () if OF_SYSTEMS.iter().any(|key| keys.contains_key(*key)) => Document::System,
@@ -158,7 +158,7 @@ impl Source {
         })
     }
 
-    pub(super) fn tree(&self) -> Result<Node, YamlError> {
+    pub(crate) fn tree(&self) -> Result<Node, YamlError> {
         let brackets = self.text.bytes().filter(|byte| matches!(byte, b'[' | b'{'));
         if brackets.count() > BRACKETS_MAX {
             let message = format!("more than {BRACKETS_MAX} opening brackets");

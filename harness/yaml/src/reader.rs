@@ -15,8 +15,8 @@ use serde::de::{
 };
 use serde_json::Number;
 
-use super::tree::{Content, Node, Place};
-use super::{WORD, scalar};
+use crate::tree::{Content, Node, Place};
+use crate::{WORD, scalar};
 
 /// The hint for `{{ name }}`, which YAML reads as a map whose key is a map.
 const QUOTE_TEMPLATE: &str = "put a template in quotes: \"{{ name }}\"";
@@ -24,11 +24,11 @@ const QUOTE_TEMPLATE: &str = "put a template in quotes: \"{{ name }}\"";
 /// Why a document does not fit a type.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
-pub(super) struct Mismatch {
+pub(crate) struct Mismatch {
     /// Begins with the path of the value, once `place` is known.
-    pub(super) message: String,
-    pub(super) place: Option<Place>,
-    pub(super) hint: Option<&'static str>,
+    pub(crate) message: String,
+    pub(crate) place: Option<Place>,
+    pub(crate) hint: Option<&'static str>,
 }
 
 impl de::Error for Mismatch {
@@ -54,7 +54,7 @@ impl Mismatch {
     }
 }
 
-pub(super) fn read<T: DeserializeOwned>(document: &Node) -> Result<T, Mismatch> {
+pub(crate) fn read<T: DeserializeOwned>(document: &Node) -> Result<T, Mismatch> {
     let reader = Reader {
         node: document,
         parent: None,
