@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use std::fs::File;
 use std::io::Write;
 use std::path::PathBuf;
+use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,7 +15,6 @@ use anyhow::{Context, Result, anyhow, bail};
 use ordeal_control::secrets;
 use ordeal_system::{Node, System, Turn, sdk};
 use serde_json::json;
-use tokio::process::Command;
 
 use super::RunContext;
 use super::assertions::Inbox;

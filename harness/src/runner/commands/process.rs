@@ -3,16 +3,14 @@
 use std::io;
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use nix::sys::signal::{Signal, killpg};
-use nix::unistd::Pid;
 use ordeal_control::programs;
 use ordeal_system::Rendered;
+use ordeal_system::child::Child;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::net::unix::pipe::Receiver;
-use tokio::process::{Child, Command};
 use tokio::time::{sleep, timeout};
 
 /// A longer line is split.
@@ -30,18 +28,6 @@ pub(super) enum End {
     Signal(i32),
     TimedOut,
     Cancelled,
-}
-
-/// Kills a process group when it is dropped.
-struct Group(Option<u32>);
-
-impl Drop for Group {
-    fn drop(&mut self) {
-        if let Some(id) = self.0 {
-            // Fails if the group is empty.
-            let _ = killpg(Pid::from_raw(id.cast_signed()), Signal::SIGKILL);
-        }
-    }
 }
 
 pub(super) async fn run(
@@ -64,11 +50,8 @@ pub(super) async fn run(
         .current_dir(folder)
         .stdin(Stdio::null())
         .stdout(writer.try_clone()?)
-        .stderr(writer)
-        .process_group(0)
-        .kill_on_drop(true);
-    let mut child = spawn(&mut command)?;
-    let group = Group(child.id());
+        .stderr(writer);
+    let child = spawn(&mut command)?;
     // It holds the writing ends of the pipe.
     drop(command);
     let mut output = BufReader::new(Receiver::from_owned_fd(reader.into())?);
@@ -84,25 +67,25 @@ pub(super) async fn run(
         }
     };
     let waiting = async {
-        let _group = group;
+        let child = child;
         tokio::select! {
             biased;
-            status = child.wait() => status.map(|status| match status.code() {
+            status = child.exited() => match status.code() {
                 Some(code) => End::Code(code),
                 None => End::Signal(status.signal().unwrap_or_default()),
-            }),
-            () = sleep(limit) => Ok(End::TimedOut),
-            () = cancelled => Ok(End::Cancelled),
+            },
+            () = sleep(limit) => End::TimedOut,
+            () = cancelled => End::Cancelled,
         }
     };
     tokio::pin!(reading, waiting);
-    tokio::select! {
+    Ok(tokio::select! {
         end = &mut waiting => {
             let _ = timeout(DRAIN_TIME, reading).await;
             end
         }
         () = &mut reading => waiting.await,
-    }
+    })
 }
 
 #[cfg(test)]
@@ -125,7 +108,7 @@ mod tests {
         let end = run(
             &shell(script),
             Path::new("/"),
-            Command::spawn,
+            Child::spawn,
             limit,
             pending(),
             keep,

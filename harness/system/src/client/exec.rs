@@ -11,10 +11,9 @@
 //! time that interpreters take to start.
 
 use std::fs::{self, File};
-use std::io::{Read as _, Seek as _, SeekFrom};
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,12 +25,13 @@ use serde_json::Value as Json;
 use tempfile::TempDir;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
-use tokio::process::{Child, ChildStdin, ChildStdout, Command};
+use tokio::process::{ChildStdin, ChildStdout};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::answer::{Answer, ClientFailure, Exchange, NOT_LEADER, Outcome, Refusal};
 use super::sdk;
+use crate::child::{self, Child, EXIT_GRACE};
 use crate::definition::ExecDefinition;
 use crate::deploy::preparation;
 use crate::generator::Invocation;
@@ -42,14 +42,8 @@ use crate::{Node, System};
 /// How often to check whether a program has started.
 const START_POLL: Duration = Duration::from_millis(5);
 
-/// How long a program that closed its output may take to exit.
-const EXIT_GRACE: Duration = Duration::from_secs(1);
-
 /// The name of the socket of a program that serves all processes.
 const SOCKET: &str = "client";
-
-/// How many lines of a program's log to show when it fails.
-const LOG_LINES: usize = 8;
 
 /// The client programs of a workload.
 #[derive(Debug)]
@@ -180,8 +174,7 @@ impl ExecClient {
             .envs(sdk::variable(log))
             .current_dir(&self.system.folder)
             .stdin(Stdio::piped())
-            .stderr(log_file)
-            .kill_on_drop(true);
+            .stderr(log_file);
         if let Some(tls) = &self.system.tls {
             command.envs(tls.environment()?);
         }
@@ -191,8 +184,7 @@ impl ExecClient {
     /// Connects to the shared program. Starts it if it is not running.
     async fn connect_shared(&self, log: &Path) -> Result<UnixStream, String> {
         let mut shared = self.shared.lock().await;
-        let is_running = |it: &mut SharedProgram| matches!(it.child.try_wait(), Ok(None));
-        if !shared.as_mut().is_some_and(is_running) {
+        if shared.as_ref().is_none_or(|it| it.child.status().is_some()) {
             let folder = tempfile::Builder::new().prefix("ordeal-client-").tempdir();
             let folder = folder.map_err(|error| format!("no temporary folder: {error}"))?;
             let context = without_node(&self.system.node_context(&self.system.nodes[0]));
@@ -202,7 +194,7 @@ impl ExecClient {
             let child = child.map_err(|error| error.to_string())?;
             *shared = Some(SharedProgram { child, folder });
         }
-        let program = shared.as_mut().expect("it was started");
+        let program = shared.as_ref().expect("it was started");
         let socket = program.folder.path().join(SOCKET);
         let limit = self.definition().within.0;
         let start = Instant::now();
@@ -210,7 +202,7 @@ impl ExecClient {
             if let Ok(stream) = UnixStream::connect(&socket).await {
                 return Ok(stream);
             }
-            if let Ok(Some(status)) = program.child.try_wait() {
+            if let Some(status) = program.child.status() {
                 return Err(format!("it ended ({status}){}", last_lines(log)));
             }
             if start.elapsed() > limit {
@@ -337,14 +329,13 @@ impl ExecConnection {
         let context = client.system.node_context(&client.system.nodes[self.node]);
         let mut command = client.command(&context, &self.log)?;
         let spawned = super::tunnel::spawn(command.stdout(Stdio::piped()), &client.system);
-        let program = command.as_std().get_program().to_string_lossy();
+        let program = command.get_program().to_string_lossy();
         let mut child = spawned.map_err(|error| format!("`{program}`: {error}"))?;
-        let stdin = child.stdin.take().expect("piped");
-        let stdout = BufReader::new(child.stdout.take().expect("piped"));
+        let (stdin, stdout) = child.pipes().map_err(|error| error.to_string())?;
         Ok(Running::Own(Box::new(OwnProgram {
             child,
             stdin,
-            stdout,
+            stdout: BufReader::new(stdout),
             has_started: false,
         })))
     }
@@ -413,28 +404,27 @@ impl Running {
 
     /// Describes how the program ended.
     async fn end(self) -> String {
-        let Running::Own(mut program) = self else {
+        let Running::Own(program) = self else {
             return "it closed the connection".to_owned();
         };
-        match timeout(EXIT_GRACE, program.child.wait()).await {
-            Ok(Ok(status)) => format!("it ended ({status})"),
-            _ => "it closed its output".to_owned(),
+        match timeout(EXIT_GRACE, program.child.exited()).await {
+            Ok(status) => format!("it ended ({status})"),
+            Err(_) => "it closed its output".to_owned(),
         }
     }
 
     async fn close(self) {
-        if let Running::Own(mut program) = self {
-            // Fails if the program has already exited.
-            let _ = program.child.kill().await;
+        if let Running::Own(program) = self {
+            program.child.kill().await;
         }
     }
 }
 
 impl OwnProgram {
     /// Waits until the program has taken its first request from the pipe, or has exited.
-    async fn wait_started(&mut self) {
+    async fn wait_started(&self) {
         while ioctl_fionread(&self.stdin).is_ok_and(|unread| unread > 0)
-            && matches!(self.child.try_wait(), Ok(None))
+            && self.child.status().is_none()
         {
             sleep(START_POLL).await;
         }
@@ -499,20 +489,7 @@ fn parse(system: &System, line: &str) -> Result<Answer, ClientFailure> {
 
 /// The end of a program's log, to be appended to an error.
 fn last_lines(log: &Path) -> String {
-    const BYTES_MAX: u64 = 64 << 10;
-    let read = || {
-        let (mut file, mut end) = (File::open(log)?, Vec::new());
-        let len = file.metadata()?.len();
-        file.seek(SeekFrom::Start(len.saturating_sub(BYTES_MAX)))?;
-        file.read_to_end(&mut end).map(|_| end)
-    };
-    let text = read().unwrap_or_default();
-    let text = String::from_utf8_lossy(&text);
-    let lines: Vec<&str> = text
-        .lines()
-        .filter(|line| !line.trim().is_empty())
-        .collect();
-    let last = &lines[lines.len().saturating_sub(LOG_LINES)..];
+    let last = File::open(log).map_or_else(|_| Vec::new(), |log| child::last_lines(&log));
     if last.is_empty() {
         return "; it wrote nothing to stderr".to_owned();
     }

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io;
+use std::process::Command;
 use std::sync::Arc;
 
 use minijinja::value::Value;
-use tokio::process::{Child, Command};
 
+use crate::child::Child;
 use crate::definition::Argument;
 use crate::deploy::preparation;
 use crate::template::Engine;

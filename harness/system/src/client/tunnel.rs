@@ -12,6 +12,7 @@ use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
+use std::process::Command;
 use std::sync::{Arc, Once};
 use std::thread;
 use std::time::Duration;
@@ -22,12 +23,12 @@ use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, getpid, pidfd_getfd, pidfd_open};
 use socket2::{Socket, Type};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::process::{Child, Command};
 use tokio::runtime::Handle;
 use tokio::time::timeout;
 use tracing::warn;
 
 use crate::System;
+use crate::child::Child;
 use crate::gate::Passage;
 
 /// The program's own timeout cannot end a call, because even a non-blocking one waits for us.
@@ -43,15 +44,14 @@ const REQUIREMENT: &str = "it needs Linux 5.8, and the capability SYS_PTRACE in 
 pub(super) fn spawn(command: &mut Command, system: &Arc<System>) -> io::Result<Child> {
     static WARNING: Once = Once::new();
     if !route::has_tunnels() && !system.gate.is_enabled() {
-        return command.spawn();
+        return Child::spawn(command);
     }
     let runtime = Handle::current();
     // In a thread of its own, because the trap applies to the thread that sets it.
     let start = || -> io::Result<_> {
         let own = pidfd_open(getpid(), PidfdFlags::empty())?;
         pidfd_getfd(&own, own.as_raw_fd(), PidfdGetfdFlags::empty())?;
-        let _runtime = runtime.enter();
-        Ok((Trap::set()?, command.spawn()))
+        Ok((Trap::set()?, Child::spawn(command)))
     };
     match thread::scope(|scope| scope.spawn(start).join().expect("it does not panic")) {
         Ok((trap, child)) => {
@@ -66,7 +66,7 @@ pub(super) fn spawn(command: &mut Command, system: &Arc<System>) -> io::Result<C
             WARNING.call_once(|| {
                 warn!("client programs connect without the tunnel: {error}; {REQUIREMENT}");
             });
-            command.spawn()
+            Child::spawn(command)
         }
     }
 }

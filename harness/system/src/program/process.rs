@@ -6,32 +6,24 @@
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 use std::os::fd::OwnedFd;
-use std::os::unix::fs::{FileExt, PermissionsExt};
+use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixStream;
-use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::{Child, Command};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
-use ordeal_yaml::source::shortened;
-use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
+use rustix::process::Signal;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::description::TIMEOUT;
+use crate::child::{self, Child, shown};
 use crate::shipped;
 
 const LINE_MEBIBYTES_MAX: usize = 64;
 
 /// How often a blocked read or write looks at the deadline.
 const POLL: Duration = Duration::from_millis(100);
-
-/// How long a program may take to exit.
-const EXIT_GRACE: Duration = Duration::from_secs(2);
-
-/// How much of a line and of the log an error shows.
-const SHOWN_CHARS: usize = 600;
-const LOG_LINES: usize = 12;
 
 /// A running program. It is stopped when this is dropped. After a failure, every request fails with
 /// the same error.
@@ -92,10 +84,8 @@ impl Program {
             command
                 .stdin(OwnedFd::from(its_stdin))
                 .stdout(OwnedFd::from(its_stdout))
-                .stderr(log.try_clone()?)
-                // After Ctrl-C, a run still needs its final reads and its check.
-                .process_group(0);
-            let child = command.spawn().map_err(|error| {
+                .stderr(log.try_clone()?);
+            let child = Child::spawn(&mut command).map_err(|error| {
                 let program = command.get_program().display();
                 io::Error::other(format!("{program}, or its interpreter: {error}"))
             })?;
@@ -151,19 +141,7 @@ impl Program {
 
     /// The last lines that it wrote to stderr.
     pub fn last_lines(&self) -> Vec<String> {
-        const BYTES_MAX: u64 = 64 << 10;
-        let length = self.log.metadata().map_or(0, |it| it.len());
-        let mut end = vec![0; length.min(BYTES_MAX) as usize];
-        if self
-            .log
-            .read_exact_at(&mut end, length.saturating_sub(BYTES_MAX))
-            .is_err()
-        {
-            return Vec::new();
-        }
-        let lines = end.split(|byte| *byte == b'\n').map(shown);
-        let mut lines: Vec<String> = lines.filter(|line| !line.is_empty()).collect();
-        lines.split_off(lines.len().saturating_sub(LOG_LINES))
+        child::last_lines(&self.log)
     }
 
     /// Writes the request, and reads a line.
@@ -186,7 +164,7 @@ impl Program {
                 // Its children may keep its output open. It may also have answered just now.
                 Err(error) if is_waiting(&error) && !had_exited => had_exited = self.has_exited(),
                 _ => {
-                    self.await_exit();
+                    self.child.as_ref().and_then(|it| it.await_exit(None));
                     let status = self.stop(Signal::KILL);
                     return Err(self.fail(&format!("ended without an answer ({status})")));
                 }
@@ -214,34 +192,13 @@ impl Program {
         Ok(length)
     }
 
-    /// Does not reap the process, so that the id of its group stays reserved.
     fn has_exited(&self) -> bool {
-        let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
-        let pid = self.child.as_ref().map(Pid::from_child);
-        pid.is_none_or(|pid| !matches!(waitid(WaitId::Pid(pid), options), Ok(None)))
-    }
-
-    fn await_exit(&self) {
-        let start = Instant::now();
-        while !self.has_exited() && start.elapsed() < EXIT_GRACE {
-            std::thread::sleep(Duration::from_millis(2));
-        }
+        self.child.as_ref().is_none_or(|it| it.status().is_some())
     }
 
     /// Ends the program and its children, first with this signal. Returns its exit status in words.
     fn stop(&mut self, signal: Signal) -> String {
-        let Some(pid) = self.child.as_ref().map(Pid::from_child) else {
-            return String::new();
-        };
-        // These fail if all of them have exited.
-        let _ = kill_process_group(pid, signal);
-        self.await_exit();
-        let _ = kill_process_group(pid, Signal::KILL);
-        let status = self.child.take().and_then(|mut child| {
-            // It may have left its group.
-            let _ = child.kill();
-            child.wait().ok()
-        });
+        let status = self.child.take().and_then(|it| it.await_exit(Some(signal)));
         status.map_or_else(String::new, |status| status.to_string())
     }
 
@@ -253,17 +210,6 @@ impl Program {
         lines.extend(log);
         self.failure.get_or_insert(lines.join("\n")).clone()
     }
-}
-
-impl Drop for Program {
-    fn drop(&mut self) {
-        self.stop(Signal::KILL);
-    }
-}
-
-fn shown(line: &[u8]) -> String {
-    let start = String::from_utf8_lossy(&line[..line.len().min(8 * SHOWN_CHARS)]);
-    shortened(start.trim_end().to_owned(), SHOWN_CHARS)
 }
 
 /// The command that runs a file: the file itself, or Python for a script that is not executable.
