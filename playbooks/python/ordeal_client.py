@@ -107,7 +107,11 @@ def serve(make):
     with socket.socket(socket.AF_UNIX) as server:
         server.bind(path)
         server.listen(1024)
-        while True:
+        poll = select.poll()
+        poll.register(server, select.POLLIN)
+        # Ordeal keeps stdin open for as long as it lives.
+        poll.register(0, select.POLLHUP)
+        while not dict(poll.poll()).get(0, 0) & select.POLLHUP:
             connection, _ = server.accept()
             if os.fork() == 0:
                 server.close()

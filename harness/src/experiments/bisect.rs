@@ -76,17 +76,17 @@ impl Builder {
     }
 }
 
-struct Search {
-    plan: Plan,
+struct Search<'a> {
+    plan: &'a Plan,
     runs_max: u32,
     builder: Builder,
-    launcher: Launcher,
+    launcher: &'a Launcher,
 }
 
 /// Builds and tests `commits` in the current git checkout, and then checks out its branch again.
 pub(crate) fn bisect(
     place: &Place,
-    plan: Plan,
+    plan: &Plan,
     commits: &[String],
     build: Vec<String>,
     runs_max: u32,
@@ -97,19 +97,18 @@ pub(crate) fn bisect(
     // Without root, this is only possible before the builder starts a second thread.
     cluster::acquire_privileges(&place.selector)?;
     let builder = Builder::start(build);
-    let launcher = Launcher::prepare(place, [&plan], false, progress)?;
-    let search = Search {
-        plan,
-        runs_max,
-        builder,
-        launcher,
+    let search = |launcher: &Launcher| {
+        let finding = Search {
+            plan,
+            runs_max,
+            builder,
+            launcher,
+        }
+        .run(commits);
+        let back = git(&["checkout", "-q", &here]);
+        finding.and_then(|finding| back.map(|_| finding))
     };
-    let finding = search.run(commits);
-    let back = git(&["checkout", "-q", &here]);
-    search.launcher.release()?;
-    let finding = finding?;
-    back?;
-    Ok(finding)
+    Launcher::scope(place, [plan], false, progress, search)?.cleanly()
 }
 
 /// The commits from the good one to the bad one, including both.
@@ -172,7 +171,7 @@ impl Finding {
     }
 }
 
-impl Search {
+impl Search<'_> {
     fn run(&self, commits: &[String]) -> anyhow::Result<Finding> {
         let (failure, rate) = self.measure(&commits[commits.len() - 1])?;
         let steps = commits.len().ilog2() + 1;

@@ -64,9 +64,9 @@ impl Campaign {
         if self.cells.is_empty() {
             progress.finish();
         } else {
-            let launcher = Launcher::prepare(place, &plans, keep, progress)?;
-            ended = self.run_all(&launcher, &mut finished);
-            ended = ended.and(launcher.release());
+            let run = |launcher: &Launcher| Ok(self.run_all(launcher, &mut finished));
+            let ran = Launcher::scope(place, &plans, keep, progress, run)?;
+            ended = ran.value.and(ran.released);
         }
         Ok(Ran { finished, ended })
     }

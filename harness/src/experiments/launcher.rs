@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::convert::Infallible;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -112,11 +113,44 @@ pub(crate) struct Launcher {
     runtime: Runtime,
 }
 
+/// The result of some work with a [`Launcher`], and of the clean-up after it.
+#[must_use]
+pub(crate) struct Launched<T> {
+    pub(crate) value: T,
+    pub(crate) released: anyhow::Result<()>,
+}
+
+impl<T> Launched<T> {
+    /// For callers whose result is not worth showing if the clean-up has failed.
+    pub(crate) fn cleanly(self) -> anyhow::Result<T> {
+        self.released.map(|()| self.value)
+    }
+}
+
 impl Launcher {
+    /// Does `work` on a cluster that is ready for the plans. Whatever was started for that is stopped again, also
+    /// after an error or a panic. With `keep`, a lab stays up.
+    pub(crate) fn scope<'p, T>(
+        place: &Place,
+        plans: impl IntoIterator<Item = &'p Plan>,
+        keep: bool,
+        progress: Progress,
+        work: impl FnOnce(&Launcher) -> anyhow::Result<T>,
+    ) -> anyhow::Result<Launched<T>> {
+        let launcher = Self::prepare(place, plans, keep, progress)?;
+        let worked = catch_unwind(AssertUnwindSafe(|| work(&launcher)));
+        let released = launcher.release();
+        if let (Err(_) | Ok(Err(_)), Err(error)) = (&worked, &released) {
+            note(format_args!("{error:#}"));
+        }
+        let value = worked.unwrap_or_else(|panic| resume_unwind(panic))?;
+        Ok(Launched { value, released })
+    }
+
     /// Installs what the runs need on this machine, then opens and enters the selected cluster. If it
     /// is a lab that is not running, starts it with enough nodes for all plans, and with disks if any
     /// of them has disk faults.
-    pub(crate) fn prepare<'p>(
+    fn prepare<'p>(
         place: &Place,
         plans: impl IntoIterator<Item = &'p Plan>,
         keep: bool,
@@ -311,7 +345,7 @@ impl Launcher {
     }
 
     /// Stops the lab or the services that `prepare` has started.
-    pub(crate) fn release(self) -> anyhow::Result<()> {
+    fn release(self) -> anyhow::Result<()> {
         drop(self.lock);
         if let Some(project) = self.project {
             self.progress.phase("services down");
@@ -373,7 +407,10 @@ async fn listen(interrupt: watch::Sender<Option<&'static str>>) {
         match times {
             1 => note("interrupted: healing faults, then checking the history so far"),
             2 => note("still healing faults; press Ctrl-C again to exit without healing"),
-            _ => std::process::exit(Exit::Harness as i32),
+            _ => {
+                ordeal_system::child::kill_all();
+                std::process::exit(Exit::Harness as i32)
+            }
         }
     }
 }

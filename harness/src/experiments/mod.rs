@@ -8,6 +8,7 @@ pub(crate) mod hunt;
 pub(crate) mod launcher;
 mod page;
 mod promises;
+pub(crate) mod rediscovery;
 pub(crate) mod shrink;
 pub(crate) mod sweep;
 

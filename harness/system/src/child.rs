@@ -8,6 +8,7 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{self, Command, ExitStatus};
+use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use ordeal_yaml::source::shortened;
@@ -27,6 +28,20 @@ const SHOWN_CHARS: usize = 600;
 const LOG_LINES: usize = 12;
 const LOG_BYTES: u64 = 64 << 10;
 
+/// The process groups of all programs that have not been dropped.
+fn groups() -> MutexGuard<'static, Vec<Pid>> {
+    static GROUPS: Mutex<Vec<Pid>> = Mutex::new(Vec::new());
+    GROUPS.lock().expect("nobody panics")
+}
+
+/// Kills all programs, for an exit that drops nothing.
+pub fn kill_all() {
+    for group in &*groups() {
+        // Fails if there is nothing left to end.
+        let _ = kill_process_group(*group, Signal::KILL);
+    }
+}
+
 /// A running program. It is killed with its process group when this is dropped.
 #[derive(Debug)]
 pub struct Child {
@@ -38,8 +53,10 @@ pub struct Child {
 impl Child {
     pub fn spawn(command: &mut Command) -> io::Result<Child> {
         let process = command.process_group(0).spawn()?;
+        let pid = Pid::from_child(&process);
+        groups().push(pid);
         Ok(Child {
-            pid: Pid::from_child(&process),
+            pid,
             process: Some(process),
         })
     }
@@ -105,6 +122,7 @@ impl Child {
 impl Drop for Child {
     fn drop(&mut self) {
         self.signal(Signal::KILL);
+        groups().retain(|it| *it != self.pid);
         if let Some(mut process) = self.process.take()
             && matches!(process.try_wait(), Ok(None))
         {

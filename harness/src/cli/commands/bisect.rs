@@ -48,7 +48,7 @@ impl Bisect {
         let plan =
             Plan::read(&self.playbook, &self.set.values(), None).map_err(UsageError::wrap)?;
         let (place, progress) = (context.place(), Progress::brief(context.json));
-        let finding = bisect(&place, plan, &commits, self.build, self.runs, progress)?;
+        let finding = bisect(&place, &plan, &commits, self.build, self.runs, progress)?;
         context.print(&finding, finding.text()?)?;
         Ok(Exit::Valid)
     }

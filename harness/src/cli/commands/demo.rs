@@ -50,15 +50,15 @@ impl Demo {
         // The second part is checked later, so that the first works without the package ordeal-canaries.
         context.place().check(&plans[0].1)?;
         let progress = Progress::new(context.json);
-        let all = plans.iter().map(|(_, plan)| plan);
-        let launcher = Launcher::prepare(&context.place(), all, self.keep, progress)?;
+        let all: Vec<Plan> = plans.iter().map(|(_, plan)| plan.clone()).collect();
         let mut results = Vec::new();
-        let exit = show(context, plans, &launcher, &mut results);
-        launcher.release()?;
-        if context.json && exit.is_ok() {
+        let shown = |launcher: &Launcher| show(context, plans, launcher, &mut results);
+        let exit =
+            Launcher::scope(&context.place(), &all, self.keep, progress, shown)?.cleanly()?;
+        if context.json {
             context.print(&results, "")?;
         }
-        exit
+        Ok(exit)
     }
 }
 

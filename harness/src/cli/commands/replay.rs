@@ -25,10 +25,9 @@ impl Replay {
         let recorded = context.open_run(&self.run)?;
         let progress = Progress::new(context.json);
         let plan = Plan::replay(&recorded)?;
-        let launcher = Launcher::prepare(&context.place(), [&plan], false, progress)?;
-        let replayed = self.replay(context, &plan, &launcher);
-        let released = launcher.release();
-        context.conclude(replayed?, released)
+        let replay = |launcher: &Launcher| self.replay(context, &plan, launcher);
+        let replayed = Launcher::scope(&context.place(), [&plan], false, progress, replay)?;
+        context.conclude(replayed.value, replayed.released)
     }
 
     fn replay(&self, context: &Context, plan: &Plan, launcher: &Launcher) -> anyhow::Result<Exit> {

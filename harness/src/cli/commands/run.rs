@@ -103,11 +103,10 @@ impl Run {
             .map_err(UsageError::wrap)?;
         context.place().check(&plan)?;
         let progress = Progress::new(context.json);
-        let launcher = Launcher::prepare(&context.place(), [&plan], self.keep, progress)?;
-        let ran = launcher.run(plan);
-        let released = launcher.release();
-        let exit = show::show(context, &ran?.report)?;
-        context.conclude(exit, released)
+        let run = |launcher: &Launcher| launcher.run(plan.clone());
+        let ran = Launcher::scope(&context.place(), [&plan], self.keep, progress, run)?;
+        let exit = show::show(context, &ran.value.report)?;
+        context.conclude(exit, ran.released)
     }
 
     /// The campaign, reduced to the selected shard.

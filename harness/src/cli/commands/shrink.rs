@@ -43,7 +43,6 @@ impl Shrink {
         };
         let progress = Progress::brief(context.json);
         let plan = Plan::replay(&recorded)?;
-        let launcher = Launcher::prepare(&context.place(), [&plan], false, progress)?;
         let before = size(&plan, &results);
         let limits = SearchLimits {
             tries: self.tries,
@@ -51,9 +50,9 @@ impl Shrink {
             confirm: self.confirm,
             deadline: None,
         };
-        let shrunk = shrink(&launcher, &recorded, failure, limits);
-        launcher.release()?;
-        let (shrunk, plan) = shrunk?;
+        let search = |launcher: &Launcher| shrink(launcher, &recorded, failure, limits);
+        let (shrunk, plan) =
+            Launcher::scope(&context.place(), [&plan], false, progress, search)?.cleanly()?;
         let (run, size) = (&shrunk.run, &shrunk.size);
         let (failed, repeated) = (shrunk.failed, shrunk.repeated);
         let again = format!("it failed again in {failed} of {repeated} runs");

@@ -49,19 +49,13 @@ impl Try {
         let plan = self.plan()?;
         context.place().check(&plan)?;
         let progress = Progress::new(context.json);
-        let launcher = Launcher::prepare(&context.place(), [&plan], false, progress)?;
-        let plan = plan.on(&launcher.cluster).map_err(UsageError::wrap);
-        let tried = plan.and_then(|plan| {
+        let tried = Launcher::scope(&context.place(), [&plan], false, progress, |launcher| {
+            let (cluster, progress) = (&launcher.cluster, &launcher.progress);
+            let plan = plan.clone().on(cluster).map_err(UsageError::wrap)?;
             let logs = tempfile::tempdir()?;
-            launcher.block_on(try_operations(
-                &plan,
-                &launcher.cluster,
-                logs.path(),
-                &launcher.progress,
-            ))
+            launcher.block_on(try_operations(&plan, cluster, logs.path(), progress))
         });
-        launcher.release()?;
-        let tried = tried?;
+        let tried = tried?.cleanly()?;
         context.print(&tried, text(&tried))?;
         Ok(if tried.iter().any(|one| one.problem.is_some()) {
             Exit::Harness

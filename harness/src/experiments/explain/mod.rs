@@ -40,8 +40,7 @@ pub(crate) fn explain(
     let proof = failure.proven_after(&results);
     let (suspects, entries) = cut_after(proof.unwrap_or(Duration::MAX), &mut plan, &results);
     progress.log(&format!("looking for the cause of {failure}"));
-    let launcher = Launcher::prepare(place, [&plan], false, progress)?;
-    let explanation = inference::explain(&suspects, |numbers| {
+    let try_with = |launcher: &Launcher, numbers: &[usize]| {
         let kept = suspects
             .iter()
             .zip(&entries)
@@ -66,9 +65,10 @@ pub(crate) fn explain(
             trials.failed
         ));
         Ok(trials)
-    });
-    launcher.release()?;
-    let mut explanation = explanation?;
+    };
+    let search =
+        |launcher: &Launcher| inference::explain(&suspects, |numbers| try_with(launcher, numbers));
+    let mut explanation = Launcher::scope(place, [&plan], false, progress, search)?.cleanly()?;
     let mut entries = setup.iter().flat_map(|setup| &setup.faults);
     if !explanation.is_explained && entries.any(|entry| !entry["after"].is_null()) {
         explanation.conclusions.push(TRIGGERS_LOST.to_owned());

@@ -71,15 +71,15 @@ impl Hunter {
             let others = others
                 .map(|(number, place)| scope.spawn(move || hunt.beside(&place, plans, number)));
             let others: Vec<_> = others.collect();
-            let hunted = Launcher::prepare(&place, plans, false, progress).map(|launcher| {
+            let hunted = Launcher::scope(&place, plans, false, progress, |launcher| {
                 *hunt.stage() = Stage::Since(Instant::now());
-                hunt.lead(&launcher).and(launcher.release())
+                Ok(hunt.lead(launcher))
             });
             *hunt.stage() = Stage::Over;
             let mut others = others
                 .into_iter()
                 .map(|it| it.join().expect("no lab panics"));
-            hunted.map(|it| it.and(others.try_for_each(|it| it)))
+            hunted.map(|it| it.value.and(it.released).and(others.try_for_each(|it| it)))
         })
     }
 }
@@ -150,12 +150,13 @@ impl<'a> Hunt<'a> {
         if !wait_for_room(is_wanted) {
             return Ok(());
         }
-        let launcher = Launcher::prepare(place, plans, false, Progress::brief(true))?;
-        let mut searched = self.attempt(&launcher);
-        while searched.is_ok() && wait_for_room(|| is_wanted() && !launcher.is_interrupted()) {
-            searched = self.attempt(&launcher);
-        }
-        searched.and(launcher.release())
+        let search = |launcher: &Launcher| loop {
+            self.attempt(launcher)?;
+            if !wait_for_room(|| is_wanted() && !launcher.is_interrupted()) {
+                return Ok(());
+            }
+        };
+        Launcher::scope(place, plans, false, Progress::brief(true), search)?.cleanly()
     }
 
     fn shrink(&self, launcher: &Launcher, finding: usize, time: Duration) -> anyhow::Result<()> {

@@ -12,7 +12,7 @@ use super::outcomes::{Entry, Outcome};
 use super::playbooks;
 use super::points::{Model, Point};
 use super::timeline::Timeline;
-use crate::experiments::launcher::{FinishedRun, Launcher, Place};
+use crate::experiments::launcher::{FinishedRun, Launched, Launcher, Place};
 use crate::runner::rebuilt::{self, Rebuilder, Symptom, Trouble};
 use crate::runner::{Plan, Progress};
 use crate::store::RunFolder;
@@ -40,20 +40,26 @@ impl<'a> Work<'a> {
         let Some(first) = self.next(role) else {
             return Ok(());
         };
-        let prepared = Launcher::prepare(place, [self.plan], false, Progress::brief(true));
-        let worked = prepared.and_then(|launcher| {
-            let mut lane = Lane {
-                work: self,
-                launcher: &launcher,
-                rebuilder: None,
-            };
-            let mut tasks = [first]
-                .into_iter()
-                .chain(std::iter::from_fn(|| self.next(role)));
-            let worked = tasks.try_for_each(|task| lane.take(task));
-            launcher.block_on(async { drop(lane) });
-            worked.and(launcher.release())
-        });
+        let worked = Launcher::scope(
+            place,
+            [self.plan],
+            false,
+            Progress::brief(true),
+            |launcher| {
+                let mut lane = Lane {
+                    work: self,
+                    launcher,
+                    rebuilder: None,
+                };
+                let mut tasks = [first]
+                    .into_iter()
+                    .chain(std::iter::from_fn(|| self.next(role)));
+                let worked = tasks.try_for_each(|task| lane.take(task));
+                launcher.block_on(async { drop(lane) });
+                worked
+            },
+        );
+        let worked = worked.and_then(Launched::cleanly);
         worked.inspect_err(|_| self.agenda().close())
     }
 

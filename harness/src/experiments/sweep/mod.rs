@@ -193,9 +193,8 @@ fn recorded_run(
     progress.phase("record");
     progress.log("record a run");
     let run = on_new_thread(|| {
-        let launcher = Launcher::prepare(place, [plan], false, Progress::brief(true))?;
-        let run = launcher.run(plan.clone());
-        launcher.release().and(run)
+        let run = |launcher: &Launcher| launcher.run(plan.clone());
+        Launcher::scope(place, [plan], false, Progress::brief(true), run)?.cleanly()
     })?;
     let results = run.report.results();
     if let Some(why) = lane::doubt(results).filter(|_| results.verdict != Verdict::Invalid) {

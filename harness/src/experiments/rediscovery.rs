@@ -1,0 +1,132 @@
+//! Measures which published bugs the standard search finds.
+//!
+//! The search gets a row's system file and the values of its `set`. It knows nothing of the playbook.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use serde::Serialize;
+
+use super::hunt::{Hunter, Options, standard};
+use super::{Launcher, Place};
+use crate::exit::UsageError;
+use crate::playbook::matrix::{Cell, SingleRun};
+use crate::runner::{Plan, Progress};
+
+/// The result of the search for one bug.
+#[derive(Debug, Serialize)]
+pub(crate) struct Hunted {
+    pub(crate) labels: BTreeMap<String, String>,
+    seed: u64,
+    /// The first run that has the published symptom.
+    pub(crate) found_in: Option<String>,
+    pub(crate) runs: usize,
+    pub(crate) seconds: u64,
+    /// All kinds of failures that the search has met.
+    pub(crate) failures: Vec<String>,
+}
+
+pub(crate) struct Rediscovery {
+    pub(crate) results: Vec<Hunted>,
+    pub(crate) has_found_all: bool,
+    /// An error, if a search or the clean-up has failed.
+    pub(crate) ended: anyhow::Result<()>,
+}
+
+/// Hunts the bugs among `cells`, which were made from `rows`, for `time` each.
+pub(crate) fn hunt(
+    place: &Place,
+    rows: &[SingleRun],
+    cells: &[Cell],
+    (time, scenarios): (Duration, &[String]),
+    progress: Progress,
+) -> anyhow::Result<Rediscovery> {
+    let mut hunts = Vec::new();
+    for cell in cells {
+        let row = rows.iter().find(|row| row.labels == cell.labels);
+        if let Some((row, symptom)) = row.zip(cell.symptom.as_deref()) {
+            let options = Options {
+                seed: cell.seed,
+                shard: 1,
+                ..Options::default()
+            };
+            let search = search(row, cell, scenarios, place)?;
+            hunts.push((cell, symptom, Hunter::new(place.clone(), search, options)));
+        }
+    }
+    let plans: Vec<Plan> = hunts.iter().flat_map(|it| it.2.plans().cloned()).collect();
+    plans.iter().try_for_each(|plan| place.check(plan))?;
+    let (planned, mut results, mut ended) = (hunts.len(), Vec::new(), Ok(()));
+    let hunt_each = |launcher: &Launcher| {
+        for (cell, symptom, mut hunter) in hunts {
+            if launcher.is_interrupted() {
+                break;
+            }
+            let labels = ["bug", "system", "version"].map(|it| cell.labels.get(it));
+            let name = Vec::from_iter(labels.into_iter().flatten().cloned()).join(" ");
+            launcher.progress.log(&format!("hunt {name}"));
+            let start = Instant::now();
+            let found = hunter.find(launcher, symptom, time);
+            let found = found.unwrap_or_else(|error| {
+                ended = Err(error.context(name));
+                None
+            });
+            results.push(Hunted {
+                labels: cell.labels.clone(),
+                seed: cell.seed,
+                found_in: found.map(|folder| folder.name()),
+                runs: hunter.summary.runs,
+                seconds: start.elapsed().as_secs(),
+                failures: hunter.summary.failures().map(ToString::to_string).collect(),
+            });
+        }
+        Ok(())
+    };
+    let released = Launcher::scope(place, &plans, false, progress, hunt_each)?.released;
+    Ok(Rediscovery {
+        has_found_all: results.iter().filter(|it| it.found_in.is_some()).count() == planned,
+        results,
+        ended: ended.and(released),
+    })
+}
+
+fn search(
+    row: &SingleRun,
+    cell: &Cell,
+    scenarios: &[String],
+    place: &Place,
+) -> anyhow::Result<standard::Search> {
+    let plan = Plan::of(cell.loaded.clone(), cell.seed).map_err(UsageError::wrap)?;
+    let file = plan.system.source.file.to_string_lossy();
+    let set = row.set.iter();
+    let set = set.map(|(name, value)| (name.clone(), value.to_string()));
+    standard::search(&file, &set.collect(), cell.seed, scenarios, place)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+    use crate::playbook::matrix;
+
+    #[test]
+    fn a_hunt_gets_the_settings_of_a_row_but_not_those_of_its_playbook() {
+        let record = matrix::read(Path::new("campaigns/record")).unwrap();
+        let rows = record.runs();
+        let is_wanted = |row: &SingleRun| row.labels["bug"] == "ZOOKEEPER-1675";
+        let at = rows.iter().position(is_wanted).unwrap();
+        let cell = &record.cells(&BTreeMap::new(), 1).unwrap()[at];
+        assert!(cell.loaded.playbook.system.with.contains_key("tick_ms"));
+        let place = Place {
+            selector: "lab".into(),
+            store: "store".into(),
+        };
+        let plans = search(&rows[at], cell, &[], &place).unwrap().plans;
+        let with = serde_json::json!(plans[0].loaded.playbook.system.with);
+        assert_eq!(
+            with,
+            serde_json::json!({"reads": "sync", "version": "3.9.4"})
+        );
+    }
+}
