@@ -63,7 +63,8 @@ pub(crate) fn hunt(
                 break;
             }
             let labels = ["bug", "system", "version"].map(|it| cell.labels.get(it));
-            let name = Vec::from_iter(labels.into_iter().flatten().cloned()).join(" ");
+            let labels: Vec<String> = labels.into_iter().flatten().cloned().collect();
+            let name = labels.join(" ");
             launcher.progress.log(&format!("hunt {name}"));
             let start = Instant::now();
             let found = hunter.find(launcher, symptom, time);

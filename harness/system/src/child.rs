@@ -95,7 +95,9 @@ impl Child {
 
     /// Sends a signal, if there is one, and blocks until the program has exited or [`EXIT_GRACE`] is over.
     pub(crate) fn await_exit(&self, signal: Option<Signal>) -> Option<ExitStatus> {
-        signal.into_iter().for_each(|signal| self.signal(signal));
+        if let Some(signal) = signal {
+            self.signal(signal);
+        }
         let start = Instant::now();
         while self.status().is_none() && start.elapsed() < EXIT_GRACE {
             std::thread::sleep(POLL);
