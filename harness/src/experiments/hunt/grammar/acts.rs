@@ -1,8 +1,8 @@
 //! The faults of an episode. They come in *acts*, and each act begins when the system has recovered from the
 //! one before.
 //!
-//! An act is one fault, or a lasting one during which others strike, or a fault that waits for a situation
-//! together with those that bring the situation about.
+//! An act is one fault, a lasting one during which others strike, the same fault again and again, or a fault
+//! that waits for a situation together with those that bring the situation about.
 
 use std::time::Duration;
 
@@ -29,6 +29,7 @@ const LASTING: [Role; 4] = [Role::Crash, Role::Absence, Role::Strain, Role::Erro
 pub(super) struct Acts<'a, R> {
     /// The few that this episode uses.
     pub(super) words: Vec<&'a Word>,
+    pub(super) weather: Option<&'a Word>,
     pub(super) situations: &'a [Situation],
     pub(super) call: &'a Value,
     pub(super) nodes: usize,
@@ -44,19 +45,24 @@ fn millis(seconds: f64) -> Value {
 }
 
 impl<'a, R: Rng> Acts<'a, R> {
-    /// `last` restarts the nodes, which brings hidden damage to light.
-    pub(super) fn draw(&mut self, last: Option<&Word>) {
+    pub(super) fn draw(&mut self) {
         let unit = self.unit();
         let mut left = LENGTH.0.as_secs_f64().max(LENGTH.1 * unit);
         while left > 0.0 {
             let seconds = match self.random.random_range(0..10) {
                 0..4 => self.aimed(),
-                4..7 => self.nested(),
+                4 => self.repeated(),
+                7 | 8 if self.weather.is_some() => self.repeated(),
+                5..8 => self.nested(),
                 _ => None,
             };
             left -= unit + seconds.unwrap_or_else(|| self.single());
         }
-        if let Some(word) = last {
+    }
+
+    /// Restarts the nodes, which brings hidden damage to light.
+    pub(super) fn end(&mut self, crash: Option<&Word>) {
+        if let Some(word) = crash {
             self.add(word, &json!("all"), LASTS.0, json!({"from": "recovery"}));
         }
     }
@@ -187,11 +193,15 @@ impl<'a, R: Rng> Acts<'a, R> {
         let (mut now, mut end) = (0.0, seconds);
         for _ in 0..self.random.random_range(1..=2) {
             let delay = (seconds - now) * magnitude(0.02, 0.9, self.random);
-            let is_same = outer.role != Role::Crash && self.random.random_bool(0.5);
-            let on = if is_same {
-                target.clone()
-            } else {
-                self.target(inner)
+            let on = match self.random.random_range(0..4) {
+                0 | 1
+                    if outer.role != Role::Crash
+                        && !(DOWN.contains(&outer.role) && target.is_array()) =>
+                {
+                    target.clone()
+                }
+                0..3 if target.is_array() && self.nodes > 1 => self.all_but(&target),
+                _ => self.target(inner),
             };
             let lasts = self.length(inner, &on);
             self.add(
@@ -206,6 +216,33 @@ impl<'a, R: Rng> Acts<'a, R> {
             inner = self.inner(outer)?;
         }
         Some(end)
+    }
+
+    /// A race is won only now and then, and some damage needs several leaders in a row. The episode's weather
+    /// lasts throughout, and widens the races.
+    fn repeated(&mut self) -> Option<f64> {
+        let word = self.word(&DOWN)?;
+        let target = self.target(word);
+        let mut turns = Vec::new();
+        for _ in 0..self.random.random_range(3..=6) {
+            turns.push((
+                self.time(1.2, 3.0),
+                self.length(word, &target).min(3.0 * self.unit()),
+            ));
+        }
+        let seconds = turns.iter().map(|(calm, lasts)| calm + lasts).sum();
+        let (mut when, mut busy) = (json!({"from": "recovery"}), 0.0);
+        if let Some(weather) = self.weather {
+            self.add(weather, &json!("all"), seconds, when.take());
+        }
+        for (calm, lasts) in turns {
+            if when.is_null() {
+                when = json!({"from": "previous", "at": millis(busy + calm)});
+            }
+            self.add(word, &target, lasts, when.take());
+            busy = lasts;
+        }
+        Some(seconds)
     }
 
     /// A situation and a fault, preferably a pair that has been rare.
@@ -277,19 +314,29 @@ impl<'a, R: Rng> Acts<'a, R> {
         Some(before + seconds + self.unit())
     }
 
-    /// Sometimes lets a fault strike while a node is absent: the other nodes, or the node until after its
-    /// return. Returns when it does.
+    /// Sometimes lets faults strike while a node is absent: one the other nodes, and one the node until after its
+    /// return. Returns when the last of them does.
     fn meanwhile(&mut self, absence: &Word, victim: &Value, seconds: f64) -> f64 {
-        let word = self.inner(absence).filter(|_| self.random.random_bool(0.6));
-        let Some(word) = word else { return 0.0 };
-        let delay = seconds * self.random.random_range(0.2..0.7);
-        let (target, lasts) = match word.role {
-            Role::Strain => (victim.clone(), seconds - delay + self.time(1.0, 4.0)),
-            _ => (self.all_but(victim), self.time(0.05, 0.5)),
-        };
-        let when = json!({"from": "previous", "at": millis(delay)});
-        self.add(word, &target, lasts, when);
-        self.aim(OVERLAP, true);
-        delay
+        let of_others = self.inner(absence).filter(|it| it.role != Role::Strain);
+        let of_victim = self.word(&[Role::Strain]).or(self.weather);
+        let of_victim = of_victim.filter(|it| it.kind() != absence.kind());
+        let mut now = 0.0;
+        for word in [of_others, of_victim].into_iter().flatten() {
+            if self.random.random_bool(0.3) {
+                continue;
+            }
+            let delay = (seconds - now) * self.random.random_range(0.2..0.7);
+            now += delay;
+            let (target, lasts) = match word.role {
+                Role::Strain | Role::Weather => {
+                    (victim.clone(), seconds - now + self.time(1.0, 4.0))
+                }
+                _ => (self.all_but(victim), self.time(0.05, 0.5)),
+            };
+            let when = json!({"from": "previous", "at": millis(delay)});
+            self.add(word, &target, lasts, when);
+            self.aim(OVERLAP, true);
+        }
+        now
     }
 }

@@ -6,6 +6,7 @@
 #   crash    ends the daemon
 #   absence  keeps a node from the others
 #   strain   makes its work harder
+#   weather  is mild enough for all nodes to work on, while other faults strike
 #   error    fails its calls; the daemon may exit
 #   step     is over once it is done
 faults:
@@ -36,6 +37,9 @@ faults:
   - {role: strain, weight: 1, fault: {clock: {on: NODES, by: {from: 50, to: 3600000, unit: ms}, back: {any: [true, false]}}}}
   - {role: strain, weight: 6, fault: {disk: {on: NODES, stall-fsync: {from: 20, to: 10000, unit: ms}}}}
   - {role: strain, weight: 1, fault: {disk: {on: NODES, slow: {from: 2, to: 200, unit: ms}}}}
+  - {role: weather, weight: 3, fault: {disk: {on: NODES, stall-fsync: {from: 20, to: 800, unit: ms}}}}
+  - {role: weather, weight: 2, fault: {delay: {on: NODES, by: {from: 5, to: 100, unit: ms}}}}
+  - {role: weather, weight: 0.5, fault: {loss: {on: NODES, share: {from: 1, to: 10, unit: "%"}}}}
   - role: error
     weight: 3
     fault: {disk: {on: NODES, fail: {any: [write, write, fsync, fsync, create, rename]}, nth: {from: 1, to: 10}, error: {any: [eio, enospc]}}}
@@ -79,3 +83,18 @@ call:
 
 # Of all workloads together, in a second.
 rate: {from: 60, to: 600}
+
+# How an episode changes the keys of a workload in ../workloads.yml, if the system has the operations.
+workloads:
+  register: {keys: {from: 1, to: 16}}
+  append: {clients: {from: 4, to: 16}, keys: {from: 2, to: 16}}
+  lock:
+    any:
+      - {}
+      - {mix: {acquire: {from: 5, to: 50}, renew: {from: 5, to: 500}, release: {from: 1, to: 50}}}
+  watch:
+    any:
+      - {}
+      - {clients: 6n, readers: 4n, keys: {from: 1, to: 8}, mix: {write: {from: 1, to: 30}, watch: 1}}
+      - keys: {from: 1, to: 4}
+        mix: {write: 10, delete: {from: 2, to: 20}, watch: {from: 5, to: 50}, compact: {from: 1, to: 8}}

@@ -36,6 +36,13 @@ pub(super) const OVERLAP: &str = "another-fault";
 
 const WORKLOADS_MAX: usize = 3;
 
+/// The share of the episodes in which one workload runs as fast as it can, and for how long. Races between
+/// operations need no fault, and a fault only keeps the operations apart.
+const RUSH: (f64, &str) = (0.12, "20s");
+
+/// The share of the other episodes that have [weather](Role::Weather).
+const WEATHER: f64 = 0.5;
+
 /// Faults that are valid alone can be invalid together. So an episode is drawn up to this many times.
 const DRAWS_MAX: usize = 20;
 
@@ -64,6 +71,8 @@ pub(crate) struct Grammar {
     pub(super) situations: Vec<Situation>,
     call: Value,
     rate: Value,
+    /// For each kind of workload, the shape of its keys.
+    workloads: BTreeMap<String, Value>,
     has_leader: bool,
     /// See [`Subject::containers`].
     containers: Vec<String>,
@@ -119,6 +128,7 @@ impl Grammar {
             situations: situations(words.situations, &promises.situations, &subject.source)?,
             call: words.call,
             rate: words.rate,
+            workloads: words.workloads,
             has_leader: definition.leader.is_some(),
             containers: subject.containers.clone(),
         };
@@ -182,13 +192,24 @@ impl Grammar {
         for (name, values) in &self.settings {
             draft.keys["system"]["with"][name] = shape::draw(values, random);
         }
-        let workloads = self.workloads(random);
+        let is_rush = random.random_bool(RUSH.0);
+        if is_rush {
+            draft.keys["time"]["before"] = RUSH.1.into();
+        }
+        let workloads = self.workloads(&draft, is_rush, random);
         // A compaction may end a watch.
         let has_watch = workloads.iter().any(|it| it["kind"] == "watch");
         let all: Vec<&Word> = all
             .iter()
             .filter(|it| !has_watch || it.kind() != "chore")
             .collect();
+        let (weathers, all): (Vec<&Word>, _) =
+            all.into_iter().partition(|it| it.role == Role::Weather);
+        let weather = weathers
+            .choose_weighted(random, |it| it.weight)
+            .ok()
+            .copied();
+        let weather = weather.filter(|_| random.random_bool(WEATHER));
         let count = random.random_range(2..=4);
         let mut words: Vec<&Word> = all
             .sample_weighted(random, count, |it| it.weight)?
@@ -209,6 +230,7 @@ impl Grammar {
         }
         let mut acts = Acts {
             words,
+            weather,
             situations: &self.situations,
             call: &self.call,
             nodes,
@@ -218,7 +240,10 @@ impl Grammar {
             entries: Vec::new(),
             aims: Vec::new(),
         };
-        acts.draw(crash);
+        if !is_rush {
+            acts.draw();
+        }
+        acts.end(crash);
         let Acts { entries, aims, .. } = acts;
         let plan = draft
             .with("workloads", workloads)
@@ -236,20 +261,31 @@ impl Grammar {
     }
 
     /// The first workload is the most basic one, and takes part in most episodes.
-    fn workloads(&self, random: &mut impl Rng) -> Vec<Value> {
+    fn workloads(&self, draft: &Draft, is_rush: bool, random: &mut impl Rng) -> Vec<Value> {
         let mut loads = self.draft.keys["workloads"]
             .as_array()
             .cloned()
             .unwrap_or_default();
         let kept = usize::from(random.random_bool(0.6));
         loads[kept..].shuffle(random);
-        loads.truncate(random.random_range(1..=WORKLOADS_MAX));
+        loads.truncate(if is_rush {
+            1
+        } else {
+            random.random_range(1..=WORKLOADS_MAX)
+        });
         let rate = shape::draw(&self.rate, random).as_u64().unwrap_or_default();
         let rate = (rate / loads.len() as u64).max(30);
         for load in &mut loads {
-            load["rate"] = format!("{rate}/s").into();
-            if load["kind"] == "register" {
-                load["keys"] = shape::draw(&json!({"from": 1, "to": 16}), random);
+            load["rate"] = json!((!is_rush).then(|| format!("{rate}/s")));
+            let Some(keys) = load["kind"].as_str().and_then(|it| self.workloads.get(it)) else {
+                continue;
+            };
+            let mut varied = load.clone();
+            for (key, value) in shape::draw(keys, random).as_object().into_iter().flatten() {
+                varied[key] = value.clone();
+            }
+            if draft.with("workloads", vec![varied.clone()]).plan().is_ok() {
+                *load = varied;
             }
         }
         loads

@@ -30,7 +30,7 @@ fn episodes_are_valid_and_each_has_a_few_of_all_faults() {
     let (mut kinds, mut aims, mut setups) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
     for (plan, own) in &drawn {
         let playbook = &plan.loaded.playbook;
-        assert!(kinds_of(plan).len() <= 5 && playbook.workloads.len() <= WORKLOADS_MAX);
+        assert!(kinds_of(plan).len() <= 6 && playbook.workloads.len() <= WORKLOADS_MAX);
         assert_eq!(
             playbook.faults.last().unwrap().when.from,
             Some(Cue::Recovery)

@@ -1,5 +1,7 @@
 //! The faults and situations of `grammar.yml`.
 
+use std::collections::BTreeMap;
+
 use ordeal_yaml::source::Source;
 use rand::Rng;
 use serde::Deserialize;
@@ -13,6 +15,7 @@ pub(super) struct Words {
     pub(super) situations: Vec<Situation>,
     pub(super) call: Value,
     pub(super) rate: Value,
+    pub(super) workloads: BTreeMap<String, Value>,
 }
 
 impl Words {
@@ -39,6 +42,7 @@ pub(super) enum Role {
     Crash,
     Absence,
     Strain,
+    Weather,
     Error,
     Step,
     /// From `promises.faults`. It keeps its target, and nothing overlaps with it.
