@@ -31,6 +31,7 @@ jobs:
             target/release/ordeal doctor --fix && target/release/ordeal run --matrix campaigns/examples
           - cargo build --release && target/release/ordeal doctor --fix && target/release/ordeal run --matrix campaigns/clients
           - cargo build --release && .ci/try-linux bookworm && .ci/try-linux trixie
+          - cargo verify all
           - cargo verify manual
           - cargo verify upgrade && cargo verify semver
     runs-on: ubuntu-24.04

@@ -1,9 +1,9 @@
 //! Histories that other projects recorded get their known verdicts.
 //!
-//! They are in the folder that `ORDEAL_HISTORIES` names, or in `shared/histories` above this one.
+//! They are in the folder that `ORDEAL_HISTORIES` names, and these tests fail without it. `cargo verify` runs
+//! them if it finds the folder.
 
-use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use ordeal_checker::check;
 use ordeal_checker::history::{ReadOptions, read_file};
@@ -21,17 +21,8 @@ const WITHOUT_EVIDENCE: [&str; 5] = [
 
 /// Checks the files of a table. `case` returns the options and the verdict of a row.
 fn check_table(name: &str, case: for<'a> fn(&[&'a str]) -> (&'a str, &'a str)) {
-    let given = std::env::var_os("ORDEAL_HISTORIES").map(PathBuf::from);
-    let above = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors();
-    let folders = given
-        .into_iter()
-        .chain(above.map(|it| it.join("shared/histories")));
-    let Some(table) = folders.map(|it| it.join(name)).find(|it| it.is_file()) else {
-        // The test runner would hide `println!`.
-        let (mut stdout, thread) = (std::io::stdout(), std::thread::current());
-        let test = thread.name().unwrap_or_default();
-        return writeln!(stdout, "SKIPPED {test}: no {name}; set ORDEAL_HISTORIES").unwrap();
-    };
+    let folder = std::env::var_os("ORDEAL_HISTORIES").expect("ORDEAL_HISTORIES is set");
+    let table = Path::new(&folder).join(name);
     let mut checked = 0;
     for line in std::fs::read_to_string(&table).unwrap().lines() {
         let row: Vec<&str> = line.split('\t').collect();
@@ -50,11 +41,13 @@ fn check_table(name: &str, case: for<'a> fn(&[&'a str]) -> (&'a str, &'a str)) {
 }
 
 #[test]
+#[ignore = "needs the folder that ORDEAL_HISTORIES names"]
 fn cases_from_bug_reports() {
     check_table("cases/cases.tsv", |row| (row[1], row[2]));
 }
 
 #[test]
+#[ignore = "needs the folder that ORDEAL_HISTORIES names"]
 fn recordings_of_porcupine_and_knossos() {
     check_table("expected.tsv", |row| {
         let arguments = match row[0].split('/').collect::<Vec<_>>()[..] {

@@ -8,11 +8,14 @@ mod verify;
 
 use std::process::ExitCode;
 
+use verify::Depth;
+
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let succeeded = match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["demo"] => demo::demo(),
-        ["verify"] => verify::verify(is_root()),
+        ["verify"] => verify::verify(is_root(), Depth::Usual),
+        ["verify", "all"] => verify::verify(is_root(), Depth::All),
         ["verify", "quick"] => verify::quick(),
         ["verify", "manual"] => verify::manual(),
         ["verify", "upgrade"] => verify::upgrade(),
@@ -20,7 +23,7 @@ fn main() -> ExitCode {
         ["verify", "containers"] => verify::containers(),
         _ => {
             eprintln!(
-                "usage: cargo demo | cargo verify [quick | manual | upgrade | semver | containers]"
+                "usage: cargo demo | cargo verify [quick | all | manual | upgrade | semver | containers]"
             );
             return ExitCode::from(64);
         }

@@ -1,6 +1,7 @@
 //! `cargo verify`: everything that must hold before a change lands. Runs every step, even after a
 //! failure, and ends with one line of totals.
 
+use std::path::PathBuf;
 use std::process::Command;
 
 use crate::step::{Outcome, binaries, cargo, root, run, run_expecting};
@@ -9,9 +10,17 @@ use crate::totals::Totals;
 /// The node with known bugs is built on its own, so that everything else is tested as it ships.
 const BROKEN_NODE: &str = "build --package ordeal-node --features bugs --bin ordeal-node-bugs";
 
+/// How much is repeated that a shorter test shows too.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Depth {
+    Usual,
+    /// `cargo verify all`: more seeds of the simulations, and a lab of 100 nodes.
+    All,
+}
+
 /// Runs all steps and prints the summary. True if all of them passed. Without root, the tests that
 /// need it are skipped and listed.
-pub(crate) fn verify(is_root: bool) -> bool {
+pub(crate) fn verify(is_root: bool, depth: Depth) -> bool {
     let mut outcomes = lint();
     let docs = "doc --no-deps --document-private-items --workspace --features ordeal-node/bugs";
     outcomes.extend([
@@ -25,10 +34,22 @@ pub(crate) fn verify(is_root: bool) -> bool {
     }
     let simulation = "test --package ordeal-raft --features bugs --test simulation bugs::";
     outcomes.extend([
-        run("tests", &mut tests("--workspace")),
+        run(
+            "tests",
+            &mut tests("--workspace -- --skip recorded::", depth),
+        ),
         run("the simulation finds known bugs", &mut cargo(simulation)),
     ]);
     let mut skipped = Vec::new();
+    if let Some(folder) = recorded_histories() {
+        let mut tests = cargo("test --workspace --test checker -- --ignored recorded::");
+        outcomes.push(run(
+            "recorded histories",
+            tests.env("ORDEAL_HISTORIES", folder),
+        ));
+    } else {
+        skipped.push("recorded histories: set ORDEAL_HISTORIES to their folder".to_owned());
+    }
     let playbooks = [
         ("a sound cluster passes", "quickstart.yaml", 0),
         ("a broken cluster is caught", "canary/stale-reads.yaml", 1),
@@ -47,7 +68,7 @@ pub(crate) fn verify(is_root: bool) -> bool {
 /// `cargo verify quick`: formatting, lints, and the tests that need no lab.
 pub(crate) fn quick() -> bool {
     let mut outcomes = lint();
-    let mut tests = tests("--workspace --lib --tests");
+    let mut tests = tests("--workspace --lib --tests", Depth::Usual);
     outcomes.push(run("tests", tests.env("ORDEAL_QUICK", "1")));
     summarize(&outcomes, Vec::new())
 }
@@ -102,8 +123,21 @@ fn lint() -> Vec<Outcome> {
     ]
 }
 
-fn tests(selection: &str) -> Command {
+/// The folder with the histories of other projects, which are not part of this one.
+fn recorded_histories() -> Option<PathBuf> {
+    let given = std::env::var_os("ORDEAL_HISTORIES").and_then(|it| std::path::absolute(it).ok());
+    let root = root();
+    let mut above = root.ancestors().map(|it| it.join("shared/histories"));
+    given.or_else(|| above.find(|it| it.is_dir()))
+}
+
+fn tests(selection: &str, depth: Depth) -> Command {
     let mut command = cargo(&format!("test --no-fail-fast {selection}"));
+    if depth == Depth::All {
+        command.env("ORDEAL_NODES", "100");
+    } else if std::env::var_os("ORDEAL_SEEDS").is_none() {
+        command.env("ORDEAL_SEEDS", "50");
+    }
     if std::env::var_os("RUST_TEST_THREADS").is_none() {
         // Most tests wait for a cluster, so more of them run at once than there are cores.
         let cores = std::thread::available_parallelism().map_or(1, usize::from);

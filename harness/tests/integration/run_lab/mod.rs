@@ -83,12 +83,15 @@ faults:
 expect: {faults: {kill: 1, partition: 1}}
 ";
 
+/// `cargo verify all` sets `ORDEAL_NODES` to 100.
 #[test]
-fn a_run_with_a_kill_and_a_partition_works_on_a_hundred_nodes() {
-    let Some(lab) = Lab::up("hundred", 100) else {
+fn a_run_with_a_kill_and_a_partition_works_on_many_nodes() {
+    let nodes = std::env::var("ORDEAL_NODES").map_or(12, |it| it.parse().unwrap());
+    let Some(lab) = Lab::up("hundred", nodes) else {
         return;
     };
-    lab.run(HUNDRED).exits(0);
+    lab.run(&HUNDRED.replace("nodes: 100", &format!("nodes: {nodes}")))
+        .exits(0);
 }
 
 #[test]
