@@ -8,6 +8,9 @@ use crate::report::{Report, Verdict};
 /// The most transactions that a reason names.
 const TRANSACTIONS_MAX: usize = 4;
 
+/// The models whose proofs can go on after the violation.
+const ORDERED: [&str; 3] = ["queue", "stack", "priority-queue"];
+
 /// Adds to the reason the last operation of the proof, which completes the violation. No transaction
 /// of a cycle is more to blame than another, so all are named.
 pub(crate) fn add(report: &mut Report) {
@@ -22,6 +25,15 @@ pub(crate) fn add(report: &mut Report) {
     if let Some(transactions) = proof.and_then(|it| it["transactions"].as_array()) {
         operations.retain(|it| transactions.iter().any(|txn| txn["invoked"] == invoked(it)));
         shown = TRANSACTIONS_MAX;
+    }
+    // Whoever later takes an element that was passed over is only a witness.
+    let orders = report.details["partial_linearizations"].as_array();
+    let stuck = orders.into_iter().flatten().filter_map(|order| {
+        let stuck = operations.iter().find(|it| order["stuck"] == invoked(it))?;
+        stuck.completed.map(|at| at.index)
+    });
+    if let Some(end) = stuck.max().filter(|_| ORDERED.contains(&&*report.model)) {
+        operations.retain(|it| invoked(it) < end);
     }
     operations.sort_by_key(|it| {
         (

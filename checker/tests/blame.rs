@@ -62,6 +62,18 @@ fn repeat_an_answer(ops: &mut [Op], rng: &mut StdRng) -> Option<[usize; 2]> {
     Some([invoked, row])
 }
 
+/// Exchanges the answer of a dequeue with that of a later one.
+fn anticipate_an_answer(ops: &mut [Op], rng: &mut StdRng) -> Option<[usize; 2]> {
+    let is_answer = |op: &Op| op.type_ == Type::Ok && op.f == "dequeue";
+    let answers: Vec<usize> = (0..ops.len()).filter(|&it| is_answer(&ops[it])).collect();
+    let at = rng.random_range(0..answers.len().max(1));
+    let (&row, &later) = (answers.get(at)?, answers[at..].choose(rng)?);
+    let early = ops[later].value.clone();
+    ops[later].value = std::mem::replace(&mut ops[row].value, early);
+    let invoked = (0..row).rfind(|&it| ops[it].process == ops[row].process)?;
+    Some([invoked, row])
+}
+
 /// Takes histories with the rows of the call whose answer was changed, until enough are invalid. The
 /// answer is only evidently wrong if the history is invalid as soon as it has arrived.
 fn assert_blames_changed_answers(
@@ -119,6 +131,23 @@ fn a_repeated_answer_is_blamed() {
             Some((ops, rows))
         });
     }
+}
+
+#[test]
+fn an_element_that_is_passed_over_blames_who_did_not_take_it() {
+    let mut rng = StdRng::seed_from_u64(seed());
+    assert_blames_changed_answers("queue", || {
+        let recipe = Recipe {
+            object: Object::Queue,
+            operations: 14,
+            clients: 1,
+            seed: rng.random(),
+            ..Recipe::default()
+        };
+        let mut ops: Vec<Op> = generate(&recipe).ops().collect();
+        let rows = anticipate_an_answer(&mut ops, &mut rng)?;
+        Some((ops, rows))
+    });
 }
 
 /// A correct run of etcd with a watch of all keys, and for each call the answers that a faulty one

@@ -103,7 +103,13 @@ impl Stamp {
                             .cast_signed(),
                     )
                 };
-                let stated = || date_ns(text).or_else(duration).map(Stamp::Nanoseconds);
+                let of_day = || date_ns(&format!("1970-01-02T{text}"));
+                let stated = || {
+                    date_ns(text)
+                        .or_else(of_day)
+                        .or_else(duration)
+                        .map(Stamp::Nanoseconds)
+                };
                 return billionths(text).map(Stamp::Number).or_else(stated);
             }
             _ => None,

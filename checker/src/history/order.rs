@@ -6,7 +6,8 @@
 //! There are two exceptions, whose ops are sorted by time. In a concatenation of several clients'
 //! files, wherever time goes back, new processes take over and the earlier ones never reappear. In a
 //! log of whole operations, each completion follows its invocation, and time goes back only between
-//! processes.
+//! processes. A file that lists client after client is also sorted if one client's last time is the next one's
+//! first, because their operations may have overlapped.
 
 use hashbrown::{HashMap, HashSet};
 
@@ -23,8 +24,15 @@ pub(super) fn in_order(mut history: History) -> History {
             "the ops are not in the order of their indexes: sorted them by index",
         );
     }
-    if history.time_column().is_sorted() || history.is_without_real_time() {
+    if history.is_without_real_time() {
         return history;
+    }
+    if history.time_column().is_sorted() {
+        return if has_tie_between_clients(&history) {
+            sorted_by_time(history)
+        } else {
+            history
+        };
     }
     let restart = (1..history.len()).find(|&row| {
         let [before, after] =
@@ -42,6 +50,18 @@ pub(super) fn in_order(mut history: History) -> History {
         }
         return history;
     }
+    sorted_by_time(history)
+}
+
+/// True if the file lists client after client, and the clock has not moved between two of them.
+fn has_tie_between_clients(history: &History) -> bool {
+    let times = history.time_column();
+    let is_tie =
+        |(one, next): (Row<'_>, Row<'_>)| one.process != next.process && one.time == next.time;
+    times.first() != times.last() && has_clients_in_turn(history) && neighbours(history).any(is_tie)
+}
+
+fn sorted_by_time(mut history: History) -> History {
     let times = history.time_column();
     let mut order: Vec<usize> = (0..history.len()).collect();
     order.order_by(|&row| times[row]);

@@ -48,7 +48,7 @@ const FINDINGS: &[Finding] = &[
     Finding::violation("duplicated", "one read has element {element} twice").plural("duplicated elements"),
     Finding::at_the_end("not-converged", "{+what} is {+value} in the final read of {replica}, and {+other} in that of {other_replica}")
         .plural("objects on which the final reads disagree"),
-    Finding::at_the_end("lost", "{+what} is {+value} in the end, although {+f} was acknowledged after that")
+    Finding::at_the_end("lost", "{+what} is {+value} in the end, although a later {+f} was acknowledged")
         .plural("acknowledged writes lost"),
     Finding::at_the_end("resurrected", "{+what} is {+value} in the end, although its writer removed it")
         .plural("removed values came back"),

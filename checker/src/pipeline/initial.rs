@@ -37,7 +37,9 @@ pub(super) fn suggest(history: &History, options: &Options, mut report: Report) 
     let is_everywhere = preset.len() == first.len();
     let initial = if is_everywhere && first.iter().all(|(_, it)| it == value) {
         value.clone()
-    } else if model.initial_hint == InitialHint::ByKey {
+    } else if model.initial_hint == InitialHint::ByKey
+        || (is_everywhere && model.initial_hint == InitialHint::Eager)
+    {
         let preset = preset.into_iter().cloned();
         preset.map(|(key, value)| (name(key), value)).collect()
     } else if !is_everywhere {
@@ -160,7 +162,9 @@ fn accesses(f: &str, key: Value, argument: &Value, answer: &Value) -> Vec<Access
                     access(key, None, value)
                 }
             };
-            steps.into_iter().flatten().map(step).collect()
+            // A predicate read returns rows, not the value of a key.
+            let steps = steps.into_iter().flatten().filter(|it| it[0] != "rp");
+            steps.map(step).collect()
         }
         _ => Vec::new(),
     }

@@ -142,7 +142,9 @@ impl NamedLevel {
 
     /// True if it is defined for the operations of single registers.
     pub(crate) fn suits_registers(self) -> bool {
-        self.is_of_objects || self.guarantee.is_some() || self == Causal.into()
+        self.is_of_objects
+            || self.guarantee.is_some()
+            || [Causal, StrictSerializable].map(Self::from).contains(&self)
     }
 
     /// The level to check the history at, before the report is passed to [`NamedLevel::judge`].

@@ -123,6 +123,20 @@ fn stale_read(notation: Notation, read: [u64; 2]) -> Vec<Value> {
 }
 
 #[test]
+fn a_tie_between_clients_does_not_depend_on_who_is_listed_first() {
+    let of_day: Notation = ("ts", |ms| json!(format!("10:00:00.{ms:03}")));
+    for (read, verdict) in [([60, 70], Verdict::Valid), ([61, 70], Verdict::Invalid)] {
+        let mut records = stale_read(of_day, read);
+        for _ in 0..2 {
+            for text in texts(&records) {
+                assert_eq!(check_text(&text).verdict, verdict, "{text}");
+            }
+            records.rotate_right(2);
+        }
+    }
+}
+
+#[test]
 fn an_order_that_stays_ambiguous_gives_no_verdict() {
     let plain: Notation = ("time", |ms| json!(ms));
     let mut partly_timed = stale_read(plain, [30, 40]);

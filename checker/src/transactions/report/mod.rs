@@ -108,7 +108,9 @@ fn check_in_pool(history: &History, options: &Options, data: Data) -> Report {
             .push("a cas that failed is not checked at this level".into());
     }
     if table.has_initial_values && !report.counterexample.is_empty() {
-        report.notes.push("initial values are shown as null".into());
+        let note =
+            r#"initial values are shown as null, and a key without a value as {"deleted": KEY}"#;
+        report.notes.push(note.into());
     }
     report
 }
