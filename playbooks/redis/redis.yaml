@@ -41,6 +41,7 @@ chores:
 promises:
   nodes: [1]
   with: {appendfsync: always}
+  settings: {appendfsync: [always, everysec]}
 
 client:
   exec:

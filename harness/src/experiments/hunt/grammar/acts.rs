@@ -40,6 +40,14 @@ pub(super) struct Acts<'a, R> {
     pub(super) aims: Vec<Aim>,
 }
 
+/// A node that misses what the others do.
+struct Absent<'a> {
+    absence: &'a Word,
+    victim: Value,
+    /// The seconds from the last entry until its return.
+    rest: f64,
+}
+
 fn millis(seconds: f64) -> Value {
     format!("{}ms", (seconds * 1000.0).round().max(1.0)).into()
 }
@@ -49,11 +57,12 @@ impl<'a, R: Rng> Acts<'a, R> {
         let unit = self.unit();
         let mut left = LENGTH.0.as_secs_f64().max(LENGTH.1 * unit);
         while left > 0.0 {
-            let seconds = match self.random.random_range(0..10) {
+            let seconds = match self.random.random_range(0..12) {
                 0..4 => self.aimed(),
                 4 => self.repeated(),
-                7 | 8 if self.weather.is_some() => self.repeated(),
-                5..8 => self.nested(),
+                5 | 6 if self.weather.is_some() => self.repeated(),
+                7 | 8 if self.nodes > 1 => self.lagging().map(|it| it.1),
+                5..10 => self.nested(),
                 _ => None,
             };
             left -= unit + seconds.unwrap_or_else(|| self.single());
@@ -139,6 +148,8 @@ impl<'a, R: Rng> Acts<'a, R> {
             Role::Crash if target == "all" || self.nodes == 1 => self.time(0.05, 0.3),
             Role::Crash | Role::Own => self.time(0.05, 3.0),
             _ if self.nodes == 1 => self.time(0.3, 2.0),
+            // Sessions and leases outlast several elections.
+            Role::Absence if self.random.random_bool(0.3) => self.time(6.0, 16.0),
             _ => self.time(0.5, 6.0),
         }
     }
@@ -285,10 +296,15 @@ impl<'a, R: Rng> Acts<'a, R> {
                 wait += seconds;
             }
             Prelude::Absence => {
-                let (absence, seconds) = (self.word(&DOWN)?, self.time(2.0, 8.0));
-                self.add(absence, &victim, seconds, json!({"from": "recovery"}));
+                let (
+                    Absent {
+                        absence,
+                        victim,
+                        rest,
+                    },
+                    seconds,
+                ) = self.lagging()?;
                 before = seconds;
-                let rest = seconds - self.meanwhile(absence, &victim, seconds);
                 if situation.log.is_none() {
                     when["watch"] = victim;
                 }
@@ -314,29 +330,38 @@ impl<'a, R: Rng> Acts<'a, R> {
         Some(before + seconds + self.unit())
     }
 
-    /// Sometimes lets faults strike while a node is absent: one the other nodes, and one the node until after its
-    /// return. Returns when the last of them does.
-    fn meanwhile(&mut self, absence: &Word, victim: &Value, seconds: f64) -> f64 {
-        let of_others = self.inner(absence).filter(|it| it.role != Role::Strain);
+    /// A node is absent. Meanwhile the others often restart, and so forget what they could have sent it from memory.
+    /// The node may be strained until after its return.
+    fn lagging(&mut self) -> Option<(Absent<'a>, f64)> {
+        let (absence, victim, seconds) = (self.word(&DOWN)?, self.node(), self.time(3.0, 8.0));
+        let of_others = match self.random.random_range(0..5) {
+            0..3 => self.word(&[Role::Crash]),
+            3 => self.inner(absence).filter(|it| it.role != Role::Strain),
+            _ => None,
+        };
         let of_victim = self.word(&[Role::Strain]).or(self.weather);
-        let of_victim = of_victim.filter(|it| it.kind() != absence.kind());
-        let mut now = 0.0;
+        let of_victim =
+            of_victim.filter(|it| it.kind() != absence.kind() && self.random.random_bool(0.6));
+        self.add(absence, &victim, seconds, json!({"from": "recovery"}));
+        let mut rest = seconds;
         for word in [of_others, of_victim].into_iter().flatten() {
-            if self.random.random_bool(0.3) {
-                continue;
-            }
-            let delay = (seconds - now) * self.random.random_range(0.2..0.7);
-            now += delay;
+            let delay = rest * self.random.random_range(0.4..0.7);
+            rest -= delay;
             let (target, lasts) = match word.role {
-                Role::Strain | Role::Weather => {
-                    (victim.clone(), seconds - now + self.time(1.0, 4.0))
-                }
-                _ => (self.all_but(victim), self.time(0.05, 0.5)),
+                Role::Strain | Role::Weather => (victim.clone(), rest + self.time(2.0, 6.0)),
+                _ => (self.all_but(&victim), self.time(0.05, 0.3)),
             };
             let when = json!({"from": "previous", "at": millis(delay)});
             self.add(word, &target, lasts, when);
             self.aim(OVERLAP, true);
         }
-        now
+        Some((
+            Absent {
+                absence,
+                victim,
+                rest,
+            },
+            seconds,
+        ))
     }
 }

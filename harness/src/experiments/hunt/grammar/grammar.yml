@@ -17,6 +17,7 @@ faults:
     fault: {power-cut: {on: NODES, unsynced: {any: [lost, lost, torn, reordered]}, names: {any: [lost, kept]}}}
   - {role: absence, weight: 8, fault: {partition: {shape: groups, groups: NODES}}}
   - {role: absence, weight: 4, fault: {pause: NODES}}
+  - {role: absence, weight: 4, fault: {disk: {on: NODES, stall-fsync: 15s}}}
   - {role: strain, weight: 2, fault: {partition: {any: [random, bridge, link, one-way, {shape: leader, one-way: true}]}}}
   - {role: strain, weight: 1, like: pause, fault: {slow: {on: NODES, share: {from: 50, to: 95, unit: "%"}}}}
   - {role: strain, weight: 1, fault: {loss: {on: NODES, share: {from: 2, to: 60, unit: "%"}}}}
@@ -35,7 +36,7 @@ faults:
           - {do: delay, on: NODES, by: {from: 100, to: 5000, unit: ms}}
           - {do: lose-answers, on: NODES, share: {from: 5, to: 100, unit: "%"}, silent: {any: [true, false]}}
   - {role: strain, weight: 1, fault: {clock: {on: NODES, by: {from: 50, to: 3600000, unit: ms}, back: {any: [true, false]}}}}
-  - {role: strain, weight: 6, fault: {disk: {on: NODES, stall-fsync: {from: 20, to: 10000, unit: ms}}}}
+  - {role: strain, weight: 4, fault: {disk: {on: NODES, stall-fsync: {from: 20, to: 3000, unit: ms}}}}
   - {role: strain, weight: 1, fault: {disk: {on: NODES, slow: {from: 2, to: 200, unit: ms}}}}
   - {role: weather, weight: 3, fault: {disk: {on: NODES, stall-fsync: {from: 20, to: 800, unit: ms}}}}
   - {role: weather, weight: 2, fault: {delay: {on: NODES, by: {from: 5, to: 100, unit: ms}}}}
