@@ -1,4 +1,4 @@
-//! Runs in real containers of Podman, found by a Compose file, by name, and as pods.
+//! Runs in real containers of Podman, found by a Compose file and by name. `cargo verify containers` tests pods.
 //!
 //! The containers have an empty image and this machine's `/usr`, so no registry is needed.
 
@@ -35,34 +35,11 @@ workloads: [{kind: register, clients: 6, readers: 3, keys: 1, rate: 100/s}]
 faults: [{partition: minority, at: 0s, for: 5s}]
 ";
 
-/// No Kubernetes runs here. This stand-in accepts only the documented command lines, and uses Podman.
-const KUBECTL: &str = r#"#!/bin/sh
-if [ "$KUBERNETES_SERVICE_HOST" ]; then
-    # A pod with only a service account has no context, and none may be named.
-    case "$*" in "config current-context" | *--context*) exit 1 ;; esac
-    case $1 in
-    get) shift 2 && set -- get pods --context=testing "$@" ;;
-    exec) shift && set -- exec --context=testing "$@" ;;
-    esac
-fi
-case "$*" in
-"config current-context") echo testing ;;
-"get pods --context=testing --namespace=tests --selector=app=db --output=json")
-    podman inspect db_a_1 --format '{"items": [{"metadata": {"name": "db_a_1"}, "status": {"phase":
-        "Running", "podIP": "{{.NetworkSettings.Networks.db_default.IPAddress}}"} }]}' ;;
-"exec --context=testing --namespace=tests --stdin --quiet db_a_1 -- "*)
-    shift 7
-    exec podman exec --interactive db_a_1 "$@" ;;
-*) exit 1 ;;
-esac
-"#;
-
 fn start() -> Result<Engine, String> {
     let podman = Engine::podman(&[("podman-compose", "podman-compose")])?;
     let folder = &podman.folder;
     folder.write("compose.yaml", COMPOSE);
     folder.write("partition.yaml", PLAYBOOK);
-    folder.write_executable("kubectl", KUBECTL);
     fs::create_dir_all(folder.join("image/tmp")).expect("a folder");
     for name in ["bin", "sbin", "lib", "lib64"] {
         symlink(format!("usr/{name}"), folder.join("image").join(name)).expect("a link");
@@ -82,7 +59,7 @@ fn containers_are_hosts_like_any_other() {
         Ok(podman) => podman,
         Err(why) => return skip(&why),
     };
-    let run = |line| podman.run(ordeal(line).env_remove("KUBERNETES_SERVICE_HOST"));
+    let run = |line| podman.run(&mut ordeal(line));
     let checked = run("doctor --on compose.yaml --all").exits(0).stdout;
     assert_contains(
         &checked,
@@ -102,14 +79,8 @@ fn containers_are_hosts_like_any_other() {
         "{rules}"
     );
 
-    let output = run("cluster start --on kubernetes:tests/app=db");
+    let output = run("cluster start --on podman:db_a_1");
     assert_contains(&output.exits(0).text(), &["db_a_1: raft-node running"]);
-    let mut in_pod = ordeal("doctor --all --on kubernetes:tests/app=db");
-    let output = podman.run(in_pod.env("KUBERNETES_SERVICE_HOST", "localhost"));
-    assert_contains(
-        &output.exits(0).stdout,
-        &["db_a_1: kubectl: commands run as root"],
-    );
     let output = run("fault kill db_a_1 --for 1ms --on podman:db_a_1");
     assert_contains(&output.exits(0).text(), &["healed"]);
     let output = run("fault power-cut {} --on podman:db_a_1");
