@@ -67,12 +67,16 @@ processes() { # [STATE]: leaves out processes in this state
 }
 all=
 
-# Waits up to $1 hundredths of a second for a condition.
+# Waits up to $1 hundredths of a second for a condition. The time that the checks take does not count, so that a slow
+# host gets longer. But the wait ends after 15 s, unless $1 is more: the harness gives up on a command after 30 s.
 wait_for() {
     left=$1
     shift
+    IFS=. read -r uptime _ </proc/uptime
+    deadline=$((uptime + (left > 1500 ? left / 100 : 15)))
     until "$@"; do
-        [ "$left" -gt 0 ] || return 1
+        IFS=. read -r uptime _ </proc/uptime
+        [ "$left" -gt 0 ] && [ "$uptime" -le "$deadline" ] || return 1
         left=$((left - 1))
         sleep 0.01
     done
