@@ -97,8 +97,9 @@ fn excuses(turn: &FaultRecord, all: &[FaultRecord], departed: &[String]) -> Vec<
     if !gone.is_empty() {
         excuses.push(Excuse::new(ANY_END, Some(&gone), (turn.start_ns, None)));
     }
-    if turn.end_ns.is_none() {
-        // The fault may still be there.
+    let is_halfway = turn.outcome() == TurnOutcome::Uncertain && turn.restarts_daemon();
+    if turn.end_ns.is_none() || is_halfway {
+        // The fault may still be there. A daemon that was told to stop can do so long after the heal.
         excuses.push(Excuse::new(&[StayDown], None, (turn.start_ns, None)).in_doubt());
     }
     excuses

@@ -158,3 +158,12 @@ fn each_fault_and_outcome_excuses_what_the_manual_says() {
         Fault::KINDS.iter().copied().chain([BY_HAND]).collect()
     );
 }
+
+#[test]
+fn a_stop_that_failed_halfway_casts_doubt_on_a_node_that_stays_down() {
+    let recovery = |fault| cells(fault, TurnOutcome::Uncertain, "n1").pop().unwrap();
+    assert_eq!(
+        ["stop", "restart", "partition"].map(recovery),
+        ["unknown", "unknown", "invalid"]
+    );
+}
