@@ -87,7 +87,7 @@ impl Place {
         let file = compose::file_of(&self.selector).ok_or_else(|| {
             UsageError(format!(
                 "the system `{}` has no `daemon`, so its nodes are the services of a Compose file, and `{}` is \
-                 none; add `--on compose.yaml`, or give the system a `daemon`",
+                 not such a file; add `--on compose.yaml`, or give the system a `daemon`",
                 system.definition.name, self.selector
             ))
         })?;

@@ -8,6 +8,7 @@
 
 mod assertions;
 mod commands;
+mod details;
 pub(crate) mod excuses;
 pub mod failure;
 mod faults;
@@ -25,6 +26,7 @@ use serde_json::{Value, json};
 
 pub use assertions::{AssertionKind, AssertionRecord, AssertionResult, Evaluation};
 pub use commands::CommandRecord;
+pub(crate) use details::{Ground, Sighting};
 pub use faults::{Behaviour, Excuse, FaultRecord, Leadership, Settled, TurnOutcome};
 
 /// Why the results of a run that is in progress are incomplete.
@@ -129,9 +131,9 @@ impl Property {
     /// the only exit of the node, if it had just one.
     pub fn cited_exit<'a>(&self, exits: &'a [DaemonExit]) -> Option<&'a DaemonExit> {
         let mut exits = exits.iter().filter(|it| mentions(&self.reason, &it.node));
-        match self.report.details.get("exit_ns") {
-            Some(time_ns) => exits.find(|exit| *time_ns == exit.time_ns),
-            None => exits.next().filter(|_| exits.next().is_none()),
+        match Ground::of(&self.report) {
+            Some(Ground::Crash { exit_ns }) => exits.find(|exit| exit_ns == Some(exit.time_ns)),
+            _ => exits.next().filter(|_| exits.next().is_none()),
         }
     }
 
@@ -146,7 +148,11 @@ impl Property {
             is_minimum: true,
             explanation: vec![violation.description.clone()],
             ops: Vec::new(),
-            details: json!({"time_ns": violation.time_ns}),
+            details: Sighting {
+                time_ns: violation.time_ns,
+                ..Sighting::default()
+            }
+            .into(),
         });
         let descriptions: Vec<&str> = violations.iter().map(|it| &*it.description).collect();
         let mut property = Property::new(name, Verdict::Invalid, Some(descriptions.join("; ")));

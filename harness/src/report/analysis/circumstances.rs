@@ -16,7 +16,7 @@ use super::proof::last_response;
 use super::suspects::{before_proof, since_write};
 use crate::report::Report;
 use crate::report::text::{clip, moment_ns};
-use crate::verdict::{AVAILABILITY, CRASHES, DaemonExit, Property, REPLICAS};
+use crate::verdict::{AVAILABILITY, CRASHES, DaemonExit, Property, REPLICAS, Sighting};
 
 const VALUE_BYTES_MAX: usize = 40;
 const ANSWERS_NAMED: usize = 3;
@@ -99,9 +99,12 @@ impl Circumstances {
 
     /// A failed assertion, or a failed run of a command.
     fn of_report(property: &Property, cluster: &Cluster) -> Option<Self> {
-        let details = &property.report.anomalies.first()?.details;
-        let (source, time_ns) = (details["source"].as_str()?, details["time_ns"].as_u64()?);
-        let (since_ns, time) = (details["since_ns"].as_u64(), moment_ns(time_ns));
+        let Sighting {
+            time_ns,
+            source,
+            since_ns,
+        } = Sighting::of(property.report.anomalies.first()?)?;
+        let (source, time) = (&source?, moment_ns(time_ns));
         let nodes = if let Some(since) = since_ns.map(moment_ns) {
             format!("Found by {source}, from {since} to {time}.")
         } else {

@@ -12,6 +12,7 @@ use super::decode::{Assertion, Event};
 use crate::playbook::{ExpectedAssertions, Required};
 use crate::verdict::{
     ASSERTIONS, AssertionKind, AssertionRecord, AssertionResult, Coverage, Evaluation, Property,
+    Sighting,
 };
 
 const ASSERTIONS_MAX: usize = 10_000;
@@ -217,7 +218,12 @@ fn anomaly(record: &AssertionRecord) -> Option<Anomaly> {
         is_minimum: true,
         explanation,
         ops: Vec::new(),
-        details: json!({"time_ns": first.time_ns, "source": first.source}),
+        details: Sighting {
+            time_ns: first.time_ns,
+            source: Some(first.source.clone()),
+            since_ns: None,
+        }
+        .into(),
     })
 }
 

@@ -11,10 +11,7 @@ use ordeal_system::workload::Kind;
 
 use super::program::{Judge, model_name};
 use crate::store::record::Part;
-use crate::verdict::Property;
-
-/// The field in the details of a report that is true if its reason is the failure of a program.
-const PROGRAM_FAILED: &str = "program_failed";
+use crate::verdict::{Ground, Property};
 
 /// Fails if a workload's part of a history must not be checked.
 pub(crate) fn check_reliable(part: &Part) -> Result<(), String> {
@@ -84,7 +81,7 @@ impl Check {
 
 fn failed(model: &str, why: String) -> Report {
     let mut report = Report::unknown(model, why);
-    report.details[PROGRAM_FAILED] = true.into();
+    Ground::ProgramFailed.note_in(&mut report);
     report
 }
 
@@ -92,7 +89,7 @@ fn failed(model: &str, why: String) -> Report {
 pub(crate) fn failures(properties: &[Property]) -> Vec<String> {
     let failed = properties
         .iter()
-        .filter(|it| it.report.details[PROGRAM_FAILED] == true);
+        .filter(|it| Ground::of(&it.report) == Some(Ground::ProgramFailed));
     let mut failures: Vec<String> = failed.map(|it| it.reason.clone()).collect();
     failures.dedup();
     failures

@@ -18,7 +18,6 @@ const MOMENTS: [u64; 2] = [15, 60];
 /// The least that a fault needs, beside what its cell in the table shows.
 fn complete(fault: &str) -> String {
     let options = match fault {
-        "kill" | "stop" | "pause" | "partition" => "one",
         "restart" | "slow" | "busy" | "power-cut" | "reboot" | "full-disk" => "{}",
         "upgrade" => "{with: {}}",
         "loss" | "duplicate" | "corrupt" => "{share: 5%}",
@@ -30,6 +29,7 @@ fn complete(fault: &str) -> String {
         "memory" => "{size_mb: 1}",
         "damage" => "{files: /x}",
         "command" | "manual" => "x",
+        _ if Fault::KINDS.contains(&fault) => "one",
         _ => return fault.replace("command: {", "command: {name: x, "),
     };
     format!("{fault}: {options}")

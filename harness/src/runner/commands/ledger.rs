@@ -3,10 +3,9 @@
 use std::collections::VecDeque;
 
 use ordeal_checker::{Anomaly, Verdict};
-use serde_json::json;
 
 use super::process::End;
-use crate::verdict::{COMMAND, CommandRecord, Property};
+use crate::verdict::{COMMAND, CommandRecord, Property, Sighting};
 
 const SIGKILL: i32 = 9;
 
@@ -155,11 +154,12 @@ impl Ledger {
             is_minimum: false,
             explanation: run.explanation(),
             ops: Vec::new(),
-            details: json!({
-                "since_ns": run.start_ns,
-                "time_ns": run.end_ns,
-                "source": format!("run {} of the {name}", run.turn),
-            }),
+            details: Sighting {
+                time_ns: run.end_ns,
+                source: Some(format!("run {} of the {name}", run.turn)),
+                since_ns: Some(run.start_ns),
+            }
+            .into(),
         });
         if self.passed_ns.is_none() {
             let note = "it never passed, so check that it passes without faults";

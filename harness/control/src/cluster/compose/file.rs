@@ -11,6 +11,19 @@ use super::variables::Variables;
 use crate::cluster::ClusterError;
 use ordeal_yaml::source::Source;
 
+/// The keys of `deploy` in the Compose specification. Most only concern a swarm.
+const DEPLOY_KEYS: [&str; 9] = [
+    "endpoint_mode",
+    "labels",
+    "mode",
+    "placement",
+    "replicas",
+    "resources",
+    "restart_policy",
+    "rollback_config",
+    "update_config",
+];
+
 /// Each container takes several processes and a few seconds to create.
 const CONTAINERS_MAX: usize = 100;
 
@@ -270,6 +283,8 @@ impl Service {
             return Err("expected a name of up to 40 letters, digits, `.`, `_` and `-`".into());
         }
         let deploy = keys.take("deploy");
+        let known = Keys::of(deploy.clone()).and_then(|it| it.finish(&DEPLOY_KEYS));
+        known.map_err(|why| format!("deploy: {why}"))?;
         let replicas = deploy.get("replicas").map(text).or(keys.text("scale"));
         let replicas = replicas.map_or(Ok(1), |it| {
             it.parse()

@@ -127,6 +127,10 @@ fn what_cannot_be_carried_over_is_refused() {
             "`network_mode` is not supported",
         ),
         (
+            "{image: a, deploy: {replica: 2}}",
+            "deploy: `replica` is not supported",
+        ),
+        (
             "{image: a, volumes_from: [b]}",
             "`volumes_from` is not supported",
         ),

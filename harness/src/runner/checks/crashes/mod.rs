@@ -11,13 +11,12 @@ use std::collections::BTreeMap;
 
 use ordeal_checker::{Report, Verdict};
 use ordeal_control::daemon::Daemon;
-use serde_json::json;
 
 pub(crate) use signs::{describe, patterns, reports_shortage};
 pub(crate) use watching::{LogSearch, watch_exits, watch_logs};
 
 use crate::playbook::Tolerance;
-use crate::verdict::{Behaviour, CRASHES, DaemonExit, FaultRecord, Property, excuses};
+use crate::verdict::{Behaviour, CRASHES, DaemonExit, FaultRecord, Ground, Property, excuses};
 
 /// The length of the log tail that is shown with an exit.
 pub(crate) const LOG_LINES_SHOWN: usize = 5;
@@ -128,7 +127,8 @@ pub(crate) fn judge(tolerance: Tolerance, seen: &Evidence, faults: &[FaultRecord
         && let Some(first) = found.iter().find(|it| it.verdict == report.verdict)
     {
         report.reason = Some(first.text.clone());
-        report.details = json!({"exit_ns": first.exit.map(|exit| exit.time_ns)});
+        let exit_ns = first.exit.map(|exit| exit.time_ns);
+        Ground::Crash { exit_ns }.note_in(&mut report);
     }
     for Finding { text, log, .. } in &found {
         report.explanation.push(text.clone());
