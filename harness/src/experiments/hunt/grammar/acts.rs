@@ -23,6 +23,9 @@ const LASTS: (f64, f64) = (0.05, 15.0);
 /// The least and the most time for which a fault waits for its situation, in seconds.
 const WAITS: (f64, f64) = (1.5, 8.0);
 
+/// The most turns of a fault that is repeated.
+const TURNS_MAX: usize = 6;
+
 const DOWN: [Role; 2] = [Role::Crash, Role::Absence];
 const LASTING: [Role; 4] = [Role::Crash, Role::Absence, Role::Strain, Role::Error];
 
@@ -160,6 +163,10 @@ impl<'a, R: Rng> Acts<'a, R> {
             .words
             .choose(self.random)
             .expect("an episode has a fault");
+        self.alone(word)
+    }
+
+    pub(super) fn alone(&mut self, word: &Word) -> f64 {
         let target = self.target(word);
         let seconds = self.length(word, &target);
         self.add(word, &target, seconds, json!({"from": "recovery"}));
@@ -234,14 +241,13 @@ impl<'a, R: Rng> Acts<'a, R> {
     fn repeated(&mut self) -> Option<f64> {
         let word = self.word(&DOWN)?;
         let target = self.target(word);
-        let mut turns = Vec::new();
-        for _ in 0..self.random.random_range(3..=6) {
-            turns.push((
-                self.time(1.2, 3.0),
-                self.length(word, &target).min(3.0 * self.unit()),
-            ));
+        let (mut turns, mut seconds) = (Vec::new(), 0.0);
+        while turns.len() < 2 || (turns.len() < TURNS_MAX && seconds < LASTS.1) {
+            let lasts = self.length(word, &target).min(2.0 * self.unit());
+            let calm = self.time(1.2, 2.5);
+            turns.push((calm, lasts));
+            seconds += calm + lasts;
         }
-        let seconds = turns.iter().map(|(calm, lasts)| calm + lasts).sum();
         let (mut when, mut busy) = (json!({"from": "recovery"}), 0.0);
         if let Some(weather) = self.weather {
             self.add(weather, &json!("all"), seconds, when.take());

@@ -95,7 +95,7 @@ workloads:
       - {mix: {acquire: {from: 5, to: 50}, renew: {from: 5, to: 500}, release: {from: 1, to: 50}}}
   watch:
     any:
-      - {}
+      - {clients: 6n, readers: 4n}
       - {clients: 6n, readers: 4n, keys: {from: 1, to: 8}, mix: {write: {from: 1, to: 30}, watch: 1}}
       - keys: {from: 1, to: 4}
         mix: {write: 10, delete: {from: 2, to: 20}, watch: {from: 5, to: 50}, compact: {from: 1, to: 8}}

@@ -34,11 +34,18 @@ pub(super) const NAME: &str = "hunt";
 /// The situation of a fault that strikes while another lasts.
 pub(super) const OVERLAP: &str = "another-fault";
 
-const WORKLOADS_MAX: usize = 3;
+/// Each workload takes part in half of the episodes, unless these would be more.
+const WORKLOADS_MAX: usize = 5;
 
 /// The share of the episodes in which one workload runs as fast as it can, and for how long. Races between
 /// operations need no fault, and a fault only keeps the operations apart.
-const RUSH: (f64, &str) = (0.12, "20s");
+const RUSH: (f64, &str) = (0.1, "20s");
+
+/// That share for a single node that promises a level of isolation.
+const RUSH_WITH_LEVEL: f64 = 0.4;
+
+/// The share of the other episodes that begin with all of `promises.faults`, in their order.
+const OWN_FAULTS: f64 = 0.3;
 
 /// The share of the other episodes that have [weather](Role::Weather).
 const WEATHER: f64 = 0.5;
@@ -74,6 +81,7 @@ pub(crate) struct Grammar {
     /// For each kind of workload, the shape of its keys.
     workloads: BTreeMap<String, Value>,
     has_leader: bool,
+    has_level: bool,
     /// See [`Subject::containers`].
     containers: Vec<String>,
 }
@@ -130,6 +138,7 @@ impl Grammar {
             rate: words.rate,
             workloads: words.workloads,
             has_leader: definition.leader.is_some(),
+            has_level: promises.level.is_some(),
             containers: subject.containers.clone(),
         };
         Ok((grammar, dropped))
@@ -192,7 +201,11 @@ impl Grammar {
         for (name, values) in &self.settings {
             draft.keys["system"]["with"][name] = shape::draw(values, random);
         }
-        let is_rush = random.random_bool(RUSH.0);
+        let is_rush = random.random_bool(if self.has_level && nodes == 1 {
+            RUSH_WITH_LEVEL
+        } else {
+            RUSH.0
+        });
         if is_rush {
             draft.keys["time"]["before"] = RUSH.1.into();
         }
@@ -241,6 +254,11 @@ impl Grammar {
             aims: Vec::new(),
         };
         if !is_rush {
+            if acts.random.random_bool(OWN_FAULTS) {
+                for word in all.iter().filter(|it| it.role == Role::Own) {
+                    acts.alone(word);
+                }
+            }
             acts.draw();
         }
         acts.end(crash);
@@ -268,11 +286,14 @@ impl Grammar {
             .unwrap_or_default();
         let kept = usize::from(random.random_bool(0.6));
         loads[kept..].shuffle(random);
-        loads.truncate(if is_rush {
-            1
-        } else {
-            random.random_range(1..=WORKLOADS_MAX)
-        });
+        if is_rush && self.has_level {
+            loads.sort_by_key(|it| it["level"].is_null());
+        }
+        let count = loads
+            .iter()
+            .filter(|_| !is_rush && random.random_bool(0.5))
+            .count();
+        loads.truncate(count.clamp(1, WORKLOADS_MAX));
         let rate = shape::draw(&self.rate, random).as_u64().unwrap_or_default();
         let rate = (rate / loads.len() as u64).max(30);
         for load in &mut loads {
