@@ -45,8 +45,9 @@ fn a_generated_episode_passes_on_a_sound_node_and_says_what_it_has_reached() {
     };
     let system = "extends: raft-node\npromises: {nodes: [3], workloads: [register], situations: {comet: a comet has struck}}";
     lab.folder.write("node.yaml", system);
+    // The first episode of this seed has faults that overlap, so one strikes in a situation whatever the timing.
     let summary = lab
-        .ordeal("hunt --system ./node.yaml --for 2s --labs 1 --json")
+        .ordeal("hunt --system ./node.yaml --for 2s --labs 1 --seed 3 --json")
         .exits(0)
         .json();
     let situations = summary["situations"].as_object().expect("a table");
