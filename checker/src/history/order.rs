@@ -11,7 +11,7 @@
 
 use hashbrown::{HashMap, HashSet};
 
-use super::columns::{History, Row};
+use super::columns::{History, Row, TimeUnit};
 use super::op::{Process, Type};
 use crate::sort::Sort;
 
@@ -53,12 +53,16 @@ pub(super) fn in_order(mut history: History) -> History {
     sorted_by_time(history)
 }
 
-/// True if the file lists client after client, and the clock has not moved between two of them.
+/// True if the file lists client after client, and the clock has not moved between two of them. Whoever writes
+/// nanoseconds into `time` has recorded the order too.
 fn has_tie_between_clients(history: &History) -> bool {
     let times = history.time_column();
     let is_tie =
         |(one, next): (Row<'_>, Row<'_>)| one.process != next.process && one.time == next.time;
-    times.first() != times.last() && has_clients_in_turn(history) && neighbours(history).any(is_tie)
+    history.timing.unit != TimeUnit::Assumed
+        && times.first() != times.last()
+        && has_clients_in_turn(history)
+        && neighbours(history).any(is_tie)
 }
 
 fn sorted_by_time(mut history: History) -> History {

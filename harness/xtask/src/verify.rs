@@ -42,7 +42,7 @@ pub(crate) fn verify(is_root: bool, depth: Depth) -> bool {
     ]);
     let mut skipped = Vec::new();
     if let Some(folder) = recorded_histories() {
-        let mut tests = cargo("test --workspace --test checker -- --ignored recorded::");
+        let mut tests = cargo("test --workspace --tests -- --ignored recorded::");
         outcomes.push(run(
             "recorded histories",
             tests.env("ORDEAL_HISTORIES", folder),
