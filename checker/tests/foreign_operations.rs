@@ -112,10 +112,13 @@ fn a_verdict_never_rests_on_an_operation_that_is_not_understood() {
                             .operation(&ops[0].f)
                             .is_some_and(|it| it.argument.accepts(&ops[0].value)))
             };
-            let known = ops.iter().filter(counts).take_while(|[op, _]| {
-                model
-                    .operation(&op.f)
-                    .is_some_and(|it| it.argument.accepts(&op.value))
+            let known = ops.iter().filter(counts).take_while(|[op, completion]| {
+                // An argument that is null in the invocation may follow in the completion.
+                let late = op.value.is_null().then_some(&completion.value);
+                model.operation(&op.f).is_some_and(|it| {
+                    it.argument.accepts(&op.value)
+                        || late.is_some_and(|late| it.argument.accepts(late))
+                })
             });
             let before = check(&known.flatten().cloned().collect(), &Options::new(model));
             assert_ne!(before.verdict, Verdict::Valid, "{model}: {ops:#?}");
