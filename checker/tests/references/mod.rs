@@ -81,6 +81,12 @@ fn compare(model: Model, simulation: fn() -> Simulation, reference: fn(&[Call]) 
                 .found
                 .retain(|name| !["lost", "forgiven"].contains(name) && found.contains(name));
         }
+        if model == total_queue::MODEL && expected.found.contains("duplicated") {
+            // If only one of two deliveries followed a purge, either one can be called the duplicate.
+            expected
+                .found
+                .extend(found.contains("resurrected").then_some("resurrected"));
+        }
         let context = || {
             format!(
                 "seed {seed}, round {round}\n{}{report:#?}\n{expected:?}",
