@@ -2,7 +2,7 @@
 //!
 //! [`Model::sequential`] and [`Model::inspecting`] make a [`Model`] that works wherever a built-in
 //! one does. For a sequential model with types of its own, [`Specification`](crate::Specification)
-//! is faster.
+//! is faster. An [`OwnedModel`] takes a definition that does not live forever.
 //!
 //! # Examples
 //! ```
@@ -39,13 +39,16 @@
 //! assert_eq!(report.verdict, Verdict::Invalid);
 //! ```
 
+use std::sync::Arc;
+
 use hashbrown::HashSet;
 use serde_json::json;
 
 use crate::history::History;
 use crate::model::Model;
-use crate::model::custom::{AT_THE_END, Custom};
+use crate::model::custom::AT_THE_END;
 pub use crate::model::custom::{Call, Definition, Input, Inspection, Sequential, Violation};
+use crate::model::link::{Custom, Link, Loan, Shared};
 use crate::model::options::Options;
 use crate::report::{Anomaly, Report, Verdict};
 use crate::sort::Sort;
@@ -54,32 +57,79 @@ use crate::{glossary, integer, linearizability};
 impl Model {
     /// A model whose objects must be linearizable with respect to these steps.
     pub fn sequential(steps: &'static dyn Sequential) -> Model {
-        Model {
-            name: steps.name(),
-            spans_keys: steps.spans_keys(),
-            custom: Some(Custom::Sequential(steps)),
-            check,
-            ..Model::DEFAULT
-        }
+        let custom = Custom::Sequential(steps);
+        model(steps.name(), custom, Link::Static(custom))
     }
 
     /// A model that holds if this check finds nothing.
     pub fn inspecting(inspection: &'static dyn Inspection) -> Model {
-        Model {
-            name: inspection.name(),
-            spans_keys: true,
-            custom: Some(Custom::Inspection(inspection)),
-            check,
-            ..Model::DEFAULT
+        let custom = Custom::Inspection(inspection);
+        model(inspection.name(), custom, Link::Static(custom))
+    }
+}
+
+/// A model that owns its definition, and frees it when it is dropped.
+///
+/// # Examples
+/// ```
+/// # use std::sync::Arc;
+/// # use ordeal_checker::custom::{OwnedModel, Sequential};
+/// # use ordeal_checker::{Options, Report, check, history::History};
+/// fn judge(history: &History, steps: Arc<dyn Sequential + Send>) -> Report {
+///     let owned = OwnedModel::sequential(steps);
+///     check(history, &Options::new(owned.model()))
+/// }
+/// ```
+#[derive(Debug)]
+pub struct OwnedModel {
+    model: Model,
+    _loan: Loan,
+}
+
+impl OwnedModel {
+    /// Like [`Model::sequential`].
+    pub fn sequential(steps: Arc<dyn Sequential + Send>) -> OwnedModel {
+        OwnedModel::new(&Shared::Sequential(steps))
+    }
+
+    /// Like [`Model::inspecting`].
+    pub fn inspecting(inspection: Arc<dyn Inspection + Send>) -> OwnedModel {
+        OwnedModel::new(&Shared::Inspection(inspection))
+    }
+
+    fn new(shared: &Shared) -> OwnedModel {
+        let loan = Loan::new(shared);
+        OwnedModel {
+            model: model(loan.name, shared.custom(), loan.link()),
+            _loan: loan,
         }
+    }
+
+    /// The model for [`Options`]. Keep its owner until the check has ended: without it, the verdict is unknown.
+    pub fn model(&self) -> Model {
+        self.model
+    }
+}
+
+fn model(name: &'static str, custom: Custom<'_>, link: Link) -> Model {
+    Model {
+        name,
+        spans_keys: match custom {
+            Custom::Sequential(steps) => steps.spans_keys(),
+            Custom::Inspection(_) => true,
+        },
+        custom: Some(link),
+        check,
+        ..Model::DEFAULT
     }
 }
 
 fn check(history: &History, options: &Options) -> Result<Report, String> {
-    match options.model.custom.expect("the model is a custom one") {
+    let checked = options.model.with_custom(|custom| match custom {
         Custom::Sequential(steps) => linearizability::check_custom(steps, history, options),
         Custom::Inspection(inspection) => inspect(inspection, history, options),
-    }
+    });
+    checked.ok_or("the model's `OwnedModel` was dropped before the check")?
 }
 
 fn inspect(

@@ -1,10 +1,13 @@
 //! Models that are defined at run time: their verdicts against brute force, and their proofs.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use ordeal_checker::custom::{Call, Definition, Input, Inspection, Sequential, Violation};
+use ordeal_checker::custom::{
+    Call, Definition, Input, Inspection, OwnedModel, Sequential, Violation,
+};
 use ordeal_checker::history::{History, Op, Type};
 use ordeal_checker::{Model, Options, Report, Verdict, check};
 use rand::{RngExt, SeedableRng};
@@ -281,4 +284,26 @@ fn a_history_in_which_every_write_failed_is_no_evidence() {
         assert_eq!(report.missing_evidence().is_some(), missing, "{report:#?}");
         assert_eq!(report.verdict == Verdict::Valid, !missing);
     }
+}
+
+#[test]
+fn an_owned_model_frees_its_definition_and_then_decides_nothing() {
+    let counter = Arc::new(Counter {
+        steps_max: usize::MAX,
+        steps: AtomicUsize::new(0),
+    });
+    let owned = OwnedModel::sequential(counter.clone());
+    let options = Options::new(owned.model());
+    let verdicts = || {
+        [2, 3].map(|read| {
+            let calls = [("add", 2), ("read", read)].into_iter();
+            let ops = calls
+                .flat_map(|(f, value)| [Type::Invoke, Type::Ok].map(|it| Op::new(0, it, f, value)));
+            check(&ops.collect::<History>(), &options).verdict
+        })
+    };
+    assert_eq!(verdicts(), [Verdict::Valid, Verdict::Invalid]);
+    drop(owned);
+    assert_eq!(Arc::strong_count(&counter), 1);
+    assert_eq!(verdicts(), [Verdict::Unknown; 2]);
 }

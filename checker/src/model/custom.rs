@@ -169,19 +169,3 @@ impl Violation {
 
 /// The field in the details of an anomaly that is true if later operations could explain it.
 pub(crate) const AT_THE_END: &str = "at_the_end";
-
-/// The definition of a custom model.
-#[derive(Clone, Copy)]
-pub(crate) enum Custom {
-    Sequential(&'static dyn Sequential),
-    Inspection(&'static dyn Inspection),
-}
-
-impl Custom {
-    pub(crate) fn definition(self) -> &'static dyn Definition {
-        match self {
-            Custom::Sequential(it) => it,
-            Custom::Inspection(it) => it,
-        }
-    }
-}

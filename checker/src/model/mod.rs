@@ -8,6 +8,7 @@ pub(crate) mod confirmation;
 pub(crate) mod custom;
 pub(crate) mod initial;
 pub(crate) mod level;
+pub(crate) mod link;
 pub(crate) mod operation;
 pub(crate) mod options;
 pub(crate) mod predicate;
@@ -71,7 +72,7 @@ pub struct Model {
     /// The name of the expected level, if [`Options::set_level`] was used.
     pub(crate) level_name: Option<&'static str>,
     /// Set if it was defined at run time.
-    pub(crate) custom: Option<custom::Custom>,
+    pub(crate) custom: Option<link::Link>,
     pub(crate) check: Check,
 }
 
@@ -228,6 +229,11 @@ impl Model {
                 format.text
             )),
         }
+    }
+
+    /// Uses the definition of a custom model. Returns `None` if there is none, or if it was dropped.
+    pub(crate) fn with_custom<T>(&self, work: impl FnOnce(link::Custom<'_>) -> T) -> Option<T> {
+        self.custom?.with(work)
     }
 
     /// The format of the initial value, if the model takes one.

@@ -6,7 +6,8 @@
 use serde_json::Value;
 
 use crate::history::{self, History, Outcome, Process, Type};
-use crate::model::custom::{Call, Custom};
+use crate::model::custom::Call;
+use crate::model::link::Custom;
 use crate::model::{Model, Operation};
 use crate::report::{Report, Verdict};
 
@@ -77,20 +78,22 @@ impl Evidence {
     /// Counts the writes of a custom model, up to the first that may have happened. A check of the
     /// whole history declares none, so every operation with an argument counts as one.
     pub(super) fn add_custom_writes(&mut self, model: &Model, history: &History) {
-        let is_write = |call: &&history::Call| match model.custom {
-            Some(Custom::Sequential(steps)) => {
+        let is_write = |custom: Custom<'_>, call: &history::Call| match custom {
+            Custom::Sequential(steps) => {
                 let pending = Call {
                     outcome: Type::Info,
                     result: None,
                     error: None,
                     end: None,
                     end_ns: None,
-                    ..Call::new(history, **call)
+                    ..Call::new(history, *call)
                 };
                 matches!(steps.decode(pending), Ok(Some(input)) if !input.is_read_only)
             }
-            _ => !history.row(call.invoke as usize).value.is_null(),
+            Custom::Inspection(_) => !history.row(call.invoke as usize).value.is_null(),
         };
+        let is_write =
+            |call: &&history::Call| model.with_custom(|it| is_write(it, call)) == Some(true);
         for call in history.calls().unwrap_or_default().iter().filter(is_write) {
             self.writes.invoked += 1;
             if call.outcome(history) != Outcome::Fail {

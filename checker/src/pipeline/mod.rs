@@ -30,7 +30,7 @@ use serde_json::Value;
 use crate::blame;
 use crate::history::{Extent, History};
 use crate::model::Model;
-use crate::model::custom::Custom;
+use crate::model::link::Custom;
 use crate::model::options::Options;
 use crate::model::survey::{self, Survey};
 use crate::report::{Report, Verdict};
@@ -43,7 +43,11 @@ fn check(history: &History, options: &Options) -> Report {
         None => check_built_in(history, options),
     };
     // A user's check words its own findings.
-    if !matches!(options.model.custom, Some(Custom::Inspection(_))) {
+    if options
+        .model
+        .with_custom(|it| matches!(it, Custom::Inspection(_)))
+        != Some(true)
+    {
         blame::add(&mut report);
     }
     match misread::incomplete(&options.model, history, &report) {

@@ -157,9 +157,11 @@ fn narrow(
 fn matters(history: &History, options: &Options, call: Call) -> bool {
     let row = call.complete as usize;
     let is_informative = |error: String| {
-        let custom = options.model.custom;
         matches!(&*error, "mismatch" | "empty")
-            || custom.is_some_and(|it| it.definition().is_informative(&error))
+            || options
+                .model
+                .with_custom(|it| it.definition().is_informative(&error))
+                == Some(true)
     };
     call.outcome(history) != Outcome::Fail
         || options.failed_cas_differs

@@ -5,11 +5,13 @@
 
 use std::collections::{BTreeMap, HashSet};
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use ordeal_checker::Model;
-use ordeal_checker::custom::{Call, Definition, Input, Inspection, Sequential, Violation};
+use ordeal_checker::custom::{
+    Call, Definition, Input, Inspection, OwnedModel, Sequential, Violation,
+};
 use ordeal_checker::history::Type;
 use ordeal_system::program::{self, Ability, Description, Options, Program};
 use serde::de::IgnoredAny;
@@ -27,13 +29,15 @@ const ERROR_CHARS_MAX: usize = 100;
 const POINTERS_MAX: usize = 1_000;
 
 /// A running program with a model or a check. It is stopped when this is dropped.
-pub(crate) struct Judge(&'static Running);
+pub(crate) struct Judge {
+    running: Arc<Running>,
+    models: Vec<OwnedModel>,
+}
 
-/// Models are constants, so this lives forever. It is small once the program has been stopped.
 struct Running {
     name: String,
     description: Description,
-    program: Mutex<Option<Program>>,
+    program: Mutex<Program>,
     /// For each operation that declares failures and has failed: an error that it does not declare, or
     /// `None` once a declared one has occurred.
     undeclared: Mutex<BTreeMap<String, Option<String>>>,
@@ -42,36 +46,38 @@ struct Running {
 impl Judge {
     pub(crate) fn start(file: &Path, options: &Options) -> Result<Judge, String> {
         let (program, description) = program::start(file, options, None)?;
-        Ok(Judge(Box::leak(Box::new(Running {
+        let running = Arc::new(Running {
             name: model_name(file),
             description,
-            program: Mutex::new(Some(program)),
+            program: Mutex::new(program),
             undeclared: Mutex::default(),
-        }))))
+        });
+        let can = |ability| running.description.can(ability);
+        let steps = can(Ability::Step).then(|| OwnedModel::sequential(running.clone()));
+        let check = can(Ability::Check).then(|| OwnedModel::inspecting(running.clone()));
+        let models = steps.into_iter().chain(check).collect();
+        Ok(Judge { running, models })
     }
 
     pub(crate) fn description(&self) -> &Description {
-        &self.0.description
+        &self.running.description
     }
 
     /// Its sequential model and its check, as far as it has them.
-    pub(crate) fn models(&self) -> impl Iterator<Item = Model> + use<> {
-        let can = |ability| self.0.description.can(ability);
-        let steps = can(Ability::Step).then(|| Model::sequential(self.0));
-        let check = can(Ability::Check).then(|| Model::inspecting(self.0));
-        steps.into_iter().chain(check)
+    pub(crate) fn models(&self) -> impl Iterator<Item = Model> {
+        self.models.iter().map(OwnedModel::model)
     }
 
     /// How the program crashed, hung or broke the protocol, if it did.
     pub(crate) fn failure(&self) -> Option<String> {
-        self.0.lock().as_ref()?.failure().map(str::to_owned)
+        self.running.lock().failure().map(str::to_owned)
     }
 
     /// Names the operations that only failed with undeclared errors. A misspelt failure looks like that.
     pub(crate) fn notes(&self) -> Vec<String> {
-        let undeclared = self.0.undeclared.lock().expect("no check panics");
+        let undeclared = self.running.undeclared.lock().expect("no check panics");
         let note = |(f, error): (&String, &Option<String>)| {
-            let declared = self.0.description.operation(f)?.failures.join("`, `");
+            let declared = self.running.description.operation(f)?.failures.join("`, `");
             Some(format!(
                 "the model saw no failure of `{f}`: it declares `{declared}`, and those such as `{}` were left out",
                 error.as_ref()?
@@ -82,16 +88,7 @@ impl Judge {
 
     /// The last lines that it wrote to stderr.
     pub(crate) fn last_lines(&self) -> Vec<String> {
-        self.0
-            .lock()
-            .as_ref()
-            .map_or_else(Vec::new, Program::last_lines)
-    }
-}
-
-impl Drop for Judge {
-    fn drop(&mut self) {
-        self.0.lock().take();
+        self.running.lock().last_lines()
     }
 }
 
@@ -104,12 +101,12 @@ pub(crate) fn model_name(file: &Path) -> String {
 }
 
 impl Running {
-    fn lock(&self) -> MutexGuard<'_, Option<Program>> {
+    fn lock(&self) -> MutexGuard<'_, Program> {
         self.program.lock().expect("no check panics")
     }
 
     fn with<T>(&self, talk: impl FnOnce(&mut Program) -> Result<T, String>) -> Result<T, String> {
-        talk(self.lock().as_mut().ok_or("the program has been stopped")?)
+        talk(&mut self.lock())
     }
 }
 
