@@ -4,22 +4,22 @@
 //! joined with a port. Only the nodes' own addresses are changed.
 
 use std::net::Ipv6Addr;
+use std::sync::Arc;
 
 /// Follows an address that must stay as it is. A noncharacter of Unicode, so no text has it.
 const BARE: char = '\u{fdd0}';
 
 /// The IPv6 addresses of a cluster's nodes.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Brackets(&'static [String]);
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Brackets(Arc<[String]>);
 
 impl Brackets {
     pub(super) fn new<'a>(addresses: impl Iterator<Item = &'a String>) -> Self {
         let addresses = addresses.filter(|address| address.parse::<Ipv6Addr>().is_ok());
-        // Leaked, like the engine's environment.
-        Self(addresses.cloned().collect::<Vec<_>>().leak())
+        Self(addresses.cloned().collect())
     }
 
-    pub(super) fn apply(self, text: String) -> String {
+    pub(super) fn apply(&self, text: String) -> String {
         if self.0.is_empty() && !text.contains(BARE) {
             return text;
         }
@@ -41,7 +41,7 @@ impl Brackets {
     }
 
     /// The longest whole address that a text starts with.
-    fn at_start_of(self, text: &str) -> Option<&'static str> {
+    fn at_start_of(&self, text: &str) -> Option<&str> {
         let is_whole = |address: &&str| {
             let after = text.strip_prefix(*address);
             after.is_some_and(|after| !after.starts_with(char::is_alphanumeric))

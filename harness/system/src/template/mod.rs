@@ -5,12 +5,14 @@ pub(crate) mod request;
 pub(crate) mod variables;
 
 use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD as BASE64;
 use minijinja::value::{Serde, Value};
 use minijinja::{Environment, Error, ErrorKind, Expression, Template, UndefinedBehavior};
 use ordeal_yaml::source::nearest;
+use self_cell::self_cell;
 
 use self::brackets::{Brackets, bracketed, unbracketed};
 use crate::definition::Argument;
@@ -21,7 +23,7 @@ const FUEL: u64 = 100_000;
 /// Compiles templates and expressions. The system's parameters are available in all of them.
 #[derive(Debug, Clone)]
 pub(crate) struct Engine {
-    environment: &'static Environment<'static>,
+    environment: Arc<Environment<'static>>,
     brackets: Brackets,
 }
 
@@ -69,10 +71,8 @@ impl Engine {
         for (name, value) in parameters {
             environment.add_global(name.clone(), Value::from(Serde(value)));
         }
-        // Leaking avoids a lifetime parameter everywhere. The amount is bounded, because a process
-        // loads few systems.
         Engine {
-            environment: Box::leak(Box::new(environment)),
+            environment: Arc::new(environment),
             brackets: Brackets::default(),
         }
     }
@@ -82,25 +82,27 @@ impl Engine {
         if !source.contains("{{") && !source.contains("{%") && !source.contains("{#") {
             return Ok(Text::Plain(source.to_owned()));
         }
-        let source: &'static str = Box::leak(source.to_owned().into_boxed_str());
-        let template = self
-            .environment
-            .template_from_str(source)
-            .map_err(|e| describe(&e))?;
+        let owner = (Arc::clone(&self.environment), source.to_owned());
+        let owned = OwnedTemplate::try_new(owner, |(environment, source)| {
+            environment.template_from_str(source)
+        });
+        let owned = owned.map_err(|e| describe(&e))?;
+        let template = owned.borrow_dependent();
         self.check_names(&template.undeclared_variables(false), names)?;
         check_filters(template.render(()).map(drop))?;
-        Ok(Text::Template(template, self.brackets))
+        Ok(Text::Template(owned, self.brackets.clone()))
     }
 
     /// Compiles an expression. It may only use the variables in `names` and the parameters.
     pub(crate) fn expression(&self, source: &str, names: &[&str]) -> Result<Expr, String> {
-        let expression = self
-            .environment
-            .compile_expression_owned(source.to_owned())
-            .map_err(|e| describe(&e))?;
+        let owned = Expr::try_new(Arc::clone(&self.environment), |it| {
+            it.compile_expression_owned(source.to_owned())
+        });
+        let owned = owned.map_err(|e| describe(&e))?;
+        let expression = owned.borrow_dependent();
         self.check_names(&expression.undeclared_variables(false), names)?;
         check_filters(expression.eval(()).map(drop))?;
-        Ok(Expr(expression))
+        Ok(owned)
     }
 
     /// Compiles an expression if there is one.
@@ -200,7 +202,7 @@ fn check_filters(result: Result<(), Error>) -> Result<(), String> {
 #[derive(Debug)]
 pub(crate) enum Text {
     Plain(String),
-    Template(Template<'static, 'static>, Brackets),
+    Template(OwnedTemplate, Brackets),
 }
 
 impl Text {
@@ -208,6 +210,7 @@ impl Text {
         match self {
             Text::Plain(text) => Ok(text.into()),
             Text::Template(template, brackets) => template
+                .borrow_dependent()
                 .render(context.clone())
                 .map(|text| brackets.apply(text).into())
                 .map_err(|e| describe(&e)),
@@ -215,12 +218,33 @@ impl Text {
     }
 }
 
-#[derive(Debug)]
-pub(crate) struct Expr(Expression<'static, 'static>);
+type CompiledTemplate<'a> = Template<'a, 'a>;
+type CompiledExpression<'a> = Expression<'a, 'static>;
+
+self_cell!(
+    /// A template together with the environment and the source that it borrows.
+    pub(crate) struct OwnedTemplate {
+        owner: (Arc<Environment<'static>>, String),
+        #[covariant]
+        dependent: CompiledTemplate,
+    }
+    impl {Debug}
+);
+
+self_cell!(
+    pub(crate) struct Expr {
+        owner: Arc<Environment<'static>>,
+        #[covariant]
+        dependent: CompiledExpression,
+    }
+    impl {Debug}
+);
 
 impl Expr {
     pub(crate) fn eval(&self, context: &Value) -> Result<Value, String> {
-        self.0.eval(context.clone()).map_err(|e| describe(&e))
+        self.borrow_dependent()
+            .eval(context.clone())
+            .map_err(|e| describe(&e))
     }
 }
 
@@ -264,6 +288,21 @@ mod tests {
         let text = text.unwrap();
         let rendered = text.render(&minijinja::context!(key => "k1 ±"));
         assert_eq!(rendered.unwrap(), "azEgwrE= k1 ±");
+    }
+
+    /// A hunt compiles a system for each of its runs.
+    #[test]
+    fn an_environment_is_freed_with_its_last_template() {
+        let engine = engine();
+        let environment = Arc::downgrade(&engine.environment);
+        let compiled = (
+            engine.text("{{ port }}", &[]),
+            engine.expression("port", &[]),
+        );
+        drop(engine);
+        assert_eq!(environment.strong_count(), 2);
+        drop(compiled);
+        assert_eq!(environment.strong_count(), 0);
     }
 
     #[test]
