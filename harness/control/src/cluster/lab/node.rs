@@ -283,7 +283,8 @@ fn shadow(passwd: &str) -> String {
         })
 }
 
-/// `StrictModes` is off because, without root, `/` belongs to `nobody`.
+/// `StrictModes` is off because, without root, `/` belongs to `nobody`. The default key exchange, which
+/// resists quantum computers, is most of the cost of a login, and a lab's traffic never leaves the machine.
 fn sshd_config(id: u16) -> String {
     format!(
         "ListenAddress {}\n\
@@ -293,6 +294,7 @@ fn sshd_config(id: u16) -> String {
          PermitRootLogin prohibit-password\n\
          PasswordAuthentication no\n\
          KbdInteractiveAuthentication no\n\
+         KexAlgorithms curve25519-sha256\n\
          StrictModes no\n\
          UsePAM no\n\
          UseDNS no\n\
