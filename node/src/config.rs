@@ -115,6 +115,10 @@ pub(crate) struct Limits {
     /// entries are kept; a log smaller than its group's state never triggers this
     #[arg(long, value_name = "BYTES", default_value_t = 256 << 20)]
     pub(crate) log_bytes_max: usize,
+    /// Size of a file of the log; a request body can have about a quarter of it. Give all nodes the
+    /// same size. A log that has larger files keeps their size
+    #[arg(long, value_name = "BYTES", default_value_t = 16 << 20, value_parser = clap::value_parser!(u64).range(16 << 10..=16 << 20))]
+    pub(crate) segment_bytes: u64,
     /// Maximum size of a request body
     #[arg(long, value_name = "BYTES", default_value_t = 1 << 20)]
     pub(crate) body_bytes_max: usize,

@@ -162,9 +162,11 @@ promises:
     reads: [index, index, follower]
     flags:
       - []
-      - [--snapshot-entries, {from: 50, to: 1000}, --keep-entries, {from: 1, to: 50}]
+      - [--snapshot-entries, {from: 50, to: 1000}, --keep-entries, {from: 1, to: 50}, --segment-bytes, {from: 16384, to: 262144}]
       - [--snapshot-entries, {from: 200, to: 2000}, --keep-entries, {from: 10, to: 200}]
-  sweep: {with: {flags: [--heartbeat-ticks, 2, --election-ticks, 10, --snapshot-entries, 100, --keep-entries, 10]}}
+  sweep:
+    with:
+      flags: [--heartbeat-ticks, 2, --election-ticks, 10, --snapshot-entries, 100, --keep-entries, 10, --segment-bytes, 16384]
 
 client:
   http: {address: "http://{{ node.address }}:{{ http_port }}"}

@@ -35,7 +35,7 @@ pub(super) fn open(
     let options = WalOptions {
         disk,
         on_failure: Box::new(move |_| on_failure()),
-        ..WalOptions::default()
+        segment_len: config.limits.segment_bytes,
     };
     let storage = Storage::open(&config.data, &config.cluster, config.id, options)?;
     let report = &storage.report;

@@ -102,3 +102,29 @@ fn the_segments_that_a_snapshot_replaces_are_removed_in_steps_without_further_wr
     assert_eq!(restored[&0].hard_state, hard_state);
     assert_eq!(restored[&0].entries.len(), 30);
 }
+
+#[test]
+fn a_large_entry_survives_changes_of_the_segment_length() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let open = |len| writer(dir.path(), len, Arc::new(SkipSync));
+    drop(open(SEGMENT_LEN));
+    let large = vec![entry(1, 1, 2 * SEGMENT_LEN as usize)];
+    open(8 * SEGMENT_LEN)
+        .write([(2, Record::Entries(large.clone()))])
+        .expect("written");
+    let mut log = open(SEGMENT_LEN);
+    for index in 1..=500 {
+        let records = [
+            Record::Entries(vec![entry(index, 1, 4000)]),
+            Record::Snapshot(meta(index, 1)),
+        ];
+        log.write(records.map(|it| (1, it))).expect("written");
+        log.clean().expect("cleaned");
+    }
+    drop(log);
+    assert!(count(dir.path()) <= 8);
+    assert_eq!(
+        recover(dir.path()).expect("valid").restored[&2].entries,
+        large
+    );
+}

@@ -82,11 +82,16 @@ impl Writer {
     pub(crate) fn open(
         dir: &Path,
         disk: Arc<dyn Disk>,
-        segment_len: u64,
+        mut segment_len: u64,
         end: &LogEnd,
         records: LiveRecords,
     ) -> Result<Writer, StorageError> {
         let (existing, mut spares) = segment::list(dir)?;
+        // Cleaning copies old records into new segments, so these must not be smaller.
+        for &sequence in &existing {
+            let path = segment::path(dir, sequence);
+            segment_len = segment_len.max(file_len(&segment::open(&path)?, &path)?);
+        }
         if let Some(&sealed) = end.sealed.last() {
             // The process may have died between writing and syncing the seal. A power failure
             // would then leave a gap before everything that is written from now on.
