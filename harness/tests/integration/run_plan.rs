@@ -55,10 +55,10 @@ fn every_campaign_of_this_repository_is_valid() {
 }
 
 #[test]
-fn the_nightly_campaigns_run_every_playbook_that_can_run_unattended() {
+fn the_campaigns_run_every_playbook_that_can_run_unattended() {
     let mut left = named::all();
     left.retain(|it| !it.name.starts_with("campaigns/"));
-    for campaign in ["examples", "gallery", "record"] {
+    for campaign in ["examples", "gallery", "record", "own-builds"] {
         let matrix = matrix::read(&repository(&format!("playbooks/campaigns/{campaign}.yaml")));
         for cell in matrix.unwrap().cells(&BTreeMap::new(), 1).unwrap() {
             let file = cell.loaded.source.file.canonicalize().unwrap();

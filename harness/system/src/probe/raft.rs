@@ -96,15 +96,15 @@ impl Expressions {
         if !raft.answers.contains_key("term") {
             return Err(at.join("answers").error("missing value `term`"));
         }
-        let groups = engine.expression(&raft.groups, &["json"]);
+        let groups = engine.expression(&raft.groups, &["json", "text"]);
         let groups = at.join("groups").check(groups)?;
         Ok(Expressions { groups, answers })
     }
 
-    fn states(&self, json: &Value) -> Result<Vec<RaftState>, String> {
+    fn states(&self, json: &Value, text: &str) -> Result<Vec<RaftState>, String> {
         let groups = self
             .groups
-            .eval(&minijinja::context! { json => json.clone() })?;
+            .eval(&minijinja::context! { json => json.clone(), text })?;
         let mut states = Vec::new();
         for item in groups.try_iter().into_iter().flatten() {
             states.push(self.state(&minijinja::context! { json => json.clone(), item })?);
@@ -162,9 +162,14 @@ impl RaftProbe {
         if answer.status != 200 {
             return Err(format!("status {}", answer.status));
         }
-        let json = serde_json::from_slice(&answer.body);
-        self.expressions
-            .states(&json.map_err(|error| format!("invalid JSON: {error}"))?)
+        let text = String::from_utf8_lossy(&answer.body);
+        match serde_json::from_str(&text) {
+            Ok(json) => self.expressions.states(&json, &text),
+            Err(error) => {
+                let states = self.expressions.states(&Value::UNDEFINED, &text);
+                states.map_err(|why| format!("{why}; the response is not JSON: {error}"))
+            }
+        }
     }
 
     /// Identifies the connection of the latest answer. No connection survives a restart, so answers
