@@ -8,7 +8,7 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::{sleep, spawn};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use crate::{Call, DiskError, DiskRule, Source};
 use fuser::{Errno, Request};
@@ -24,6 +24,10 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 /// answer that does not wait for it is recorded first.
 const HELD_ONE_IN: u64 = 7;
 const HOLD: Duration = Duration::from_millis(10);
+
+/// In a recording, syncs also stand still for this part of each second. The nodes of a lab share a clock, so
+/// their disks do that together.
+const STANDSTILL: Duration = Duration::from_millis(100);
 
 pub(crate) struct Gate {
     pub(crate) rules: Rules<Active>,
@@ -99,7 +103,10 @@ impl Gate {
             (Some([_, syncs]), Call::Fsync) => syncs,
             _ => return Duration::ZERO,
         };
-        HOLD * u32::from(count.fetch_add(1, Ordering::Relaxed) % HELD_ONE_IN == 0)
+        let nanos = UNIX_EPOCH.elapsed().unwrap_or_default().subsec_nanos();
+        let standstill =
+            STANDSTILL.saturating_sub(Duration::new(0, nanos)) * u32::from(call == Call::Fsync);
+        standstill.max(HOLD * u32::from(count.fetch_add(1, Ordering::Relaxed) % HELD_ONE_IN == 0))
     }
 
     fn hold(

@@ -77,7 +77,7 @@ impl Sweep {
                 self.seed,
             ),
         };
-        let plan = base.and_then(|it| playbooks::recording(&it));
+        let plan = base.and_then(|it| playbooks::recording(&it, context.place().kind()));
         let plan = plan.map_err(|error| UsageError(format!("{error:#}")))?;
         let processors = std::thread::available_parallelism().map_or(1, NonZero::get);
         let options = Options {

@@ -16,6 +16,9 @@ const CONFIRMATIONS_MAX: usize = 6;
 /// A call that has not occurred in this many real runs is not reached.
 const RUNS_TO_REACH: usize = 3;
 
+/// See [`Agenda::is_tainted`].
+const TAINTING_NEIGHBOURS: usize = 5;
+
 /// A step of a rebuilt state may take this many times as long as is usual, and at least
 /// [`PATIENCE_MIN`].
 const PATIENCE_FACTOR: u32 = 5;
@@ -25,14 +28,17 @@ const PATIENCE_MIN: Duration = Duration::from_secs(1);
 pub(super) enum Task {
     /// Try the rebuilt state. Without a patience, it gets the time that the system file states.
     Rebuild(usize, Option<Duration>),
-    /// Run the state with a real fault. Has the number of earlier attempts.
+    /// Run the state with a real fault. Has the number of earlier runs for it, or for its cause.
     Run(usize, usize),
 }
 
 /// What a lab is for. A run that confirms a hang waits for minutes, and uses no processor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role {
-    Try,
+    /// A lab keeps to one way of trying states, because changing it costs a deployment.
+    Try {
+        prefers_runs: bool,
+    },
     Confirm,
     Both,
 }
@@ -52,7 +58,7 @@ pub(super) struct Agenda<'a> {
     pub(super) outcomes: Outcomes,
     pub(super) timing: Timing,
     queue: VecDeque<usize>,
-    /// The states of classes that have failed. They are slow, and seldom show anything new.
+    /// The tainted states, and those of classes that have failed. They are slow, and seldom show anything new.
     postponed: VecDeque<usize>,
     failed_classes: HashSet<&'a str>,
     /// The states of causes that a lab is working on.
@@ -107,7 +113,13 @@ impl<'a> Agenda<'a> {
             None => self.queue.push_back(point),
             Some(Outcome::Unreached) if attempts.runs.len() < RUNS_TO_REACH => {
                 self.tried_classes.remove(class);
-                self.queue.push_back(point);
+                let is_repetition = |it: &usize| self.points[*it].is_repetition;
+                let at = self
+                    .queue
+                    .iter()
+                    .position(is_repetition)
+                    .unwrap_or(self.queue.len());
+                self.queue.insert(at, point);
             }
             Some(Outcome::Unreached) => {}
             Some(Outcome::Passed) => _ = self.tried_classes.insert(class),
@@ -141,7 +153,7 @@ impl<'a> Agenda<'a> {
         if Instant::now() >= self.deadline {
             return None;
         }
-        let may_wait = role != Role::Try || self.queue.is_empty();
+        let may_wait = !matches!(role, Role::Try { .. }) || self.queue.is_empty();
         if let Some(task @ (Task::Rebuild(point, _) | Task::Run(point, _))) =
             self.confirmation(may_wait)
         {
@@ -155,10 +167,7 @@ impl<'a> Agenda<'a> {
         }
         let point = loop {
             let is_postponed = self.queue.is_empty();
-            let point = self
-                .queue
-                .pop_front()
-                .or_else(|| self.postponed.pop_front())?;
+            let point = self.take(role).or_else(|| self.postponed.pop_front())?;
             let (class, is_rebuilt) = (
                 &*self.points[point].class,
                 self.outcomes.all[point].rebuilt.is_some(),
@@ -166,7 +175,7 @@ impl<'a> Agenda<'a> {
             if is_rebuilt || self.confirming.contains(&point) {
                 continue;
             }
-            if !is_postponed && self.failed_classes.contains(class) {
+            if !is_postponed && (self.failed_classes.contains(class) || self.is_tainted(point)) {
                 self.postponed.push_back(point);
             } else if self.tried_classes.insert(class) || !self.options.is_quick {
                 break point;
@@ -177,6 +186,47 @@ impl<'a> Agenda<'a> {
             Some(_) => self.rebuild(point),
             None => Task::Run(point, self.outcomes.all[point].runs.len()),
         })
+    }
+
+    /// True if the nearest states that were rebuilt in the same way have all failed. Damage lasts, so this one
+    /// probably has the same.
+    fn is_tainted(&self, at: usize) -> bool {
+        let (point, series) = (&self.points[at], |it: &Point| (it.model, it.keeps_names));
+        if self.failed_classes.is_empty() || point.contents.is_none() {
+            return false;
+        }
+        let others = self.points.iter().zip(&self.outcomes.all);
+        let tried = others
+            .filter(|(it, attempts)| series(it) == series(point) && attempts.rebuilt.is_some());
+        let mut tried: Vec<_> = tried
+            .map(|(it, attempts)| (it.step.abs_diff(point.step), attempts.trouble().is_some()))
+            .collect();
+        tried.sort_unstable();
+        tried
+            .get(..TAINTING_NEIGHBOURS)
+            .is_some_and(|nearest| nearest.iter().all(|it| it.1))
+    }
+
+    /// The next state of the kind that a lab prefers, unless only the other kind has untried classes.
+    fn take(&mut self, role: Role) -> Option<usize> {
+        let prefers_runs = role == Role::Try { prefers_runs: true };
+        let rank = |at: &usize| {
+            let point = &self.points[self.queue[*at]];
+            (
+                self.tried_classes.contains(&*point.class),
+                point.contents.is_none() != prefers_runs,
+            )
+        };
+        let first = |is_run| {
+            self.queue
+                .iter()
+                .position(|it| self.points[*it].contents.is_none() == is_run)
+        };
+        let at = [false, true]
+            .into_iter()
+            .filter_map(first)
+            .min_by_key(rank)?;
+        self.queue.remove(at)
     }
 
     fn rebuild(&self, point: usize) -> Task {
@@ -196,7 +246,7 @@ impl<'a> Agenda<'a> {
         let open = causes(points, all).into_iter().filter_map(|cause| {
             if let Some(point) = cause.earlier {
                 let is_free = !self.confirming.contains(&point) && !self.trying.contains(&point);
-                return is_free.then(|| (0, self.rebuild(point)));
+                return is_free.then(|| ((0, false), self.rebuild(point)));
             }
             let weakest = points[cause.points[0]].model;
             let own: Vec<usize> = cause
@@ -221,12 +271,14 @@ impl<'a> Agenda<'a> {
                 None if runs >= CONFIRMATIONS_MAX => return None,
                 None => {
                     let point = own[runs % own.len()];
-                    Task::Run(point, all[point].runs.len())
+                    Task::Run(point, runs)
                 }
             };
-            (is_open && may_wait).then_some((runs, task))
+            // A run that confirms a hang keeps its lab for a minute.
+            let is_slow = all[own[0]].trouble().is_some_and(|it| it.has_timed_out);
+            (is_open && may_wait).then_some(((runs + usize::from(is_slow), is_slow), task))
         });
-        open.min_by_key(|(runs, _)| *runs).map(|(_, task)| task)
+        open.min_by_key(|(rank, _)| *rank).map(|(_, task)| task)
     }
 
     /// A rebuilt state also has its attempt, and its whole time.

@@ -41,7 +41,7 @@ pub(crate) use summary::Summary;
 use timeline::Timeline;
 
 /// The version of the rules that number the states. A sweep is only continued under the same ones.
-const NUMBERING: u32 = 1;
+const NUMBERING: u32 = 2;
 
 /// The file with the name of the recorded run, once there is one.
 const RECORDED: &str = "recorded";
@@ -71,18 +71,15 @@ pub(crate) fn run(
     let mut notes = Vec::new();
     if options.models.is_empty() {
         options.models = [Model::Kill, Model::Ext4, Model::Error].into();
-        if plan
-            .system
-            .definition
-            .promises
-            .except
-            .iter()
-            .any(|it| it == "power-cut")
-        {
-            options.models.remove(&Model::Ext4);
-            notes.push(
-                "the model ext4 is left out, because `promises.except` has power-cut".to_owned(),
-            );
+        let except = &plan.system.definition.promises.except;
+        for (model, fault) in [(Model::Ext4, "power-cut"), (Model::Error, "disk")] {
+            if except.iter().any(|it| it == fault) {
+                options.models.remove(&model);
+                notes.push(format!(
+                    "the model {} is left out, because `promises.except` has {fault}",
+                    model.name()
+                ));
+            }
         }
     }
     place.check(plan)?;
@@ -103,7 +100,7 @@ pub(crate) fn run(
         missed.map(|it| format!("the recorded run lacks a `{}`: {}", it.kind, it.description)),
     );
     let hosts = recorded_nodes(&recorded, plan)?;
-    let timeline = Timeline::read(&recorded, hosts, place.kind() == Kind::Lab)?;
+    let timeline = Timeline::read(&recorded, plan, hosts, place.kind() == Kind::Lab)?;
     notes.extend(
         timeline
             .flaw
@@ -222,16 +219,23 @@ fn labs(place: &Place, count: usize) -> Vec<(Place, Role)> {
     }
     let others = (2..=2 * count).map(|number| {
         let role = if number <= count {
-            Role::Try
+            Role::Try {
+                prefers_runs: number.is_multiple_of(2),
+            }
         } else {
             Role::Confirm
         };
         (place.sibling("sweep", number), role)
     });
-    [(place.clone(), Role::Try)]
-        .into_iter()
-        .chain(others)
-        .collect()
+    [(
+        place.clone(),
+        Role::Try {
+            prefers_runs: false,
+        },
+    )]
+    .into_iter()
+    .chain(others)
+    .collect()
 }
 
 fn work_in(

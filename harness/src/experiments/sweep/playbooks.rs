@@ -5,12 +5,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
+use ordeal_control::cluster::Kind;
 use ordeal_injector::Call;
 use ordeal_yaml::units::Span;
 use serde_json::{Value, json};
 
 use super::points::{Model, Point};
-use super::timeline::{Stage, Timeline};
+use super::timeline::{Lookup, Stage, Timeline};
 use crate::experiments::promises::{self, Draft};
 use crate::playbook::{FaultEntry, Faults, Playbook, Time, system_parameters};
 use crate::runner::Plan;
@@ -91,8 +92,33 @@ fn entries(entries: impl IntoIterator<Item = Value>) -> impl Iterator<Item = Fau
     entries.map(|it| serde_json::from_value(it).expect("a sweep writes valid entries"))
 }
 
+/// In a cluster, the disks of all nodes but one stand still for a moment, so that an answer which relies on too
+/// few disks gets out. Up to three nodes take turns as that one. Only the states of a lab are rebuilt.
+fn stalls(base: &Plan, kind: Kind) -> Vec<Value> {
+    let names = || base.system.nodes.iter().map(|it| &it.name);
+    if kind != Kind::Lab
+        || names().len() < 3
+        || base
+            .system
+            .definition
+            .promises
+            .except
+            .iter()
+            .any(|it| it == "disk")
+    {
+        return Vec::new();
+    }
+    let turns = names()
+        .zip(["700ms", "2200ms", "3700ms"])
+        .map(|(spared, at)| {
+            let others: Vec<_> = names().filter(|it| *it != spared).collect();
+            json!({"disk": {"on": others, "stall-fsync": "700ms"}, "at": at, "for": "700ms"})
+        });
+    turns.collect()
+}
+
 /// The run to record: a playbook's workloads at a low rate, the system's chores, a kill and a clean stop.
-pub(crate) fn recording(base: &Plan) -> Result<Plan> {
+pub(crate) fn recording(base: &Plan, kind: Kind) -> Result<Plan> {
     let (definition, playbook) = (&base.system.definition, &base.loaded.playbook);
     let name = &definition.name;
     ensure!(
@@ -118,7 +144,8 @@ pub(crate) fn recording(base: &Plan) -> Result<Plan> {
     });
     let ends =
         ["kill", "stop"].map(|kind| json!({kind: "all", "from": "recovery", "for": "100ms"}));
-    let rate = (RATE.0 / playbook.workloads.len()).clamp(RATE.1, RATE.2);
+    // Each operation of a cluster makes calls on all its nodes.
+    let rate = (RATE.0 / playbook.workloads.len()).clamp(RATE.1, RATE.2) / playbook.nodes.min(3);
     let plan = changed(base, |playbook| {
         playbook.name = format!("sweep-{:.50}", playbook.name);
         playbook.about = String::new();
@@ -139,7 +166,8 @@ pub(crate) fn recording(base: &Plan) -> Result<Plan> {
             }
         }
         (playbook.commands, playbook.client_hosts) = (Vec::new(), Vec::new());
-        playbook.faults = Faults(entries(chores.chain(ends)).collect());
+        playbook.faults = Faults(entries(chores.chain(stalls(base, kind)).chain(ends)).collect());
+        playbook.faults_at_once = 3;
         playbook.flight_recorder = false;
         playbook.expect = playbook.expect.without_coverage();
         playbook.expect.available = None;
@@ -159,11 +187,8 @@ pub(super) fn with_fault(
     attempt: usize,
 ) -> Result<(Plan, usize)> {
     let step = &timeline.steps[point.step];
-    let after = timeline.event(
-        point.step,
-        point.is_inside_write(timeline),
-        attempt.is_multiple_of(2),
-    );
+    let lookup = [Lookup::Anchored, Lookup::Alike, Lookup::Counted][attempt % 3];
+    let after = timeline.event(point.step, point.is_inside_write(timeline), lookup);
     let on = if point.is_on_one_node { "there" } else { "all" };
     let crash = |fault: &str, options: Value| json!({fault: options, "from": "start", "after": after, "for": "100ms", "read_back": true});
     let mut faults = match point.model {
@@ -174,20 +199,28 @@ pub(super) fn with_fault(
             if point.model == Model::Posix {
                 options["strict"] = "posix".into();
             }
-            vec![crash("power-cut", options)]
+            if point.contents.is_none() || attempt.is_multiple_of(2) {
+                vec![crash("power-cut", options)]
+            } else {
+                // A held call stops only one disk, and all its calls. This lets out each answer that waits for no sync.
+                vec![
+                    json!({"disk": {"on": "all", "stall-fsync": "1min"}, "from": "start", "after": after, "for": "2s"}),
+                    json!({"power-cut": options, "from": "previous", "at": "500ms", "for": "100ms", "read_back": true}),
+                ]
+            }
         }
         Model::Error => {
-            let error = json!({"on": "there", "fail": step.call, "error": point.error, "nth": 1, "files": step.pattern});
-            // The next sync would repair what one that has failed left out, so the clients wait for the cut.
-            let is_sync = step.call == Call::Fsync;
-            let (fault, options) = if is_sync {
-                ("power-cut", json!({"on": "all"}))
+            let mut error = json!({"on": "there", "fail": step.call, "error": point.error, "nth": 1, "files": step.pattern});
+            let (fault, options, at, lasts) = if step.call == Call::Fsync {
+                // The next sync would repair what this one has left out, so the power fails while that one waits.
+                error["stall-fsync"] = "600ms".into();
+                ("power-cut", json!({"on": "all"}), "750ms", "1200ms")
             } else {
-                ("kill", json!("all"))
+                ("kill", json!("all"), "500ms", "1s")
             };
             vec![
-                json!({"disk": error, "from": "start", "after": after, "for": "1s", "read_back": is_sync}),
-                json!({fault: options, "from": "previous", "at": "500ms", "for": "100ms", "read_back": true}),
+                json!({"disk": error, "from": "start", "after": after, "for": lasts}),
+                json!({fault: options, "from": "previous", "at": at, "for": "100ms", "read_back": true}),
             ]
         }
         Model::Damage => {
@@ -199,6 +232,7 @@ pub(super) fn with_fault(
     let (during, ends) = match timeline.stage(point.step) {
         _ if point.model == Model::Damage => (DURING, 0),
         Stage::FirstStart => (TAIL, 0),
+        Stage::Work(_) if lookup == Lookup::Alike => (DURING, 0),
         Stage::Work(time) => ((time + TAIL).min(DURING), 0),
         Stage::End(index) => (DURING, index + 1),
     };
@@ -211,6 +245,7 @@ pub(super) fn with_fault(
         .cloned()
         .partition(|it| it.when.from.is_none());
     kept.retain(|it| it.when.at.iter().all(|at| at.0 < during));
+    kept.retain(|it| point.contents.is_some() || it.fault.kind() == "chore");
     last.truncate(ends);
     let index = kept.len() + last.len();
     let plan = changed(recorded, |playbook| {

@@ -1,7 +1,8 @@
 //! The distinct states of a recorded run, their classes, and the order in which they are tried.
 //!
-//! A class has the states that are alike: the same model, the same call and call before it, and for rebuilt
-//! states the same operation in progress. Classes only order the states.
+//! A class has the states that are alike: the same model and call, and for rebuilt states the same call before
+//! it and operation in progress. Classes only order the states. *Suspect* states come first: a write was
+//! acknowledged, although most disks are as they were when it was sent.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -15,6 +16,9 @@ use super::timeline::{Stage, Timeline};
 
 /// A real run takes seconds, so only this many calls of a class get one.
 const RUNS_PER_CLASS: usize = 2;
+
+/// A file is seldom used, compared with another that has this many times its calls.
+const RARE_FACTOR: usize = 4;
 
 /// What happens at a call, the weakest first.
 #[derive(
@@ -52,6 +56,7 @@ impl Model {
 
 /// One state: what happens at which call.
 #[derive(Debug, Clone)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(super) struct Point {
     pub(super) step: usize,
     pub(super) model: Model,
@@ -64,6 +69,10 @@ pub(super) struct Point {
     /// Identifies the contents of the folders. None if the state is not rebuilt, and needs a real run.
     pub(super) contents: Option<u64>,
     pub(super) class: String,
+    /// True unless it is the first of its class.
+    pub(super) is_repetition: bool,
+    /// What makes it suspect: the kind of the write, and the number of disks without it.
+    pub(super) suspicion: Option<String>,
     /// The last call that the state lacks.
     pub(super) culprit: String,
     /// The operation or chore that has made the last change before it, or the change that is lost.
@@ -81,6 +90,8 @@ impl Point {
             is_on_one_node: false,
             contents: None,
             class: String::new(),
+            is_repetition: false,
+            suspicion: None,
             culprit: timeline.short_name(step),
             activity: None,
         }
@@ -177,24 +188,48 @@ pub(super) fn all(timeline: &Timeline, models: &BTreeSet<Model>) -> Vec<Point> {
     if models.contains(&Model::Damage) {
         points.extend(damaged(timeline));
     }
-    let (mut in_class, mut in_family) = (HashMap::new(), HashMap::new());
-    let mut ranked: Vec<_> = points
-        .into_iter()
-        .map(|point| {
-            let count = |counts: &mut HashMap<String, usize>, key| {
-                *counts.entry(key).and_modify(|it| *it += 1).or_default()
-            };
-            let round = count(&mut in_class, point.class.clone());
-            let turn = if round == 0 {
-                count(&mut in_family, point.family(timeline))
-            } else {
-                0
-            };
-            let is_real = point.contents.is_none();
-            let is_early = is_real && timeline.stage(point.step) == Stage::FirstStart;
-            ((round.min(1), is_real, round, turn, is_early), point)
-        })
-        .collect();
+    ordered(timeline, points)
+}
+
+/// Among the first states of the classes, those come first that differ most from the ones before them.
+fn ordered(timeline: &Timeline, points: Vec<Point>) -> Vec<Point> {
+    let (mut in_class, mut in_group) = (HashMap::new(), HashMap::new());
+    let count = |counts: &mut HashMap<String, usize>, key| {
+        *counts.entry(key).and_modify(|it| *it += 1).or_default()
+    };
+    let mut ranked = Vec::new();
+    for mut point in points {
+        let (round, is_real) = (
+            count(&mut in_class, point.class.clone()),
+            point.contents.is_none(),
+        );
+        point.is_repetition = round > 0;
+        let is_early = is_real && timeline.stage(point.step) == Stage::FirstStart;
+        let group = match &point.suspicion {
+            Some(suspicion) => format!("{:?} {suspicion}", point.model),
+            None if is_real => {
+                format!("{:?} {is_early} {}", point.model, timeline.name(point.step))
+            }
+            None => point.family(timeline),
+        };
+        let turn = if round == 0 {
+            count(&mut in_group, group)
+        } else {
+            0
+        };
+        let is_plain = point.suspicion.is_none();
+        ranked.push((
+            (
+                point.is_repetition,
+                is_real,
+                round,
+                is_early,
+                turn,
+                is_plain,
+            ),
+            point,
+        ));
+    }
     ranked.sort_by_key(|(rank, _)| *rank);
     ranked.into_iter().map(|(_, point)| point).collect()
 }
@@ -235,6 +270,7 @@ fn rebuilt(
             .zip(&changes)
             .fold(0, |all, (own, changes)| all ^ own[*changes]);
         let lines = timeline.lines_before(step);
+        let suspicion = suspicion(timeline, &contents, &changes, lines);
         let can_be_cut =
             cut.is_none() && timeline.change(step).effect.spans_pages() && !timeline.is_rest(step);
         for (is_mid_write, contents) in can_be_cut
@@ -256,18 +292,43 @@ fn rebuilt(
             let mut point = Point {
                 is_mid_write,
                 contents: Some(contents),
+                suspicion: suspicion.clone(),
                 activity: lost
                     .or(is_mid_write.then_some(step))
                     .or(timeline.previous(step))
-                    .and_then(|it| timeline.activity(it)),
+                    .and_then(|it| suspicion.clone().or_else(|| timeline.activity(it))),
                 culprit: timeline.short_name(lost.unwrap_or(step)),
                 ..point(step)
             };
-            point.class = format!("{} {}", point.family(timeline), timeline.context(step));
+            let context = point
+                .suspicion
+                .clone()
+                .unwrap_or_else(|| timeline.context(step));
+            point.class = format!("{} {context}", point.family(timeline));
             points.push(point);
         }
     }
     points
+}
+
+/// See [`Point::suspicion`]. The nodes have made these `changes`, and the history has this number of `lines`.
+fn suspicion(
+    timeline: &Timeline,
+    contents: &[Vec<u64>],
+    changes: &[usize],
+    lines: usize,
+) -> Option<String> {
+    let answered = timeline.writes.partition_point(|it| it.answer < lines);
+    let write = timeline.writes[..answered]
+        .iter()
+        .max_by_key(|it| it.sent_ns)?;
+    let is_unchanged = |node: &usize| {
+        let own = &contents[*node];
+        own[timeline.changes_until(write.sent_ns, *node)] == own[changes[*node]]
+    };
+    let unchanged = (0..contents.len()).filter(is_unchanged).count();
+    let operation = timeline.operation(&timeline.lines[write.answer]);
+    (2 * unchanged > contents.len()).then(|| format!("{operation} not on {unchanged}"))
 }
 
 /// For each node and each number of its changes, a number that stands for those that survive.
@@ -288,16 +349,31 @@ fn contents(timeline: &Timeline, survivals: &[Survival]) -> Vec<Vec<u64>> {
     of_nodes.collect()
 }
 
-/// The states that need a real run: the first call of each class, and one in the middle.
+/// The states that need a real run: the first call of each class, and one in the middle. A crash of one node
+/// gets only the first, because the crashes of all nodes have the same calls.
 fn real(timeline: &Timeline, model: Model, is_on_one_node: bool) -> Vec<Point> {
     let mut classes: BTreeMap<String, Vec<Point>> = BTreeMap::new();
+    let mut calls_on: HashMap<&str, usize> = HashMap::new();
+    for step in &timeline.steps {
+        *calls_on.entry(&step.pattern).or_default() += 1;
+    }
     for step in 0..timeline.steps.len() {
         let mut point = Point {
             is_on_one_node,
             activity: timeline.activity(step),
             ..Point::new(timeline, step, model)
         };
-        point.class = point.family(timeline);
+        // The threads of a server take turns differently in each run, so the call before says little. But one on a
+        // file that is seldom used shows rare work, such as a snapshot.
+        let file = |step: usize| &*timeline.steps[step].pattern;
+        let is_rare = |it: &&str| RARE_FACTOR * calls_on[it] < calls_on[file(step)];
+        let rare_work = timeline.previous(step).map(file).filter(is_rare);
+        let is_early = timeline.stage(step) == Stage::FirstStart;
+        point.class = format!(
+            "{:?} {}",
+            (model, is_on_one_node, is_early, rare_work),
+            timeline.name(step)
+        );
         classes.entry(point.class.clone()).or_default().push(point);
     }
     let mut chosen = Vec::new();
@@ -308,6 +384,8 @@ fn real(timeline: &Timeline, model: Model, is_on_one_node: bool) -> Vec<Point> {
         );
         let turns = if model == Model::Error {
             RUNS_PER_CLASS
+        } else if is_on_one_node {
+            1
         } else {
             RUNS_PER_CLASS.min(calls.len())
         };

@@ -8,7 +8,7 @@ use serde_json::json;
 use super::outcomes::{Attempts, Entry, Outcome, Outcomes, causes};
 use super::points::{self, Model, Point};
 use super::strip::{self, Mark};
-use super::timeline::Timeline;
+use super::timeline::{Lookup, Timeline, Write};
 use crate::runner::rebuilt::{Symptom, Trouble};
 
 /// Each write takes 100 ns: it is sent, makes four calls, and is acknowledged. The folder is never synced.
@@ -131,6 +131,21 @@ fn one_state_of_each_class_comes_first_and_no_state_is_dropped() {
 }
 
 #[test]
+fn a_state_that_has_nothing_of_an_acknowledged_write_comes_first() {
+    let first = |sent_ns| {
+        let mut timeline = timeline(20);
+        timeline.writes.push(Write {
+            sent_ns,
+            answer: 15,
+        });
+        let first = points(&timeline, &[Model::Kill, Model::Ext4]).remove(0);
+        first.suspicion.map(|_| (first.model, first.step))
+    };
+    // The write is sent after the sync at 730 ns, or before it.
+    assert_eq!((first(735), first(700)), (Some((Model::Ext4, 34)), None));
+}
+
+#[test]
 fn a_state_is_not_rebuilt_if_the_recording_misses_writes() {
     let mut timeline = timeline(5);
     timeline.flaw = Some(String::new());
@@ -140,10 +155,17 @@ fn a_state_is_not_rebuilt_if_the_recording_misses_writes() {
 
 #[test]
 fn an_event_names_the_call_by_its_number() {
-    let event = |may_anchor| timeline(5).event(4 * 2 + 3, false, may_anchor);
-    assert_eq!(event(false), json!({"rename": "db/a.tmp", "nth": 3}));
+    let event = |lookup| timeline(5).event(4 * 2 + 3, false, lookup);
     assert_eq!(
-        event(true),
+        event(Lookup::Counted),
+        json!({"rename": "db/a.tmp", "nth": 3})
+    );
+    assert_eq!(
+        event(Lookup::Alike),
+        json!({"fsync": "db/a.tmp", "nth": 1, "then": {"rename": "db/a.tmp", "nth": 1}})
+    );
+    assert_eq!(
+        event(Lookup::Anchored),
         json!({"rename": "db/a.tmp", "nth": 1, "then": {"rename": "db/a.tmp", "nth": 2}})
     );
 }

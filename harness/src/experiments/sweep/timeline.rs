@@ -2,6 +2,7 @@
 //!
 //! The nodes of a lab share a clock, so the calls before any moment are a state that the cluster was in.
 
+use std::collections::HashMap;
 use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -9,10 +10,11 @@ use anyhow::{Context, Result};
 use ordeal_checker::history::{Op, Process, Type, segments};
 use ordeal_injector::crash::{self, Change, Cut, Effect, Recording, State};
 use ordeal_injector::{Call, Pattern, Source};
+use ordeal_system::generator::Invocation;
 use serde_json::{Value, json};
 
-use crate::runner::calls;
 use crate::runner::rebuilt::Crash;
+use crate::runner::{Plan, calls};
 use crate::store::RunFolder;
 use crate::store::record::{Part, RunRecord};
 use crate::verdict::{FaultRecord, Results};
@@ -28,6 +30,8 @@ pub(super) struct Timeline {
     pub(super) steps: Vec<Step>,
     /// The lines of the clients.
     pub(super) lines: Vec<Op>,
+    /// The operations that have changed something, in the order of their answers.
+    pub(super) writes: Vec<Write>,
     /// Why states cannot be rebuilt from the recordings.
     pub(super) flaw: Option<String>,
     parts: Vec<Part>,
@@ -46,6 +50,24 @@ pub(super) struct Step {
     pub(super) call: Call,
     /// Its path from the data folder on, with `*` for all that differs between runs.
     pub(super) pattern: String,
+}
+
+/// An acknowledged operation that is not read-only.
+pub(super) struct Write {
+    pub(super) sent_ns: i64,
+    /// The index of its answer among the lines.
+    pub(super) answer: usize,
+}
+
+/// How a real run finds a recorded call again.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Lookup {
+    /// The count of a frequent call differs between runs, so it begins at a rare call shortly before.
+    Anchored,
+    /// By its count since the first start.
+    Counted,
+    /// Any such call that follows one like the call before it.
+    Alike,
 }
 
 /// A part of the recorded run.
@@ -93,9 +115,36 @@ fn split<'a>(recording: &Recording, path: &'a str) -> (&'a str, &'a str) {
     path.split_at_checked(above).unwrap_or(("", path))
 }
 
+fn writes(lines: &[Op], parts: &[Part], plan: &Plan) -> Vec<Write> {
+    let (mut sent, mut writes) = (HashMap::new(), Vec::new());
+    for (answer, op) in lines.iter().enumerate() {
+        let Some(call) = sent.insert(op.process, op).filter(|_| op.type_ == Type::Ok) else {
+            continue;
+        };
+        let invocation = Invocation {
+            f: call.f.clone().into(),
+            key: None,
+            value: call.value.clone(),
+        };
+        let mut loads = parts.iter().zip(&plan.loaded.playbook.workloads);
+        if loads.any(|(part, load)| part.has(op.process) && !load.kind.is_read_only(&invocation)) {
+            writes.push(Write {
+                sent_ns: call.time.cast_signed(),
+                answer,
+            });
+        }
+    }
+    writes
+}
+
 impl Timeline {
     /// Without `is_lab`, the nodes have clocks of their own.
-    pub(super) fn read(run: &RunFolder, nodes: Vec<String>, is_lab: bool) -> Result<Timeline> {
+    pub(super) fn read(
+        run: &RunFolder,
+        plan: &Plan,
+        nodes: Vec<String>,
+        is_lab: bool,
+    ) -> Result<Timeline> {
         let (record, results): (RunRecord, Results) =
             (run.read_json("run.json")?, run.read_json("results.json")?);
         let began = record
@@ -152,8 +201,9 @@ impl Timeline {
             faults: results
                 .faults
                 .into_iter()
-                .filter(FaultRecord::is_effective)
+                .filter(|it| it.is_effective() && (it.restarts_daemon() || it.kind == "chore"))
                 .collect(),
+            writes: writes(&lines, &record.parts, plan),
             nodes,
             lines,
             ..Timeline::default()
@@ -249,13 +299,14 @@ impl Timeline {
     pub(super) fn changes_before(&self, step: usize, node: usize) -> usize {
         match &self.steps[step] {
             own if own.node == node => own.change,
-            other => {
-                let time_ns = other.time_ns + self.began_ns[node];
-                self.recordings[node]
-                    .changes
-                    .partition_point(|it| it.time_ns.cast_signed() < time_ns)
-            }
+            other => self.changes_until(other.time_ns, node),
         }
+    }
+
+    /// The number of changes that a node had made before a time of the history.
+    pub(super) fn changes_until(&self, time_ns: i64, node: usize) -> usize {
+        let changes = &self.recordings[node].changes;
+        changes.partition_point(|it| it.time_ns.cast_signed() < time_ns + self.began_ns[node])
     }
 
     /// A crash of all nodes at a call.
@@ -375,9 +426,8 @@ impl Timeline {
         (first..=step).filter(matches).count()
     }
 
-    /// The value of `after` for a call. The count of a frequent call differs between runs, so with
-    /// `may_anchor` it begins at a rare call shortly before.
-    pub(super) fn event(&self, step: usize, is_mid_write: bool, may_anchor: bool) -> Value {
+    /// The value of `after` for a call.
+    pub(super) fn event(&self, step: usize, is_mid_write: bool, lookup: Lookup) -> Value {
         let event = |first: usize, step: usize, is_mid_write: bool| {
             let Step { call, pattern, .. } = &self.steps[step];
             let source = if is_mid_write {
@@ -387,8 +437,15 @@ impl Timeline {
             };
             json!({source.to_string(): pattern, "nth": self.count(first, step, is_mid_write)})
         };
+        if let Some(previous) = self.previous(step).filter(|_| lookup == Lookup::Alike) {
+            let mut first = event(previous, previous, false);
+            first["then"] = event(step, step, is_mid_write);
+            return first;
+        }
         let earlier = std::iter::successors(self.previous(step), |it| self.previous(*it));
-        let earlier = earlier.take(ANCHOR_DISTANCE_MAX).filter(|_| may_anchor);
+        let earlier = earlier
+            .take(ANCHOR_DISTANCE_MAX)
+            .filter(|_| lookup == Lookup::Anchored);
         let rarest = earlier
             .map(|it| (self.count(0, it, false), it))
             .min_by_key(|it| it.0);
