@@ -33,6 +33,9 @@ pub struct CallEvent {
     /// It removes a file or a folder.
     #[serde(skip_serializing_if = "Option::is_none")]
     remove: Option<String>,
+    /// In place of a call, and only with `then`: it logs a line that matches this regular expression.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    log: Option<Pattern>,
     /// Wait for the n-th such call of the node.
     #[serde(skip_serializing_if = "Option::is_none")]
     nth: Option<NonZero<u64>>,
@@ -43,7 +46,7 @@ pub struct CallEvent {
 }
 
 impl CallEvent {
-    pub(super) const KEYS: [&str; 9] = [
+    pub(super) const KEYS: [&str; 10] = [
         "create",
         "write",
         "mid-write",
@@ -51,6 +54,7 @@ impl CallEvent {
         "fsync",
         "rename",
         "remove",
+        "log",
         "nth",
         "then",
     ];
@@ -69,18 +73,32 @@ impl CallEvent {
             .filter_map(|(source, files)| Some((source, files.as_ref()?)))
     }
 
+    /// Its log line, if it has no other key.
+    pub(super) fn only_log(&self) -> Option<&Pattern> {
+        let is_alone = self.calls().next().is_none() && self.nth.is_none() && self.then.is_none();
+        self.log.as_ref().filter(|_| is_alone)
+    }
+
     /// The events for the injector, in order.
     pub(super) fn events(&self) -> Result<Vec<Event>, String> {
-        let [(source, files)] = self.calls().collect::<Vec<_>>()[..] else {
-            let calls = Self::KEYS[..7].join("`, `");
-            return Err(format!("expected exactly one of `{calls}`"));
+        let (source, pattern) = match (&self.log, &self.calls().collect::<Vec<_>>()[..]) {
+            (None, [(source, files)]) => (*source, Pattern::of_files(files)?),
+            (Some(line), []) if self.nth.is_none() => (Source::Log, line.clone()),
+            (Some(_), _) => return Err("only `then` can stand beside `log`".into()),
+            (None, _) => {
+                let calls = Self::KEYS[..7].join("`, `");
+                return Err(format!("expected exactly one of `{calls}`"));
+            }
         };
         let mut events = vec![Event {
             source,
-            pattern: Pattern::of_files(files)?,
+            pattern,
             skip: self.nth.map_or(0, |nth| nth.get() - 1),
         }];
         if let Some(then) = &self.then {
+            if then.log.is_some() {
+                return Err("`then` takes a call to the disk, not `log`".into());
+            }
             events.extend(then.events()?);
         }
         Ok(events)
@@ -89,6 +107,9 @@ impl CallEvent {
 
 impl fmt::Display for CallEvent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(line) = &self.log {
+            write!(f, "the log line `{}`", line.as_str())?;
+        }
         for (source, files) in self.calls() {
             match self.nth {
                 Some(nth) => write!(f, "{source} number {nth} of `{files}`")?,

@@ -50,6 +50,10 @@ fn with_calls(schema: &mut Schema) {
     if let Some(keys) = call.as_object_mut() {
         keys.retain(|key, _| key != "$schema" && key != "title");
         keys.insert("minProperties".into(), json!(1));
+        keys.insert(
+            "not".into(),
+            json!({"required": ["log"], "maxProperties": 1}),
+        );
     }
     let choices = schema.get_mut("oneOf").and_then(|it| it.as_array_mut());
     choices.expect("an enum has choices").push(call);
@@ -90,7 +94,9 @@ impl<'de> Visitor<'de> for WordOrMap {
         let is_call = CallEvent::KEYS.contains(&key.as_str());
         let whole = MapAccessDeserializer::new(Resumed(Some(key), &mut map));
         if is_call {
-            return CallEvent::deserialize(whole).map(|call| Until::Call(Box::new(call)));
+            let call = CallEvent::deserialize(whole)?;
+            let line = call.only_log().cloned();
+            return Ok(line.map_or_else(|| Until::Call(Box::new(call)), Until::Log));
         }
         let until = Until::deserialize(whole)?;
         match map.next_key::<String>()? {
