@@ -5,13 +5,15 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use ordeal_control::cluster;
 use serde::Serialize;
 
-use super::hunt::{Hunter, Options, standard};
-use super::{Launcher, Place};
+use super::Place;
+use super::hunt::{Goal, Hunter, Options, standard};
 use crate::exit::UsageError;
 use crate::playbook::matrix::{Cell, SingleRun};
 use crate::runner::{Plan, Progress};
+use crate::runtime::on_new_thread;
 
 /// The result of the search for one bug.
 #[derive(Debug, Serialize)]
@@ -39,7 +41,7 @@ pub(crate) fn hunt(
     rows: &[SingleRun],
     cells: &[Cell],
     (time, scenarios): (Duration, &[String]),
-    progress: Progress,
+    progress: &Progress,
 ) -> anyhow::Result<Rediscovery> {
     let mut hunts = Vec::new();
     for cell in cells {
@@ -48,46 +50,42 @@ pub(crate) fn hunt(
             let options = Options {
                 seed: cell.seed,
                 shard: 1,
+                labs: Options::usual_labs(),
+                goal: Goal::Symptom(symptom.to_owned()),
                 ..Options::default()
             };
             let search = search(row, cell, scenarios, place)?;
-            hunts.push((cell, symptom, Hunter::new(place.clone(), search, options)));
+            hunts.push((cell, Hunter::new(place.clone(), search, options)));
         }
     }
-    let plans: Vec<Plan> = hunts.iter().flat_map(|it| it.2.plans().cloned()).collect();
-    plans.iter().try_for_each(|plan| place.check(plan))?;
+    hunts.iter().try_for_each(|it| it.1.prepare(progress))?;
+    cluster::acquire_privileges(&place.selector)?;
     let (planned, mut results, mut ended) = (hunts.len(), Vec::new(), Ok(()));
-    let hunt_each = |launcher: &Launcher| {
-        for (cell, symptom, mut hunter) in hunts {
-            if launcher.is_interrupted() {
-                break;
-            }
-            let labels = ["bug", "system", "version"].map(|it| cell.labels.get(it));
-            let labels: Vec<String> = labels.into_iter().flatten().cloned().collect();
-            let name = labels.join(" ");
-            launcher.progress.log(&format!("hunt {name}"));
-            let start = Instant::now();
-            let found = hunter.find(launcher, symptom, time);
-            let found = found.unwrap_or_else(|error| {
-                ended = Err(error.context(name));
-                None
-            });
-            results.push(Hunted {
-                labels: cell.labels.clone(),
-                seed: cell.seed,
-                found_in: found.map(|folder| folder.name()),
-                runs: hunter.summary.runs,
-                seconds: start.elapsed().as_secs(),
-                failures: hunter.summary.failures().map(ToString::to_string).collect(),
-            });
+    for (cell, mut hunter) in hunts {
+        let labels = ["bug", "system", "version"].map(|it| cell.labels.get(it));
+        let labels: Vec<String> = labels.into_iter().flatten().cloned().collect();
+        let name = labels.join(" ");
+        progress.log(&format!("hunt {name}"));
+        let (start, own) = (Instant::now(), Progress::brief(progress.is_quiet()));
+        if let Err(error) = on_new_thread(|| hunter.search(time, own)).flatten() {
+            ended = Err(error.context(name));
         }
-        Ok(())
-    };
-    let released = Launcher::scope(place, &plans, false, progress, hunt_each)?.released;
+        results.push(Hunted {
+            labels: cell.labels.clone(),
+            seed: cell.seed,
+            found_in: hunter.found_in,
+            runs: hunter.summary.runs,
+            seconds: start.elapsed().as_secs(),
+            failures: hunter.summary.failures().map(ToString::to_string).collect(),
+        });
+        if hunter.is_interrupted {
+            break;
+        }
+    }
     Ok(Rediscovery {
         has_found_all: results.iter().filter(|it| it.found_in.is_some()).count() == planned,
         results,
-        ended: ended.and(released),
+        ended,
     })
 }
 

@@ -10,7 +10,7 @@ use crate::cli::arguments::{Set, Shard};
 use crate::cli::{Context, Exit, UsageError};
 use crate::experiments::Place;
 use crate::experiments::hunt::standard::{self, Search};
-use crate::experiments::hunt::{Hunter, Options};
+use crate::experiments::hunt::{Goal, Hunter, Options};
 use crate::runner::{Plan, Progress};
 
 /// Search for schedules of faults that break a system, and shrink each failure
@@ -48,14 +48,18 @@ pub(super) struct Hunt {
     #[arg(long, value_name = "REGEX", value_parser = |text: &str| regex_lite::Regex::new(text).map(|_| text.to_owned()))]
     known: Vec<String>,
 
-    /// The most labs that search side by side, while processors are idle [default: one more than the
-    /// processors, at most 8]
+    /// The most labs that search side by side, while processors are idle [default: three for each
+    /// processor, at most 16]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=32))]
     labs: Option<u8>,
 
     /// Time for searching and shrinking, not counting the runs of --confirm
     #[arg(long = "for", value_name = "TIME", default_value = "30m")]
     time: Span,
+
+    /// Stop at the first finding that is not known, and do not shrink it
+    #[arg(long)]
+    fail_fast: bool,
 
     /// Seed of the search; each seed is a separate hunt
     #[arg(long, default_value_t = 1)]
@@ -97,12 +101,16 @@ impl Hunt {
     }
 
     pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
-        let processors = std::thread::available_parallelism().map_or(1, usize::from);
         let options = Options {
             seed: self.seed,
             shard: self.shard.number,
             confirm: self.confirm,
-            labs: self.labs.map_or((processors + 1).min(8), usize::from),
+            labs: self.labs.map_or_else(Options::usual_labs, usize::from),
+            goal: if self.fail_fast {
+                Goal::First
+            } else {
+                Goal::All
+            },
             known: self.known.clone(),
         };
         let mut hunter = Hunter::resume(context.place(), self.search(&context.place())?, options)?;

@@ -5,17 +5,17 @@ use std::time::{Duration, Instant};
 
 use ordeal_control::cluster::{self, Kind};
 
-use super::{FILE, Hunter, Record, show_time_left};
+use super::{FILE, Goal, Hunter, Record, show_time_left};
 use crate::experiments::launcher::{Launcher, Place, prepare_systems};
 use crate::experiments::shrink::{SearchLimits, shrink};
 use crate::runner::{Plan, Progress};
 use crate::store::RunFolder;
 
 /// How long the processors are watched.
-const SAMPLE: Duration = Duration::from_secs(2);
+const SAMPLE: Duration = Duration::from_secs(3);
 
 /// A lab begins a run only while this many processors are idle.
-const IDLE_MIN: f64 = 0.6;
+const IDLE_MIN: f64 = 0.4;
 
 /// The time that all processors have been idle since the boot.
 fn idle_seconds() -> Option<f64> {
@@ -24,7 +24,8 @@ fn idle_seconds() -> Option<f64> {
 }
 
 /// Waits until the machine has room for another run. Returns false if that is no longer wanted.
-fn wait_for_room(is_wanted: impl Fn() -> bool) -> bool {
+fn wait_for_room(door: &Mutex<()>, is_wanted: impl Fn() -> bool) -> bool {
+    let _turn = door.lock().expect("no lab panics");
     while is_wanted() {
         let (began, before) = (Instant::now(), idle_seconds());
         std::thread::sleep(SAMPLE);
@@ -37,6 +38,13 @@ fn wait_for_room(is_wanted: impl Fn() -> bool) -> bool {
 }
 
 impl Hunter {
+    /// Checks its plans, and installs what they need on this machine.
+    pub(crate) fn prepare(&self, progress: &Progress) -> anyhow::Result<()> {
+        self.plans().try_for_each(|plan| self.place.check(plan))?;
+        self.plans()
+            .try_for_each(|plan| prepare_systems(plan, self.place.kind(), progress))
+    }
+
     /// Hunts for `time`. The outer error means that nothing was started. After the inner one, the
     /// summary has the findings so far.
     pub(crate) fn search(
@@ -44,15 +52,12 @@ impl Hunter {
         time: Duration,
         progress: Progress,
     ) -> anyhow::Result<anyhow::Result<()>> {
-        self.plans().try_for_each(|plan| self.place.check(plan))?;
+        self.prepare(&progress)?;
         let (place, plans) = (
             self.place.clone(),
             self.plans().cloned().collect::<Vec<_>>(),
         );
         // Before there are threads.
-        for plan in &plans {
-            prepare_systems(plan, place.kind(), &progress)?;
-        }
         cluster::acquire_privileges(&place.selector)?;
         let labs = if place.kind() == Kind::Lab {
             self.options.labs
@@ -63,13 +68,13 @@ impl Hunter {
             hunter: Mutex::new(self),
             time,
             stage: Mutex::new(Stage::Preparing),
+            door: Mutex::default(),
             progress: Progress::brief(progress.is_quiet()),
         };
         std::thread::scope(|scope| {
             let (hunt, plans) = (&hunt, &plans);
-            let others = (2..=labs).map(|number| (number, place.sibling("hunt", number)));
-            let others = others
-                .map(|(number, place)| scope.spawn(move || hunt.beside(&place, plans, number)));
+            let others = (2..=labs).map(|number| place.sibling("hunt", number));
+            let others = others.map(|place| scope.spawn(move || hunt.beside(&place, plans)));
             let others: Vec<_> = others.collect();
             let hunted = Launcher::scope(&place, plans, false, progress, |launcher| {
                 *hunt.stage() = Stage::Since(Instant::now());
@@ -96,6 +101,8 @@ struct Hunt<'a> {
     hunter: Mutex<&'a mut Hunter>,
     time: Duration,
     stage: Mutex<Stage>,
+    /// Held by the lab that waits for room, so that the next one sees its load.
+    door: Mutex<()>,
     progress: Progress,
 }
 
@@ -109,6 +116,9 @@ impl<'a> Hunt<'a> {
     }
 
     fn left(&self) -> Duration {
+        if self.hunter().found_in.is_some() {
+            return Duration::ZERO;
+        }
         match *self.stage() {
             Stage::Preparing => self.time,
             Stage::Since(began) => self.time.saturating_sub(began.elapsed()),
@@ -125,10 +135,11 @@ impl<'a> Hunt<'a> {
 
     /// Searches for failures. Up to a third of the time is spent on shrinking them.
     fn lead(&self, launcher: &Launcher) -> anyhow::Result<()> {
+        let shrinks = self.hunter().options.goal == Goal::All;
         while !launcher.is_interrupted() {
             let (left, open) = (self.left(), self.hunter().summary.open());
             show_time_left(launcher, left);
-            if left <= self.time / 3 && !open.is_empty() {
+            if shrinks && left <= self.time / 3 && !open.is_empty() {
                 self.shrink(launcher, open[0], left / open.len() as u32)?;
             } else if left.is_zero() {
                 break;
@@ -139,20 +150,18 @@ impl<'a> Hunt<'a> {
         Ok(())
     }
 
-    /// The work of a further lab. It begins after those before it, so that it sees their load.
-    fn beside(&self, place: &Place, plans: &[Plan], number: usize) -> anyhow::Result<()> {
+    /// The work of a further lab.
+    fn beside(&self, place: &Place, plans: &[Plan]) -> anyhow::Result<()> {
         let is_wanted = || !self.left().is_zero();
-        while is_wanted()
-            && self.time.saturating_sub(self.left()) < 2 * SAMPLE * (number as u32 - 1)
-        {
+        while matches!(*self.stage(), Stage::Preparing) {
             std::thread::sleep(Duration::from_millis(100));
         }
-        if !wait_for_room(is_wanted) {
+        if !wait_for_room(&self.door, is_wanted) {
             return Ok(());
         }
         let search = |launcher: &Launcher| loop {
             self.attempt(launcher)?;
-            if !wait_for_room(|| is_wanted() && !launcher.is_interrupted()) {
+            if !wait_for_room(&self.door, || is_wanted() && !launcher.is_interrupted()) {
                 return Ok(());
             }
         };

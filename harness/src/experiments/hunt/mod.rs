@@ -19,7 +19,7 @@ pub(crate) mod standard;
 mod subject;
 mod summary;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use ordeal_checker::Verdict;
@@ -31,6 +31,7 @@ use serde::{Deserialize, Serialize};
 
 use super::launcher::{FinishedRun, Launcher, Place, changed};
 use super::shrink::Shrunk;
+use crate::exit::Exit;
 use crate::runner::{Plan, Progress};
 use crate::store::{self, RunFolder};
 use crate::verdict::Results;
@@ -71,6 +72,27 @@ pub(crate) struct Options {
     pub(crate) labs: usize,
     /// Regular expressions for the findings that need not be shrunk, and do not fail the hunt.
     pub(crate) known: Vec<String>,
+    pub(crate) goal: Goal,
+}
+
+impl Options {
+    /// Most of an episode is waiting, and a lab only begins one while processors are idle.
+    pub(crate) fn usual_labs() -> usize {
+        let processors = std::thread::available_parallelism().map_or(1, usize::from);
+        (3 * processors).min(16)
+    }
+}
+
+/// What ends a hunt before its time is over. It does not guide the search.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) enum Goal {
+    /// Nothing. Only such a hunt shrinks its findings.
+    #[default]
+    All,
+    /// A finding that is not known.
+    First,
+    /// A violation that matches this regular expression.
+    Symptom(String),
 }
 
 /// A playbook, and the attempts that vary it.
@@ -119,6 +141,9 @@ pub(crate) struct Hunter {
     /// The number of latest runs in which the harness failed.
     harness_failures: u32,
     pub(crate) summary: Summary,
+    /// The first run that has met the goal.
+    pub(crate) found_in: Option<String>,
+    pub(crate) is_interrupted: bool,
 }
 
 impl Hunter {
@@ -155,6 +180,8 @@ impl Hunter {
             place,
             grammar,
             harness_failures: 0,
+            found_in: None,
+            is_interrupted: false,
             summary,
         }
     }
@@ -186,27 +213,6 @@ impl Hunter {
         self.tracks.iter().map(|track| &track.plan)
     }
 
-    /// Searches until a violation has the symptom, and returns that run. The symptom only ends the
-    /// search, and does not guide it. Nothing is shrunk.
-    pub(crate) fn find(
-        &mut self,
-        launcher: &Launcher,
-        symptom: &str,
-        time: Duration,
-    ) -> anyhow::Result<Option<RunFolder>> {
-        let start = Instant::now();
-        while !launcher.is_interrupted() && start.elapsed() < time {
-            show_time_left(launcher, time.saturating_sub(start.elapsed()));
-            let draw = self.draw()?;
-            let ran = launcher.run(draw.plan.clone())?;
-            self.conclude(draw, &ran, launcher.is_interrupted(), &launcher.progress)?;
-            if ran.report.results().has_symptom(symptom) {
-                return Ok(Some(ran.folder));
-            }
-        }
-        Ok(None)
-    }
-
     /// Returns the number of new behaviours.
     fn add(&mut self, track: usize, folder: &RunFolder, record: Record) -> usize {
         let results = folder.read_json::<Results>("results.json").ok();
@@ -218,6 +224,14 @@ impl Hunter {
             if let Some((_, shrunk)) = record.shrunk.iter().find(|it| it.0 == *failure) {
                 finding.smallest = Some(shrunk.clone());
             }
+        }
+        let has_met_goal = match &self.options.goal {
+            Goal::All => false,
+            Goal::First => self.summary.exit() == Exit::Invalid,
+            Goal::Symptom(symptom) => results.as_ref().is_some_and(|it| it.has_symptom(symptom)),
+        };
+        if has_met_goal {
+            self.found_in.get_or_insert_with(|| folder.name());
         }
         self.summary.reach.add(record.reached);
         let new = self.tracks[track].corpus.add(record.attempt);
@@ -277,6 +291,7 @@ impl Hunter {
         } = draw;
         let results = ran.report.results();
         let failures = Failure::all(results);
+        self.is_interrupted |= is_interrupted;
         if is_interrupted && failures.is_empty() {
             return Ok(());
         }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use anyhow::{Result, anyhow};
+use ordeal_control::cluster::{self, Kind};
 use ordeal_system::System;
 use ordeal_yaml::source::Source;
 use serde::Serialize;
@@ -22,8 +23,8 @@ pub(super) struct Subject {
     pub(super) draft: Draft,
     /// The parameters that the user has set.
     pub(super) fixed: BTreeSet<String>,
-    /// The names of the nodes, if they are the containers of a Compose file.
-    pub(super) containers: Vec<String>,
+    /// The names of the nodes, unless they are those of a lab.
+    pub(super) hosts: Vec<String>,
 }
 
 /// A scenario of the standard search, or one of its faults, that does not apply to the system.
@@ -48,17 +49,23 @@ impl Subject {
         Subject::of(source, set, seed)
     }
 
-    /// A system of services has the one size that its Compose file gives it.
+    /// A system of services has the one size that its Compose file gives it. Other clusters have at most the hosts
+    /// of their inventory.
     pub(super) fn at(mut self, place: &Place) -> Result<Subject> {
         if let Some(stack) = place.stack(&self.system)? {
-            self.containers = stack
+            self.hosts = stack
                 .preview()
                 .hosts
                 .into_iter()
                 .map(|host| host.name)
                 .collect();
-            self.sizes = vec![self.containers.len()];
-            self.draft = self.draft.with("nodes", self.containers.len());
+            self.sizes = vec![self.hosts.len()];
+            self.draft = self.draft.with("nodes", self.hosts.len());
+        } else if place.kind() != Kind::Lab {
+            let hosts = cluster::open(&place.selector)?.hosts.into_iter();
+            self.hosts = hosts.map(|host| host.name).collect();
+            let fitting = self.sizes.partition_point(|it| *it <= self.hosts.len());
+            self.sizes.truncate(fitting.max(1));
         }
         Ok(self)
     }
@@ -97,7 +104,7 @@ impl Subject {
             system,
             sizes,
             fixed: set.into_keys().collect(),
-            containers: Vec::new(),
+            hosts: Vec::new(),
         };
         for (index, fault) in subject.system.definition.promises.faults.iter().enumerate() {
             let at = ["promises".into(), "faults".into(), index.into()];

@@ -18,7 +18,7 @@ pub(super) fn run(
     context: &Context,
 ) -> anyhow::Result<Exit> {
     let progress = Progress::brief(context.json);
-    let hunted = rediscovery::hunt(&context.place(), rows, cells, search, progress)?;
+    let hunted = rediscovery::hunt(&context.place(), rows, cells, search, &progress)?;
     context.print(&hunted.results, table(&hunted.results))?;
     let exit = if hunted.has_found_all {
         Exit::Valid

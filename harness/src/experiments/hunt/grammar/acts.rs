@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use rand::seq::IndexedRandom;
+use rand::seq::{IndexedRandom, index};
 use rand::{Rng, RngExt};
 use serde_json::{Value, json};
 
@@ -15,7 +15,7 @@ use super::words::{Prelude, Role, Situation, Word};
 use super::{Aim, Guide, OVERLAP};
 
 /// An episode ends with the act that takes it beyond this time, or this number of recoveries if that is longer.
-const LENGTH: (Duration, f64) = (Duration::from_secs(22), 10.0);
+const LENGTH: (Duration, f64) = (Duration::from_secs(30), 12.0);
 
 /// The shortest and the longest fault, in seconds.
 const LASTS: (f64, f64) = (0.05, 15.0);
@@ -65,6 +65,8 @@ impl<'a, R: Rng> Acts<'a, R> {
                 4 => self.repeated(),
                 5 | 6 if self.weather.is_some() => self.repeated(),
                 7 | 8 if self.nodes > 1 => self.lagging().map(|it| it.1),
+                5 | 6 | 9 if self.nodes > 4 => self.staggered(),
+                9 if self.nodes > 2 => self.staggered(),
                 5..10 => self.nested(),
                 _ => None,
             };
@@ -76,6 +78,14 @@ impl<'a, R: Rng> Acts<'a, R> {
     pub(super) fn end(&mut self, crash: Option<&Word>) {
         if let Some(word) = crash {
             self.add(word, &json!("all"), LASTS.0, json!({"from": "recovery"}));
+        }
+    }
+
+    /// The system's own faults may destroy data, so they come when there is most of it. The last one is repeated.
+    pub(super) fn end_with_own(&mut self, own: &[&Word]) {
+        let again = std::iter::repeat_n(own.last(), self.random.random_range(0..3));
+        for word in own.iter().chain(again.flatten()) {
+            self.alone(word);
         }
     }
 
@@ -91,6 +101,14 @@ impl<'a, R: Rng> Acts<'a, R> {
     fn word(&mut self, roles: &[Role]) -> Option<&'a Word> {
         let words = self.words.iter().filter(|it| roles.contains(&it.role));
         words.collect::<Vec<_>>().choose(self.random).map(|it| **it)
+    }
+
+    /// A node that is only cut off keeps its clients and its memory, which gives it more ways to go wrong.
+    fn absence(&mut self) -> Option<&'a Word> {
+        let alive = self
+            .word(&[Role::Absence])
+            .filter(|_| self.random.random_bool(0.5));
+        alive.or_else(|| self.word(&DOWN))
     }
 
     fn node(&mut self) -> Value {
@@ -152,21 +170,23 @@ impl<'a, R: Rng> Acts<'a, R> {
             Role::Crash | Role::Own => self.time(0.05, 3.0),
             _ if self.nodes == 1 => self.time(0.3, 2.0),
             // Sessions and leases outlast several elections.
-            Role::Absence if self.random.random_bool(0.3) => self.time(6.0, 16.0),
+            Role::Absence if self.random.random_bool(0.4) => self.time(6.0, 16.0),
             _ => self.time(0.5, 6.0),
         }
     }
 
     /// Each kind of act returns how long it takes.
     fn single(&mut self) -> f64 {
+        // The other acts mostly use crashes.
+        let weight = |it: &&Word| if it.role == Role::Crash { 1 } else { 4 };
         let word = *self
             .words
-            .choose(self.random)
+            .choose_weighted(self.random, weight)
             .expect("an episode has a fault");
         self.alone(word)
     }
 
-    pub(super) fn alone(&mut self, word: &Word) -> f64 {
+    fn alone(&mut self, word: &Word) -> f64 {
         let target = self.target(word);
         let seconds = self.length(word, &target);
         self.add(word, &target, seconds, json!({"from": "recovery"}));
@@ -262,6 +282,37 @@ impl<'a, R: Rng> Acts<'a, R> {
         Some(seconds)
     }
 
+    /// Two nodes miss different stretches, and the leader goes before both are back. So a node that has only just
+    /// caught up may lead, and have to serve the other one.
+    fn staggered(&mut self) -> Option<f64> {
+        let (absence, crash) = (self.absence()?, self.word(&DOWN)?);
+        let pair = index::sample(self.random, self.nodes, 2);
+        let [first, mut second] = [0, 1].map(|at| json!([format!("n{}", pair.index(at) + 1)]));
+        if self.random.random_bool(0.5) {
+            second = self.leader();
+        }
+        let [ahead, away, back, rest] =
+            [(0.2, 2.0), (1.0, 4.0), (1.0, 3.0), (0.5, 3.0)].map(|(from, to)| self.time(from, to));
+        let seconds = ahead + away + back + rest;
+        self.add(absence, &first, seconds, json!({"from": "recovery"}));
+        self.add(
+            absence,
+            &second,
+            away,
+            json!({"from": "previous", "at": millis(ahead)}),
+        );
+        self.aim(OVERLAP, true);
+        let (leader, lasts) = (self.leader(), rest + self.time(0.5, 2.0));
+        self.add(
+            crash,
+            &leader,
+            lasts,
+            json!({"from": "previous", "at": millis(away + back)}),
+        );
+        self.aim(OVERLAP, true);
+        Some(seconds)
+    }
+
     /// A situation and a fault, preferably a pair that has been rare.
     fn cell(&mut self) -> Option<(&'a Situation, &'a Word)> {
         let is_possible = |it: &&Situation| match it.after {
@@ -286,7 +337,8 @@ impl<'a, R: Rng> Acts<'a, R> {
     fn aimed(&mut self) -> Option<f64> {
         let (situation, strike) = self.cell()?;
         let (victim, mut when) = (self.node(), json!({"from": "previous"}));
-        let (mut before, mut wait) = (0.0, (3.0 * self.unit()).clamp(WAITS.0, WAITS.1));
+        let patience = (3.0 * self.unit()).clamp(WAITS.0, WAITS.1);
+        let (mut before, mut wait) = (0.0, patience);
         match situation.after {
             Prelude::Nothing => when["from"] = "recovery".into(),
             Prelude::Start => (when["from"], wait) = ("start".into(), WAITS.1),
@@ -322,24 +374,50 @@ impl<'a, R: Rng> Acts<'a, R> {
                 }
             }
         }
-        when["after"] = match &situation.log {
-            Some(log) => json!({"log": log}),
-            None => shape::draw(self.call, self.random),
-        };
+        when["after"] = self.moment(situation);
         when["within"] = millis(wait);
         let is_wide = strike.role == Role::Crash && self.random.random_bool(0.3);
         let target = json!(if is_wide { "all" } else { "there" });
-        let has_prelude = when["from"] == "previous";
-        let seconds = self.length(strike, &target);
-        self.add(strike, &target, seconds, when);
-        self.aim(&situation.name, has_prelude);
-        Some(before + seconds + self.unit())
+        let (has_prelude, watched) = (when["from"] == "previous", when["watch"].clone());
+        // A node that has crashed begins the same work again, so the next crash can strike elsewhere in it.
+        let is_repeated = strike.role == Role::Crash && !is_wide && has_prelude;
+        let turns = if is_repeated {
+            self.random.random_range(1..=TURNS_MAX - 2)
+        } else {
+            1
+        };
+        for turn in 0..turns {
+            let seconds = if turns > 1 {
+                LASTS.0
+            } else {
+                self.length(strike, &target)
+            };
+            if turn > 0 {
+                when = json!({"from": "previous", "watch": watched, "after": self.moment(situation), "within": millis(patience)});
+            }
+            self.add(strike, &target, seconds, when.take());
+            if turn == 0 {
+                self.aim(&situation.name, has_prelude);
+            }
+            before += seconds + self.unit() / 2.0;
+        }
+        Some(before)
+    }
+
+    /// The line that shows a situation, or one of the calls to the disk that follow it.
+    fn moment(&mut self, situation: &Situation) -> Value {
+        let call = shape::draw(self.call, self.random);
+        match &situation.log {
+            Some(log) if self.random.random_bool(0.5) => json!({"log": log, "then": call}),
+            Some(log) => json!({"log": log}),
+            None => call,
+        }
     }
 
     /// A node is absent. Meanwhile the others often restart, and so forget what they could have sent it from memory.
     /// The node may be strained until after its return.
     fn lagging(&mut self) -> Option<(Absent<'a>, f64)> {
-        let (absence, victim, seconds) = (self.word(&DOWN)?, self.node(), self.time(3.0, 8.0));
+        let (absence, victim, seconds) = (self.absence()?, self.node(), self.time(4.0, 8.0));
         let of_others = match self.random.random_range(0..5) {
             0..3 => self.word(&[Role::Crash]),
             3 => self.inner(absence).filter(|it| it.role != Role::Strain),

@@ -79,7 +79,8 @@ call:
     - {write: "*", nth: {from: 1, to: 30}}
     - {mid-write: "*"}
     - {create: "*", nth: {from: 1, to: 3}}
-    - {rename: "*"}
+    - {create: "*", nth: {from: 1, to: 6}}
+    - {rename: "*", nth: {from: 1, to: 3}}
     - {remove: "*"}
 
 # Of all workloads together, in a second.

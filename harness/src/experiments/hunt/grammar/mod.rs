@@ -34,7 +34,7 @@ pub(super) const NAME: &str = "hunt";
 /// The situation of a fault that strikes while another lasts.
 pub(super) const OVERLAP: &str = "another-fault";
 
-/// Each workload takes part in half of the episodes, unless these would be more.
+/// Each workload takes part in two thirds of the episodes, unless these would be more.
 const WORKLOADS_MAX: usize = 5;
 
 /// The share of the episodes in which one workload runs as fast as it can, and for how long. Races between
@@ -44,8 +44,8 @@ const RUSH: (f64, &str) = (0.1, "20s");
 /// That share for a single node that promises a level of isolation.
 const RUSH_WITH_LEVEL: f64 = 0.4;
 
-/// The share of the other episodes that begin with all of `promises.faults`, in their order.
-const OWN_FAULTS: f64 = 0.3;
+/// The share of the episodes that end with all of `promises.faults`, in their order.
+const OWN_FAULTS: f64 = 0.4;
 
 /// The share of the other episodes that have [weather](Role::Weather).
 const WEATHER: f64 = 0.5;
@@ -82,8 +82,8 @@ pub(crate) struct Grammar {
     workloads: BTreeMap<String, Value>,
     has_leader: bool,
     has_level: bool,
-    /// See [`Subject::containers`].
-    containers: Vec<String>,
+    /// See [`Subject::hosts`].
+    hosts: Vec<String>,
 }
 
 /// The kinds of faults that episodes can have.
@@ -139,7 +139,7 @@ impl Grammar {
             workloads: words.workloads,
             has_leader: definition.leader.is_some(),
             has_level: promises.level.is_some(),
-            containers: subject.containers.clone(),
+            hosts: subject.hosts.clone(),
         };
         Ok((grammar, dropped))
     }
@@ -163,7 +163,7 @@ impl Grammar {
         Ok(draft.with("faults", self.named(faults.into())).plan()?)
     }
 
-    /// Replaces `n1`, `n2`, … by the names of the containers.
+    /// Replaces `n1`, `n2`, … by the names of the hosts.
     fn named(&self, faults: Value) -> Value {
         match faults {
             Value::Array(items) => items.into_iter().map(|it| self.named(it)).collect(),
@@ -172,7 +172,7 @@ impl Grammar {
                 .map(|(key, it)| (key, self.named(it)))
                 .collect(),
             other => {
-                let mut names = self.containers.iter().zip(1..);
+                let mut names = self.hosts.iter().zip(1..);
                 let name = names.find(|(_, number)| other == format!("n{number}"));
                 name.map_or(other, |(name, _)| name.as_str().into())
             }
@@ -193,7 +193,7 @@ impl Grammar {
 
     fn draw(&self, guide: &dyn Guide, random: &mut impl Rng) -> Result<(Plan, Vec<Aim>)> {
         let sizes: Vec<_> = self.sizes.iter().collect();
-        let weight = |(nodes, _): &(&usize, _)| if **nodes == 1 { 1 } else { 3 };
+        let weight = |(nodes, _): &(&usize, _)| if (2..=4).contains(*nodes) { 3 } else { 1 };
         let (&nodes, all) = *sizes.choose_weighted(random, weight)?;
         let mut draft = self.draft.with("nodes", nodes);
         draft.seed = random.random::<u32>().into();
@@ -223,24 +223,9 @@ impl Grammar {
             .ok()
             .copied();
         let weather = weather.filter(|_| random.random_bool(WEATHER));
-        let count = random.random_range(2..=4);
-        let mut words: Vec<&Word> = all
-            .sample_weighted(random, count, |it| it.weight)?
-            .copied()
-            .collect();
+        let words = swarm(&all, nodes, random);
         ensure!(!words.is_empty(), "no fault fits the workloads");
-        let crashes: Vec<&Word> = all
-            .iter()
-            .copied()
-            .filter(|it| it.role == Role::Crash)
-            .collect();
-        let crash = crashes
-            .choose_weighted(random, |it| it.weight)
-            .ok()
-            .copied();
-        if words.iter().all(|it| it.role != Role::Crash) {
-            words.extend(crash);
-        }
+        let crash = words.iter().find(|it| it.role == Role::Crash).copied();
         let mut acts = Acts {
             words,
             weather,
@@ -254,14 +239,14 @@ impl Grammar {
             aims: Vec::new(),
         };
         if !is_rush {
-            if acts.random.random_bool(OWN_FAULTS) {
-                for word in all.iter().filter(|it| it.role == Role::Own) {
-                    acts.alone(word);
-                }
-            }
             acts.draw();
         }
-        acts.end(crash);
+        let own: Vec<&Word> = all.into_iter().filter(|it| it.role == Role::Own).collect();
+        if !own.is_empty() && acts.random.random_bool(OWN_FAULTS) {
+            acts.end_with_own(&own);
+        } else {
+            acts.end(crash);
+        }
         let Acts { entries, aims, .. } = acts;
         let plan = draft
             .with("workloads", workloads)
@@ -291,7 +276,7 @@ impl Grammar {
         }
         let count = loads
             .iter()
-            .filter(|_| !is_rush && random.random_bool(0.5))
+            .filter(|_| !is_rush && random.random_bool(0.67))
             .count();
         loads.truncate(count.clamp(1, WORKLOADS_MAX));
         let rate = shape::draw(&self.rate, random).as_u64().unwrap_or_default();
@@ -311,6 +296,24 @@ impl Grammar {
         }
         loads
     }
+}
+
+/// The few faults of an episode. Most acts need a crash, and in a cluster an absence.
+fn swarm<'a>(all: &[&'a Word], nodes: usize, random: &mut impl Rng) -> Vec<&'a Word> {
+    let basic = [Role::Crash, Role::Absence]
+        .into_iter()
+        .take(nodes)
+        .map(Some);
+    let free = std::iter::repeat_n(None, random.random_range(1..=3));
+    let mut words: Vec<&Word> = Vec::new();
+    for role in basic.chain(free) {
+        let fits = |it: &&&Word| {
+            role.is_none_or(|role| it.role == role) && words.iter().all(|own| own.fault != it.fault)
+        };
+        let left: Vec<&Word> = all.iter().filter(fits).copied().collect();
+        words.extend(left.choose_weighted(random, |it| it.weight).ok());
+    }
+    words
 }
 
 /// An entry with a fault, on a fixed node.
