@@ -72,6 +72,10 @@ class Client(ordeal_client.Client):
     def set_add(self, op: Op) -> None:
         self.put(f"{op['key']}/{op['value']}", op["value"])
 
+    def set_remove(self, op: Op) -> None:
+        if self.call("DELETE", f"kv/{op['key']}/{op['value']}") is not True:
+            raise Info("not-true")
+
     def set_read(self, op: Op) -> list[int]:
         keys = self.call("GET", f"kv/{op['key']}/?keys&{MODE}", harmless=True) or []
         return [int(key.rsplit("/", 1)[1]) for key in keys]

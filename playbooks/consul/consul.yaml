@@ -10,6 +10,7 @@ parameters:
   reads: consistent             # linearizable; `default` and `stale` can return old values
   resend: false                 # `inc` stores each value a second time, as after a timeout
   raft_multiplier: 1            # scales Raft's timeouts; Consul's default is 5
+  snapshot_entries: null        # entries between two snapshots
   port: 8500
   peer_port: 8300
   gossip_port: 8301
@@ -31,6 +32,8 @@ files:
      "retry_interval": "1s", "session_ttl_min": "1s", "disable_host_node_id": true,
      "disable_update_check": true, "disable_anonymous_signature": true,
      "ports": {"http": {{ port }}, "server": {{ peer_port }}, "serf_lan": {{ gossip_port }}, "dns": -1, "serf_wan": -1},
+     {% if snapshot_entries %}"raft_snapshot_threshold": {{ snapshot_entries }}, "raft_snapshot_interval": "500ms",
+     "raft_trailing_logs": {{ snapshot_entries }},{% endif %}
      "performance": {"raft_multiplier": {{ raft_multiplier }}}}
 
 daemon:
@@ -59,6 +62,13 @@ members:
   remove: ["{{ sources.consul }}/bin/consul", leave, "-http-addr={{ target.address }}:{{ port }}"]
   within: 60s
 
+chores:
+  backup: [{address: "http://{{ node.address }}:{{ port }}", path: "/v1/snapshot?stale"}]
+
+promises:
+  with: {snapshot_entries: 100}
+  settings: {snapshot_entries: {from: 20, to: 2000}}
+
 client:
   exec:
     argv: [/usr/bin/python3, ./consul-client.py, "{{ port }}", "{{ reads }}", "{{ resend | tojson }}"]
@@ -70,6 +80,7 @@ operations:
   register.write: {}
   register.cas: {}
   set.add: {}
+  set.remove: {}
   set.read: {harmless: true}
   monotonic.inc: {}
   monotonic.read: {harmless: true}

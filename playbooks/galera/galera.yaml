@@ -87,6 +87,9 @@ once:
         create table ordeal.registers (id varchar(40) primary key, value int);
         create table ordeal.accounts (id varchar(40) primary key, balance int not null)
 
+chores:
+  flush: [[mariadb, --no-defaults, "--host={{ node.address }}", "--port={{ port }}", "--execute=flush tables; flush logs"]]
+
 # It restarts by itself only if it was complete when all nodes went down.
 promises:
   with: {snapshot_isolation: "ON", sync_wait: 15}

@@ -73,7 +73,13 @@ members:
   remove: {method: POST, path: "/members/remove/{{ target.peer_address }}:{{ peer_port }}"}
   transfer: {method: POST, path: "/members/transfer/{{ target.peer_address }}:{{ peer_port }}"}
 
+state: {http: {path: /state}, answer: "[json.applied, json.values]"}
+
+chores:
+  snapshot: [{method: POST, path: /snapshot}]
+
 promises:
+  with: {snapshot_entries: 100}
   settings: {snapshot_entries: {from: 20, to: 2000}}
 
 client:

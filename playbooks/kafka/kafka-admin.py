@@ -11,9 +11,10 @@ try:
     cluster = admin.list_topics(timeout=1)
     topic = cluster.topics.get("log")
     if action == "status":
-        leader = topic.partitions[0].leader if topic and topic.partitions else -1
-        print(json.dumps({"brokers": list(cluster.brokers), "leader": leader if leader > 0 else None}))
+        leaders = [it.leader if it.leader > 0 else None for _, it in sorted(topic.partitions.items())] if topic else []
+        leader = leaders if len(leaders) > 1 else next(iter(leaders), None)
+        print(json.dumps({"brokers": list(cluster.brokers), "leader": leader}))
     elif not topic:
-        admin.create_topics([NewTopic("log", num_partitions=1)], request_timeout=5)["log"].result()
+        admin.create_topics([NewTopic("log", num_partitions=-1)], request_timeout=5)["log"].result()
 except KafkaException as error:
     sys.exit(str(error))

@@ -1,6 +1,6 @@
-"""Kafka client for Ordeal. Usage: kafka-client.py PORT ACKS TRANSACTIONS ISOLATION
+"""Kafka client for Ordeal. Usage: kafka-client.py PORT ACKS TRANSACTIONS ISOLATION [PARTITIONS]
 
-All keys share one partition, so the offsets of a key have gaps."""
+Keys can share a partition, so the offsets of a key have gaps."""
 from __future__ import annotations
 
 import json
@@ -18,9 +18,14 @@ from confluent_kafka import (
 )
 
 PORT, ACKS, TRANSACTIONS, ISOLATION = sys.argv[1], sys.argv[2], json.loads(sys.argv[3]), sys.argv[4]
+PARTITIONS = int(sys.argv[5]) if sys.argv[5:] else 1
 TOPIC = "log"
 PATIENCE = 2                          # seconds for each step
 SENDS_PER_ABORT = 5
+
+
+def partition(key: str) -> int:
+    return sum(key.encode()) % PARTITIONS
 
 
 class Client(ordeal_client.Client):
@@ -69,7 +74,7 @@ class Client(ordeal_client.Client):
 
     def produce(self, op: dict[str, Any]) -> int:
         reports: list[tuple[Any, Any]] = []
-        self.producer.produce(TOPIC, json.dumps(op["value"]), op["key"], partition=0,
+        self.producer.produce(TOPIC, json.dumps(op["value"]), op["key"], partition=partition(op["key"]),
                               on_delivery=lambda error, record: reports.append((error, record)))
         self.producer.flush(PATIENCE)
         if not reports:
@@ -90,7 +95,7 @@ class Client(ordeal_client.Client):
                 "auto.offset.reset": "error", "isolation.level": ISOLATION, "fetch.wait.max.ms": 20})
         key = op["key"]
         offset = 0 if op["value"] else self.offsets.get(key, 0)
-        self.consumer.assign([TopicPartition(TOPIC, 0, offset)])
+        self.consumer.assign([TopicPartition(TOPIC, partition(key), offset)])
         records = []
         while (record := self.consumer.poll(PATIENCE)) is not None and not record.error():
             offset = record.offset() + 1

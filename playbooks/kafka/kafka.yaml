@@ -1,11 +1,13 @@
 name: kafka
 about: >-
   Kafka 4 with KRaft. The first nodes are controllers, and the others are brokers, which replicate one
-  partition. `leader` is the leader of that partition.
+  topic. `leader` is the leader of one of its partitions.
 
 parameters:
   version: 4.1.1
   controllers: 1                # the number of nodes with this role
+  partitions: 1
+  segment_ms: 604800000         # the time after which a partition begins a new file
   acks: all                     # with 1, only the leader has a record when it is acknowledged
   transactions: false           # each record is sent in a transaction, and every fifth is aborted
   isolation: read_committed     # `read_uncommitted` shows aborted records
@@ -54,6 +56,8 @@ files:
     transaction.state.log.min.isr={{ replicas // 2 + 1 }}
     transaction.state.log.num.partitions=1
     transaction.abort.timed.out.transaction.cleanup.interval.ms=1000
+    num.partitions={{ partitions }}
+    log.roll.ms={{ segment_ms }}
     auto.create.topics.enable=false
     log.cleaner.dedupe.buffer.size=2097152
     # Failures are noticed after 3 s instead of 9 s and 30 s.
@@ -88,11 +92,16 @@ once:
   init: [[sh, /var/lib/ordeal/kafka-admin.sh, create]]
 
 # Kafka does not sync its records: it relies on replicas that do not lose power together.
-promises: {nodes: [4], workloads: [log], except: [power-cut]}
+promises:
+  nodes: [4]
+  workloads: [log]
+  except: [power-cut]
+  settings: {partitions: [1, 3], segment_ms: {from: 1000, to: 60000}}
 
 client:
   exec:
-    argv: [python3, ./kafka-client.py, "{{ port }}", "{{ acks }}", "{{ transactions | tojson }}", "{{ isolation }}"]
+    argv: [python3, ./kafka-client.py, "{{ port }}", "{{ acks }}", "{{ transactions | tojson }}", "{{ isolation }}",
+           "{{ partitions }}"]
     shared: true
     python: [confluent-kafka==2.16.2]
   timeout: 5s

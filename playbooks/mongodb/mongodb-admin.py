@@ -56,5 +56,8 @@ def initiate(election_ms: int, members: list[str]) -> None:
 
 if verb == "initiate":
     initiate(int(arguments[0]), arguments[1].split())
+elif verb == "compact":
+    for collection in "registers", "sets", "lists":
+        call(address, {"compact": collection, "force": True}, "ordeal", timeout=20)
 else:
     print(json.dumps(call(address, {verb: 1}), default=str))

@@ -62,9 +62,14 @@ class Client(ordeal_client.Client):
     def set_add(self, op: Op) -> None:
         self.primary().sets.update_one({"_id": op["key"]}, {"$push": {"items": op["value"]}}, upsert=True)
 
+    def set_remove(self, op: Op) -> None:
+        """Always changes the document, because a former primary could acknowledge an update that does nothing."""
+        change = {"$pull": {"items": op["value"]}, "$inc": {"removals": 1}}
+        self.primary().sets.update_one({"_id": op["key"]}, change, upsert=True)
+
     def set_read(self, op: Op) -> Any:
         document = self.primary().sets.find_one({"_id": op["key"]})
-        return document and document["items"]
+        return document and document.get("items")
 
     def append_txn(self, op: Op) -> list[Any]:
         lists = self.primary().lists

@@ -57,7 +57,16 @@ once:
     - [sh, /var/lib/ordeal/mongodb-admin.sh, "{{ node.address }}", initiate, "{{ election_ms }}",
        "{{ nodes | map(attribute='peer_address') | join(' ') }}"]
 
-promises: {nodes: [3], level: snapshot-isolation}
+chores:
+  checkpoint: [[sh, /var/lib/ordeal/mongodb-admin.sh, "{{ node.address }}", fsync]]
+  compact: [[sh, /var/lib/ordeal/mongodb-admin.sh, "{{ node.address }}", compact]]
+
+promises:
+  nodes: [3]
+  level: snapshot-isolation
+  settings: {election_ms: [1000, 2000]}
+  situations: {election: Starting an election, log-truncated: Starting rollback}
+  sweep: {nodes: 1}
 
 client:
   exec:
@@ -71,5 +80,6 @@ operations:
   register.write: {}
   register.cas: {}
   set.add: {}
+  set.remove: {}
   set.read: {harmless: true}
   append.txn: {}

@@ -1,7 +1,7 @@
 name: nats
 about: >-
-  NATS with JetStream: a replicated stream as a log, and a key-value bucket as registers. The server is by
-  default the version of Debian 13, and the client library comes from PyPI.
+  NATS with JetStream: a replicated stream as a log, a work queue, and a key-value bucket as registers. The server is
+  by default the version of Debian 13, and the client library comes from PyPI.
 
 parameters:
   version: ""                   # such as 2.14.7
@@ -118,6 +118,8 @@ operations:
   send: {}
   # Not `harmless`: after an error the client starts at the beginning, which only a new process may do.
   poll: {}
+  enqueue: {}
+  dequeue: {}
   log.delete: {}
   log.trim: {}
   log.purge: {}

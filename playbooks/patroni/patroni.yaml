@@ -125,6 +125,9 @@ once:
         create table registers (key text primary key, value int);
         create table accounts (key text primary key, balance int not null)"]
 
+chores:
+  checkpoint: [[psql, -h, "{{ node.address }}", -p, "{{ port }}", -U, postgres, -c, checkpoint]]
+
 # Without a watchdog, a primary that was frozen can acknowledge commits that are lost. PostgreSQL runs
 # without fsync here.
 promises: {nodes: [3], level: serializable, workloads: [append], except: [pause, disk, power-cut]}

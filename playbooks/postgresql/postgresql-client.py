@@ -52,6 +52,9 @@ class Client(ordeal_client.SqlClient):
         self.sql.execute("insert into registers values (%s, %s) "
                          "on conflict (key) do update set value = excluded.value", (key, value))
 
+    def register_delete(self, op):
+        self.transaction(lambda: self.row_step("w", op["key"], None))
+
     def cas(self, op):
         def steps():
             if old is None:                   # `for update` cannot lock a row that does not exist

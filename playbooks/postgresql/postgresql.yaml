@@ -74,6 +74,11 @@ settle:
       create table registers (key text primary key, value int);
       create table accounts (key text primary key, balance int not null)"]
 
+chores:
+  checkpoint: [[sh, /var/lib/ordeal/pg.sh, psql, -h, "{{ node.address }}", -p, "{{ port }}", -U, postgres, -c, checkpoint]]
+  vacuum: [[sh, /var/lib/ordeal/pg.sh, psql, -h, "{{ node.address }}", -p, "{{ port }}", -U, postgres, -c, "vacuum freeze registers, accounts, lists0"]]
+  rewrite-table: [[sh, /var/lib/ordeal/pg.sh, psql, -h, "{{ node.address }}", -p, "{{ port }}", -U, postgres, -c, vacuum full registers]]
+
 promises: {nodes: [1], level: serializable, workloads: [append, register, bank]}
 
 client:
@@ -92,6 +97,7 @@ operations:
   read: {harmless: true}
   write: {}
   cas: {}
+  register.delete: {}
   txn: {}
   transfer: {}
   predicates.scan: {harmless: true}

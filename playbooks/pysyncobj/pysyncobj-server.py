@@ -4,6 +4,7 @@
     GET  /status  the node's Raft state
 """
 import json
+import os
 import socket
 import sys
 import threading
@@ -19,7 +20,8 @@ data, address, port, own, *peers = sys.argv[1:]
 class Store(SyncObj):
     def __init__(self) -> None:
         settings = SyncObjConf(autoTick=False, journalFile=f"{data}/journal", fullDumpFile=f"{data}/dump",
-                               useFork=False, connectionRetryTime=0.5, appendEntriesPeriod=0.02)
+                               useFork=False, connectionRetryTime=0.5, appendEntriesPeriod=0.02,
+                               logCompactionMinEntries=int(os.environ.get("SNAPSHOT_ENTRIES", "5000")))
         super().__init__(own, [peer for peer in peers if peer != own], settings)
         self.values: dict[str, Any] = {}
 

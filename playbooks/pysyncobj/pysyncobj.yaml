@@ -3,6 +3,7 @@ about: A small key-value store on the Python library PySyncObj. Its source is py
 
 parameters:
   version: 0.3.17
+  snapshot_entries: 5000        # entries between two snapshots
   port: 8000
   peer_port: 8100
 
@@ -23,7 +24,7 @@ daemon:
     - "{{ port }}"
     - "{{ node.peer_address }}:{{ peer_port }}"
     - {for: nodes, args: ["{{ item.peer_address }}:{{ peer_port }}"]}
-  env: {PYTHONPATH: "{{ sources.pysyncobj }}/lib"}
+  env: {PYTHONPATH: "{{ sources.pysyncobj }}/lib", SNAPSHOT_ENTRIES: "{{ snapshot_entries }}"}
   log: /var/log/ordeal-pysyncobj.log
 
 messages: {ports: ["{{ peer_port }}"]}
@@ -37,7 +38,7 @@ raft:
   answers: {id: item.id, term: item.term, leader: item.leader, commit: item.commit}
 
 # Its journal is mapped into memory, and not synced.
-promises: {nodes: [3], except: [power-cut, disk]}
+promises: {nodes: [3], except: [power-cut, disk], settings: {snapshot_entries: {from: 50, to: 5000}}}
 
 client:
   http: {address: "http://{{ node.address }}:{{ port }}"}

@@ -41,6 +41,14 @@ class Client(ordeal_client.Client):
     def add(self, op):
         self.call("SADD", op["key"], op["value"])
 
+    def register_delete(self, op):
+        self.call("DEL", op["key"])
+
+    queue_purge = register_delete
+
+    def set_remove(self, op):
+        self.call("SREM", op["key"], op["value"])
+
     def set_read(self, op):
         return [int(member) for member in self.call("SMEMBERS", op["key"])]
 

@@ -75,6 +75,9 @@ leader:
             get-master-addr-by-name, ordeal]
   answer: text | split | first
 
+chores:
+  rewrite-log: [[*cli, -e, -h, "{{ node.address }}", -p, "{{ port }}", bgrewriteaof]]
+
 # A failover can lose writes.
 promises: {with: {appendonly: "yes", appendfsync: always}, nodes: [1], workloads: [register, set, queue, append]}
 
@@ -93,3 +96,6 @@ operations:
   enqueue: {}
   dequeue: {}
   txn: {}
+  register.delete: {}
+  set.remove: {}
+  queue.purge: {}

@@ -5,6 +5,7 @@ parameters:
   version: 1.4.1
   reads: index                  # ReadIndex; `lease` relies on clocks; `local` can return old values
   sync_meta: true               # no effect: the library syncs the term and the vote whenever it syncs its log
+  snapshot_seconds: 0           # between two snapshots; 0 for none
   port: 8000
   peer_port: 8100
 
@@ -28,6 +29,7 @@ daemon:
     - -Dsun.net.httpserver.nodelay=true
     - -Djava.io.tmpdir=/var/lib/ordeal/sofajraft    # RocksDB unpacks its library at each start
     - -Dlogging.path=/var/lib/ordeal/sofajraft      # for the logs of its RPC library
+    - -Dsnapshot.seconds={{ snapshot_seconds }}
     - -cp
     - "{{ sources.sofajraft }}/lib/*"
     - Store
@@ -56,6 +58,15 @@ members:
   view: {http: {path: /status}, voters: json.voters}
   add: {method: POST, path: "/add/{{ target.peer_address }}:{{ peer_port }}"}
   remove: {method: POST, path: "/remove/{{ target.peer_address }}:{{ peer_port }}"}
+
+promises:
+  with: {snapshot_seconds: 2}
+  settings: {snapshot_seconds: {from: 1, to: 10}}
+  situations:
+    election: start vote and grant vote self
+    snapshot-taken: Renaming .*snapshot/temp
+    snapshot-sent: received InstallSnapshotResponse
+    snapshot-installed: received InstallSnapshotRequest
 
 client:
   http: {address: "http://{{ node.address }}:{{ port }}"}

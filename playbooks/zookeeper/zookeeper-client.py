@@ -67,12 +67,6 @@ class Client(ordeal_client.Client):
         except (BadVersionError, NodeExistsError) as error:
             raise ordeal_client.Fail("mismatch") from error
 
-    def register_delete(self, op):
-        try:
-            self.zk.delete(f"/{op['key']}")
-        except NoNodeError:
-            pass
-
     def set_remove(self, op):
         self.zk.delete(f"/{op['key']}/{op['value']}")
 

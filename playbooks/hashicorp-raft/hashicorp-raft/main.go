@@ -5,6 +5,8 @@
 //	                {"op": "cas", "old": 5, "value": 6}; 409 if the value is not `old`
 //	                {"op": "append", "value": 5} adds an element to a list
 //	GET  /status    returns the leader's address, the members, statistics and the version of the library
+//	GET  /state     returns all values, and the index of the last write that is in them
+//	POST /snapshot  takes a snapshot
 //	POST /members/add|add-learner|demote|remove|transfer/ADDRESS
 //
 // Nodes that are not the leader answer 421, with the leader's address.
@@ -36,6 +38,9 @@ var (
 // libraryVersion is the version of hashicorp/raft. The linker sets it.
 var libraryVersion string
 
+// appliedKey has the index of the last write, so that snapshots include it. No request has this key.
+const appliedKey = "//"
+
 // command is a write, and an entry of the Raft log.
 type command struct {
 	Op, Key    string
@@ -55,6 +60,7 @@ func (s *store) Apply(entry *raft.Log) any {
 	}
 	s.Lock()
 	defer s.Unlock()
+	s.values[appliedKey] = entry.Index
 	switch c.Op {
 	case "put":
 		s.values[c.Key] = c.Value
@@ -205,6 +211,16 @@ func (s *server) status(w http.ResponseWriter, _ *http.Request) {
 	})
 }
 
+func (s *server) state(w http.ResponseWriter, _ *http.Request) {
+	s.store.RLock()
+	defer s.store.RUnlock()
+	reply(w, http.StatusOK, map[string]any{"applied": s.store.values[appliedKey], "values": s.store.values})
+}
+
+func (s *server) snapshot(w http.ResponseWriter, _ *http.Request) {
+	s.answer(w, nil, s.raft.Snapshot().Error())
+}
+
 func reply(w http.ResponseWriter, status int, answer any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
@@ -249,6 +265,8 @@ func main() {
 	http.HandleFunc("/kv/", s.kv)
 	http.HandleFunc("/members/", s.members)
 	http.HandleFunc("/status", s.status)
+	http.HandleFunc("/state", s.state)
+	http.HandleFunc("/snapshot", s.snapshot)
 	log.Fatal(http.ListenAndServe(*address, nil))
 }
 

@@ -1,3 +1,4 @@
 name: nats-examples
 playbooks:
   - ../members.yaml
+  - ../queue.yaml

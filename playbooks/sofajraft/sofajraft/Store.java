@@ -12,22 +12,28 @@ import com.alipay.sofa.jraft.core.StateMachineAdapter;
 import com.alipay.sofa.jraft.entity.LeaderChangeContext;
 import com.alipay.sofa.jraft.entity.PeerId;
 import com.alipay.sofa.jraft.entity.Task;
+import com.alipay.sofa.jraft.error.RaftError;
 import com.alipay.sofa.jraft.error.RaftException;
 import com.alipay.sofa.jraft.option.NodeOptions;
 import com.alipay.sofa.jraft.option.ReadOnlyOption;
+import com.alipay.sofa.jraft.storage.snapshot.SnapshotReader;
+import com.alipay.sofa.jraft.storage.snapshot.SnapshotWriter;
 import com.sun.net.httpserver.HttpExchange;
 import com.sun.net.httpserver.HttpServer;
+import java.io.FileInputStream;
+import java.io.FileOutputStream;
 import java.io.IOException;
 import java.net.InetSocketAddress;
 import java.nio.ByteBuffer;
 import java.util.List;
 import java.util.Map;
+import java.util.Properties;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Executors;
 import java.util.stream.Collectors;
 
 /**
- * Replicated registers on SOFAJRaft. It takes no snapshots, so a restart replays the log.
+ * Replicated registers on SOFAJRaft. It takes snapshots if the property snapshot.seconds is above 0.
  *
  * <p>Usage: Store DATA ADDRESS PORT OWN_PEER_ADDRESS PEERS READS SYNC_META. The paths of its requests:
  *
@@ -100,6 +106,35 @@ public final class Store extends StateMachineAdapter {
                 reply.run(Status.OK());
             }
         }
+    }
+
+    @Override
+    public void onSnapshotSave(SnapshotWriter writer, Closure done) {
+        Properties saved = new Properties();
+        saved.putAll(values);
+        try (FileOutputStream file = new FileOutputStream(writer.getPath() + "/values")) {
+            saved.store(file, null);
+            file.getFD().sync();
+        } catch (IOException error) {
+            done.run(new Status(RaftError.EIO, "%s", error));
+            return;
+        }
+        writer.addFile("values");
+        done.run(Status.OK());
+    }
+
+    /** No key is ever removed, so a snapshot has all keys of the state that it replaces. */
+    @Override
+    public boolean onSnapshotLoad(SnapshotReader reader) {
+        Properties saved = new Properties();
+        try (FileInputStream file = new FileInputStream(reader.getPath() + "/values")) {
+            saved.load(file);
+        } catch (IOException error) {
+            error.printStackTrace();
+            return false;
+        }
+        saved.forEach((key, value) -> values.put((String) key, (String) value));
+        return true;
     }
 
     @Override
@@ -179,6 +214,11 @@ public final class Store extends StateMachineAdapter {
         options.setFsm(store);
         options.setLogUri(data + "/log");
         options.setRaftMetaUri(data + "/meta");
+        int snapshotSeconds = Integer.getInteger("snapshot.seconds", 0);
+        if (snapshotSeconds > 0) {
+            options.setSnapshotUri(data + "/snapshot");
+            options.setSnapshotIntervalSecs(snapshotSeconds);
+        }
         options.setInitialConf(JRaftUtils.getConfiguration(arguments[4]));
         // The library reports only changes of the configuration.
         store.onConfigurationCommitted(options.getInitialConf());
