@@ -166,7 +166,7 @@ promises:
       - [--snapshot-entries, {from: 200, to: 2000}, --keep-entries, {from: 10, to: 200}]
   sweep:
     with:
-      flags: [--heartbeat-ticks, 2, --election-ticks, 10, --snapshot-entries, 100, --keep-entries, 10, --segment-bytes, 16384]
+      flags: [--heartbeat-ticks, 3, --election-ticks, 25, --snapshot-entries, 100, --keep-entries, 10, --segment-bytes, 16384]
 
 client:
   http: {address: "http://{{ node.address }}:{{ http_port }}"}

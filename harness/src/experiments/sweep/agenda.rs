@@ -1,6 +1,6 @@
 //! Decides what each lab does next: confirm a cause with a real run, or try a further state.
 
-use std::collections::{BTreeSet, HashSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
@@ -16,8 +16,8 @@ const CONFIRMATIONS_MAX: usize = 6;
 /// A call that has not occurred in this many real runs is not reached.
 const RUNS_TO_REACH: usize = 3;
 
-/// See [`Agenda::is_tainted`].
-const TAINTING_NEIGHBOURS: usize = 5;
+/// A state that takes less than this does not count as a hang.
+const STUCK_MIN: Duration = Duration::from_secs(30);
 
 /// A step of a rebuilt state may take this many times as long as is usual, and at least
 /// [`PATIENCE_MIN`].
@@ -58,15 +58,15 @@ pub(super) struct Agenda<'a> {
     pub(super) outcomes: Outcomes,
     pub(super) timing: Timing,
     queue: VecDeque<usize>,
-    /// The tainted states, and those of classes that have failed. They are slow, and seldom show anything new.
+    /// The states of classes that have failed. They are slow, and seldom show anything new.
     postponed: VecDeque<usize>,
     failed_classes: HashSet<&'a str>,
     /// The states of causes that a lab is working on.
     confirming: BTreeSet<usize>,
     /// The states that were rebuilt with all the time that the system may take.
     patient: BTreeSet<usize>,
-    /// The other states that labs are working on.
-    trying: BTreeSet<usize>,
+    /// The other states that labs are working on, and since when.
+    trying: BTreeMap<usize, Instant>,
     /// A moving average of the longest step of the states that have passed.
     usual: Duration,
     deadline: Instant,
@@ -93,7 +93,7 @@ impl<'a> Agenda<'a> {
             failed_classes: HashSet::new(),
             confirming: BTreeSet::new(),
             patient: BTreeSet::new(),
-            trying: BTreeSet::new(),
+            trying: BTreeMap::new(),
             usual: recovery,
             deadline: Instant::now() + options.time,
             options,
@@ -134,8 +134,11 @@ impl<'a> Agenda<'a> {
     }
 
     pub(super) fn has_work(&self) -> bool {
-        Instant::now() < self.deadline
-            && (!self.queue.is_empty() || self.confirmation(true).is_some())
+        !self.is_closed() && (!self.queue.is_empty() || self.confirmation(true).is_some())
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        Instant::now() >= self.deadline
     }
 
     /// Ends the sweep.
@@ -145,12 +148,12 @@ impl<'a> Agenda<'a> {
 
     /// A lab that [only confirms](Role::Confirm) has to wait for work as long as this is true.
     pub(super) fn may_find_more(&self) -> bool {
-        Instant::now() < self.deadline
+        !self.is_closed()
             && (!self.trying.is_empty() || !self.queue.is_empty() || !self.postponed.is_empty())
     }
 
     pub(super) fn next(&mut self, role: Role) -> Option<Task> {
-        if Instant::now() >= self.deadline {
+        if self.is_closed() {
             return None;
         }
         let may_wait = !matches!(role, Role::Try { .. }) || self.queue.is_empty();
@@ -162,7 +165,7 @@ impl<'a> Agenda<'a> {
                 .extend(matches!(task, Task::Rebuild(_, None)).then_some(point));
             return Some(task);
         }
-        if role == Role::Confirm {
+        if role == Role::Confirm && !self.needs_stand_in() {
             return None;
         }
         let point = loop {
@@ -175,45 +178,37 @@ impl<'a> Agenda<'a> {
             if is_rebuilt || self.confirming.contains(&point) {
                 continue;
             }
-            if !is_postponed && (self.failed_classes.contains(class) || self.is_tainted(point)) {
+            if !is_postponed && self.failed_classes.contains(class) {
                 self.postponed.push_back(point);
             } else if self.tried_classes.insert(class) || !self.options.is_quick {
                 break point;
             }
         };
-        self.trying.insert(point);
+        self.trying.insert(point, Instant::now());
         Some(match self.points[point].contents {
             Some(_) => self.rebuild(point),
             None => Task::Run(point, self.outcomes.all[point].runs.len()),
         })
     }
 
-    /// True if the nearest states that were rebuilt in the same way have all failed. Damage lasts, so this one
-    /// probably has the same.
-    fn is_tainted(&self, at: usize) -> bool {
-        let (point, series) = (&self.points[at], |it: &Point| (it.model, it.keeps_names));
-        if self.failed_classes.is_empty() || point.contents.is_none() {
-            return false;
-        }
-        let others = self.points.iter().zip(&self.outcomes.all);
-        let tried = others
-            .filter(|(it, attempts)| series(it) == series(point) && attempts.rebuilt.is_some());
-        let mut tried: Vec<_> = tried
-            .map(|(it, attempts)| (it.step.abs_diff(point.step), attempts.trouble().is_some()))
-            .collect();
-        tried.sort_unstable();
-        tried
-            .get(..TAINTING_NEIGHBOURS)
-            .is_some_and(|nearest| nearest.iter().all(|it| it.1))
+    /// True if a lab that tries states is waiting for a system that hangs, and none works in its place.
+    fn needs_stand_in(&self) -> bool {
+        let limit = STUCK_MIN.max(2 * PATIENCE_FACTOR * self.usual);
+        let working = self
+            .trying
+            .values()
+            .filter(|it| it.elapsed() < limit)
+            .count();
+        working < self.trying.len().min(self.options.labs)
     }
 
     /// The next state of the kind that a lab prefers, unless only the other kind has untried classes.
     fn take(&mut self, role: Role) -> Option<usize> {
-        let prefers_runs = role == Role::Try { prefers_runs: true };
+        let prefers_runs = matches!(role, Role::Try { prefers_runs: true } | Role::Confirm);
         let rank = |at: &usize| {
             let point = &self.points[self.queue[*at]];
             (
-                self.tried_classes.contains(&*point.class),
+                point.is_repetition,
                 point.contents.is_none() != prefers_runs,
             )
         };
@@ -245,7 +240,8 @@ impl<'a> Agenda<'a> {
         let (points, all) = (self.points, &self.outcomes.all);
         let open = causes(points, all).into_iter().filter_map(|cause| {
             if let Some(point) = cause.earlier {
-                let is_free = !self.confirming.contains(&point) && !self.trying.contains(&point);
+                let is_free =
+                    !self.confirming.contains(&point) && !self.trying.contains_key(&point);
                 return is_free.then(|| ((0, false), self.rebuild(point)));
             }
             let weakest = points[cause.points[0]].model;

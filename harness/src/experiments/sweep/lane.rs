@@ -162,15 +162,12 @@ impl Lane<'_, '_> {
 /// The violation of a run, if it is invalid.
 pub(super) fn violation(results: &Results) -> Option<Trouble> {
     let property = results.first(Verdict::Invalid)?;
-    Some(Trouble {
-        symptom: if property.is_observed() {
-            Symptom::NotRecovered
-        } else {
-            Symptom::WrongData
-        },
-        reason: format!("{}: {}", property.name, property.reason),
-        has_timed_out: false,
-    })
+    let symptom = if property.is_observed() {
+        Symptom::NotRecovered
+    } else {
+        Symptom::WrongData
+    };
+    Some(Trouble::of(symptom, property))
 }
 
 /// True for a goal that a run of a few seconds with a few clients can miss by chance: a chore, contention, a
@@ -227,6 +224,7 @@ fn outcome(results: &Results, fault: usize, model: Model) -> Outcome {
         (None, Some(reason)) if !has_refused => Outcome::Failed(Trouble {
             symptom: Symptom::Undecided,
             reason,
+            anomaly: None,
             has_timed_out: false,
         }),
         _ => Outcome::Passed,

@@ -139,6 +139,7 @@ pub(super) struct Cause {
     pub(super) earlier: Option<usize>,
     symptom: Symptom,
     activity: Option<(Model, String)>,
+    anomaly: Option<String>,
     culprits: HashSet<String>,
     contents: HashSet<u64>,
     onsets: usize,
@@ -154,7 +155,8 @@ impl Cause {
 
 /// Damage lasts, so rebuilt states that fail one after the other form a stretch. A stretch belongs to an
 /// earlier cause if its first state lacks the same call as one of that cause's, has the same contents, or
-/// interrupts the same activity in the same model.
+/// interrupts the same activity in the same model. A power cut loses many calls at once, so there the same
+/// anomaly is enough. So it is for a failing call, whose run has crashes too.
 pub(super) fn causes(points: &[Point], all: &[Attempts]) -> Vec<Cause> {
     let mut series: BTreeMap<_, Vec<usize>> = BTreeMap::new();
     for (at, point) in points.iter().enumerate() {
@@ -179,10 +181,17 @@ pub(super) fn causes(points: &[Point], all: &[Attempts]) -> Vec<Cause> {
                 continue;
             };
             let activity = first.activity.clone().map(|it| (model, it));
+            let anomaly = all[onset].trouble().and_then(|it| it.anomaly.clone());
+            let may_share = |other: Model| {
+                model == Model::Error || (first.cut().is_some() && other != Model::Kill)
+            };
             let known = causes.iter().position(|it| {
                 it.symptom == symptom
                     && (it.culprits.contains(&first.culprit)
                         || first.contents.is_some_and(|own| it.contents.contains(&own))
+                        || (anomaly.is_some()
+                            && it.anomaly == anomaly
+                            && may_share(points[it.points[0]].model))
                         || (activity.is_some() && it.activity == activity))
             });
             let at = known.unwrap_or_else(|| {
@@ -191,6 +200,7 @@ pub(super) fn causes(points: &[Point], all: &[Attempts]) -> Vec<Cause> {
                     earlier: untried.get(untried.len() / 2).copied().filter(|_| !is_real),
                     symptom,
                     activity,
+                    anomaly,
                     culprits: HashSet::new(),
                     contents: HashSet::new(),
                     onsets: 0,

@@ -349,8 +349,8 @@ fn contents(timeline: &Timeline, survivals: &[Survival]) -> Vec<Vec<u64>> {
     of_nodes.collect()
 }
 
-/// The states that need a real run: the first call of each class, and one in the middle. A crash of one node
-/// gets only the first, because the crashes of all nodes have the same calls.
+/// The states that need a real run: an early call of each class, and one in the middle. A crash of one node
+/// gets only the early one, because the crashes of all nodes have the same calls.
 fn real(timeline: &Timeline, model: Model, is_on_one_node: bool) -> Vec<Point> {
     let mut classes: BTreeMap<String, Vec<Point>> = BTreeMap::new();
     let mut calls_on: HashMap<&str, usize> = HashMap::new();
@@ -395,7 +395,8 @@ fn real(timeline: &Timeline, model: Model, is_on_one_node: bool) -> Vec<Point> {
             } else {
                 DiskError::Eio
             };
-            let point = calls[turn * calls.len() / RUNS_PER_CLASS].clone();
+            // The very first of many calls comes before there is any data to lose.
+            let point = calls[(4 * turn + 1) * calls.len() / (4 * RUNS_PER_CLASS)].clone();
             chosen.push(Point {
                 error: (model == Model::Error).then_some(error),
                 ..point

@@ -113,7 +113,13 @@ impl fmt::Display for Counts {
 
 /// A line for a sweep in progress.
 pub(super) fn progress(work: &Work<'_>, shard: &[usize]) -> String {
-    let all = &work.agenda().outcomes.all;
+    let agenda = work.agenda();
+    let all = &agenda.outcomes.all;
+    let end = if agenda.is_closed() {
+        "; waiting for the last runs, or for Ctrl-C"
+    } else {
+        ""
+    };
     let causes = causes(work.points, all);
     let proven = causes
         .iter()
@@ -121,7 +127,7 @@ pub(super) fn progress(work: &Work<'_>, shard: &[usize]) -> String {
         .count();
     let counts = Counts::of(work.points, all, shard.iter());
     format!(
-        "{counts}; findings: {proven}, candidates: {}",
+        "{counts}; findings: {proven}, candidates: {}{end}",
         causes.len() - proven
     )
 }

@@ -84,6 +84,7 @@ fn failed() -> Outcome {
     Outcome::Failed(Trouble {
         symptom,
         reason,
+        anomaly: None,
         has_timed_out: false,
     })
 }

@@ -35,6 +35,7 @@ use super::plan::Plan;
 use super::recorder::{Line, Recorder};
 use super::tally::{Access, Measurement};
 use crate::store::RunFolder;
+use crate::verdict::Property;
 use nodes::Nodes;
 
 /// The time that replicas have to converge: in a single node, and in a cluster.
@@ -72,8 +73,31 @@ pub(crate) enum Symptom {
 pub(crate) struct Trouble {
     pub(crate) symptom: Symptom,
     pub(crate) reason: String,
+    /// For wrong data: the property, and the name of its anomaly.
+    #[serde(default)]
+    pub(crate) anomaly: Option<String>,
     /// True if more time might have helped.
     pub(crate) has_timed_out: bool,
+}
+
+impl Trouble {
+    /// A property that is not valid.
+    pub(crate) fn of(symptom: Symptom, property: &Property) -> Trouble {
+        let Property {
+            name,
+            reason,
+            report,
+            ..
+        } = property;
+        let anomaly = report
+            .anomalies
+            .first()
+            .filter(|_| symptom == Symptom::WrongData);
+        Trouble {
+            anomaly: anomaly.map(|it| format!("{name}: {}", it.name)),
+            ..trouble(symptom, format!("{name}: {reason}"), false)
+        }
+    }
 }
 
 /// What became of one state.
@@ -103,6 +127,7 @@ fn trouble(symptom: Symptom, reason: impl AsRef<str>, has_timed_out: bool) -> Tr
     Trouble {
         symptom,
         reason: secrets::mask(reason.as_ref()).into_owned(),
+        anomaly: None,
         has_timed_out,
     }
 }
@@ -370,8 +395,7 @@ impl Rebuilder {
         let first = |verdict| properties.iter().find(|it| it.verdict == verdict);
         let worst = first(Verdict::Invalid).map(|it| (Symptom::WrongData, it));
         let worst = worst.or(first(Verdict::Unknown).map(|it| (Symptom::Undecided, it)));
-        Ok(worst
-            .map(|(symptom, it)| trouble(symptom, format!("{}: {}", it.name, it.reason), false)))
+        Ok(worst.map(|(symptom, it)| Trouble::of(symptom, it)))
     }
 }
 
