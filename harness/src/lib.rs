@@ -23,6 +23,7 @@ pub mod playbook;
 pub mod report;
 pub mod runner;
 mod runtime;
+mod scaffold;
 mod signals;
 pub mod site;
 pub mod stderr;

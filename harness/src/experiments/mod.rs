@@ -4,12 +4,15 @@
 pub(crate) mod bisect;
 pub(crate) mod campaign;
 pub(crate) mod explain;
+pub(crate) mod gallery;
 pub(crate) mod hunt;
+pub(crate) mod lab_times;
 pub(crate) mod launcher;
 mod page;
 mod promises;
 pub(crate) mod rediscovery;
 pub(crate) mod shrink;
 pub(crate) mod sweep;
+pub(crate) mod tryout;
 
 pub(crate) use launcher::{Launcher, Place};

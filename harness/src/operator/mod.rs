@@ -17,6 +17,7 @@ pub(crate) mod recover;
 pub(crate) mod steps;
 mod survivors;
 pub(crate) mod target;
+pub(crate) mod uninstall;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

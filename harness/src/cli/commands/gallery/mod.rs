@@ -4,8 +4,8 @@
 mod hunts;
 mod rows;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::collections::BTreeSet;
+use std::path::PathBuf;
 
 use anyhow::Context as _;
 use clap::Args;
@@ -17,60 +17,10 @@ use serde_json::json;
 use crate::campaign::CampaignRun;
 use crate::cli::campaign;
 use crate::cli::{Context, Exit, UsageError, table};
-use crate::experiments::campaign::Campaign;
-use crate::playbook::matrix::{self, Cell, LoadedMatrix};
+use crate::experiments::gallery::{Labels, Sheet};
+use crate::playbook::matrix::Cell;
 use crate::playbook::named;
 use crate::stderr::note;
-
-type Labels = BTreeMap<String, String>;
-
-/// One of the two campaigns that this command shows.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Sheet {
-    /// Systems in safe and unsafe settings.
-    Settings,
-    /// Published bugs, each with its controls. They have the same label `bug`.
-    Bugs,
-}
-
-impl Sheet {
-    /// The name of the campaign, and of its file in `playbooks/campaigns/`.
-    fn name(self) -> &'static str {
-        match self {
-            Sheet::Settings => "gallery",
-            Sheet::Bugs => "record",
-        }
-    }
-
-    /// The labels that `--list` shows.
-    fn labels(self) -> &'static [&'static str] {
-        match self {
-            Sheet::Settings => &["system", "version", "setting", "promise"],
-            Sheet::Bugs => &["bug", "system", "version", "setting", "report"],
-        }
-    }
-
-    fn matrix(self) -> anyhow::Result<LoadedMatrix> {
-        matrix::read(&Path::new("campaigns").join(self.name())).map_err(UsageError::wrap)
-    }
-
-    fn cells(self, seed: u64) -> anyhow::Result<Vec<Cell>> {
-        let cells = self.matrix()?.cells(&BTreeMap::new(), seed);
-        cells.map_err(UsageError::wrap)
-    }
-
-    /// Bugs need whole words, so that `54` does not select `7549`.
-    fn has_word(self, labels: &Labels, word: &str) -> bool {
-        let word = word.to_lowercase();
-        let word = word.trim_start_matches('#');
-        let labels = labels.iter().filter(|(name, _)| *name != "report");
-        let mut texts = labels.map(|(_, text)| text.to_lowercase());
-        texts.any(|text| match self {
-            Sheet::Settings => text.contains(word),
-            Sheet::Bugs => text == word || text.split([' ', '-']).any(|part| part == word),
-        })
-    }
-}
 
 /// Test real databases, and compare the results with their promises or their published bugs
 #[derive(Debug, Args)]
@@ -182,24 +132,7 @@ impl Gallery {
                 context,
             );
         }
-        let mut cells = Vec::new();
-        for round in 0..self.repeat {
-            for row in &rows {
-                cells.push(Cell {
-                    number: cells.len() + 1,
-                    seed: seed.wrapping_add(round),
-                    ..row.clone()
-                });
-            }
-        }
-        let campaign = Campaign {
-            name: sheet.name().into(),
-            of: cells.len(),
-            cells,
-            fail_fast: false,
-            stop_on_violation: true,
-            resume: false,
-        };
+        let campaign = sheet.campaign(&rows, seed, self.repeat);
         let (finished, exit) = campaign::run(campaign, context, false, rows::table)?;
         self.write(&finished)?;
         Ok(exit)
