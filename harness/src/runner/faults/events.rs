@@ -59,13 +59,19 @@ impl Events {
         let on_node = until.on_node(&self.system);
         let mut on_node = on_node.map_err(NemesisError::BadOptions)?.into_iter();
         if let Some(first) = on_node.next() {
-            let then = on_node.collect();
+            let then: Vec<_> = on_node.collect();
+            let is_counted = first.skip > 0 || !then.is_empty();
+            let count = if is_counted {
+                format!(" ({until})")
+            } else {
+                String::new()
+            };
             let trigger = Trigger {
                 first,
                 then,
                 freeze,
             };
-            return self.arm(trigger, names).await;
+            return self.arm(trigger, names, count).await;
         }
         let (events, until) = (self.clone(), until.clone());
         let event = async move {
@@ -105,12 +111,21 @@ impl Events {
         }
     }
 
-    async fn arm(&self, trigger: Trigger, nodes: Vec<String>) -> Result<Watch, NemesisError> {
+    /// `count` says which of several such events is meant.
+    async fn arm(
+        &self,
+        trigger: Trigger,
+        nodes: Vec<String>,
+        count: String,
+    ) -> Result<Watch, NemesisError> {
         let nemesis = Arc::clone(&self.nemesis);
         let id = nemesis.arm(trigger, nodes).await?;
         let event = async move {
             let (node, description) = nemesis.fired(id).await?;
-            Ok(Event { node, description })
+            Ok(Event {
+                node,
+                description: description + &count,
+            })
         };
         Ok(Watch {
             event: event.boxed(),

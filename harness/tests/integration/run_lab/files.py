@@ -5,6 +5,7 @@ import mmap
 import os
 import socketserver
 import sys
+import zlib
 
 ADDRESS, FLAW = sys.argv[1:]
 os.chdir("/var/lib/files")
@@ -17,7 +18,12 @@ def sync_folder():
     os.close(folder)
 
 
+def checksum(data):
+    return b"" if FLAW == "no-checksum" else b"%08x" % zlib.crc32(data)
+
+
 def store(name, data, in_place=False):
+    data = checksum(data) + data
     with open(name if in_place else "new.tmp", "w+b", buffering=0) as file:
         if FLAW == "mapped":
             file.truncate(len(data))
@@ -35,9 +41,13 @@ def store(name, data, in_place=False):
 def load(name):
     try:
         with open(name, "rb") as file:
-            return file.read() or b"null"
+            stored = file.read()
     except FileNotFoundError:
-        return b"null"
+        stored = b""
+    data = stored[len(checksum(b"")):]
+    if stored and stored != checksum(data) + data:
+        sys.exit(f"{name} is damaged")
+    return data if data.isdigit() and not data.startswith(b"0") else b"null"
 
 
 class Handler(socketserver.StreamRequestHandler):
@@ -65,5 +75,7 @@ if not os.path.exists("format"):
     store("format", b"1", FLAW == "half-made")
 if load("format") != b"1":
     sys.exit("the data has an unknown format")
+for entry in set(os.listdir()) - {"new.tmp"}:
+    load(entry)
 socketserver.TCPServer.allow_reuse_address = True
 socketserver.TCPServer((ADDRESS, 8000), Handler).serve_forever()

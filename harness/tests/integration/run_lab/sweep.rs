@@ -172,3 +172,18 @@ fn a_sweep_that_is_cut_short_is_unknown_and_says_why_it_cannot_rebuild() {
     let summary = sweep(&lab, "mapped", "--for 1ms", 2);
     assert_contains(&summary["notes"].to_string(), &["through a memory map"]);
 }
+
+#[test]
+fn a_flipped_bit_is_found_unless_the_server_refuses_to_start() {
+    let Some(lab) = lab("flipped") else { return };
+    // A register that has been deleted has no file.
+    lab.folder.write(
+        "system.yaml",
+        SYSTEM
+            .replace("register.delete", "kv.delete")
+            .replace("30s", "10s"),
+    );
+    sweep(&lab, "none", "--models damage --for 1h", 0);
+    let summary = sweep(&lab, "no-checksum", "--models damage --for 1h", 1);
+    assert_eq!(summary["findings"][0]["model"], "damage", "{summary:#}");
+}
