@@ -15,7 +15,7 @@ use ordeal_checker::Verdict;
 use ordeal_checker::history::{Op, Process, Type, segments};
 use ordeal_system::generator::Invocation;
 use ordeal_system::workload::Kind;
-use ordeal_system::{Node, System};
+use ordeal_system::{Node, System, shipped};
 use ordeal_yaml::source::Source;
 use serde_json::Value;
 
@@ -29,6 +29,9 @@ const ARCHIVE: &str = "upstream.tar.gz";
 
 /// The archive has the end of each log, and no larger history or data.
 const FILE_BYTES_MAX: usize = 8 << 20;
+
+/// Clients in Python import it.
+const CLIENT_MODULE: &str = "python/ordeal_client.py";
 
 const STEPS_MAX: usize = 40;
 const REQUESTS_MAX: usize = 12;
@@ -62,7 +65,7 @@ const MEANINGS: [(&str, &str); 8] = [
     (
         "disk",
         "A *faulty disk* is a FUSE file system over the data folder that delays or fails the named calls. A call \
-         that fails has no effect.",
+         that fails has no effect. `fsync` stands for `fdatasync` too, and calls count from the start of the fault.",
     ),
     (
         "clock",
@@ -249,7 +252,9 @@ impl Issue<'_> {
         let proven_ns = self.property.violations().first().and_then(|it| it.time_ns);
         let proven_ns = proven_ns.filter(|_| !self.property.is_observed());
         let mut faults: Vec<&FaultRecord> = results.faults.iter().collect();
-        faults.retain(|it| it.is_effective() && proven_ns.is_none_or(|end| it.start_ns <= end));
+        // A chore that a fault has interrupted is often the trigger.
+        let has_begun = |it: &FaultRecord| it.is_effective() || (it.kind == "chore" && it.start_ns > 0);
+        faults.retain(|it| has_begun(it) && proven_ns.is_none_or(|end| it.start_ns <= end));
         faults.sort_by_key(|it| it.start_ns);
         let omitted = faults.len().saturating_sub(STEPS_MAX);
         let workloads = folder.run.parts.iter().map(|part| {
@@ -270,11 +275,17 @@ impl Issue<'_> {
                     seconds(end.saturating_sub(start))
                 ),
             };
-            format!("{when}: {}.", clip(&it.description, 500).replace('`', "\""))
+            let what = match it.description.split('`').nth(1).filter(|_| !it.is_effective()) {
+                Some(chore) => format!("the chore `{chore}` began, and did not succeed"),
+                None => it.description.clone(),
+            };
+            format!("{when}: {}.", clip(&what, 500).replace('`', "\""))
         });
         let earlier =
             (omitted > 0).then(|| format!("{} are left out here.", many(omitted, "earlier fault")));
-        let steps: Vec<String> = workloads.chain(earlier).chain(turns).collect();
+        let operations = ordeal_control::names::join(results.figures.functions.keys(), ", ");
+        let operations = (!operations.is_empty()).then(|| format!("Let them use these operations: {operations}."));
+        let steps: Vec<String> = workloads.chain(operations).chain(earlier).chain(turns).collect();
         self.paragraph("## Steps");
         self.list("1.", steps);
         let kinds: BTreeSet<&str> = faults.iter().map(|it| &*it.kind).collect();
@@ -460,6 +471,12 @@ impl Issue<'_> {
             let end = String::from_utf8_lossy(&bytes[bytes.len().saturating_sub(FILE_BYTES_MAX)..]);
             fs::create_dir_all(work.path().join(folder))?;
             fs::write(work.path().join(folder).join(name), self.public(&end))?;
+        }
+        if let Some(module) = shipped::text(CLIENT_MODULE)
+            && self.programs().iter().any(|it| it.extension().is_some_and(|it| it == "py"))
+        {
+            fs::create_dir_all(work.path().join("programs"))?;
+            fs::write(work.path().join("programs/ordeal_client.py"), module)?;
         }
         let mut data = Vec::new();
         for node in &self.system.nodes {

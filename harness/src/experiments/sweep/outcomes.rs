@@ -211,9 +211,11 @@ pub(super) fn causes(points: &[Point], all: &[Attempts]) -> Vec<Cause> {
             cause.points.insert(cause.onsets, onset);
             cause.points.extend(members.clone().skip(1));
             cause.onsets += 1;
+            // A later stretch can run into the damage of another cause.
+            let typical = if known.is_some() { 1 } else { stretch.len() };
             cause
                 .culprits
-                .extend(members.clone().map(|it| points[it].culprit.clone()));
+                .extend(members.clone().take(typical).map(|it| points[it].culprit.clone()));
             cause
                 .contents
                 .extend(members.filter_map(|it| points[it].contents));

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
 use ordeal_control::cluster::Kind;
-use ordeal_injector::Call;
+use ordeal_injector::{Call, DiskError};
 use ordeal_yaml::units::Span;
 use serde_json::{Value, json};
 
@@ -210,17 +210,16 @@ pub(super) fn with_fault(
             }
         }
         Model::Error => {
-            let mut error = json!({"on": "there", "fail": step.call, "error": point.error, "nth": 1, "files": step.pattern});
-            let (fault, options, at, lasts) = if step.call == Call::Fsync {
-                // The next sync would repair what this one has left out, so the power fails while that one waits.
-                error["stall-fsync"] = "600ms".into();
-                ("power-cut", json!({"on": "all"}), "750ms", "1200ms")
-            } else {
-                ("kill", json!("all"), "500ms", "1s")
-            };
+            // The next sync would repair what one that has failed left out. So with EIO, these syncs fail until
+            // the power does. Otherwise the clients wait for the cut.
+            let is_sync = step.call == Call::Fsync;
+            let nth = (!is_sync || point.error != Some(DiskError::Eio)).then_some(1);
+            let error = json!({"on": "there", "fail": step.call, "error": point.error, "nth": nth, "files": step.pattern});
+            let (fault, options) = if is_sync { ("power-cut", json!({"on": "all"})) } else { ("kill", json!("all")) };
+            let (at, down) = if nth.is_some() { ("500ms", "100ms") } else { ("300ms", "800ms") };
             vec![
-                json!({"disk": error, "from": "start", "after": after, "for": lasts}),
-                json!({fault: options, "from": "previous", "at": at, "for": "100ms", "read_back": true}),
+                json!({"disk": error, "from": "start", "after": after, "for": "1s", "read_back": is_sync && nth.is_some()}),
+                json!({fault: options, "from": "previous", "at": at, "for": down, "read_back": true}),
             ]
         }
         Model::Damage => {

@@ -92,7 +92,7 @@ impl Point {
             class: String::new(),
             is_repetition: false,
             suspicion: None,
-            culprit: timeline.short_name(step),
+            culprit: timeline.culprit(step),
             activity: None,
         }
     }
@@ -297,7 +297,7 @@ fn rebuilt(
                     .or(is_mid_write.then_some(step))
                     .or(timeline.previous(step))
                     .and_then(|it| suspicion.clone().or_else(|| timeline.activity(it))),
-                culprit: timeline.short_name(lost.unwrap_or(step)),
+                culprit: timeline.culprit(lost.unwrap_or(step)),
                 ..point(step)
             };
             let context = point

@@ -266,13 +266,22 @@ impl Timeline {
     }
 
     /// The same without the folders, so that it is equal for all tables or streams: `rename *.tmp`.
-    pub(super) fn short_name(&self, step: usize) -> String {
+    fn short_name(&self, step: usize) -> String {
         let Step { call, pattern, .. } = &self.steps[step];
         format!(
             "{} {}",
             Source::Call(*call),
             pattern.rsplit('/').next().unwrap_or(pattern)
         )
+    }
+
+    /// Identifies a call as the cause of a failure. A write after a truncation differs from one into a new file.
+    pub(super) fn culprit(&self, step: usize) -> String {
+        let earlier = std::iter::successors(self.previous(step), |it| self.previous(*it));
+        let is_same_file = |it: &usize| self.change(*it).paths == self.change(step).paths;
+        let before = earlier.take(ANCHOR_DISTANCE_MAX).find(is_same_file);
+        let follows_truncation = before.is_some_and(|it| self.steps[it].call == Call::Truncate);
+        format!("{} {follows_truncation}", self.short_name(step))
     }
 
     /// The call of the same node before a call.
