@@ -253,7 +253,8 @@ impl Issue<'_> {
         let proven_ns = proven_ns.filter(|_| !self.property.is_observed());
         let mut faults: Vec<&FaultRecord> = results.faults.iter().collect();
         // A chore that a fault has interrupted is often the trigger.
-        let has_begun = |it: &FaultRecord| it.is_effective() || (it.kind == "chore" && it.start_ns > 0);
+        let has_begun =
+            |it: &FaultRecord| it.is_effective() || (it.kind == "chore" && it.start_ns > 0);
         faults.retain(|it| has_begun(it) && proven_ns.is_none_or(|end| it.start_ns <= end));
         faults.sort_by_key(|it| it.start_ns);
         let omitted = faults.len().saturating_sub(STEPS_MAX);
@@ -275,7 +276,12 @@ impl Issue<'_> {
                     seconds(end.saturating_sub(start))
                 ),
             };
-            let what = match it.description.split('`').nth(1).filter(|_| !it.is_effective()) {
+            let what = match it
+                .description
+                .split('`')
+                .nth(1)
+                .filter(|_| !it.is_effective())
+            {
                 Some(chore) => format!("the chore `{chore}` began, and did not succeed"),
                 None => it.description.clone(),
             };
@@ -284,8 +290,13 @@ impl Issue<'_> {
         let earlier =
             (omitted > 0).then(|| format!("{} are left out here.", many(omitted, "earlier fault")));
         let operations = ordeal_control::names::join(results.figures.functions.keys(), ", ");
-        let operations = (!operations.is_empty()).then(|| format!("Let them use these operations: {operations}."));
-        let steps: Vec<String> = workloads.chain(operations).chain(earlier).chain(turns).collect();
+        let operations = (!operations.is_empty())
+            .then(|| format!("Let them use these operations: {operations}."));
+        let steps: Vec<String> = workloads
+            .chain(operations)
+            .chain(earlier)
+            .chain(turns)
+            .collect();
         self.paragraph("## Steps");
         self.list("1.", steps);
         let kinds: BTreeSet<&str> = faults.iter().map(|it| &*it.kind).collect();
@@ -473,7 +484,10 @@ impl Issue<'_> {
             fs::write(work.path().join(folder).join(name), self.public(&end))?;
         }
         if let Some(module) = shipped::text(CLIENT_MODULE)
-            && self.programs().iter().any(|it| it.extension().is_some_and(|it| it == "py"))
+            && self
+                .programs()
+                .iter()
+                .any(|it| it.extension().is_some_and(|it| it == "py"))
         {
             fs::create_dir_all(work.path().join("programs"))?;
             fs::write(work.path().join("programs/ordeal_client.py"), module)?;

@@ -213,9 +213,12 @@ pub(super) fn causes(points: &[Point], all: &[Attempts]) -> Vec<Cause> {
             cause.onsets += 1;
             // A later stretch can run into the damage of another cause.
             let typical = if known.is_some() { 1 } else { stretch.len() };
-            cause
-                .culprits
-                .extend(members.clone().take(typical).map(|it| points[it].culprit.clone()));
+            cause.culprits.extend(
+                members
+                    .clone()
+                    .take(typical)
+                    .map(|it| points[it].culprit.clone()),
+            );
             cause
                 .contents
                 .extend(members.filter_map(|it| points[it].contents));

@@ -215,8 +215,16 @@ pub(super) fn with_fault(
             let is_sync = step.call == Call::Fsync;
             let nth = (!is_sync || point.error != Some(DiskError::Eio)).then_some(1);
             let error = json!({"on": "there", "fail": step.call, "error": point.error, "nth": nth, "files": step.pattern});
-            let (fault, options) = if is_sync { ("power-cut", json!({"on": "all"})) } else { ("kill", json!("all")) };
-            let (at, down) = if nth.is_some() { ("500ms", "100ms") } else { ("300ms", "800ms") };
+            let (fault, options) = if is_sync {
+                ("power-cut", json!({"on": "all"}))
+            } else {
+                ("kill", json!("all"))
+            };
+            let (at, down) = if nth.is_some() {
+                ("500ms", "100ms")
+            } else {
+                ("300ms", "800ms")
+            };
             vec![
                 json!({"disk": error, "from": "start", "after": after, "for": "1s", "read_back": is_sync && nth.is_some()}),
                 json!({fault: options, "from": "previous", "at": at, "for": down, "read_back": true}),

@@ -296,7 +296,7 @@ impl Summary {
             (1, _) => "invalid: 1 finding".into(),
             (count @ 2.., _) => format!("invalid: {count} findings"),
             (_, 1..) => {
-                "unknown: some states have failed, and no real run has shown the same".into()
+                "unknown: some states have failed, and no real run has confirmed that so far".into()
             }
             _ if total.states == 0 => {
                 "unknown: there is no state; the server may not write to its `data` folders".into()
