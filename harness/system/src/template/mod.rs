@@ -82,8 +82,8 @@ impl Engine {
         if !source.contains("{{") && !source.contains("{%") && !source.contains("{#") {
             return Ok(Text::Plain(source.to_owned()));
         }
-        let owner = (Arc::clone(&self.environment), source.to_owned());
-        let owned = OwnedTemplate::try_new(owner, |(environment, source)| {
+        let borrowed = (Arc::clone(&self.environment), source.to_owned());
+        let owned = OwnedTemplate::try_new(borrowed, |(environment, source)| {
             environment.template_from_str(source)
         });
         let owned = owned.map_err(|e| describe(&e))?;
