@@ -393,7 +393,10 @@ impl<'a, R: Rng> Acts<'a, R> {
                 self.length(strike, &target)
             };
             if turn > 0 {
-                when = json!({"from": "previous", "watch": watched, "after": self.moment(situation), "within": millis(patience)});
+                when = json!({"from": "previous", "after": self.moment(situation), "within": millis(patience)});
+                if !watched.is_null() {
+                    when["watch"] = watched.clone();
+                }
             }
             self.add(strike, &target, seconds, when.take());
             if turn == 0 {
