@@ -162,6 +162,31 @@ fn a_trigger_holds_an_fsync_back_for_a_power_cut() {
 }
 
 #[test]
+fn a_kill_at_a_held_call_ends_the_daemon_and_keeps_its_mapped_pages() {
+    let Some(disk) = Injector::start() else {
+        return;
+    };
+    disk.run("printf old >data/mapped");
+    disk.add_trigger("1", "fsync", "", true);
+    let mut mapping = daemon(
+        &disk,
+        "exec python3 -c 'import mmap, os
+memory = mmap.mmap(os.open(\"data/mapped\", os.O_RDWR), 0)
+memory[:] = b\"new\"
+os.fsync(os.open(\"data\", 0))'",
+    );
+    disk.ask(&["wait", "1", "120000"]);
+    mapping.0.kill().unwrap();
+    wait_until("it ends", || mapping.0.try_wait().unwrap().is_some());
+    disk.ask(&["remove", "1"]);
+    // A direct read bypasses the pages that the kernel still has.
+    assert_eq!(
+        disk.run("dd if=data/mapped iflag=direct status=none"),
+        "new"
+    );
+}
+
+#[test]
 fn a_new_log_line_freezes_the_daemon() {
     let Some(disk) = Injector::start() else {
         return;

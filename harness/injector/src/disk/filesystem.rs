@@ -22,7 +22,7 @@ use rustix::fs::{
 
 use super::changes::Writing;
 use super::files::{Disk, Handle, Result, backing_flags, errno, ids, kind};
-use super::gate::Execute;
+use super::gate::{Caller, Execute};
 use super::passage::{CACHE_TIMEOUT, answer, answer_attributes, answer_entry};
 use super::{ROOT, name, path};
 
@@ -347,7 +347,12 @@ impl Filesystem for Disk {
             let written = self.write_to(number, file, how, part);
             written.ok().map(|()| bytes as u32)
         });
-        self.on_file((request, Call::Write), file, move |disk, passed| {
+        let caller = if how.is_mapped {
+            Caller::KERNEL
+        } else {
+            request.into()
+        };
+        self.on_file((caller, Call::Write), file, move |disk, passed| {
             let written = passed.and_then(|(file, _)| disk.write_to(number, file, how, &content));
             if written.is_err() && !how.is_mapped {
                 disk.uncache(number, offset, content.len());

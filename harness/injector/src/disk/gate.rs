@@ -57,6 +57,22 @@ pub(super) enum Execute {
     Wrongly,
 }
 
+/// The thread that waits for a call.
+#[derive(Clone, Copy)]
+pub(super) struct Caller(i32);
+
+impl Caller {
+    /// The kernel writes mapped pages back, also on behalf of a killed process, which cannot exit before that. These
+    /// pages outlast the kill, so no trigger holds such a write, and no kill fails it.
+    pub(super) const KERNEL: Caller = Caller(0);
+}
+
+impl From<&Request> for Caller {
+    fn from(request: &Request) -> Caller {
+        Caller(request.pid().cast_signed())
+    }
+}
+
 /// The paths that a call is about. They are only looked up if a fault or a trigger needs them.
 type Paths<'a> = &'a dyn Fn() -> Vec<String>;
 
@@ -72,16 +88,16 @@ impl Gate {
     /// Executes a call after its delay, without blocking others.
     pub(super) fn pass(
         self: &Arc<Self>,
-        request: &Request,
+        Caller(caller): Caller,
         call: Call,
         paths: impl Fn() -> Vec<String> + Send + 'static,
         execute: impl FnOnce(Result<Execute, Errno>) + Send + 'static,
     ) {
-        let (caller, mut holder) = (request.pid().cast_signed(), None);
+        let mut holder = None;
         if call != Call::Read {
             self.triggers.observe(Source::Call(call), &paths);
-            // The kernel writes mapped pages back by itself, and a kill waits for that.
-            holder = self.triggers.holder_of_disk().filter(|_| caller != 0);
+            holder = self.triggers.holder_of_disk();
+            holder.take_if(|_| caller == Caller::KERNEL.0);
         }
         let (hold, is_slow) = (self.hold_for_recording(call), |it: &Active| {
             delay(&it.rule, call, &paths).is_some()

@@ -10,7 +10,7 @@ use fuser::{FileAttr, Generation, INodeNo, Owner, ReplyAttr, ReplyEmpty, ReplyEn
 use rustix::fs::AtFlags;
 
 use super::files::{Disk, Result};
-use super::gate::Execute;
+use super::gate::{Caller, Execute};
 use super::name;
 use super::names::Entry;
 use crate::Call;
@@ -46,7 +46,7 @@ impl Disk {
     /// Takes a call on an open file through the gate.
     pub(super) fn on_file(
         &self,
-        (request, call): (&Request, Call),
+        (caller, call): (impl Into<Caller>, Call),
         file: Result<Arc<File>>,
         execute: impl FnOnce(&Disk, Result<(&File, Execute)>) + Send + 'static,
     ) {
@@ -56,7 +56,7 @@ impl Disk {
         };
         let named = Arc::clone(&file);
         self.gate.pass(
-            request,
+            caller.into(),
             call,
             move || vec![name(&*named)],
             move |how| {
@@ -94,7 +94,7 @@ impl Disk {
         };
         let shared = Arc::clone(&entries);
         let paths = move || shared.iter().map(Entry::full_name).collect();
-        self.gate.pass(request, call, paths, move |how| {
+        self.gate.pass(request.into(), call, paths, move |how| {
             execute(&disk, how.map(|_| &*entries));
         });
     }
