@@ -142,6 +142,8 @@ boot() {
     [ $$ = 1 ]
     mkdir -p "$layers"/{upper,work,root}
     mount -t overlay overlay -o "lowerdir=/,upperdir=$layers/upper,workdir=$layers/work" "$root"
+    # Tests list the files in /srv. This hides those of this machine, and changes only the overlay.
+    find "$root/srv" -xdev -mindepth 1 -delete
     for name in run home root opt dev var; do mount -t tmpfs -o mode=755 tmpfs "$root/$name"; done
     mount -t tmpfs -o "$(has noexec-tmp && echo noexec || echo exec)" tmpfs "$root/tmp"
     for disk in var spare; do
