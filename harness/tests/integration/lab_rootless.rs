@@ -61,7 +61,8 @@ END
         # A bisection gets as far as its first build, which also has a thread.
         git init -q
         for it in good bad; do git -c user.name=t -c user.email=t commit --allow-empty -m $it; done
-        ordeal bisect test.yaml --good HEAD~ -- false 2>&1 | grep '`false` failed for'
+        ordeal bisect test.yaml --good HEAD~ -- false >bisection 2>&1 || cat bisection
+        grep '`false` failed for' bisection
         ordeal lab exec --name other n1 -- install -d -o nobody -m 700 /var/lib/private/data
         ordeal heal --on lab:other
         ordeal lab down --name other

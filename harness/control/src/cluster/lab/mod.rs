@@ -69,9 +69,13 @@ const UP_TIMEOUT: Duration = Duration::from_secs(120);
 const DOWN_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(5);
 
-/// A lab is dead after this many scans in a row without a process. One scan is not enough, because
+/// A killed lab is gone after this many scans in a row without a process. One scan is not enough, because
 /// a process that is starting has no arguments yet.
 const EMPTY_SCANS: u32 = 5;
+
+/// A starting lab that has logged no error is dead after this time without a process. A busy machine can take
+/// long to load its keeper.
+const SILENT_DEATH: Duration = Duration::from_secs(10);
 
 /// The configuration of a running lab, stored on disk.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -237,16 +241,19 @@ fn build(lab: &Lab, record: &Record) -> Result<(), ClusterError> {
 /// Waits until the keeper reports that every node accepts SSH connections.
 fn wait_until_ready(lab: &Lab, starter: ExitStatus) -> Result<(), ClusterError> {
     let deadline = Instant::now() + UP_TIMEOUT;
-    let mut empty_scans = 0;
+    let mut last_seen = Instant::now();
     loop {
         if lab.run.join("ready").exists() {
             return Ok(());
         }
         let scan = Instant::now();
-        let inits = processes::of_lab(&lab.name);
-        empty_scans = if inits.is_empty() { empty_scans + 1 } else { 0 };
-        if !starter.success() || empty_scans == EMPTY_SCANS || Instant::now() > deadline {
-            let log = fs::read_to_string(lab.run.join("log")).unwrap_or_default();
+        let is_alive = !processes::of_lab(&lab.name).is_empty();
+        if is_alive {
+            last_seen = scan;
+        }
+        let log = fs::read_to_string(lab.run.join("log")).unwrap_or_default();
+        let is_dead = !is_alive && (!log.trim().is_empty() || scan - last_seen > SILENT_DEATH);
+        if !starter.success() || is_dead || Instant::now() > deadline {
             return Err(ClusterError::failed(
                 format!("cannot start lab {}", lab.name),
                 if log.trim().is_empty() {
