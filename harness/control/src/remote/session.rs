@@ -323,7 +323,7 @@ impl Session {
             stdout,
             stderr,
             ending,
-        } = self.open_channel(call).await?;
+        } = self.start(call, !call.stdin.is_empty()).await?;
         let feed = async {
             // Fails if the command exits without reading all input, which is not an error.
             let _ = stdin.write_all(&call.stdin).await;
@@ -348,10 +348,14 @@ impl Session {
 
     /// Starts a command as root, under its time limit. A limit of zero means none.
     pub async fn open_channel(&self, call: &Call) -> Result<Channel, ControlError> {
+        self.start(call, true).await
+    }
+
+    async fn start(&self, call: &Call, has_input: bool) -> Result<Channel, ControlError> {
         let argv = self.argv(call);
         let argv: Vec<&str> = argv.iter().map(String::as_str).collect();
         match &self.transport {
-            Transport::Ssh(connection) => connection.start(&argv).await,
+            Transport::Ssh(connection) => connection.start(&argv, has_input).await,
             Transport::Exec(shells) => exec::start(&shells.exec, &argv),
         }
     }

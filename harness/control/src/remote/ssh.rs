@@ -69,7 +69,12 @@ impl Connection {
         Ok(Arc::new(opened))
     }
 
-    pub(super) async fn start(self: &Arc<Self>, argv: &[&str]) -> Result<Channel, ControlError> {
+    /// Without `has_input`, the caller must close the command's input at once.
+    pub(super) async fn start(
+        self: &Arc<Self>,
+        argv: &[&str],
+        has_input: bool,
+    ) -> Result<Channel, ControlError> {
         // A shell would drop the byte, and run another command.
         if let Some(argument) = argv.iter().find(|argument| argument.contains('\0')) {
             return Err(ControlError::Local {
@@ -79,8 +84,13 @@ impl Connection {
         }
         let mut child = self.spawn().await?;
         let mut stdin = child.stdin().take().expect("stdin is piped");
+        let command = if has_input {
+            login_shell::line(argv)
+        } else {
+            login_shell::whole_input(argv)
+        };
         // Fails if the login has ended, which its outputs and its ending explain.
-        let _ = stdin.write_all(login_shell::line(argv).as_bytes()).await;
+        let _ = stdin.write_all(command.as_bytes()).await;
         let stdout = child.stdout().take().expect("stdout is piped");
         let stderr = child.stderr().take().expect("stderr is piped");
         Ok(Channel {
