@@ -100,7 +100,10 @@ impl Chosen {
             Failure::Output(lines) => tools::tail(&lines),
         };
         if matches!(self.from, Location::Registry(..)) {
-            bail!("check that this version exists there. The client said:\n{shown}");
+            bail!(
+                "check that this version exists there, and that this machine can build it. The client \
+                 said:\n{shown}"
+            );
         }
         bail!("{}", secrets::mask(&shown));
     }
