@@ -11,6 +11,7 @@ pub(crate) mod launcher;
 mod page;
 mod promises;
 pub(crate) mod rediscovery;
+pub(crate) mod room;
 pub(crate) mod shrink;
 pub(crate) mod sweep;
 pub(crate) mod tryout;

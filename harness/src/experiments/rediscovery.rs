@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use ordeal_control::cluster;
 use serde::Serialize;
 
-use super::Place;
 use super::hunt::{Goal, Hunter, Options, standard};
+use super::{Place, room};
 use crate::exit::UsageError;
 use crate::playbook::matrix::{Cell, SingleRun};
 use crate::runner::{Plan, Progress};
@@ -50,7 +50,7 @@ pub(crate) fn hunt(
             let options = Options {
                 seed: cell.seed,
                 shard: 1,
-                labs: Options::usual_labs(),
+                labs: room::labs_max(),
                 goal: Goal::Symptom(symptom.to_owned()),
                 ..Options::default()
             };

@@ -11,6 +11,7 @@ use crate::cli::{Context, Exit, UsageError};
 use crate::experiments::Place;
 use crate::experiments::hunt::standard::{self, Search};
 use crate::experiments::hunt::{Goal, Hunter, Options};
+use crate::experiments::room;
 use crate::runner::{Plan, Progress};
 
 /// Search for schedules of faults that break a system, and shrink each failure
@@ -48,8 +49,8 @@ pub(super) struct Hunt {
     #[arg(long, value_name = "REGEX", value_parser = |text: &str| regex_lite::Regex::new(text).map(|_| text.to_owned()))]
     known: Vec<String>,
 
-    /// The most labs that search side by side, while processors are idle [default: three for each
-    /// processor, at most 16]
+    /// The most labs that search side by side, while processors are idle [default: six for each,
+    /// up to 24]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=32))]
     labs: Option<u8>,
 
@@ -105,7 +106,7 @@ impl Hunt {
             seed: self.seed,
             shard: self.shard.number,
             confirm: self.confirm,
-            labs: self.labs.map_or_else(Options::usual_labs, usize::from),
+            labs: self.labs.map_or_else(room::labs_max, usize::from),
             goal: if self.fail_fast {
                 Goal::First
             } else {

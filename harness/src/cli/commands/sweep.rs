@@ -1,6 +1,5 @@
 //! `ordeal sweep`: crashes a system at every call to its disk.
 
-use std::num::NonZero;
 use std::path::PathBuf;
 
 use clap::Args;
@@ -8,6 +7,7 @@ use ordeal_yaml::units::Span;
 
 use crate::cli::arguments::{Set, Shard};
 use crate::cli::{Context, Exit, UsageError};
+use crate::experiments::room;
 use crate::experiments::sweep::{self, Model, Options, playbooks};
 use crate::runner::{Plan, Progress};
 
@@ -60,7 +60,7 @@ pub(super) struct Sweep {
     #[arg(long, value_name = "I/N", default_value = "1/1")]
     shard: Shard,
 
-    /// Number of labs that work side by side [default: two for each processor, at most 8]
+    /// Most labs that work side by side, while processors are idle [default: six for each, up to 24]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=64))]
     labs: Option<u16>,
 }
@@ -79,14 +79,13 @@ impl Sweep {
         };
         let plan = base.and_then(|it| playbooks::recording(&it, context.place().kind()));
         let plan = plan.map_err(|error| UsageError(format!("{error:#}")))?;
-        let processors = std::thread::available_parallelism().map_or(1, NonZero::get);
         let options = Options {
             models: self.models.into_iter().collect(),
             time: self.time.0,
             is_quick: self.quick,
             fails_fast: self.fail_fast,
             shard: (self.shard.number, self.shard.of),
-            labs: self.labs.map_or((2 * processors).min(8), usize::from),
+            labs: self.labs.map_or_else(room::labs_max, usize::from),
         };
         let (summary, result) = sweep::run(
             &context.place(),

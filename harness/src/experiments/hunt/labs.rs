@@ -7,6 +7,7 @@ use ordeal_control::cluster::{self, Kind};
 
 use super::{FILE, Goal, Hunter, Record, show_time_left};
 use crate::experiments::launcher::{Launcher, Place, prepare_systems};
+use crate::experiments::room::{Load, Meter};
 use crate::experiments::shrink::{SearchLimits, shrink};
 use crate::runner::{Plan, Progress};
 use crate::store::RunFolder;
@@ -14,23 +15,13 @@ use crate::store::RunFolder;
 /// How long the processors are watched.
 const SAMPLE: Duration = Duration::from_secs(3);
 
-/// A lab begins a run only while this many processors are idle.
-const IDLE_MIN: f64 = 0.4;
-
-/// The time that all processors have been idle since the boot.
-fn idle_seconds() -> Option<f64> {
-    let uptime = std::fs::read_to_string("/proc/uptime").ok()?;
-    uptime.split_whitespace().nth(1)?.parse().ok()
-}
-
 /// Waits until the machine has room for another run. Returns false if that is no longer wanted.
 fn wait_for_room(door: &Mutex<()>, is_wanted: impl Fn() -> bool) -> bool {
     let _turn = door.lock().expect("no lab panics");
     while is_wanted() {
-        let (began, before) = (Instant::now(), idle_seconds());
+        let meter = Meter::start();
         std::thread::sleep(SAMPLE);
-        let idle = idle_seconds().zip(before).map(|(now, before)| now - before);
-        if idle.is_some_and(|it| it / began.elapsed().as_secs_f64() >= IDLE_MIN) {
+        if meter.load() == Load::Light {
             return is_wanted();
         }
     }

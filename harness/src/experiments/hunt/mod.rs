@@ -75,14 +75,6 @@ pub(crate) struct Options {
     pub(crate) goal: Goal,
 }
 
-impl Options {
-    /// Most of an episode is waiting, and a lab only begins one while processors are idle.
-    pub(crate) fn usual_labs() -> usize {
-        let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        (3 * processors).min(16)
-    }
-}
-
 /// What ends a hunt before its time is over. It does not guide the search.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) enum Goal {
@@ -206,7 +198,8 @@ impl Hunter {
             return Ok(());
         }
         let name = format!("hunt-{:.8}.html", sha256(self.tracks[0].id.as_bytes()));
-        self.summary.write_page(self.place.store.join(name))
+        let system = &self.tracks[0].plan.system.definition.name;
+        self.summary.write_page(system, self.place.store.join(name))
     }
 
     pub(crate) fn plans(&self) -> impl Iterator<Item = &Plan> {

@@ -76,7 +76,7 @@ impl Summary {
     }
 
     /// Writes the page into the store, beside the runs.
-    pub(super) fn write_page(&mut self, path: PathBuf) -> anyhow::Result<()> {
+    pub(super) fn write_page(&mut self, system: &str, path: PathBuf) -> anyhow::Result<()> {
         let (kinds, idle): (Vec<_>, Vec<_>) =
             self.faults.keys().partition(|it| self.faults[*it] > 0);
         let values = minijinja::context! {
@@ -91,7 +91,7 @@ impl Summary {
             many(self.runs, "run")
         );
         let html = page::render(
-            "Hunt",
+            &format!("Hunt on {system}"),
             &headline,
             self.exit(),
             include_str!("page.html"),

@@ -1,6 +1,6 @@
 //! Decides what each lab does next: confirm a cause with a real run, or try a further state.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
+use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
@@ -8,6 +8,7 @@ use anyhow::Result;
 use super::Options;
 use super::outcomes::{Entry, Outcome, Outcomes, causes};
 use super::points::Point;
+use crate::experiments::room::{self, Load};
 use crate::runner::rebuilt::Attempt;
 
 /// A cause that this many real runs have not shown stays unconfirmed.
@@ -16,8 +17,8 @@ const CONFIRMATIONS_MAX: usize = 6;
 /// A call that has not occurred in this many real runs is not reached.
 const RUNS_TO_REACH: usize = 3;
 
-/// A state that takes less than this does not count as a hang.
-const STUCK_MIN: Duration = Duration::from_secs(30);
+/// On a full machine, one lab still rebuilds states, and one runs real faults.
+const WIDTH_MIN: usize = 2;
 
 /// A step of a rebuilt state may take this many times as long as is usual, and at least
 /// [`PATIENCE_MIN`].
@@ -32,15 +33,13 @@ pub(super) enum Task {
     Run(usize, usize),
 }
 
-/// What a lab is for. A run that confirms a hang waits for minutes, and uses no processor.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Role {
-    /// A lab keeps to one way of trying states, because changing it costs a deployment.
-    Try {
-        prefers_runs: bool,
-    },
-    Confirm,
-    Both,
+/// The answer to a lab that asks for work.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Next {
+    Take(Task),
+    /// The machine is busy, or another lab may yet find something to confirm.
+    Wait,
+    End,
 }
 
 /// The time that the rebuilt states which have passed took.
@@ -61,12 +60,14 @@ pub(super) struct Agenda<'a> {
     /// The states of classes that have failed. They are slow, and seldom show anything new.
     postponed: VecDeque<usize>,
     failed_classes: HashSet<&'a str>,
-    /// The states of causes that a lab is working on.
-    confirming: BTreeSet<usize>,
+    /// The states that labs are working on.
+    busy: BTreeSet<usize>,
+    /// The number of labs that have had a task.
+    started: usize,
+    /// The most labs that may work now.
+    width: usize,
     /// The states that were rebuilt with all the time that the system may take.
     patient: BTreeSet<usize>,
-    /// The other states that labs are working on, and since when.
-    trying: BTreeMap<usize, Instant>,
     /// A moving average of the longest step of the states that have passed.
     usual: Duration,
     deadline: Instant,
@@ -91,9 +92,10 @@ impl<'a> Agenda<'a> {
             queue: VecDeque::new(),
             postponed: VecDeque::new(),
             failed_classes: HashSet::new(),
-            confirming: BTreeSet::new(),
+            busy: BTreeSet::new(),
+            started: 0,
+            width: room::processors().max(WIDTH_MIN),
             patient: BTreeSet::new(),
-            trying: BTreeMap::new(),
             usual: recovery,
             deadline: Instant::now() + options.time,
             options,
@@ -134,7 +136,7 @@ impl<'a> Agenda<'a> {
     }
 
     pub(super) fn has_work(&self) -> bool {
-        !self.is_closed() && (!self.queue.is_empty() || self.confirmation(true).is_some())
+        !self.is_closed() && (!self.queue.is_empty() || self.confirmation().is_some())
     }
 
     pub(super) fn is_closed(&self) -> bool {
@@ -146,36 +148,52 @@ impl<'a> Agenda<'a> {
         self.deadline = Instant::now();
     }
 
-    /// A lab that [only confirms](Role::Confirm) has to wait for work as long as this is true.
-    pub(super) fn may_find_more(&self) -> bool {
-        !self.is_closed()
-            && (!self.trying.is_empty() || !self.queue.is_empty() || !self.postponed.is_empty())
+    /// Lets one more lab work, or one fewer. A lab that waits for a hanging system so gets a stand-in.
+    pub(super) fn adapt(&mut self, load: Load) {
+        match load {
+            Load::Light if self.busy.len() >= self.width => self.width += 1,
+            Load::Full => self.width = (self.width - 1).max(WIDTH_MIN),
+            Load::Light | Load::Right => {}
+        }
     }
 
-    pub(super) fn next(&mut self, role: Role) -> Option<Task> {
+    /// The labs are numbered from 0. A further one only starts if all others are busy, because that takes seconds.
+    pub(super) fn next(&mut self, lab: usize) -> Next {
         if self.is_closed() {
-            return None;
+            return Next::End;
         }
-        let may_wait = !matches!(role, Role::Try { .. }) || self.queue.is_empty();
-        if let Some(task @ (Task::Rebuild(point, _) | Task::Run(point, _))) =
-            self.confirmation(may_wait)
-        {
-            self.confirming.insert(point);
-            self.patient
-                .extend(matches!(task, Task::Rebuild(_, None)).then_some(point));
-            return Some(task);
+        let is_needed = lab < self.started || (lab, self.busy.len()) == (self.started, lab);
+        if !is_needed || self.busy.len() >= self.width {
+            return Next::Wait;
         }
-        if role == Role::Confirm && !self.needs_stand_in() {
-            return None;
-        }
+        // A lab keeps to one way of trying states, because changing it costs a deployment.
+        let prefers_runs = !lab.is_multiple_of(2);
+        let Some(task) = self.confirmation().or_else(|| self.trial(prefers_runs)) else {
+            if self.busy.is_empty() {
+                self.close();
+            }
+            return Next::Wait;
+        };
+        let (Task::Rebuild(point, _) | Task::Run(point, _)) = task;
+        self.busy.insert(point);
+        self.patient
+            .extend(matches!(task, Task::Rebuild(_, None)).then_some(point));
+        self.started = self.started.max(lab + 1);
+        Next::Take(task)
+    }
+
+    /// The next state that has not been tried.
+    fn trial(&mut self, prefers_runs: bool) -> Option<Task> {
         let point = loop {
             let is_postponed = self.queue.is_empty();
-            let point = self.take(role).or_else(|| self.postponed.pop_front())?;
+            let point = self
+                .take(prefers_runs)
+                .or_else(|| self.postponed.pop_front())?;
             let (class, is_rebuilt) = (
                 &*self.points[point].class,
                 self.outcomes.all[point].rebuilt.is_some(),
             );
-            if is_rebuilt || self.confirming.contains(&point) {
+            if is_rebuilt || self.busy.contains(&point) {
                 continue;
             }
             if !is_postponed && self.failed_classes.contains(class) {
@@ -184,27 +202,14 @@ impl<'a> Agenda<'a> {
                 break point;
             }
         };
-        self.trying.insert(point, Instant::now());
         Some(match self.points[point].contents {
             Some(_) => self.rebuild(point),
             None => Task::Run(point, self.outcomes.all[point].runs.len()),
         })
     }
 
-    /// True if a lab that tries states is waiting for a system that hangs, and none works in its place.
-    fn needs_stand_in(&self) -> bool {
-        let limit = STUCK_MIN.max(2 * PATIENCE_FACTOR * self.usual);
-        let working = self
-            .trying
-            .values()
-            .filter(|it| it.elapsed() < limit)
-            .count();
-        working < self.trying.len().min(self.options.labs)
-    }
-
     /// The next state of the kind that a lab prefers, unless only the other kind has untried classes.
-    fn take(&mut self, role: Role) -> Option<usize> {
-        let prefers_runs = matches!(role, Role::Try { prefers_runs: true } | Role::Confirm);
+    fn take(&mut self, prefers_runs: bool) -> Option<usize> {
         let rank = |at: &usize| {
             let point = &self.points[self.queue[*at]];
             (
@@ -232,16 +237,15 @@ impl<'a> Agenda<'a> {
     }
 
     /// The next attempt at the cause that has had the fewest. The search for its first state comes before real
-    /// runs, which need a lab that `may_wait`.
-    fn confirmation(&self, may_wait: bool) -> Option<Task> {
+    /// runs.
+    fn confirmation(&self) -> Option<Task> {
         if self.failed_classes.is_empty() {
             return None;
         }
         let (points, all) = (self.points, &self.outcomes.all);
         let open = causes(points, all).into_iter().filter_map(|cause| {
             if let Some(point) = cause.earlier {
-                let is_free =
-                    !self.confirming.contains(&point) && !self.trying.contains_key(&point);
+                let is_free = !self.busy.contains(&point);
                 return is_free.then(|| ((0, false), self.rebuild(point)));
             }
             let weakest = points[cause.points[0]].model;
@@ -255,7 +259,7 @@ impl<'a> Agenda<'a> {
             let is_open = cause
                 .proven(points, all)
                 .is_none_or(|it| points[it].model > weakest)
-                && cause.points.iter().all(|it| !self.confirming.contains(it));
+                && cause.points.iter().all(|it| !self.busy.contains(it));
             // The machine may only have been busy.
             let was_hasty = |it: &&usize| {
                 runs > 0
@@ -272,7 +276,7 @@ impl<'a> Agenda<'a> {
             };
             // A run that confirms a hang keeps its lab for a minute.
             let is_slow = all[own[0]].trouble().is_some_and(|it| it.has_timed_out);
-            (is_open && may_wait).then_some(((runs + usize::from(is_slow), is_slow), task))
+            is_open.then_some(((runs + usize::from(is_slow), is_slow), task))
         });
         open.min_by_key(|(rank, _)| *rank).map(|(_, task)| task)
     }
@@ -286,8 +290,7 @@ impl<'a> Agenda<'a> {
             self.timing.harness_seconds += whole.saturating_sub(attempt.waited).as_secs_f64();
         }
         let point = entry.point;
-        self.trying.remove(&point);
-        self.confirming.remove(&point);
+        self.busy.remove(&point);
         self.outcomes.add(entry)?;
         self.review(point);
         Ok(())

@@ -7,7 +7,7 @@ use anyhow::Result;
 use ordeal_checker::Verdict;
 use ordeal_control::Control;
 
-use super::agenda::{Agenda, Role, Task};
+use super::agenda::{Agenda, Next, Task};
 use super::outcomes::{Entry, Outcome};
 use super::playbooks;
 use super::points::{Model, Point};
@@ -18,8 +18,8 @@ use crate::runner::{Plan, Progress};
 use crate::store::RunFolder;
 use crate::verdict::{Coverage, FaultRecord, RECOVERY, Results};
 
-/// How often a lab that only confirms looks for work.
-const IDLE_INTERVAL: Duration = Duration::from_millis(500);
+/// How often a lab that waits asks for work.
+const IDLE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// What all labs share.
 pub(super) struct Work<'a> {
@@ -36,8 +36,8 @@ impl<'a> Work<'a> {
     }
 
     /// Takes tasks until there are none. An error or an interruption ends the work of all labs.
-    pub(super) fn in_lab(&self, place: &Place, role: Role) -> Result<()> {
-        let Some(first) = self.next(role) else {
+    pub(super) fn in_lab(&self, place: &Place, lab: usize) -> Result<()> {
+        let Some(first) = self.next(lab) else {
             return Ok(());
         };
         let worked = Launcher::scope(
@@ -53,7 +53,7 @@ impl<'a> Work<'a> {
                 };
                 let mut tasks = [first]
                     .into_iter()
-                    .chain(std::iter::from_fn(|| self.next(role)));
+                    .chain(std::iter::from_fn(|| self.next(lab)));
                 let worked = tasks.try_for_each(|task| lane.take(task));
                 launcher.block_on(async { drop(lane) });
                 worked
@@ -63,15 +63,14 @@ impl<'a> Work<'a> {
         worked.inspect_err(|_| self.agenda().close())
     }
 
-    fn next(&self, role: Role) -> Option<Task> {
+    fn next(&self, lab: usize) -> Option<Task> {
         loop {
-            let mut agenda = self.agenda();
-            let task = agenda.next(role);
-            if task.is_some() || role != Role::Confirm || !agenda.may_find_more() {
-                return task;
+            let next = self.agenda().next(lab);
+            match next {
+                Next::Take(task) => return Some(task),
+                Next::Wait => std::thread::sleep(IDLE_INTERVAL),
+                Next::End => return None,
             }
-            drop(agenda);
-            std::thread::sleep(IDLE_INTERVAL);
         }
     }
 }
@@ -226,6 +225,7 @@ fn outcome(results: &Results, fault: usize, model: Model) -> Outcome {
             reason,
             anomaly: None,
             has_timed_out: false,
+            is_of_harness: !results.harness.ok,
         }),
         _ => Outcome::Passed,
     }

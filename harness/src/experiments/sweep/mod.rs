@@ -6,6 +6,7 @@
 
 mod agenda;
 mod lane;
+mod order;
 mod outcomes;
 pub(crate) mod playbooks;
 mod points;
@@ -28,12 +29,13 @@ use ordeal_control::digest::sha256;
 use serde_json::json;
 
 use super::launcher::{Launcher, Place, lab_name, prepare_systems};
+use super::room::Meter;
 use crate::exit::UsageError;
 use crate::runner::{Plan, Progress};
 use crate::runtime::on_new_thread;
 use crate::store::{self, RunFolder};
 use crate::verdict::Results;
-use agenda::{Agenda, Role};
+use agenda::Agenda;
 use lane::Work;
 use outcomes::Outcomes;
 pub(crate) use points::Model;
@@ -41,12 +43,15 @@ pub(crate) use summary::Summary;
 use timeline::Timeline;
 
 /// The version of the rules that number the states. A sweep is only continued under the same ones.
-const NUMBERING: u32 = 2;
+const NUMBERING: u32 = 3;
 
 /// The file with the name of the recorded run, once there is one.
 const RECORDED: &str = "recorded";
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+
+/// How often the number of labs at work follows the machine's load.
+const LOAD_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) struct Options {
     /// Empty for the default ones.
@@ -57,6 +62,7 @@ pub(crate) struct Options {
     pub(crate) fails_fast: bool,
     /// Its number, and the number of shards.
     pub(crate) shard: (usize, usize),
+    /// The most labs that work side by side.
     pub(crate) labs: usize,
 }
 
@@ -82,6 +88,7 @@ pub(crate) fn run(
             }
         }
     }
+    notes.extend(playbooks::unused_removals(plan));
     place.check(plan)?;
     prepare_systems(plan, place.kind(), progress)?;
     let (folder, _lock) = open_folder(place, plan, &options)?;
@@ -93,7 +100,10 @@ pub(crate) fn run(
     let recorded = recorded_run(&own, &folder, plan, &options, progress)?;
     let results: Results = recorded.read_json("results.json")?;
     if results.verdict == Verdict::Invalid {
-        return Ok((Summary::of_recording(&folder, &recorded, &results)?, Ok(())));
+        return Ok((
+            Summary::of_recording(&folder, plan, &recorded, &results)?,
+            Ok(()),
+        ));
     }
     let missed = results.faults.iter().filter(|it| !it.is_effective());
     notes.extend(
@@ -107,7 +117,7 @@ pub(crate) fn run(
             .as_ref()
             .map(|why| format!("no state is rebuilt, and each needs a real run: {why}")),
     );
-    let points = points::all(&timeline, &options.models);
+    let points = order::sorted(&timeline, points::all(&timeline, &options.models));
     // Each shard has a recording of its own, and classes have the same names in all of them.
     let is_own = |at: &usize| {
         let digest =
@@ -211,50 +221,32 @@ fn recorded_nodes(run: &RunFolder, plan: &Plan) -> Result<Vec<String>> {
     Ok(names.take(plan.system.nodes.len()).collect())
 }
 
-/// The selected cluster. If it is a lab, further ones work beside it, and as many are there to confirm
-/// causes. All labs have the same addresses.
-fn labs(place: &Place, count: usize) -> Vec<(Place, Role)> {
-    if place.kind() != Kind::Lab {
-        return vec![(place.clone(), Role::Both)];
-    }
-    let others = (2..=2 * count).map(|number| {
-        let role = if number <= count {
-            Role::Try {
-                prefers_runs: number.is_multiple_of(2),
-            }
-        } else {
-            Role::Confirm
-        };
-        (place.sibling("sweep", number), role)
-    });
-    [(
-        place.clone(),
-        Role::Try {
-            prefers_runs: false,
-        },
-    )]
-    .into_iter()
-    .chain(others)
-    .collect()
+/// The selected cluster. If it is a lab, further ones can work beside it. All labs have the same addresses.
+fn labs(place: &Place, count: usize) -> Vec<Place> {
+    let count = if place.kind() == Kind::Lab { count } else { 1 };
+    let others = (2..=count).map(|number| place.sibling("sweep", number));
+    [place.clone()].into_iter().chain(others).collect()
 }
 
-fn work_in(
-    labs: &[(Place, Role)],
-    work: &Work<'_>,
-    shard: &[usize],
-    progress: &Progress,
-) -> Result<()> {
+fn work_in(labs: &[Place], work: &Work<'_>, shard: &[usize], progress: &Progress) -> Result<()> {
     std::thread::scope(|scope| {
-        let threads: Vec<_> = labs
-            .iter()
-            .map(|(place, role)| scope.spawn(|| work.in_lab(place, *role)))
+        let threads: Vec<_> = (0..)
+            .zip(labs)
+            .map(|(lab, place)| scope.spawn(move || work.in_lab(place, lab)))
             .collect();
-        let mut shown = None::<Instant>;
+        let (mut shown, mut announced) = (None::<Instant>, BTreeSet::new());
+        let (mut meter, mut measured) = (Meter::start(), Instant::now());
         progress.phase("sweep");
         while threads.iter().any(|it| !it.is_finished()) {
             if shown.is_none_or(|it| it.elapsed() >= PROGRESS_INTERVAL) {
-                progress.log(&summary::progress(work, shard));
+                for line in summary::progress(work, shard, &mut announced) {
+                    progress.log(&line);
+                }
                 shown = Some(Instant::now());
+            }
+            if measured.elapsed() >= LOAD_INTERVAL {
+                work.agenda().adapt(meter.load());
+                (meter, measured) = (Meter::start(), Instant::now());
             }
             std::thread::sleep(Duration::from_millis(50));
         }

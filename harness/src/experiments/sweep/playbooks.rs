@@ -78,6 +78,20 @@ pub(crate) fn of_system(
     Ok(plan)
 }
 
+/// A note for each removal that the system defines, and that no workload uses.
+pub(super) fn unused_removals(plan: &Plan) -> Vec<String> {
+    let loads = &plan.loaded.playbook.workloads;
+    let defined = plan.system.definition.operations.keys();
+    let unused = defined.filter(|f| loads.iter().all(|it| !it.mix.contains_key(*f)));
+    let notes = unused.filter_map(|f| {
+        let kind = loads.iter().find(|it| it.kind.is_removal(f))?.kind.name();
+        Some(format!(
+            "`{f}` is not used; name it `{kind}.{f}` in the system file if it suits that workload"
+        ))
+    });
+    notes.collect()
+}
+
 fn changed(plan: &Plan, change: impl FnOnce(&mut Playbook)) -> Result<Plan> {
     let mut loaded = plan.loaded.clone();
     change(&mut loaded.playbook);

@@ -1,7 +1,7 @@
-//! The distinct states of a recorded run, their classes, and the order in which they are tried.
+//! The distinct states of a recorded run, and their classes.
 //!
 //! A class has the states that are alike: the same model and call, and for rebuilt states the same call before
-//! it and operation in progress. Classes only order the states. *Suspect* states come first: a write was
+//! it and operation in progress. Classes only [order](super::order) the states. A state is *suspect* if a write was
 //! acknowledged, although most disks are as they were when it was sent.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -75,6 +75,8 @@ pub(super) struct Point {
     pub(super) suspicion: Option<String>,
     /// The last call that the state lacks.
     pub(super) culprit: String,
+    /// The call that sets a rebuilt state apart: the last change that it has lost, or else the last one that it has.
+    pub(super) last_change: Option<usize>,
     /// The operation or chore that has made the last change before it, or the change that is lost.
     pub(super) activity: Option<String>,
 }
@@ -93,6 +95,7 @@ impl Point {
             is_repetition: false,
             suspicion: None,
             culprit: timeline.culprit(step),
+            last_change: None,
             activity: None,
         }
     }
@@ -109,7 +112,7 @@ impl Point {
     }
 
     /// Its class without the operation in progress.
-    fn family(&self, timeline: &Timeline) -> String {
+    pub(super) fn family(&self, timeline: &Timeline) -> String {
         let previous = timeline.previous(self.step).map(|it| timeline.name(it));
         let options = (
             self.model,
@@ -156,7 +159,7 @@ pub(super) fn hash(value: impl Hash) -> u64 {
     hasher.finish()
 }
 
-/// The states of some models, in the order in which they are tried: one of each class, and then the rest.
+/// The states of some models.
 pub(super) fn all(timeline: &Timeline, models: &BTreeSet<Model>) -> Vec<Point> {
     let crashes = models
         .iter()
@@ -188,50 +191,7 @@ pub(super) fn all(timeline: &Timeline, models: &BTreeSet<Model>) -> Vec<Point> {
     if models.contains(&Model::Damage) {
         points.extend(damaged(timeline));
     }
-    ordered(timeline, points)
-}
-
-/// Among the first states of the classes, those come first that differ most from the ones before them.
-fn ordered(timeline: &Timeline, points: Vec<Point>) -> Vec<Point> {
-    let (mut in_class, mut in_group) = (HashMap::new(), HashMap::new());
-    let count = |counts: &mut HashMap<String, usize>, key| {
-        *counts.entry(key).and_modify(|it| *it += 1).or_default()
-    };
-    let mut ranked = Vec::new();
-    for mut point in points {
-        let (round, is_real) = (
-            count(&mut in_class, point.class.clone()),
-            point.contents.is_none(),
-        );
-        point.is_repetition = round > 0;
-        let is_early = is_real && timeline.stage(point.step) == Stage::FirstStart;
-        let group = match &point.suspicion {
-            Some(suspicion) => format!("{:?} {suspicion}", point.model),
-            None if is_real => {
-                format!("{:?} {is_early} {}", point.model, timeline.name(point.step))
-            }
-            None => point.family(timeline),
-        };
-        let turn = if round == 0 {
-            count(&mut in_group, group)
-        } else {
-            0
-        };
-        let is_plain = point.suspicion.is_none();
-        ranked.push((
-            (
-                point.is_repetition,
-                is_real,
-                round,
-                is_early,
-                turn,
-                is_plain,
-            ),
-            point,
-        ));
-    }
-    ranked.sort_by_key(|(rank, _)| *rank);
-    ranked.into_iter().map(|(_, point)| point).collect()
+    points
 }
 
 /// The rebuilt states of a model, the latest first. Of states with equal contents, and no new operation
@@ -289,9 +249,13 @@ fn rebuilt(
                     && !survivals[node].keeps(change, changes[node])
             };
             let lost = cut.and_then(|_| (0..step).rfind(is_lost));
+            let is_visible = |at: &usize| timeline.change(*at).effect.is_visible();
             let mut point = Point {
                 is_mid_write,
                 contents: Some(contents),
+                last_change: lost
+                    .or(is_mid_write.then_some(step))
+                    .or_else(|| (0..step).rfind(is_visible)),
                 suspicion: suspicion.clone(),
                 activity: lost
                     .or(is_mid_write.then_some(step))

@@ -17,13 +17,17 @@ use super::points::{Model, Point};
 use super::strip::{self, Cell};
 use crate::exit::Exit;
 use crate::experiments::page;
+use crate::report::many;
 use crate::runner::Plan;
 use crate::store::RunFolder;
+use crate::store::record::Setup;
 use crate::verdict::Results;
 
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct Summary {
     verdict: &'static str,
+    /// `etcd 3.4.16 on 1 node`
+    system: String,
     /// True if every state was tried.
     is_complete: bool,
     total: Counts,
@@ -65,6 +69,8 @@ struct Finding {
     /// For each node: the archive of its data, and the command that starts the server on that.
     archives: Vec<(PathBuf, String)>,
     strip: Vec<Cell>,
+    /// True if the harness has failed, so that nothing is known about these states.
+    is_of_harness: bool,
 }
 
 fn is_tried(attempts: &Attempts) -> bool {
@@ -111,8 +117,12 @@ impl fmt::Display for Counts {
     }
 }
 
-/// A line for a sweep in progress.
-pub(super) fn progress(work: &Work<'_>, shard: &[usize]) -> String {
+/// The lines for a sweep in progress: the findings whose states are not `announced` yet, and the counts.
+pub(super) fn progress(
+    work: &Work<'_>,
+    shard: &[usize],
+    announced: &mut BTreeSet<usize>,
+) -> Vec<String> {
     let agenda = work.agenda();
     let all = &agenda.outcomes.all;
     let end = if agenda.is_closed() {
@@ -121,15 +131,19 @@ pub(super) fn progress(work: &Work<'_>, shard: &[usize]) -> String {
         ""
     };
     let causes = causes(work.points, all);
-    let proven = causes
+    let proven: Vec<usize> = causes
         .iter()
-        .filter(|it| it.proven(work.points, all).is_some())
-        .count();
-    let counts = Counts::of(work.points, all, shard.iter());
-    format!(
-        "{counts}; findings: {proven}, candidates: {}{end}",
-        causes.len() - proven
-    )
+        .filter_map(|it| it.proven(work.points, all))
+        .collect();
+    let new = proven.iter().filter(|it| announced.insert(**it));
+    let new = new.map(|it| format!("found: {}", work.points[*it].describe(work.timeline)));
+    let counts = format!(
+        "{}; findings: {}, candidates: {}{end}",
+        Counts::of(work.points, all, shard.iter()),
+        proven.len(),
+        causes.len() - proven.len()
+    );
+    new.chain([counts]).collect()
 }
 
 impl Finding {
@@ -171,6 +185,7 @@ impl Summary {
     /// The summary of a sweep whose recorded run is invalid already.
     pub(super) fn of_recording(
         folder: &Path,
+        plan: &Plan,
         recorded: &RunFolder,
         results: &Results,
     ) -> Result<Summary> {
@@ -184,7 +199,7 @@ impl Summary {
             notes: vec!["no state was tried, because the recorded run is invalid".into()],
             ..Summary::default()
         };
-        summary.store(folder, recorded)
+        summary.store(folder, plan, recorded)
     }
 
     pub(super) fn new(
@@ -236,6 +251,7 @@ impl Summary {
                 states: cause.points.len(),
                 runs: cause.points.iter().map(|it| all[*it].runs.len()).sum(),
                 strip: strip::around(work.timeline, &points[at]),
+                is_of_harness: all[at].trouble().is_some_and(|it| it.is_of_harness),
                 ..Finding::default()
             };
             let Some((run, _)) = all[at].proof() else {
@@ -252,10 +268,17 @@ impl Summary {
                 .shown_by(run.path(), &run.read_json("results.json")?),
             );
         }
-        summary.store(folder, work.recorded)
+        summary.store(folder, work.plan, work.recorded)
     }
 
-    fn store(mut self, folder: &Path, recorded: &RunFolder) -> Result<Summary> {
+    fn store(mut self, folder: &Path, plan: &Plan, recorded: &RunFolder) -> Result<Summary> {
+        let version = Setup::read(recorded.path()).and_then(|it| it.server_version());
+        self.system = format!(
+            "{}{} on {}",
+            plan.system.definition.name,
+            version.map(|it| format!(" {it}")).unwrap_or_default(),
+            many(plan.system.nodes.len(), "node")
+        );
         self.verdict = page::verdict(self.exit());
         self.is_complete = self.total.states > 0 && self.total.states_tried == self.total.states;
         (self.recorded_run, self.page) = (recorded.path().to_owned(), folder.join("report.html"));
@@ -264,7 +287,7 @@ impl Summary {
             folder => format!("{}/", folder.display()),
         };
         let html = page::render(
-            "Sweep",
+            &format!("Sweep of {}", self.system),
             &self.headline(),
             self.exit(),
             include_str!("page.html"),
@@ -283,6 +306,8 @@ impl Summary {
             self.total.classes > 0 && self.total.classes_tried == self.total.classes;
         if !self.findings.is_empty() {
             Exit::Invalid
+        } else if self.has_harness_failed() {
+            Exit::Harness
         } else if has_all_classes && self.unconfirmed.is_empty() {
             Exit::Valid
         } else {
@@ -290,11 +315,18 @@ impl Summary {
         }
     }
 
+    fn has_harness_failed(&self) -> bool {
+        self.unconfirmed.iter().any(|it| it.is_of_harness)
+    }
+
     fn headline(&self) -> String {
         let total = &self.total;
         match (self.findings.len(), self.unconfirmed.len()) {
             (1, _) => "invalid: 1 finding".into(),
             (count @ 2.., _) => format!("invalid: {count} findings"),
+            _ if self.has_harness_failed() => {
+                "unknown: the harness has failed in some states".into()
+            }
             (_, 1..) => {
                 "unknown: some states have failed, and no real run has confirmed that so far".into()
             }
@@ -364,6 +396,7 @@ impl fmt::Display for Summary {
         for note in &self.notes {
             writeln!(f, "note: {note}")?;
         }
+        writeln!(f, "{}", self.system)?;
         for (model, counts) in &self.models {
             writeln!(f, "{:<7} {counts}", model.name())?;
         }

@@ -5,6 +5,7 @@ use ordeal_injector::Call;
 use ordeal_injector::crash::{Access, Change, Effect, Kind, Recording};
 use serde_json::json;
 
+use super::order;
 use super::outcomes::{Attempts, Entry, Outcome, Outcomes, causes};
 use super::points::{self, Model, Point};
 use super::strip::{self, Mark};
@@ -76,7 +77,10 @@ fn timeline(writes: usize) -> Timeline {
 }
 
 fn points(timeline: &Timeline, models: &[Model]) -> Vec<Point> {
-    points::all(timeline, &models.iter().copied().collect())
+    order::sorted(
+        timeline,
+        points::all(timeline, &models.iter().copied().collect()),
+    )
 }
 
 fn failed() -> Outcome {
@@ -86,6 +90,7 @@ fn failed() -> Outcome {
         reason,
         anomaly: None,
         has_timed_out: false,
+        is_of_harness: false,
     })
 }
 
@@ -129,6 +134,19 @@ fn one_state_of_each_class_comes_first_and_no_state_is_dropped() {
         all.iter().filter(|it| it.model == Model::Kill).count(),
         4 * 20
     );
+}
+
+#[test]
+fn states_in_the_middle_of_an_update_come_before_those_after_a_write() {
+    let timeline = timeline(20);
+    let all = points(&timeline, &[Model::Kill]);
+    let first = all[..4].iter().map(|it| {
+        let last = &timeline.steps[it.last_change.unwrap_or_default()];
+        (last.call, it.is_mid_write)
+    });
+    let first: Vec<_> = first.collect();
+    assert!(first[..3].contains(&(Call::Create, false)), "{first:?}");
+    assert!(!first.contains(&(Call::Write, false)), "{first:?}");
 }
 
 #[test]

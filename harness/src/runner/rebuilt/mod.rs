@@ -78,6 +78,9 @@ pub(crate) struct Trouble {
     pub(crate) anomaly: Option<String>,
     /// True if more time might have helped.
     pub(crate) has_timed_out: bool,
+    /// True if the harness has failed.
+    #[serde(default)]
+    pub(crate) is_of_harness: bool,
 }
 
 impl Trouble {
@@ -129,6 +132,7 @@ fn trouble(symptom: Symptom, reason: impl AsRef<str>, has_timed_out: bool) -> Tr
         reason: secrets::mask(reason.as_ref()).into_owned(),
         anomaly: None,
         has_timed_out,
+        is_of_harness: false,
     }
 }
 
