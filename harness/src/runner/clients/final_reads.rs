@@ -242,6 +242,9 @@ impl Reader<'_> {
                     self.lock().has_read(number, queue, Instant::now());
                     let is_sure = self.knows_all_writes || !read.may_lag();
                     let converged = self.lock().converged;
+                    if progress == Progress::Behind && began >= converged {
+                        worker.shared.stop_removals();
+                    }
                     if (progress == Progress::Complete && is_sure) || began >= converged {
                         continue;
                     }

@@ -74,6 +74,16 @@ fn plan(folder: &Path, address: &str, kind: Kind, settings: &str) -> Plan {
 }
 
 async fn run(kind: Kind, settings: &str, misbehaviour: Misbehaviour) -> Results {
+    run_rounds(kind, settings, misbehaviour, 1).await
+}
+
+/// Between two rounds of operations, the clients read everything back.
+async fn run_rounds(
+    kind: Kind,
+    settings: &str,
+    misbehaviour: Misbehaviour,
+    rounds: u32,
+) -> Results {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let server = Server::new(kind.name(), misbehaviour);
@@ -87,13 +97,20 @@ async fn run(kind: Kind, settings: &str, misbehaviour: Misbehaviour) -> Results 
     let recording = Recording::new(&recorder, &tally);
     let (_stop, stopped) = watch::channel(false);
     tally.enter(Period::After);
-    let workers = run_workers(workers, recording.clone(), stopped).await;
+    let mut workers = run_workers(workers, recording.clone(), stopped.clone()).await;
     server.lock().unwrap().begin_final_reads();
     tally.enter(Period::Final);
     let sources = final_reads::Sources {
         members: vec![0, 1, 2],
         recovered: Vec::new(),
     };
+    for _ in 1..rounds {
+        final_reads::read(&plan, &mut workers, &sources, &*recording).await;
+        for worker in &mut workers {
+            worker.left = 200;
+        }
+        workers = run_workers(workers, recording.clone(), stopped.clone()).await;
+    }
     final_reads::run(&plan, workers, &sources, &*recording).await;
     recorder.finish();
     serving.abort();
@@ -170,6 +187,19 @@ async fn a_replica_may_catch_up_within_the_time_to_converge() {
     for (kind, requests) in [(named("set"), 2), (named("log"), 8)] {
         let results = run(kind, "keys: 1, converge: 10m", Misbehaviour::Lag(requests)).await;
         assert_eq!(results.exit_code, 0, "{kind:?}: {results:#?}");
+    }
+}
+
+#[tokio::test]
+async fn no_removal_follows_a_read_back_that_has_missed_records() {
+    let settings = "clients: 1, keys: 1, converge: 0s, mix: {send: 30, poll: 1, purge: 1}";
+    for (misbehaviour, goes_on) in [(Misbehaviour::LoseLate, false), (Misbehaviour::None, true)] {
+        let purges = async |rounds| {
+            let results = run_rounds(named("log"), settings, misbehaviour, rounds).await;
+            assert_eq!(results.verdict == Verdict::Valid, goes_on, "{results:#?}");
+            results.figures.functions["purge"].total()
+        };
+        assert_eq!(purges(2).await > purges(1).await, goes_on);
     }
 }
 

@@ -289,6 +289,10 @@ impl Server {
                 next.into()
             }
             "poll" => self.poll(key, op.process),
+            "purge" => {
+                self.journal(key).writes.clear();
+                Value::Null
+            }
             "dequeue" if self.misbehaviour == Misbehaviour::Invent && self.is_due() => {
                 INVENTED.into()
             }

@@ -31,6 +31,7 @@ struct State {
     /// For each queue and item: 1 if it was only enqueued, -1 if it was only dequeued.
     items: HashMap<Option<Arc<str>>, HashMap<i64, i32>>,
     revisions: HashMap<Arc<str>, Revisions>,
+    has_stopped_removals: bool,
 }
 
 /// The highest revisions of a watched key that were acknowledged. 0 if there is none.
@@ -149,6 +150,16 @@ impl Shared {
         if let Some(items) = state.items.get_mut(&of.key) {
             items.retain(|_, count| *count < 0);
         }
+    }
+
+    /// Makes the clients write in place of each removal from now on. A read has found the data wrong, and a
+    /// removal would take that from the final reads, which the checker judges.
+    pub fn stop_removals(&self) {
+        self.lock().has_stopped_removals = true;
+    }
+
+    pub(super) fn has_stopped_removals(&self) -> bool {
+        self.lock().has_stopped_removals
     }
 
     /// True if a read has found all that it must, and nothing that is gone.

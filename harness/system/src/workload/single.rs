@@ -243,6 +243,9 @@ impl Generator for Single {
         let mut f = self.mix.choose(&mut self.random);
         self.key = self.keys.choose(&mut self.random);
         let mut value = Value::Null;
+        if removal(f, &value).is_some() && self.shared.has_stopped_removals() {
+            f = self.write?;
+        }
         if matches!(f, "remove" | "delete" | "trim") {
             match self.victim() {
                 Some((key, it)) => (self.key, value) = (key, (it + i64::from(f == "trim")).into()),
