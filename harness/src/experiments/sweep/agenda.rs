@@ -1,6 +1,6 @@
 //! Decides what each lab does next: confirm a cause with a real run, or try a further state.
 
-use std::collections::{BTreeSet, HashSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
@@ -16,6 +16,9 @@ const CONFIRMATIONS_MAX: usize = 6;
 
 /// A call that has not occurred in this many real runs is not reached.
 const RUNS_TO_REACH: usize = 3;
+
+/// A state that takes less than this does not count as a hang.
+const STUCK_MIN: Duration = Duration::from_secs(30);
 
 /// On a full machine, one lab still rebuilds states, and one runs real faults.
 const WIDTH_MIN: usize = 2;
@@ -60,8 +63,8 @@ pub(super) struct Agenda<'a> {
     /// The states of classes that have failed. They are slow, and seldom show anything new.
     postponed: VecDeque<usize>,
     failed_classes: HashSet<&'a str>,
-    /// The states that labs are working on.
-    busy: BTreeSet<usize>,
+    /// The states that labs are working on, and since when.
+    busy: BTreeMap<usize, Instant>,
     /// The number of labs that have had a task.
     started: usize,
     /// The most labs that may work now.
@@ -92,7 +95,7 @@ impl<'a> Agenda<'a> {
             queue: VecDeque::new(),
             postponed: VecDeque::new(),
             failed_classes: HashSet::new(),
-            busy: BTreeSet::new(),
+            busy: BTreeMap::new(),
             started: 0,
             width: room::processors().max(WIDTH_MIN),
             patient: BTreeSet::new(),
@@ -148,10 +151,16 @@ impl<'a> Agenda<'a> {
         self.deadline = Instant::now();
     }
 
-    /// Lets one more lab work, or one fewer. A lab that waits for a hanging system so gets a stand-in.
+    /// The number of labs at work, without those that seem to wait for a hanging system.
+    fn working(&self) -> usize {
+        let limit = STUCK_MIN.max(2 * PATIENCE_FACTOR * self.usual);
+        self.busy.values().filter(|it| it.elapsed() < limit).count()
+    }
+
+    /// Lets one more lab work, or one fewer.
     pub(super) fn adapt(&mut self, load: Load) {
         match load {
-            Load::Light if self.busy.len() >= self.width => self.width += 1,
+            Load::Light if self.working() >= self.width => self.width += 1,
             Load::Full => self.width = (self.width - 1).max(WIDTH_MIN),
             Load::Light | Load::Right => {}
         }
@@ -163,7 +172,7 @@ impl<'a> Agenda<'a> {
             return Next::End;
         }
         let is_needed = lab < self.started || (lab, self.busy.len()) == (self.started, lab);
-        if !is_needed || self.busy.len() >= self.width {
+        if !is_needed || self.working() >= self.width {
             return Next::Wait;
         }
         // A lab keeps to one way of trying states, because changing it costs a deployment.
@@ -175,7 +184,7 @@ impl<'a> Agenda<'a> {
             return Next::Wait;
         };
         let (Task::Rebuild(point, _) | Task::Run(point, _)) = task;
-        self.busy.insert(point);
+        self.busy.insert(point, Instant::now());
         self.patient
             .extend(matches!(task, Task::Rebuild(_, None)).then_some(point));
         self.started = self.started.max(lab + 1);
@@ -193,7 +202,7 @@ impl<'a> Agenda<'a> {
                 &*self.points[point].class,
                 self.outcomes.all[point].rebuilt.is_some(),
             );
-            if is_rebuilt || self.busy.contains(&point) {
+            if is_rebuilt || self.busy.contains_key(&point) {
                 continue;
             }
             if !is_postponed && self.failed_classes.contains(class) {
@@ -245,7 +254,7 @@ impl<'a> Agenda<'a> {
         let (points, all) = (self.points, &self.outcomes.all);
         let open = causes(points, all).into_iter().filter_map(|cause| {
             if let Some(point) = cause.earlier {
-                let is_free = !self.busy.contains(&point);
+                let is_free = !self.busy.contains_key(&point);
                 return is_free.then(|| ((0, false), self.rebuild(point)));
             }
             let weakest = points[cause.points[0]].model;
@@ -259,7 +268,7 @@ impl<'a> Agenda<'a> {
             let is_open = cause
                 .proven(points, all)
                 .is_none_or(|it| points[it].model > weakest)
-                && cause.points.iter().all(|it| !self.busy.contains(it));
+                && cause.points.iter().all(|it| !self.busy.contains_key(it));
             // The machine may only have been busy.
             let was_hasty = |it: &&usize| {
                 runs > 0

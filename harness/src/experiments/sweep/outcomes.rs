@@ -138,18 +138,36 @@ pub(super) struct Cause {
     /// The middle one of the untried states just before the first. The damage may begin there.
     pub(super) earlier: Option<usize>,
     symptom: Symptom,
+    anomalies: HashSet<String>,
     activity: Option<(Model, String)>,
-    anomaly: Option<String>,
     culprits: HashSet<String>,
     contents: HashSet<u64>,
     onsets: usize,
 }
 
+/// True for two anomalies of one workload that differ. One bug shows differently in each workload, but seldom in two
+/// ways in the same one.
+fn are_rivals(one: &str, other: &str) -> bool {
+    let [own, others] = [one, other].map(|it| it.rsplit_once(": ").map(|it| it.0));
+    own == others && one != other
+}
+
 impl Cause {
-    /// The state whose real run is invalid, of the weakest model.
+    fn has_only_rivals_of(&self, anomaly: &str) -> bool {
+        !self.anomalies.contains(anomaly) && self.anomalies.iter().any(|it| are_rivals(anomaly, it))
+    }
+
+    /// The state whose real run is invalid, of the weakest model. A run can meet another bug on its way to the call,
+    /// so one that fails as the rebuilt states do is preferred.
     pub(super) fn proven(&self, points: &[Point], all: &[Attempts]) -> Option<usize> {
-        let proven = self.points.iter().filter(|it| all[**it].proof().is_some());
-        proven.min_by_key(|it| points[**it].model).copied()
+        let proofs = self.points.iter().filter_map(|at| {
+            let (_, trouble) = all[*at].proof()?;
+            let mut anomaly = trouble.anomaly.iter();
+            let is_alike =
+                trouble.symptom == self.symptom && anomaly.all(|it| self.anomalies.contains(it));
+            Some(((points[*at].model, !is_alike), *at))
+        });
+        proofs.min_by_key(|(rank, _)| *rank).map(|(_, at)| at)
     }
 }
 
@@ -157,6 +175,8 @@ impl Cause {
 /// earlier cause if its first state lacks the same call as one of that cause's, has the same contents, or
 /// interrupts the same activity in the same model. A power cut loses many calls at once, so there the same
 /// anomaly is enough. So it is for a failing call, whose run has crashes too.
+///
+/// States with [rival anomalies](are_rivals) are kept apart, because one finding would hide the other.
 pub(super) fn causes(points: &[Point], all: &[Attempts]) -> Vec<Cause> {
     let mut series: BTreeMap<_, Vec<usize>> = BTreeMap::new();
     for (at, point) in points.iter().enumerate() {
@@ -164,6 +184,11 @@ pub(super) fn causes(points: &[Point], all: &[Attempts]) -> Vec<Cause> {
         series.entry(key).or_default().push(at);
     }
     let symptom = |at: usize| all[at].trouble().map(|it| it.symptom);
+    let anomaly = |at: usize| all[at].trouble()?.anomaly.as_deref();
+    let are_alike = |one: usize, other: usize| {
+        let mut anomalies = anomaly(one).zip(anomaly(other)).into_iter();
+        symptom(one) == symptom(other) && !anomalies.any(|(one, other)| are_rivals(one, other))
+    };
     let mut causes: Vec<Cause> = Vec::new();
     for ((model, is_real, _), mut series) in series {
         series.sort_by_key(|it| (points[*it].step, points[*it].is_mid_write));
@@ -173,7 +198,7 @@ pub(super) fn causes(points: &[Point], all: &[Attempts]) -> Vec<Cause> {
             .filter(|(_, at)| all[*at].outcome().is_some())
             .collect();
         let mut end = 0;
-        for stretch in tried.chunk_by(|one, next| !is_real && symptom(one.1) == symptom(next.1)) {
+        for stretch in tried.chunk_by(|one, next| !is_real && are_alike(one.1, next.1)) {
             let (place, onset) = stretch[0];
             let untried =
                 &series[std::mem::replace(&mut end, stretch[stretch.len() - 1].0 + 1)..place];
@@ -181,16 +206,16 @@ pub(super) fn causes(points: &[Point], all: &[Attempts]) -> Vec<Cause> {
                 continue;
             };
             let activity = first.activity.clone().map(|it| (model, it));
-            let anomaly = all[onset].trouble().and_then(|it| it.anomaly.clone());
             let may_share = |other: Model| {
                 model == Model::Error || (first.cut().is_some() && other != Model::Kill)
             };
             let known = causes.iter().position(|it| {
+                let own = anomaly(onset);
                 it.symptom == symptom
+                    && !own.is_some_and(|own| it.has_only_rivals_of(own))
                     && (it.culprits.contains(&first.culprit)
                         || first.contents.is_some_and(|own| it.contents.contains(&own))
-                        || (anomaly.is_some()
-                            && it.anomaly == anomaly
+                        || (own.is_some_and(|own| it.anomalies.contains(own))
                             && may_share(points[it.points[0]].model))
                         || (activity.is_some() && it.activity == activity))
             });
@@ -199,8 +224,8 @@ pub(super) fn causes(points: &[Point], all: &[Attempts]) -> Vec<Cause> {
                     points: Vec::new(),
                     earlier: untried.get(untried.len() / 2).copied().filter(|_| !is_real),
                     symptom,
+                    anomalies: HashSet::new(),
                     activity,
-                    anomaly,
                     culprits: HashSet::new(),
                     contents: HashSet::new(),
                     onsets: 0,
@@ -211,6 +236,8 @@ pub(super) fn causes(points: &[Point], all: &[Attempts]) -> Vec<Cause> {
             cause.points.insert(cause.onsets, onset);
             cause.points.extend(members.clone().skip(1));
             cause.onsets += 1;
+            let anomalies = members.clone().filter_map(anomaly);
+            cause.anomalies.extend(anomalies.map(str::to_owned));
             // A later stretch can run into the damage of another cause.
             let typical = if known.is_some() { 1 } else { stretch.len() };
             cause.culprits.extend(

@@ -2,7 +2,7 @@
 //!
 //! A class has the states that are alike: the same model and call, and for rebuilt states the same call before
 //! it and operation in progress. Classes only [order](super::order) the states. A state is *suspect* if a write was
-//! acknowledged, although most disks are as they were when it was sent.
+//! acknowledged, although most disks are as they were when it was sent, or the only disk lacks a part of it.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -71,7 +71,7 @@ pub(super) struct Point {
     pub(super) class: String,
     /// True unless it is the first of its class.
     pub(super) is_repetition: bool,
-    /// What makes it suspect: the kind of the write, and the number of disks without it.
+    /// What makes it suspect: the kind of the write, and what is missing of it.
     pub(super) suspicion: Option<String>,
     /// The last call that the state lacks.
     pub(super) culprit: String,
@@ -214,7 +214,7 @@ fn rebuilt(
         .iter()
         .map(|it| it.survival(cut))
         .collect();
-    let contents = contents(timeline, &survivals);
+    let survivors = contents(timeline, &survivals);
     let mut invocations = vec![0];
     for op in &timeline.lines {
         invocations
@@ -225,12 +225,16 @@ fn rebuilt(
         let changes: Vec<usize> = (0..survivals.len())
             .map(|node| timeline.changes_before(step, node))
             .collect();
-        let whole = contents
+        let whole = survivors
             .iter()
             .zip(&changes)
             .fold(0, |all, (own, changes)| all ^ own[*changes]);
         let lines = timeline.lines_before(step);
-        let suspicion = suspicion(timeline, &contents, &changes, lines);
+        let is_lost = |at: &usize| {
+            let (node, change) = (timeline.steps[*at].node, timeline.steps[*at].change);
+            timeline.change(*at).effect.is_visible()
+                && !survivals[node].keeps(change, changes[node])
+        };
         let can_be_cut =
             cut.is_none() && timeline.change(step).effect.spans_pages() && !timeline.is_rest(step);
         for (is_mid_write, contents) in can_be_cut
@@ -243,12 +247,9 @@ fn rebuilt(
                 continue;
             }
             seen.insert(key, lines);
-            let is_lost = |at: &usize| {
-                let (node, change) = (timeline.steps[*at].node, timeline.steps[*at].change);
-                timeline.change(*at).effect.is_visible()
-                    && !survivals[node].keeps(change, changes[node])
-            };
             let lost = cut.and_then(|_| (0..step).rfind(is_lost));
+            let suspicion = lost_write(timeline, &survivors, &changes, lines)
+                .or_else(|| lost.and_then(|_| lost_part(timeline, lines, step, is_lost)));
             let is_visible = |at: &usize| timeline.change(*at).effect.is_visible();
             let mut point = Point {
                 is_mid_write,
@@ -275,8 +276,9 @@ fn rebuilt(
     points
 }
 
-/// See [`Point::suspicion`]. The nodes have made these `changes`, and the history has this number of `lines`.
-fn suspicion(
+/// Describes the latest acknowledged write if most disks have nothing of it. The nodes have made these `changes`, and
+/// the history has this number of `lines`.
+fn lost_write(
     timeline: &Timeline,
     contents: &[Vec<u64>],
     changes: &[usize],
@@ -293,6 +295,28 @@ fn suspicion(
     let unchanged = (0..contents.len()).filter(is_unchanged).count();
     let operation = timeline.operation(&timeline.lines[write.answer]);
     (2 * unchanged > contents.len()).then(|| format!("{operation} not on {unchanged}"))
+}
+
+/// Describes the latest acknowledged write if a call that was made during it is lost. That is usual for one node of
+/// a cluster.
+fn lost_part(
+    timeline: &Timeline,
+    lines: usize,
+    step: usize,
+    is_lost: impl Fn(&usize) -> bool,
+) -> Option<String> {
+    let answered = timeline.writes.partition_point(|it| it.answer < lines);
+    let write = timeline.writes[..answered].last();
+    let write = write.filter(|_| timeline.nodes.len() == 1)?;
+    let answer = &timeline.lines[write.answer];
+    let calls_before = |time_ns| timeline.steps[..step].partition_point(|it| it.time_ns < time_ns);
+    let lost =
+        (calls_before(write.sent_ns)..calls_before(answer.time.cast_signed())).rfind(is_lost)?;
+    Some(format!(
+        "{} without {}",
+        timeline.operation(answer),
+        timeline.name(lost)
+    ))
 }
 
 /// For each node and each number of its changes, a number that stands for those that survive.

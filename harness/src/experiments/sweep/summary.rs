@@ -136,7 +136,7 @@ pub(super) fn progress(
         .filter_map(|it| it.proven(work.points, all))
         .collect();
     let new = proven.iter().filter(|it| announced.insert(**it));
-    let new = new.map(|it| format!("found: {}", work.points[*it].describe(work.timeline)));
+    let new = new.map(|it| format!("confirmed: {}", work.points[*it].describe(work.timeline)));
     let counts = format!(
         "{}; findings: {}, candidates: {}{end}",
         Counts::of(work.points, all, shard.iter()),

@@ -150,7 +150,7 @@ fn states_in_the_middle_of_an_update_come_before_those_after_a_write() {
 }
 
 #[test]
-fn a_state_that_has_nothing_of_an_acknowledged_write_comes_first() {
+fn a_state_that_lacks_an_acknowledged_write_or_a_part_of_it_comes_first() {
     let first = |sent_ns| {
         let mut timeline = timeline(20);
         timeline.writes.push(Write {
@@ -158,10 +158,12 @@ fn a_state_that_has_nothing_of_an_acknowledged_write_comes_first() {
             answer: 15,
         });
         let first = points(&timeline, &[Model::Kill, Model::Ext4]).remove(0);
-        first.suspicion.map(|_| (first.model, first.step))
+        assert_eq!((first.model, first.step), (Model::Ext4, 34));
+        first.suspicion.unwrap()
     };
     // The write is sent after the sync at 730 ns, or before it.
-    assert_eq!((first(735), first(700)), (Some((Model::Ext4, 34)), None));
+    assert_eq!(first(735), ".write not on 1");
+    assert_eq!(first(700), ".write without rename db/a.tmp");
 }
 
 #[test]
@@ -226,6 +228,27 @@ fn the_same_failure_in_each_write_is_one_cause_whose_first_state_is_searched_for
         (1, Some(8))
     );
     assert!(causes(&all, &outcomes(&|_| Some(Outcome::Passed))).is_empty());
+}
+
+#[test]
+fn different_anomalies_are_different_causes_unless_their_workloads_differ() {
+    let all = points(&timeline(6), &[Model::Kill]);
+    let onsets = |later: &str| -> Vec<usize> {
+        let attempt = |point: &Point| {
+            let mut outcome = failed();
+            if let Outcome::Failed(trouble) = &mut outcome {
+                trouble.anomaly = Some(if point.step < 12 { "log: lost" } else { later }.into());
+            }
+            Attempts {
+                rebuilt: Some(outcome),
+                runs: Vec::new(),
+            }
+        };
+        let found = causes(&all, &all.iter().map(attempt).collect::<Vec<_>>());
+        found.iter().map(|it| all[it.points[0]].step).collect()
+    };
+    assert_eq!(onsets("log: resurrected"), [0, 12]);
+    assert_eq!(onsets("set: resurrected"), [0]);
 }
 
 #[test]
