@@ -80,6 +80,12 @@ struct Issue<'a> {
     text: String,
 }
 
+/// True for a URL that Markdown can take as it is.
+fn is_url(text: &str) -> bool {
+    text.starts_with("https://")
+        && !text.contains(|it: char| it.is_whitespace() || "<>".contains(it))
+}
+
 /// Returns the issue in Markdown, and writes its archive into the run's folder.
 pub(crate) fn issue(report: &Report) -> Result<(String, PathBuf)> {
     let property = report.results().first(Verdict::Invalid);
@@ -199,6 +205,7 @@ impl Issue<'_> {
                 .into(),
         };
         let source = match &definition.promises.documented {
+            Some(place) if is_url(place) => format!("It is promised in <{place}>."),
             Some(place) => format!("It is promised in {}.", escape(place)),
             None => "**Before you send this, add where the documentation promises that.**".into(),
         };
@@ -434,14 +441,17 @@ impl Issue<'_> {
 
     /// The scripts that the run has kept with its system file.
     fn programs(&self) -> Vec<PathBuf> {
-        let is_program =
-            |it: &PathBuf| it.extension().is_some_and(|it| it != "yaml" && it != "yml");
+        let is_program = |path: &PathBuf| match path.extension() {
+            Some(it) => it != "yaml" && it != "yml",
+            None => fs::read(path).is_ok_and(|it| it.starts_with(b"#!")),
+        };
         files(&self.report.folder.path.join("systems"))
             .filter(is_program)
             .collect()
     }
 
-    /// If the run confirms a finding of a sweep: the calls and answers that have led to the archived data.
+    /// If the run confirms a finding of a sweep whose state was rebuilt: the calls and answers that have led to the
+    /// archived data.
     fn recorded_calls(&self) -> Option<Vec<String>> {
         let folder = &self.report.folder;
         let summary: Value =
@@ -452,7 +462,8 @@ impl Issue<'_> {
                 .is_some_and(|it| Path::new(it).ends_with(folder.name()))
         };
         let finding = summary["findings"].as_array()?.iter().find(is_own)?;
-        let cells = finding["strip"].as_array()?.iter();
+        let strip = finding["strip"].as_array();
+        let cells = strip.filter(|_| finding["is_rebuilt"] == true)?.iter();
         Some(
             cells
                 .map(|it| {
@@ -512,18 +523,23 @@ impl Issue<'_> {
             .context("cannot run `tar`")?;
         ensure!(status.success(), "cannot write {}", archive.display());
         self.paragraph(&format!("## Attachment\n\n`{ARCHIVE}` has the logs, the operations with their times and results, and the scripts of the test."));
-        if !data.is_empty() {
-            self.paragraph(&format!(
-                "It also has the data as the fault leaves it, in {}. **This is the quickest way to see the failure.** \
-                 Unpack it into the server's folder, and start the server with the command above. If it starts, read \
-                 the data, write something, kill the server, start it, and read again. The data is from a recording \
-                 of the same steps, so its values can differ from those above.",
-                data.join(", ")
-            ));
-            if let Some(calls) = self.recorded_calls() {
+        let names = data.join(", ");
+        match self.recorded_calls() {
+            _ if data.is_empty() => {}
+            Some(calls) => {
+                self.paragraph(&format!(
+                    "It also has the data as the fault leaves it, in {names}. **This is the quickest way to see the failure.** \
+                     Unpack it into the server's folder, and start the server with the command above. If it starts, read \
+                     the data, write something, kill the server, start it, and read again. The data is from a recording \
+                     of the same steps, so its values can differ from those above."
+                ));
                 self.paragraph("These are the last calls and operations of that recording. What is acknowledged must be in the data:");
                 self.block(calls);
             }
+            None => self.paragraph(&format!(
+                "It also has the server's data, in {names}. Unpack it into the server's folder. Operations that \
+                 followed the fault may have changed it."
+            )),
         }
         Ok(archive)
     }

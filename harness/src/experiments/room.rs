@@ -28,7 +28,12 @@ pub(crate) fn labs_max() -> usize {
     (6 * processors()).min(24)
 }
 
-pub(super) fn processors() -> usize {
+/// The labs that keep a sweep going on a machine that is busy with other work.
+pub(crate) fn labs_min() -> usize {
+    (2 * processors()).min(8)
+}
+
+fn processors() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 

@@ -60,7 +60,7 @@ pub(super) struct Sweep {
     #[arg(long, value_name = "I/N", default_value = "1/1")]
     shard: Shard,
 
-    /// Most labs that work side by side, while processors are idle [default: six for each, up to 24]
+    /// Number of labs that work side by side [default: two to six for each processor, by the load]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=64))]
     labs: Option<u16>,
 }
@@ -85,7 +85,10 @@ impl Sweep {
             is_quick: self.quick,
             fails_fast: self.fail_fast,
             shard: (self.shard.number, self.shard.of),
-            labs: self.labs.map_or_else(room::labs_max, usize::from),
+            labs: match self.labs {
+                Some(count) => count.into()..=count.into(),
+                None => room::labs_min()..=room::labs_max(),
+            },
         };
         let (summary, result) = sweep::run(
             &context.place(),

@@ -8,7 +8,7 @@ use anyhow::Result;
 use super::Options;
 use super::outcomes::{Entry, Outcome, Outcomes, causes};
 use super::points::Point;
-use crate::experiments::room::{self, Load};
+use crate::experiments::room::Load;
 use crate::runner::rebuilt::Attempt;
 
 /// A cause that this many real runs have not shown stays unconfirmed.
@@ -19,9 +19,6 @@ const RUNS_TO_REACH: usize = 3;
 
 /// A state that takes less than this does not count as a hang.
 const STUCK_MIN: Duration = Duration::from_secs(30);
-
-/// On a full machine, one lab still rebuilds states, and one runs real faults.
-const WIDTH_MIN: usize = 2;
 
 /// A step of a rebuilt state may take this many times as long as is usual, and at least
 /// [`PATIENCE_MIN`].
@@ -97,7 +94,7 @@ impl<'a> Agenda<'a> {
             failed_classes: HashSet::new(),
             busy: BTreeMap::new(),
             started: 0,
-            width: room::processors().max(WIDTH_MIN),
+            width: *options.labs.start(),
             patient: BTreeSet::new(),
             usual: recovery,
             deadline: Instant::now() + options.time,
@@ -161,7 +158,7 @@ impl<'a> Agenda<'a> {
     pub(super) fn adapt(&mut self, load: Load) {
         match load {
             Load::Light if self.working() >= self.width => self.width += 1,
-            Load::Full => self.width = (self.width - 1).max(WIDTH_MIN),
+            Load::Full => self.width = (self.width - 1).max(*self.options.labs.start()),
             Load::Light | Load::Right => {}
         }
     }

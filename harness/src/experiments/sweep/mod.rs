@@ -18,6 +18,7 @@ mod timeline;
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
@@ -62,8 +63,8 @@ pub(crate) struct Options {
     pub(crate) fails_fast: bool,
     /// Its number, and the number of shards.
     pub(crate) shard: (usize, usize),
-    /// The most labs that work side by side.
-    pub(crate) labs: usize,
+    /// The number of labs that work side by side: on a full machine, and while processors are idle.
+    pub(crate) labs: RangeInclusive<usize>,
 }
 
 /// Begins or continues the sweep of a [recording](playbooks::recording) plan. An error that ends it early is
@@ -117,6 +118,9 @@ pub(crate) fn run(
             .as_ref()
             .map(|why| format!("no state is rebuilt, and each needs a real run: {why}")),
     );
+    notes
+        .iter()
+        .for_each(|it| progress.log(&format!("note: {it}")));
     let points = order::sorted(&timeline, points::all(&timeline, &options.models));
     // Each shard has a recording of its own, and classes have the same names in all of them.
     let is_own = |at: &usize| {
@@ -126,7 +130,7 @@ pub(crate) fn run(
     };
     let shard: Vec<usize> = (0..points.len()).filter(is_own).collect();
     let outcomes = Outcomes::open(&folder.join("states.jsonl"), points.len())?;
-    let labs = labs(&own, options.labs);
+    let labs = labs(&own, *options.labs.end());
     let work = Work {
         agenda: Mutex::new(Agenda::new(
             &points,

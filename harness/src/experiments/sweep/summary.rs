@@ -68,6 +68,8 @@ struct Finding {
     run: Option<PathBuf>,
     /// For each node: the archive of its data, and the command that starts the server on that.
     archives: Vec<(PathBuf, String)>,
+    /// True if the archives have the data at the fault. Otherwise they have that at the end of the run.
+    is_rebuilt: bool,
     strip: Vec<Cell>,
     /// True if the harness has failed, so that nothing is known about these states.
     is_of_harness: bool,
@@ -248,6 +250,7 @@ impl Summary {
                     .trouble()
                     .map(|it| it.reason.clone())
                     .unwrap_or_default(),
+                is_rebuilt: points[at].contents.is_some(),
                 states: cause.points.len(),
                 runs: cause.points.iter().map(|it| all[*it].runs.len()).sum(),
                 strip: strip::around(work.timeline, &points[at]),
@@ -284,7 +287,8 @@ impl Summary {
         (self.recorded_run, self.page) = (recorded.path().to_owned(), folder.join("report.html"));
         let values = minijinja::context! {
             sweep => Value::from(Serde(&self)),
-            folder => format!("{}/", folder.display()),
+            // The paths of runs are canonical, and the page links to them from this folder.
+            folder => format!("{}/", folder.canonicalize()?.display()),
         };
         let html = page::render(
             &format!("Sweep of {}", self.system),

@@ -61,10 +61,23 @@ fn a_write_in_place_is_found_by_a_kill_and_comes_with_a_playbook() {
     let again = sweep(&lab, "in-place", "--models kill,ext4 --for 0s", 1);
     assert_eq!(again["findings"][0], finding);
     let page = std::fs::read_to_string(lab.folder.join(again["page"].as_str().expect("a page")));
-    assert_contains(
-        &page.expect("the page"),
-        &["truncate files", "acknowledged", "n1.tar.gz"],
-    );
+    let page = page.expect("the page");
+    let parts = [
+        "Sweep of files",
+        "truncate files",
+        "acknowledged",
+        "data at the fault",
+    ];
+    assert_contains(&page, &parts);
+    let folder = lab.folder.join(again["page"].as_str().expect("a page"));
+    let links = page.split("<a href=\"").skip(1);
+    let links: Vec<String> = links
+        .map(|it| it[..it.find('"').expect("its end")].replace("&#x2f;", "/"))
+        .collect();
+    assert_eq!(links.len(), 4);
+    for link in links {
+        assert!(folder.with_file_name(&link).is_file(), "{link}");
+    }
 }
 
 #[test]
