@@ -118,9 +118,9 @@ pub(crate) fn run(
             .as_ref()
             .map(|why| format!("no state is rebuilt, and each needs a real run: {why}")),
     );
-    notes
-        .iter()
-        .for_each(|it| progress.log(&format!("note: {it}")));
+    for note in &notes {
+        progress.log(&format!("note: {note}"));
+    }
     let points = order::sorted(&timeline, points::all(&timeline, &options.models));
     // Each shard has a recording of its own, and classes have the same names in all of them.
     let is_own = |at: &usize| {
