@@ -86,7 +86,7 @@ fn check_in_pool(history: &History, options: &Options, data: Data) -> Report {
     }
     if report.verdict == Verdict::Invalid {
         if options.explain {
-            let lost = reporter.lost_appends(&analysis, &budget);
+            let lost = reporter.lost_appends(&analysis, level, &budget);
             let has_core = reporter.add_core(&analysis, goal, &budget, &mut report);
             let proof = examples.first().copied().filter(|_| !has_core);
             reporter.add_lost_appends(&lost, proof, &mut report);
@@ -273,10 +273,17 @@ impl Reporter<'_> {
     }
 
     /// Searches for lost appends if an anomaly points to them.
-    fn lost_appends(&self, analysis: &Analysis, budget: &BudgetTracker) -> Vec<LostWrite> {
-        let is_symptom = |kind: AnomalyKind| {
-            let is_late = matches!(kind, AnomalyKind::Cycle(_, ExtraOrder::Realtime));
-            is_late || kind == AnomalyKind::IncompatibleOrder
+    fn lost_appends(
+        &self,
+        analysis: &Analysis,
+        level: Level,
+        budget: &BudgetTracker,
+    ) -> Vec<LostWrite> {
+        let is_symptom = |kind: AnomalyKind| match kind {
+            AnomalyKind::Cycle(_, ExtraOrder::Realtime) | AnomalyKind::IncompatibleOrder => true,
+            // A cycle with real time is not reported if its transactions form another one without it.
+            AnomalyKind::Cycle(..) => level != level.without_real_time(),
+            _ => false,
         };
         let mut kinds = analysis.findings.counts.keys().copied();
         let has_times = !self.history.is_without_real_time();
