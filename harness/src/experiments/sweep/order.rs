@@ -9,7 +9,7 @@ use std::collections::HashMap;
 use ordeal_injector::Call;
 
 use super::points::Point;
-use super::timeline::{Stage, Timeline};
+use super::timeline::Timeline;
 
 /// The place of a state. An earlier field counts more, and less comes first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -50,7 +50,7 @@ pub(super) fn sorted(timeline: &Timeline, points: Vec<Point>) -> Vec<Point> {
             is_repetition: point.is_repetition,
             needs_run,
             in_class,
-            is_run_in_first_start: needs_run && timeline.stage(point.step) == Stage::FirstStart,
+            is_run_in_first_start: needs_run && point.is_in_first_start,
             in_family: 0,
             with_last_change: 0,
             is_not_suspect: true,

@@ -174,7 +174,8 @@ impl Cause {
 /// Damage lasts, so rebuilt states that fail one after the other form a stretch. A stretch belongs to an
 /// earlier cause if its first state lacks the same call as one of that cause's, has the same contents, or
 /// interrupts the same activity in the same model. A power cut loses many calls at once, so there the same
-/// anomaly is enough. So it is for a failing call, whose run has crashes too.
+/// anomaly is enough. So it is for a failing call, whose run has crashes too. For failing calls, the first start is
+/// one activity.
 ///
 /// States with [rival anomalies](are_rivals) are kept apart, because one finding would hide the other.
 pub(super) fn causes(points: &[Point], all: &[Attempts]) -> Vec<Cause> {
@@ -205,7 +206,8 @@ pub(super) fn causes(points: &[Point], all: &[Attempts]) -> Vec<Cause> {
             let (Some(symptom), first) = (symptom(onset), &points[onset]) else {
                 continue;
             };
-            let activity = first.activity.clone().map(|it| (model, it));
+            let start = (model == Model::Error && first.is_in_first_start).then(String::new);
+            let activity = first.activity.clone().or(start).map(|it| (model, it));
             let may_share = |other: Model| {
                 model == Model::Error || (first.cut().is_some() && other != Model::Kill)
             };
@@ -238,8 +240,10 @@ pub(super) fn causes(points: &[Point], all: &[Attempts]) -> Vec<Cause> {
             cause.onsets += 1;
             let anomalies = members.clone().filter_map(anomaly);
             cause.anomalies.extend(anomalies.map(str::to_owned));
-            // A later stretch can run into the damage of another cause.
-            let typical = if known.is_some() { 1 } else { stretch.len() };
+            // A later stretch can run into the damage of another cause. The first start makes all files in a row, and
+            // a later failure at one of these calls can lose data.
+            let is_mixed = known.is_some() || first.is_in_first_start;
+            let typical = if is_mixed { 1 } else { stretch.len() };
             cause.culprits.extend(
                 members
                     .clone()

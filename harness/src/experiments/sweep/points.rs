@@ -66,6 +66,7 @@ pub(super) struct Point {
     pub(super) error: Option<DiskError>,
     /// True if the other nodes keep running.
     pub(super) is_on_one_node: bool,
+    pub(super) is_in_first_start: bool,
     /// Identifies the contents of the folders. None if the state is not rebuilt, and needs a real run.
     pub(super) contents: Option<u64>,
     pub(super) class: String,
@@ -90,6 +91,7 @@ impl Point {
             keeps_names: false,
             error: None,
             is_on_one_node: false,
+            is_in_first_start: timeline.stage(step) == Stage::FirstStart,
             contents: None,
             class: String::new(),
             is_repetition: false,
@@ -356,10 +358,9 @@ fn real(timeline: &Timeline, model: Model, is_on_one_node: bool) -> Vec<Point> {
         let file = |step: usize| &*timeline.steps[step].pattern;
         let is_rare = |it: &&str| RARE_FACTOR * calls_on[it] < calls_on[file(step)];
         let rare_work = timeline.previous(step).map(file).filter(is_rare);
-        let is_early = timeline.stage(step) == Stage::FirstStart;
         point.class = format!(
             "{:?} {}",
-            (model, is_on_one_node, is_early, rare_work),
+            (model, is_on_one_node, point.is_in_first_start, rare_work),
             timeline.name(step)
         );
         classes.entry(point.class.clone()).or_default().push(point);

@@ -252,6 +252,31 @@ fn different_anomalies_are_different_causes_unless_their_workloads_differ() {
 }
 
 #[test]
+fn a_failure_in_the_first_start_hides_no_later_one_at_another_call() {
+    let count = |model, start_ends: usize, failing: &dyn Fn(usize) -> bool| {
+        let mut all = points(&timeline(6), &[model]);
+        for point in &mut all {
+            (point.is_in_first_start, point.activity) = (point.step < start_ends, None);
+        }
+        let attempt = |it: &Point| Attempts {
+            rebuilt: Some(if failing(it.step) {
+                failed()
+            } else {
+                Outcome::Passed
+            }),
+            runs: Vec::new(),
+        };
+        causes(&all, &all.iter().map(attempt).collect::<Vec<_>>()).len()
+    };
+    // The last state lacks the same call as one in the middle of the stretch.
+    let twice = |step| (1..4).contains(&step) || step == 11;
+    assert_eq!(count(Model::Kill, 0, &twice), 1);
+    assert_eq!(count(Model::Kill, 4, &twice), 2);
+    assert_eq!(count(Model::Error, 0, &|_| true), 4);
+    assert_eq!(count(Model::Error, 24, &|_| true), 1);
+}
+
+#[test]
 fn the_strip_shows_what_was_acknowledged_and_lost() {
     let timeline = timeline(2);
     let cut = points(&timeline, &[Model::Kill, Model::Ext4])
