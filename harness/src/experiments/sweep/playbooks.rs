@@ -55,7 +55,8 @@ pub(crate) fn of_system(
         {"kind": "register", "mix": {"read": 1, "write": 6}},
         // Systems can show a write before it is durable, and do not promise otherwise.
         {"kind": "set", "check": "set-acknowledged"},
-        {"kind": "append", "keys": 2, "writes_per_key": 64},
+        // A long transaction is more likely to cross the end of a page, where a kill can tear it.
+        {"kind": "append", "keys": 2, "transaction_length": 8, "writes_per_key": 128},
         {"kind": "log", "keys": 1, "mix": {"send": 12, "poll": 1}},
         {"kind": "queue", "mix": {"enqueue": 6, "dequeue": 4}},
         {"kind": "bank"},
@@ -239,9 +240,16 @@ pub(super) fn with_fault(
             } else {
                 ("300ms", "800ms")
             };
+            // A restart keeps all nodes from other faults until the last one is up.
+            let is_in_restart = matches!(timeline.stage(point.step), Stage::End(_));
+            let crash = if is_in_restart && !attempt.is_multiple_of(2) {
+                json!({fault: options, "from": "recovery", "for": down, "read_back": true})
+            } else {
+                json!({fault: options, "from": "previous", "at": at, "for": down, "read_back": true})
+            };
             vec![
                 json!({"disk": error, "from": "start", "after": after, "for": "1s", "read_back": is_sync && nth.is_some()}),
-                json!({fault: options, "from": "previous", "at": at, "for": down, "read_back": true}),
+                crash,
             ]
         }
         Model::Damage => {
