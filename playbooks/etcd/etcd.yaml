@@ -12,6 +12,9 @@ parameters:
   release: null                 # use the etcd of this Debian release: `trixie` has 3.5
   failpoints: ""                # build etcd with gofail, and set these; see etcd/failpoints.yaml
   snapshot_count: null          # entries between two snapshots
+  catchup_entries: null         # entries that are kept after a snapshot; needs a `version` from 3.6 on
+  commit_ms: null               # the longest time between two commits of its database
+  pre_vote: null                # the default is true from 3.5 on
   client_port: 2379
   peer_port: 2380
   heartbeat_ms: 50
@@ -62,6 +65,10 @@ daemon:
     - --heartbeat-interval={{ heartbeat_ms }}
     - --election-timeout={{ election_ms }}
     - {when: snapshot_count, args: ["--snapshot-count={{ snapshot_count }}"]}
+    - when: catchup_entries and version and (version | split('.'))[1] | int >= 6
+      args: ["--snapshot-catchup-entries={{ catchup_entries }}"]
+    - {when: commit_ms, args: ["--backend-batch-interval={{ commit_ms }}ms"]}
+    - {when: pre_vote is not none, args: ["--pre-vote={{ pre_vote | tojson }}"]}
     - --logger=zap
     - --log-outputs=stderr
   env: {GOFAIL_FAILPOINTS: "{{ failpoints }}"}
@@ -149,7 +156,13 @@ chores:
 promises:
   documented: https://etcd.io/docs/v3.5/learning/api_guarantees/
   with: {snapshot_count: 100}   # so that short runs have snapshots
-  settings: {snapshot_count: {from: 10, to: 2000}, election_ms: [250, 500, 1000]}
+  nodes: [1, 3, 5]
+  settings:
+    snapshot_count: {from: 10, to: 1000}
+    catchup_entries: {from: 1, to: 5000}
+    commit_ms: {from: 20, to: 1000}
+    election_ms: [250, 500, 1000]
+    pre_vote: [true, false]
 
 client:
   http: {address: "http://{{ node.address }}:{{ client_port }}"}

@@ -100,6 +100,7 @@ promises:
   with: {sync_interval: always}
   nodes: [3]
   workloads: [log]
+  settings: {logs: [one-stream, a-stream-each]}
   faults:                       # its records have checksums; a clean stop empties the Raft log that could repair them
     - {stop: n1, at: 5s, for: 500ms}
     - {damage: {on: n1, files: "/var/lib/ordeal/nats/jetstream/*/streams/*/msgs/*.blk", which: largest, how: flip}, at: [9s, 13s], for: 1s}

@@ -158,12 +158,15 @@ members:
 
 promises:
   checks: {watch: watch-latest}   # its watchers poll
+  nodes: [1, 3, 5]
   settings:
-    reads: [index, index, follower]
+    reads: [index, follower, lease]
+    sessions, retries: [[false, 0], [true, 3]]
     flags:
-      - []
+      - [--timeout-ms, &timeout {from: 200, to: 5000}]
       - [--snapshot-entries, {from: 50, to: 1000}, --keep-entries, {from: 1, to: 50}, --segment-bytes, {from: 16384, to: 262144}]
-      - [--snapshot-entries, {from: 200, to: 2000}, --keep-entries, {from: 10, to: 200}]
+      - [--snapshot-entries, {from: 200, to: 2000}, --keep-entries, {from: 10, to: 200}, --timeout-ms, *timeout,
+         {any: [--no-batching, --no-pipelining, --no-parallel-append, --no-pre-vote, --no-async-apply]}]
   sweep:
     with:
       flags: [--heartbeat-ticks, 3, --election-ticks, 25, --snapshot-entries, 100, --keep-entries, 10, --segment-bytes, 16384]

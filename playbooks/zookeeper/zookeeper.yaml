@@ -118,7 +118,7 @@ members:
 
 promises:
   with: {reads: quorum}
-  nodes: [3]
+  nodes: [3, 5]
   workloads: [register, set, watch]
   checks: {watch: watch-latest}
   settings: {snap_count: {from: 20, to: 5000}, sync_from_disk: [true, false], tick_ms: [250, 500, 1000]}

@@ -15,13 +15,20 @@ use crate::store::RunFolder;
 /// How long the processors are watched.
 const SAMPLE: Duration = Duration::from_secs(3);
 
+/// How long they are watched between two runs of a lab.
+const GLANCE: Duration = Duration::from_secs(1);
+
+fn load_during(time: Duration) -> Load {
+    let meter = Meter::start();
+    std::thread::sleep(time);
+    meter.load()
+}
+
 /// Waits until the machine has room for another run. Returns false if that is no longer wanted.
 fn wait_for_room(door: &Mutex<()>, is_wanted: impl Fn() -> bool) -> bool {
     let _turn = door.lock().expect("no lab panics");
     while is_wanted() {
-        let meter = Meter::start();
-        std::thread::sleep(SAMPLE);
-        if meter.load() == Load::Light {
+        if load_during(SAMPLE) == Load::Light {
             return is_wanted();
         }
     }
@@ -152,7 +159,10 @@ impl<'a> Hunt<'a> {
         }
         let search = |launcher: &Launcher| loop {
             self.attempt(launcher)?;
-            if !wait_for_room(&self.door, || is_wanted() && !launcher.is_interrupted()) {
+            let is_wanted = || is_wanted() && !launcher.is_interrupted();
+            // A lab keeps its place, unless the machine is full even without it.
+            let stays = is_wanted() && load_during(GLANCE) != Load::Full;
+            if !((stays && is_wanted()) || wait_for_room(&self.door, is_wanted)) {
                 return Ok(());
             }
         };

@@ -53,9 +53,12 @@ pub(super) fn plans(subject: &Subject) -> Result<(Vec<Plan>, Vec<Dropped>)> {
     } = subject;
     let promises = &system.definition.promises;
     let invalid = |key: &str, why: String| source.error(&["promises".into(), key.into()], why);
-    let (smallest, largest) = (sizes[0], sizes[sizes.len() - 1]);
+    // The scenarios are written for three nodes.
+    let largest = sizes.iter().find(|it| **it >= 3).or(sizes.last());
+    let (smallest, largest) = (sizes[0], *largest.expect("there is a size"));
     let draft = subject
         .draft
+        .with("nodes", largest)
         .with("time", parts.time)
         .with("faults_at_once", AT_ONCE);
     let (mut plans, mut dropped) = (Vec::new(), Vec::new());

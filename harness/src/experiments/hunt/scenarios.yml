@@ -3,8 +3,8 @@
 
 time: {before: 1s, during: 16s, after: 4s}
 
-# One playbook each. `on` is the smallest cluster, the largest, or the largest if it has replicas.
-# In a system without a leader, a random node takes the leader's place.
+# One playbook each. `on` is the smallest cluster, the largest, or the largest if it has replicas. Sizes beyond the
+# first with three nodes or more do not count. In a system without a leader, a random node takes the leader's place.
 scenarios:
   - name: power-cuts-at-syncs
     on: smallest

@@ -66,6 +66,7 @@ impl Subject {
             self.hosts = hosts.map(|host| host.name).collect();
             let fitting = self.sizes.partition_point(|it| *it <= self.hosts.len());
             self.sizes.truncate(fitting.max(1));
+            self.draft = self.draft.with("nodes", self.sizes[self.sizes.len() - 1]);
         }
         Ok(self)
     }

@@ -29,6 +29,7 @@ pub struct Promises {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<serde_json::Value>,
     /// Parameters that a hunt varies. Each has a list of values, or a range such as `{from: 10, to: 1000}`.
+    /// Parameters that vary together share a key, such as `sessions, retries`, with a list for each combination.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub settings: BTreeMap<String, serde_json::Value>,
     /// For a situation such as `snapshot-taken`, a regular expression for the log lines that show it.

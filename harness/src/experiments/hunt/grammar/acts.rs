@@ -1,18 +1,20 @@
 //! The faults of an episode. They come in *acts*, and each act begins when the system has recovered from the
 //! one before.
 //!
-//! An act is one fault, a lasting one during which others strike, the same fault again and again, or a fault
-//! that waits for a situation together with those that bring the situation about.
+//! An act is one fault, a lasting one during which others strike, the same fault again and again, a change of
+//! members and its way back, or a fault that waits for a situation together with those that bring the situation about.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use rand::seq::{IndexedRandom, index};
 use rand::{Rng, RngExt};
 use serde_json::{Value, json};
 
-use super::shape::{self, magnitude};
+use super::moments::Calls;
+use super::shape::magnitude;
 use super::words::{Prelude, Role, Situation, Word};
-use super::{Aim, Guide, OVERLAP};
+use super::{Aim, Guide, MEMBERS, OVERLAP};
 
 /// An episode ends with the act that takes it beyond this time, or this number of recoveries if that is longer.
 const LENGTH: (Duration, f64) = (Duration::from_secs(30), 12.0);
@@ -26,6 +28,9 @@ const WAITS: (f64, f64) = (1.5, 8.0);
 /// The most turns of a fault that is repeated.
 const TURNS_MAX: usize = 6;
 
+/// The fewest and the most crashes of a [walk](Calls::walk).
+const WALK: RangeInclusive<usize> = 4..=8;
+
 const DOWN: [Role; 2] = [Role::Crash, Role::Absence];
 const LASTING: [Role; 4] = [Role::Crash, Role::Absence, Role::Strain, Role::Error];
 
@@ -34,12 +39,14 @@ pub(super) struct Acts<'a, R> {
     pub(super) words: Vec<&'a Word>,
     pub(super) weather: Option<&'a Word>,
     pub(super) situations: &'a [Situation],
-    pub(super) call: &'a Value,
+    pub(super) calls: &'a Calls,
     pub(super) nodes: usize,
     pub(super) has_leader: bool,
     pub(super) guide: &'a dyn Guide,
     pub(super) random: &'a mut R,
     pub(super) entries: Vec<Value>,
+    /// The faults of the words that have an entry.
+    pub(super) used: Vec<Value>,
     pub(super) aims: Vec<Aim>,
 }
 
@@ -60,17 +67,24 @@ impl<'a, R: Rng> Acts<'a, R> {
         let unit = self.unit();
         let mut left = LENGTH.0.as_secs_f64().max(LENGTH.1 * unit);
         while left > 0.0 {
-            let seconds = match self.random.random_range(0..12) {
-                0..4 => self.aimed(),
+            let seconds = match self.random.random_range(0..15) {
+                0..4 | 14 => self.aimed(),
                 4 => self.repeated(),
                 5 | 6 if self.weather.is_some() => self.repeated(),
                 7 | 8 if self.nodes > 1 => self.lagging().map(|it| it.1),
                 5 | 6 | 9 if self.nodes > 4 => self.staggered(),
                 9 if self.nodes > 2 => self.staggered(),
                 5..10 => self.nested(),
+                10 | 11 => self.word(&[Role::Step]).map(|it| self.alone(it)),
                 _ => None,
             };
             left -= unit + seconds.unwrap_or_else(|| self.single());
+        }
+        // The acts above mostly use crashes and absences.
+        for word in self.words.clone() {
+            if ![Role::Crash, Role::Own].contains(&word.role) && !self.used.contains(&word.fault) {
+                self.alone(word);
+            }
         }
     }
 
@@ -129,7 +143,7 @@ impl<'a, R: Rng> Acts<'a, R> {
     }
 
     fn target(&mut self, word: &Word) -> Value {
-        let is_single = word.undo.is_some() || word.kind() == "message";
+        let is_single = !word.undo.is_empty() || word.kind() == "message";
         match self.random.random_range(0..if is_single { 6 } else { 10 }) {
             _ if self.nodes == 1 => json!("all"),
             0..4 => self.leader(),
@@ -153,6 +167,7 @@ impl<'a, R: Rng> Acts<'a, R> {
             entry["read_back"] = true.into();
         }
         self.entries.push(entry);
+        self.used.push(word.fault.clone());
     }
 
     fn aim(&mut self, situation: &str, has_prelude: bool) {
@@ -187,29 +202,48 @@ impl<'a, R: Rng> Acts<'a, R> {
     }
 
     fn alone(&mut self, word: &Word) -> f64 {
+        if !word.undo.is_empty() {
+            return self.changed(word);
+        }
         let target = self.target(word);
         let seconds = self.length(word, &target);
         self.add(word, &target, seconds, json!({"from": "recovery"}));
-        let Some(undo) = &word.undo else {
-            return seconds;
-        };
-        let (undo, away) = (Word::new(Role::Step, undo.clone()), self.time(0.2, 3.0));
-        let when = json!({"from": "previous", "at": millis(away)});
-        self.add(&undo, &target, 0.0, when);
-        if let Some(strike) = self.word(&DOWN) {
-            let target = self.target(strike);
-            let seconds = self.length(strike, &target);
-            self.add(strike, &target, seconds, json!({"from": "previous"}));
-            self.aim("member-joined", true);
+        seconds
+    }
+
+    /// The members change, and change back. Often a node is absent from before a step, or is struck during it.
+    fn changed(&mut self, word: &Word) -> f64 {
+        let (target, mut seconds) = (self.target(word), 0.0);
+        let steps: Vec<Word> = [word.clone()].into_iter().chain(word.sequels()).collect();
+        for step in &steps {
+            let strike = self.word(&DOWN).map(|it| (it, self.target(it)));
+            let mut when = json!({"from": "recovery"});
+            let order = self.random.random_range(0..4);
+            // Without a majority, nothing can change.
+            if let Some(absence) = self.absence().filter(|_| order == 0 && self.nodes > 3) {
+                let (node, lasts) = (self.node(), self.time(3.0, 8.0));
+                self.add(absence, &node, lasts, when);
+                when = json!({"from": "previous", "at": millis(lasts / 3.0)});
+                seconds += lasts;
+            }
+            self.add(step, &target, 0.0, when);
+            if let Some((strike, on)) = strike.filter(|_| order > 0) {
+                let (delay, lasts) = (self.time(0.02, 1.5), self.length(strike, &on));
+                let when = json!({"from": "previous", "at": millis(delay)});
+                self.add(strike, &on, lasts, when);
+                self.aim(MEMBERS, true);
+                seconds += delay + lasts;
+            }
+            seconds += self.unit();
         }
-        away + 2.0 * self.unit()
+        seconds
     }
 
     /// A fault that can strike while another lasts.
     fn inner(&mut self, outer: &Word) -> Option<&'a Word> {
         let fits = |it: &&&Word| {
             it.role != Role::Own
-                && it.undo.is_none()
+                && it.undo.is_empty()
                 && (it.role == Role::Crash || it.kind() != outer.kind())
         };
         let words: Vec<_> = self.words.iter().filter(fits).collect();
@@ -330,7 +364,11 @@ impl<'a, R: Rng> Acts<'a, R> {
             let words = self.words.iter().filter(|it| roles.contains(&it.role));
             cells.extend(words.map(|word| (situation, *word)));
         }
-        let weight = |(it, word): &(&Situation, &Word)| self.guide.weight(&it.name, word.kind());
+        // A crash leaves work half done. Other faults mostly delay it.
+        let weight = |(it, word): &(&Situation, &Word)| {
+            let worth = if word.role == Role::Absence { 0.4 } else { 1.0 };
+            worth * self.guide.weight(&it.name, word.kind())
+        };
         cells.choose_weighted(self.random, weight).ok().copied()
     }
 
@@ -363,7 +401,7 @@ impl<'a, R: Rng> Acts<'a, R> {
                     seconds,
                 ) = self.lagging()?;
                 before = seconds;
-                if situation.log.is_none() {
+                if situation.log.is_none() || situation.files.is_some() {
                     when["watch"] = victim;
                 }
                 // A node that is only cut off goes on calling its disk.
@@ -374,30 +412,27 @@ impl<'a, R: Rng> Acts<'a, R> {
                 }
             }
         }
-        when["after"] = self.moment(situation);
         when["within"] = millis(wait);
-        let is_wide = strike.role == Role::Crash && self.random.random_bool(0.3);
+        let is_wide = strike.role == Role::Crash && self.random.random_bool(0.25);
         let target = json!(if is_wide { "all" } else { "there" });
         let (has_prelude, watched) = (when["from"] == "previous", when["watch"].clone());
         // A node that has crashed begins the same work again, so the next crash can strike elsewhere in it.
         let is_repeated = strike.role == Role::Crash && !is_wide && has_prelude;
-        let turns = if is_repeated {
-            self.random.random_range(1..=TURNS_MAX - 2)
-        } else {
-            1
-        };
-        for turn in 0..turns {
+        let moments = self.moments(situation, is_repeated);
+        let turns = moments.len();
+        for (turn, moment) in moments.into_iter().enumerate() {
             let seconds = if turns > 1 {
                 LASTS.0
             } else {
                 self.length(strike, &target)
             };
             if turn > 0 {
-                when = json!({"from": "previous", "after": self.moment(situation), "within": millis(patience)});
+                when = json!({"from": "previous", "within": millis(patience)});
                 if !watched.is_null() {
                     when["watch"] = watched.clone();
                 }
             }
+            when["after"] = moment;
             self.add(strike, &target, seconds, when.take());
             if turn == 0 {
                 self.aim(&situation.name, has_prelude);
@@ -407,23 +442,27 @@ impl<'a, R: Rng> Acts<'a, R> {
         Some(before)
     }
 
-    /// The line that shows a situation, or one of the calls to the disk that follow it.
-    fn moment(&mut self, situation: &Situation) -> Value {
-        let call = shape::draw(self.call, self.random);
-        match &situation.log {
-            Some(log) if self.random.random_bool(0.5) => json!({"log": log, "then": call}),
-            Some(log) => json!({"log": log}),
-            None => call,
+    /// One event for each turn of a fault.
+    fn moments(&mut self, situation: &Situation, is_repeated: bool) -> Vec<Value> {
+        let signs = situation.signs();
+        if is_repeated && self.random.random_bool(0.7) {
+            let turns = self.random.random_range(WALK);
+            return self.calls.walk(signs, turns, self.random);
         }
+        let turns = self
+            .random
+            .random_range(1..=if is_repeated { 3 } else { 1 });
+        let moments = (0..turns).map(|_| self.calls.one(signs, self.random));
+        moments.collect()
     }
 
     /// A node is absent. Meanwhile the others often restart, and so forget what they could have sent it from memory.
     /// The node may be strained until after its return.
     fn lagging(&mut self) -> Option<(Absent<'a>, f64)> {
         let (absence, victim, seconds) = (self.absence()?, self.node(), self.time(4.0, 8.0));
-        let of_others = match self.random.random_range(0..5) {
-            0..3 => self.word(&[Role::Crash]),
-            3 => self.inner(absence).filter(|it| it.role != Role::Strain),
+        let of_others = match self.random.random_range(0..7) {
+            0..5 => self.word(&[Role::Crash]),
+            5 => self.inner(absence).filter(|it| it.role != Role::Strain),
             _ => None,
         };
         let of_victim = self.word(&[Role::Strain]).or(self.weather);

@@ -8,7 +8,7 @@
 #   strain   makes its work harder
 #   weather  is mild enough for all nodes to work on, while other faults strike
 #   error    fails its calls; the daemon may exit
-#   step     is over once it is done
+#   step     is over once it is done; the steps of `undo` follow it
 faults:
   - {role: crash, weight: 8, fault: {kill: NODES}}
   - {role: crash, weight: 2, like: kill, fault: {stop: NODES}}
@@ -42,15 +42,20 @@ faults:
   - {role: weather, weight: 2, fault: {delay: {on: NODES, by: {from: 5, to: 100, unit: ms}}}}
   - {role: weather, weight: 0.5, fault: {loss: {on: NODES, share: {from: 1, to: 10, unit: "%"}}}}
   - role: error
-    weight: 3
+    weight: 6
     fault: {disk: {on: NODES, fail: {any: [write, write, fsync, fsync, create, rename]}, nth: {from: 1, to: 10}, error: {any: [eio, enospc]}}}
-  - {role: error, weight: 1.5, fault: {disk: {on: NODES, full: true}}}
+  - {role: error, weight: 2, fault: {disk: {on: NODES, full: true}}}
   - {role: step, weight: 1, fault: {restart: {on: NODES, between: 100ms}}}
-  - {role: step, weight: 1.5, fault: {membership: transfer}}
-  - {role: step, weight: 2, fault: {membership: {do: remove, on: NODES}}, undo: {membership: add}}
+  - {role: step, weight: 4, fault: {membership: transfer}}
+  - {role: step, weight: 2, fault: &remove {membership: {do: remove, on: NODES}}, undo: [{membership: add}]}
+  - {role: step, weight: 2, fault: *remove, undo: [{membership: {do: add, join: vote-at-once}}]}
+  - {role: step, weight: 2, fault: *remove, undo: [{membership: add-learner}, {membership: promote}]}
+  - {role: step, weight: 2, fault: *remove, undo: [{membership: replace}, {membership: add}]}
+  - {role: step, weight: 2, fault: {membership: {do: demote, on: NODES}}, undo: [{membership: promote}]}
 
 # The moments at which a fault can strike. `log` shows one, and `promises.situations` can replace it. Without
-# that, a call to the disk stands for it. `after` is what brings it about.
+# that, a call to the disk stands for it. `after` is what brings it about. Many systems log their work only when
+# it is done, so a call on one of its `files` also shows it.
 situations:
   - {name: first-start, after: start}
   - {name: disk-call, after: nothing}
@@ -64,24 +69,36 @@ situations:
     log: '(?i)truncat\w+ (the )?(unstable )?(log|entries)|found conflict|clearing log suffix'
   - name: snapshot-taken
     after: nothing
+    files: &snapshots {any: ["*snap*", "*snap*", "*snap*", "*snap*/*", "*snap*/*/*"]}
     log: '(?i)snapshotting|snapshot (written|saved|complete|created)|(saved|saving|taking|triggering|creating|starting) (a |new )*snapshot'
   - name: snapshot-sent
     after: absence
     log: '(?i)snapshot sent|(sending|sent) (a |the |merged |database )*snap'
   - name: snapshot-installed
     after: absence
+    files: *snapshots
     log: '(?i)snapshot installed|(installing|installed|applying|receiving|received|getting) (a |the |remote |database )*snapshot'
 
-call:
-  any:
-    - {fsync: "*", nth: {from: 1, to: 12}}
-    - {fsync: "*", nth: {from: 1, to: 3}}
-    - {write: "*", nth: {from: 1, to: 30}}
-    - {mid-write: "*"}
-    - {create: "*", nth: {from: 1, to: 3}}
-    - {create: "*", nth: {from: 1, to: 6}}
-    - {rename: "*", nth: {from: 1, to: 3}}
-    - {remove: "*"}
+# The calls to the disk at which a fault can strike: any, one on the files of a situation, and those that several
+# crashes in a row count through.
+calls:
+  anywhere:
+    any:
+      - {fsync: "*", nth: {from: 1, to: 12}}
+      - {fsync: "*", nth: {from: 1, to: 3}}
+      - {write: "*", nth: {from: 1, to: 30}}
+      - {mid-write: "*"}
+      - {create: "*", nth: {from: 1, to: 3}}
+      - {create: "*", nth: {from: 1, to: 6}}
+      - {rename: "*", nth: {from: 1, to: 3}}
+      - {remove: "*"}
+  on_files:
+    any:
+      - {write: FILES, nth: {from: 1, to: 3}}
+      - {fsync: FILES}
+      - {rename: FILES}
+      - {create: FILES, then: {fsync: "*", nth: {from: 1, to: 4}}}
+  walked: {any: [{fsync: "*"}, {fsync: "*"}, {fsync: "*"}, {write: "*"}]}
 
 # Of all workloads together, in a second.
 rate: {from: 60, to: 600}

@@ -4,6 +4,8 @@
 //! rest out (swarm testing). A fault that is always present can keep a system from the state that another needs.
 
 mod acts;
+mod moments;
+mod settings;
 mod shape;
 #[cfg(test)]
 mod tests;
@@ -25,6 +27,8 @@ use crate::experiments::promises::Draft;
 use crate::playbook::When;
 use crate::runner::Plan;
 use acts::Acts;
+use moments::Calls;
+use settings::Settings;
 pub(super) use words::Situation;
 use words::{Prelude, Role, Word, Words};
 
@@ -33,6 +37,9 @@ pub(super) const NAME: &str = "hunt";
 
 /// The situation of a fault that strikes while another lasts.
 pub(super) const OVERLAP: &str = "another-fault";
+
+/// The situation of a fault that strikes during a change of members, or just after it.
+const MEMBERS: &str = "member-joined";
 
 /// Each workload takes part in two thirds of the episodes, unless these would be more.
 const WORKLOADS_MAX: usize = 5;
@@ -74,9 +81,9 @@ pub(crate) struct Grammar {
     draft: Draft,
     /// For each size of cluster, the faults that it supports.
     sizes: BTreeMap<usize, Vec<Word>>,
-    settings: BTreeMap<String, Value>,
+    settings: Settings,
     pub(super) situations: Vec<Situation>,
-    call: Value,
+    calls: Calls,
     rate: Value,
     /// For each kind of workload, the shape of its keys.
     workloads: BTreeMap<String, Value>,
@@ -132,9 +139,9 @@ impl Grammar {
         let grammar = Grammar {
             draft: subject.draft.with("name", NAME),
             sizes,
-            settings: settings(subject)?,
+            settings: Settings::of(subject)?,
             situations: situations(words.situations, &promises.situations, &subject.source)?,
-            call: words.call,
+            calls: words.calls,
             rate: words.rate,
             workloads: words.workloads,
             has_leader: definition.leader.is_some(),
@@ -151,7 +158,7 @@ impl Grammar {
     /// A plan that needs all that any episode needs: the largest cluster, and each fault.
     pub(super) fn largest(&self) -> Result<Plan> {
         let (nodes, words) = self.sizes.last_key_value().expect("there is a size");
-        let faults: Vec<Value> = words.iter().map(|it| sample(it, *nodes)).collect();
+        let faults: Vec<Value> = words.iter().flat_map(|it| sample(it, *nodes)).collect();
         let settings = json!([
             self.settings,
             self.situations.iter().map(|it| &it.log).collect::<Vec<_>>()
@@ -198,9 +205,7 @@ impl Grammar {
         let mut draft = self.draft.with("nodes", nodes);
         draft.seed = random.random::<u32>().into();
         draft.keys["time"] = json!({"before": "500ms", "during": "500ms", "after": "500ms"});
-        for (name, values) in &self.settings {
-            draft.keys["system"]["with"][name] = shape::draw(values, random);
-        }
+        self.settings.draw(&mut draft, random);
         let is_rush = random.random_bool(if self.has_level && nodes == 1 {
             RUSH_WITH_LEVEL
         } else {
@@ -230,12 +235,13 @@ impl Grammar {
             words,
             weather,
             situations: &self.situations,
-            call: &self.call,
+            calls: &self.calls,
             nodes,
             has_leader: self.has_leader,
             guide,
             random,
             entries: Vec::new(),
+            used: Vec::new(),
             aims: Vec::new(),
         };
         if !is_rush {
@@ -316,12 +322,16 @@ fn swarm<'a>(all: &[&'a Word], nodes: usize, random: &mut impl Rng) -> Vec<&'a W
     words
 }
 
-/// An entry with a fault, on a fixed node.
-fn sample(word: &Word, nodes: usize) -> Value {
+/// The entries of a fault and of its sequels, on a fixed node.
+fn sample(word: &Word, nodes: usize) -> Vec<Value> {
     let mut random = ordeal_system::generator::random(0, "sample", 0);
-    let mut entry = word.on(&json!(["n1"]), nodes, &mut random);
-    entry["from"] = "recovery".into();
-    entry
+    let steps = [word.clone()].into_iter().chain(word.sequels());
+    let entries = steps.map(|step| {
+        let mut entry = step.on(&json!(["n1"]), nodes, &mut random);
+        entry["from"] = "recovery".into();
+        entry
+    });
+    entries.collect()
 }
 
 /// Why a system cannot have a fault, such as for want of a way to change its members.
@@ -343,40 +353,9 @@ fn obstacle(word: &Word, draft: &Draft, nodes: usize, except: &[String]) -> Opti
     } else if nodes == 1 && between_nodes.contains(&word.kind()) {
         Some("the system has only one node".into())
     } else {
-        let planned = draft.with("faults", vec![sample(word, nodes)]).plan();
+        let planned = draft.with("faults", sample(word, nodes)).plan();
         planned.err().map(|error| error.message)
     }
-}
-
-/// The shapes of the settings that the user has not fixed.
-fn settings(subject: &Subject) -> Result<BTreeMap<String, Value>> {
-    let mut shapes = BTreeMap::new();
-    for (name, values) in &subject.system.definition.promises.settings {
-        let invalid = |why: String| {
-            let at = ["promises".into(), "settings".into(), name.as_str().into()];
-            subject.source.error(&at, why)
-        };
-        let (shape, extremes) = match (values.as_array(), shape::range(values)) {
-            (Some(all), _) if !all.is_empty() => (json!({"any": all}), all.clone()),
-            (_, Some((from, to))) => {
-                let only = |number| json!({"from": number, "to": number, "unit": values["unit"]});
-                (values.clone(), vec![only(from), only(to)])
-            }
-            _ => Err(invalid(
-                "expected a list of values, or a range such as {from: 10, to: 1000}".into(),
-            ))?,
-        };
-        for value in extremes {
-            let mut draft = subject.draft.clone();
-            let mut random = ordeal_system::generator::random(0, "sample", 0);
-            draft.keys["system"]["with"][name] = shape::draw(&value, &mut random);
-            draft.plan().map_err(|error| invalid(error.message))?;
-        }
-        if !subject.fixed.contains(name) {
-            shapes.insert(name.clone(), shape);
-        }
-    }
-    Ok(shapes)
 }
 
 /// The standard situations, with the lines of this system, and its own.
@@ -404,6 +383,7 @@ fn situations(
                 name: name.clone(),
                 after: Prelude::Nothing,
                 log,
+                files: None,
             }),
         }
     }

@@ -51,8 +51,8 @@ fn episodes_are_valid_and_each_has_a_few_of_all_faults() {
         grammar.situations.iter().all(|it| aims.contains(&*it.name)),
         "{aims:?}"
     );
-    assert!(aims.contains(OVERLAP) && aims.contains("member-joined"));
-    assert!(setups.len() > 50 && setups.first().unwrap().0 == 1 && setups.last().unwrap().0 == 3);
+    assert!(aims.contains(OVERLAP) && aims.contains(MEMBERS));
+    assert!(setups.len() > 50 && setups.first().unwrap().0 == 1 && setups.last().unwrap().0 == 5);
 }
 
 #[test]
@@ -85,6 +85,41 @@ fn a_setting_that_the_user_has_set_is_not_varied() {
             "77"
         );
     }
+}
+
+#[test]
+fn settings_with_several_names_are_drawn_together_or_not_at_all() {
+    let pairs = |set: &[(&str, &str)]| {
+        let drawn = episodes(&grammar("raft-node", set), &Reach::default(), 12);
+        let pairs = drawn.iter().map(|(plan, _)| {
+            let with = &plan.loaded.playbook.system.with;
+            json!([with.get("sessions"), with.get("retries")]).to_string()
+        });
+        let pairs: BTreeSet<String> = pairs.map(|it| it.replace('"', "")).collect();
+        Vec::from_iter(pairs)
+    };
+    assert_eq!(pairs(&[]), ["[false,0]", "[true,3]"]);
+    assert_eq!(pairs(&[("sessions", "false")]), ["[false,null]"]);
+}
+
+#[test]
+fn a_setting_with_several_names_needs_a_value_for_each() {
+    let text = "extends: raft-node\npromises: {settings: {'sessions, retries': [[true]]}}";
+    let (file, text) = ("mine.yaml".into(), text.into());
+    let why = super::super::standard::lint(&Source { file, text }, &BTreeMap::new());
+    let why = format!("{:#}", why.unwrap_err());
+    assert!(why.contains("one value for each of the 2 names"), "{why}");
+}
+
+#[test]
+fn a_change_of_members_is_only_drawn_if_the_system_can_undo_it() {
+    let changes = |system| {
+        let plan = grammar(system, &[]).largest().unwrap();
+        serde_json::to_string(&plan.loaded.playbook.faults).unwrap()
+    };
+    let (node, nats) = (changes("raft-node"), changes("nats"));
+    assert!(node.contains("demote") && node.contains("replace"));
+    assert!(nats.contains("vote-at-once") && !nats.contains("promote"));
 }
 
 /// Wants only one situation.
@@ -124,6 +159,23 @@ fn times_and_situations_follow_what_earlier_episodes_have_shown() {
         lengths[lengths.len() * 3 / 4]
     });
     assert!(slow > 4 * quick, "{quick:?} {slow:?}");
+}
+
+#[test]
+fn a_walk_crashes_a_recovering_node_at_one_call_after_another() {
+    let guide = Fixed(Duration::from_secs(1));
+    let drawn = episodes(&grammar("etcd", &[]), &guide, 20);
+    let has_walk = |plan: &Plan| {
+        let entries = json!(plan.loaded.playbook.faults);
+        let entries = entries.as_array().unwrap().windows(4);
+        entries.into_iter().any(|turns| {
+            let is_next = |(it, nth): (&Value, u64)| {
+                it["after"]["nth"].as_u64().unwrap_or(1) == nth && it["watch"] == turns[0]["watch"]
+            };
+            turns[0]["watch"].is_array() && turns.iter().zip(1..).all(is_next)
+        })
+    };
+    assert!(drawn.iter().any(|it| has_walk(&it.0)));
 }
 
 #[test]

@@ -7,13 +7,14 @@ use rand::Rng;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::moments::{Calls, Signs};
 use super::shape;
 
 #[derive(Deserialize)]
 pub(super) struct Words {
     pub(super) faults: Vec<Word>,
     pub(super) situations: Vec<Situation>,
-    pub(super) call: Value,
+    pub(super) calls: Calls,
     pub(super) rate: Value,
     pub(super) workloads: BTreeMap<String, Value>,
 }
@@ -32,8 +33,9 @@ pub(super) struct Word {
     pub(super) weight: f64,
     pub(super) like: Option<String>,
     pub(super) fault: Value,
-    /// The fault that must follow it.
-    pub(super) undo: Option<Value>,
+    /// The steps that must follow it, in their order.
+    #[serde(default)]
+    pub(super) undo: Vec<Value>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -55,6 +57,17 @@ pub(crate) struct Situation {
     pub(super) after: Prelude,
     /// A regular expression for the lines that show it.
     pub(crate) log: Option<String>,
+    /// The shape of a pattern for the files that are written in it.
+    pub(super) files: Option<Value>,
+}
+
+impl Situation {
+    pub(super) fn signs(&self) -> Signs<'_> {
+        Signs {
+            log: self.log.as_deref(),
+            files: self.files.as_ref(),
+        }
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -75,13 +88,19 @@ impl Word {
             weight: 3.0,
             like: None,
             fault,
-            undo: None,
+            undo: Vec::new(),
         }
     }
 
     pub(super) fn kind(&self) -> &str {
         let keys = self.fault.as_object().and_then(|it| it.keys().next());
         keys.map_or("", String::as_str)
+    }
+
+    /// The steps of `undo`.
+    pub(super) fn sequels(&self) -> impl Iterator<Item = Word> {
+        let steps = self.undo.iter().cloned();
+        steps.map(|fault| Word::new(Role::Step, fault))
     }
 
     /// The fault on some nodes of a cluster.
