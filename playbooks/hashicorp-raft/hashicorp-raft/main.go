@@ -239,6 +239,8 @@ func main() {
 	config := raft.DefaultConfig()
 	config.LocalID = raft.ServerID(*peer)
 	config.LogLevel = "INFO"
+	// By default, a leader that is demoted shuts down for good, although it is still a member.
+	config.ShutdownOnRemove = false
 	if *snapshotEntries > 0 {
 		config.SnapshotThreshold = *snapshotEntries
 		config.TrailingLogs = *snapshotEntries / 4
