@@ -50,8 +50,9 @@ const MEANINGS: [(&str, &str); 8] = [
     (
         "power-cut",
         "*Without power* means `kill -9`, after which the disk loses what no `fsync` had made durable, as ext4 does \
-         when the power fails. The server is then started again. On a virtual machine, \
-         `echo b > /proc/sysrq-trigger` has the same effect.",
+         when the power fails. That can include new files, renames and removals, which the steps do not list. The \
+         server is then started again. On a virtual machine, `echo b > /proc/sysrq-trigger` has the same effect. So \
+         has a data folder on a loop device, if you copy its image after the kill and go on with the copy.",
     ),
     (
         "reboot",
@@ -184,9 +185,12 @@ impl Issue<'_> {
             .setup
             .iter()
             .filter_map(|it| it.servers.as_ref());
-        let version = servers.flat_map(|it| it.deployed.values()).next();
-        let server = [&definition.name].into_iter().chain(version);
-        let server = escape(&server.cloned().collect::<Vec<_>>().join(" "));
+        let reported = servers.flat_map(|it| it.deployed.values()).next();
+        // A server that never became ready has not reported its version.
+        let wanted = self.report.folder.run.system["parameters"]["version"].as_str();
+        let version = reported.map(String::as_str).or(wanted);
+        let server = format!("{} {}", definition.name, version.unwrap_or_default());
+        let server = escape(server.trim_end());
         let finding = self.report.results().finding().unwrap_or_default();
         let finding = finding.split(": ").next().unwrap_or_default();
         let workload = self
@@ -316,7 +320,9 @@ impl Issue<'_> {
         {
             self.paragraph(
                 "A fault that follows *began to* struck while that call was held, before it had any effect. A \
-                 breakpoint on the call, or `strace -e inject=CALL:signal=KILL:when=N`, reaches the same moment.",
+                 breakpoint on the call, or `strace -e inject=CALL:signal=KILL:when=N`, reaches the same moment. \
+                 The number of such a call counts from when the test began to wait for it, which can be the \
+                 server's start. The server's log shows best which call it was.",
             );
         }
         for (name, _) in self.system.definition.chores.clone() {

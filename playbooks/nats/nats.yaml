@@ -40,7 +40,7 @@ files:
     http: "{{ node.address }}:{{ monitor_port }}"
     accounts { $SYS { users: [{user: admin, password: ordeal}] } }
     jetstream {
-      store_dir: /var/lib/ordeal/nats
+      store_dir: "/var/lib/ordeal/nats"
       {% if sync_interval %}sync_interval: {{ sync_interval }}{% endif %}
     }
     {% if nodes | length > 1 %}
@@ -96,6 +96,7 @@ chores:
   update-streams: [[/var/lib/ordeal/bin/nats-admin, "{{ node.address }}", "{{ client_port }}", update, "{{ node.name }}"]]
 
 promises:
+  documented: https://docs.nats.io/nats-concepts/jetstream
   sweep: {nodes: 1, with: {logs: a-stream-each}}
   with: {sync_interval: always}
   nodes: [3]

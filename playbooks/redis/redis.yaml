@@ -39,6 +39,7 @@ chores:
   rewrite-log: [[*cli, -e, -h, "{{ node.address }}", -p, "{{ port }}", bgrewriteaof]]
 
 promises:
+  documented: https://redis.io/docs/latest/operate/oss_and_stack/management/persistence/
   nodes: [1]
   with: {appendfsync: always}
   settings: {appendfsync: [always, everysec]}
