@@ -105,7 +105,9 @@ fn settings_with_several_names_are_drawn_together_or_not_at_all() {
 #[test]
 fn a_setting_with_several_names_needs_a_value_for_each() {
     let text = "extends: raft-node\npromises: {settings: {'sessions, retries': [[true]]}}";
-    let (file, text) = ("mine.yaml".into(), text.into());
+    let folder = tempfile::tempdir().unwrap();
+    let (file, text) = (folder.path().join("mine.yaml"), text.to_owned());
+    std::fs::write(&file, &text).unwrap();
     let why = super::super::standard::lint(&Source { file, text }, &BTreeMap::new());
     let why = format!("{:#}", why.unwrap_err());
     assert!(why.contains("one value for each of the 2 names"), "{why}");
