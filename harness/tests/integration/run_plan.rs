@@ -25,7 +25,9 @@ fn every_playbook_is_valid_and_makes_the_same_plan_when_written_back() {
         for (at, entry) in plan.loaded.playbook.faults.iter().enumerate() {
             let has_turn = plan.faults.iter().any(|it| it.entry == at);
             let name = file.display();
-            assert!(has_turn || entry.when.at.is_empty(), "{name}: fault {at}");
+            // With `from`, `at` is a delay.
+            let is_timed = !entry.when.at.is_empty() && entry.when.from.is_none();
+            assert!(has_turn || !is_timed, "{name}: fault {at}");
         }
         let again = plan.loaded.written_again();
         let again = again.unwrap_or_else(|mistake| panic!("{}\n{mistake}", file.display()));

@@ -19,3 +19,23 @@ runs:
   - playbook: ../record/nats-power-cut.yaml
     set: {system.version: "2.12.1", system.sync_interval: always}
     labels: {bug: "7564", system: NATS, version: "2.12.1", setting: sync_interval always}
+
+  # Searched for in public issues and pull requests, by the cause and the folder's name. 7676 is about kills in a purge.
+  - playbook: ../record/nats-purge.yaml
+    set: {system.version: "2.15.3"}
+    labels: {bug: new-purge, system: NATS, version: "2.15.3", setting: names that are not synced are lost}
+    verdict: invalid
+    symptom: "^resurrected:"
+  - playbook: ../record/nats-purge.yaml
+    set: {system.version: "2.15.3", names: kept}
+    labels: {bug: new-purge, system: NATS, version: "2.15.3", setting: names are kept}
+
+  # Searched for in public issues and pull requests, by the server's message. 3685 has it for a deleted account.
+  - playbook: ../record/nats-leftovers.yaml
+    set: {system.version: "2.15.3"}
+    labels: {bug: new-leftover, system: NATS, version: "2.15.3", setting: a kill while the file exists}
+    verdict: invalid
+    symptom: "^not-recovered:"
+  - playbook: ../record/nats-no-leftovers.yaml
+    set: {system.version: "2.15.3"}
+    labels: {bug: new-leftover, system: NATS, version: "2.15.3", setting: a kill before it exists}

@@ -9,3 +9,13 @@ runs:
   - playbook: ../record/redis-waitaof.yaml
     set: {system.version: "8.6.0"}
     labels: {bug: "13793", system: Redis, version: "8.6.0"}
+
+  # Searched for in public issues and pull requests, by both messages of the server and by the cause.
+  - playbook: ../record/redis-manifest.yaml
+    set: {system.version: "8.8.0"}
+    labels: {bug: new-manifest, system: Redis, version: "8.8.0", setting: the last sync of a rewrite fails}
+    verdict: invalid
+    symptom: "^not-recovered:"
+  - playbook: ../record/redis-manifest.yaml
+    set: {system.version: "8.8.0", sync: 2}
+    labels: {bug: new-manifest, system: Redis, version: "8.8.0", setting: its first sync fails}

@@ -1,0 +1,6 @@
+name: nats-no-leftovers
+about: As nats-leftovers.yaml, but the kill comes before the file exists.
+
+include: [nats-leftovers.yaml]
+faults:
+  - {kill: all, from: start, after: {create: jetstream/_test_*}, for: 100ms}
