@@ -14,7 +14,7 @@ workloads:
 faults:
   - power-cut: {on: all, names: "${names}"}
     from: start
-    after: {remove: __msgs__/*.blk, then: {fsync: msgs/*.blk}}
+    after: {rename: __new_msgs__, then: {fsync: msgs/*.blk}}
     for: 100ms
     read_back: true
 expect:

@@ -4,7 +4,7 @@ about: >-
   that names it is already in place. If it crashes before its next rewrite, it cannot start.
 
 parameters:
-  sync: 3                       # which sync of the folder fails: 2 begins the rewrite, and 3 ends it
+  file: appendonlydir           # whose sync fails; with "*.manifest", the old manifest stays in place
 
 system: {use: redis, with: {appendfsync: always}}
 nodes: 1
@@ -13,9 +13,9 @@ workloads:
   - {kind: set, clients: 1, rate: 80/s, check: set-acknowledged}
 faults:
   - {chore: rewrite-log, at: 2s}
-  - disk: {fail: fsync, files: appendonlydir, on: there}
+  - disk: {fail: fsync, files: "${file}", on: there}
     from: start
-    after: {fsync: appendonlydir, nth: "${sync}"}
+    after: {fsync: "${file}", nth: 3}     # the first two belong to the first start and to the start of the rewrite
     for: 1s
   - {kill: all, from: previous, at: 300ms, for: 800ms}
 faults_at_once: 3

@@ -13,9 +13,9 @@ runs:
   # Searched for in public issues and pull requests, by both messages of the server and by the cause.
   - playbook: ../record/redis-manifest.yaml
     set: {system.version: "8.8.0"}
-    labels: {bug: new-manifest, system: Redis, version: "8.8.0", setting: the last sync of a rewrite fails}
+    labels: {bug: new-manifest, system: Redis, version: "8.8.0", setting: the sync of the folder fails}
     verdict: invalid
     symptom: "^not-recovered:"
   - playbook: ../record/redis-manifest.yaml
-    set: {system.version: "8.8.0", sync: 2}
-    labels: {bug: new-manifest, system: Redis, version: "8.8.0", setting: its first sync fails}
+    set: {system.version: "8.8.0", file: "*.manifest"}
+    labels: {bug: new-manifest, system: Redis, version: "8.8.0", setting: the sync of the new manifest fails}
