@@ -161,8 +161,8 @@ impl<'a> Hunt<'a> {
             self.attempt(launcher)?;
             let is_wanted = || is_wanted() && !launcher.is_interrupted();
             // A lab keeps its place, unless the machine is full even without it.
-            let stays = is_wanted() && load_during(GLANCE) != Load::Full;
-            if !((stays && is_wanted()) || wait_for_room(&self.door, is_wanted)) {
+            let stays = is_wanted() && load_during(GLANCE) != Load::Full && is_wanted();
+            if !stays && !wait_for_room(&self.door, is_wanted) {
                 return Ok(());
             }
         };

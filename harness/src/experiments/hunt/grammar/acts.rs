@@ -214,8 +214,7 @@ impl<'a, R: Rng> Acts<'a, R> {
     /// The members change, and change back. Often a node is absent from before a step, or is struck during it.
     fn changed(&mut self, word: &Word) -> f64 {
         let (target, mut seconds) = (self.target(word), 0.0);
-        let steps: Vec<Word> = [word.clone()].into_iter().chain(word.sequels()).collect();
-        for step in &steps {
+        for step in word.steps() {
             let strike = self.word(&DOWN).map(|it| (it, self.target(it)));
             let mut when = json!({"from": "recovery"});
             let order = self.random.random_range(0..4);
@@ -226,7 +225,7 @@ impl<'a, R: Rng> Acts<'a, R> {
                 when = json!({"from": "previous", "at": millis(lasts / 3.0)});
                 seconds += lasts;
             }
-            self.add(step, &target, 0.0, when);
+            self.add(&step, &target, 0.0, when);
             if let Some((strike, on)) = strike.filter(|_| order > 0) {
                 let (delay, lasts) = (self.time(0.02, 1.5), self.length(strike, &on));
                 let when = json!({"from": "previous", "at": millis(delay)});

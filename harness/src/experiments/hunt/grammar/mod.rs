@@ -322,11 +322,10 @@ fn swarm<'a>(all: &[&'a Word], nodes: usize, random: &mut impl Rng) -> Vec<&'a W
     words
 }
 
-/// The entries of a fault and of its sequels, on a fixed node.
+/// The entries of all steps of a fault, on a fixed node.
 fn sample(word: &Word, nodes: usize) -> Vec<Value> {
     let mut random = ordeal_system::generator::random(0, "sample", 0);
-    let steps = [word.clone()].into_iter().chain(word.sequels());
-    let entries = steps.map(|step| {
+    let entries = word.steps().map(|step| {
         let mut entry = step.on(&json!(["n1"]), nodes, &mut random);
         entry["from"] = "recovery".into();
         entry

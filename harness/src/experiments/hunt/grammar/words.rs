@@ -97,10 +97,10 @@ impl Word {
         keys.map_or("", String::as_str)
     }
 
-    /// The steps of `undo`.
-    pub(super) fn sequels(&self) -> impl Iterator<Item = Word> {
-        let steps = self.undo.iter().cloned();
-        steps.map(|fault| Word::new(Role::Step, fault))
+    /// The fault itself, and then the steps of `undo`.
+    pub(super) fn steps(&self) -> impl Iterator<Item = Word> {
+        let undo = self.undo.iter().cloned();
+        std::iter::once(self.clone()).chain(undo.map(|fault| Word::new(Role::Step, fault)))
     }
 
     /// The fault on some nodes of a cluster.
