@@ -14,11 +14,14 @@ use anyhow::{Context, Result, bail, ensure};
 
 use crate::clock::Clock;
 use crate::crash::Cut;
-use crate::disk::Disks;
+use crate::disk::{Disks, Lost};
 use crate::relay::Relay;
 use crate::triggers::Triggers;
 
 const REQUEST_BYTES_MAX: u64 = 1 << 20;
+
+/// The most changes of names that the answer to a power cut spells out.
+const UNDONE_NAMED: usize = 4;
 
 struct Server {
     disks: Option<Disks>,
@@ -52,16 +55,21 @@ pub(crate) fn serve(socket: &str, setup: &str) -> Result<()> {
     }
 }
 
-/// A line with the total, and a reply of the agent for each of the largest losses.
-fn describe_losses(mut losses: Vec<(u64, std::path::PathBuf)>) -> String {
-    let total: u64 = losses.iter().map(|(bytes, _)| bytes).sum();
+/// A line with the total, and a reply of the agent for each of the largest losses and one for the names.
+fn describe_losses(Lost { mut writes, names }: Lost) -> String {
+    let total: u64 = writes.iter().map(|(bytes, _)| bytes).sum();
     let mut lines = vec![format!("{total} unsynced bytes are lost")];
-    losses.sort_by_key(|(bytes, _)| std::cmp::Reverse(*bytes));
-    for (bytes, file) in losses.iter().take(10) {
-        let file = file.to_string_lossy().replace(char::is_control, "?");
-        lines.push(format!("lost {bytes} {file}"));
+    writes.sort_by_key(|(bytes, _)| std::cmp::Reverse(*bytes));
+    let writes = writes.iter().take(10);
+    lines.extend(writes.map(|(bytes, file)| format!("lost {bytes} {}", file.display())));
+    let (named, others) = names.split_at(names.len().min(UNDONE_NAMED));
+    if !named.is_empty() {
+        let more = (!others.is_empty()).then(|| format!(", and {} more", others.len()));
+        let (named, more) = (named.join(", "), more.unwrap_or_default());
+        lines.push(format!("note undone: {named}{more}"));
     }
-    lines.join("\n")
+    let lines = lines.iter().map(|it| it.replace(char::is_control, "?"));
+    lines.collect::<Vec<_>>().join("\n")
 }
 
 impl Server {

@@ -138,7 +138,14 @@ fn a_strict_power_cut_keeps_only_the_names_in_synced_folders() {
         rm removed; echo 3 >new; sync new; mv new replaced; ln replaced link
         mkdir folder; echo 4 >folder/file; sync folder/file folder";
     disk.run(write);
-    disk.ask(&["cut-power", "lost", "1", "posix"]);
+    let answer = disk.ask(&["cut-power", "lost", "1", "posix"]);
+    let data = disk.path("");
+    let data = data.to_str().unwrap().trim_end_matches('/');
+    let undone = format!(
+        "note undone: the removal of {data}/removed, the creation of {data}/new, \
+         the rename of {data}/new to replaced, the creation of {data}/link, and 1 more"
+    );
+    assert_eq!(answer.lines().last(), Some(&*undone));
     let read = disk.run("cd data; test ! -e folder; ls; cat removed replaced");
     assert_eq!(read, "removed\nreplaced\n1\n2");
 }

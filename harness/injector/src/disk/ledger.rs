@@ -19,7 +19,7 @@ use anyhow::{Context, Result};
 use rand::Rng;
 
 use super::Inode;
-use super::names::{Change, Entry, NameLog};
+use super::names::{Change, NameLog, Undone};
 use super::undo::UndoLog;
 use crate::Unsynced;
 use crate::crash::Cut;
@@ -170,13 +170,13 @@ impl Ledgers {
         *self = Ledgers::new(self.0.len() > 1);
     }
 
-    /// Undoes the changes. Also returns the affected names.
+    /// Undoes the changes. Also returns what has become of the names.
     pub(super) fn cut_power(
         &mut self,
         cut: Cut,
         unsynced: Unsynced,
         rng: &mut impl Rng,
-    ) -> Result<(Losses, Vec<Entry>)> {
+    ) -> Result<(Losses, Undone)> {
         let ledger = self.each().find(|it| it.is_strict == cut.is_strict);
         let ledger =
             ledger.context("unsupported: `strict` must be set in the playbook of the run")?;

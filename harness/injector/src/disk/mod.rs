@@ -50,6 +50,14 @@ struct Books {
     last_write: Option<(Inode, Range<u64>)>,
 }
 
+/// What a power cut has cost.
+pub(crate) struct Lost {
+    /// The number of bytes of each file.
+    pub(crate) writes: Vec<(u64, PathBuf)>,
+    /// The creations, renames and removals in words, oldest first.
+    pub(crate) names: Vec<String>,
+}
+
 /// The path that an open file has now.
 fn name(file: &impl AsRawFd) -> String {
     let name = std::fs::read_link(path(file)).unwrap_or_default();
@@ -121,23 +129,17 @@ impl Disks {
             .try_for_each(Recorder::check)
     }
 
-    /// Undoes unsynced changes, and returns the number of bytes that each file has lost. The daemon must
-    /// have ended.
-    pub(crate) fn cut_power(
-        &self,
-        cut: Cut,
-        unsynced: Unsynced,
-        seed: u64,
-    ) -> Result<Vec<(u64, PathBuf)>> {
+    /// Undoes unsynced changes, and says what is lost. The daemon must have ended.
+    pub(crate) fn cut_power(&self, cut: Cut, unsynced: Unsynced, seed: u64) -> Result<Lost> {
         // This also writes pages that were changed through memory maps.
         self.drop_caches()?;
         let mut rng = StdRng::seed_from_u64(seed);
-        let (lost, names) = self
+        let (writes, undone) = self
             .books
             .lock()
             .ledgers
             .cut_power(cut, unsynced, &mut rng)?;
-        for entry in names {
+        for entry in undone.entries {
             let (mount, folder) = entry.parent;
             match self.mounts[mount]
                 .1
@@ -148,7 +150,10 @@ impl Disks {
             }
         }
         self.drop_caches()?;
-        Ok(lost)
+        Ok(Lost {
+            writes,
+            names: undone.changes,
+        })
     }
 
     /// Makes the kernel read all contents and sizes again.

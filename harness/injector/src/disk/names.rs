@@ -131,6 +131,20 @@ impl Change {
         parents.chain(removed).collect()
     }
 
+    /// Its paths are right once all later changes are undone.
+    fn describe(&self, restored: &Restored) -> Option<String> {
+        let name = |entry: &Entry| entry.clone().among(restored).full_name();
+        Some(match self {
+            Change::Created(entry) => format!("the creation of {}", name(entry)),
+            Change::Removed(entry, _) => format!("the removal of {}", name(entry)),
+            Change::Renamed(from, to, _) if from.parent == to.parent => {
+                format!("the rename of {} to {}", name(from), to.name.display())
+            }
+            Change::Renamed(from, to, _) => format!("the move of {} to {}", name(from), name(to)),
+            Change::Irreversible => return None,
+        })
+    }
+
     fn undo(self, restored: &mut Restored) -> Result<()> {
         match self {
             Change::Created(entry) => match entry.among(restored) {
@@ -146,6 +160,14 @@ impl Change {
             Change::Irreversible => Ok(()),
         }
     }
+}
+
+/// What a power cut has done to names.
+#[derive(Default)]
+pub(super) struct Undone {
+    pub(super) entries: Vec<Entry>,
+    /// The changes in words, oldest first.
+    pub(super) changes: Vec<String>,
 }
 
 /// The unsynced changes, oldest first.
@@ -178,14 +200,16 @@ impl NameLog {
         self.0.clear();
     }
 
-    /// Undoes all changes, and returns the affected names.
-    pub(super) fn undo(&mut self) -> Result<Vec<Entry>> {
-        let (mut affected, mut restored) = (Vec::new(), Restored::new());
+    /// Undoes all changes.
+    pub(super) fn undo(&mut self) -> Result<Undone> {
+        let (mut undone, mut restored) = (Undone::default(), Restored::new());
         while let Some(change) = self.0.pop() {
-            affected.extend(change.entries().into_iter().cloned());
+            undone.entries.extend(change.entries().into_iter().cloned());
+            undone.changes.extend(change.describe(&restored));
             change.undo(&mut restored)?;
         }
-        Ok(affected)
+        undone.changes.reverse();
+        Ok(undone)
     }
 }
 

@@ -61,7 +61,7 @@ fill() { # FOLDER MB_MAX
 cut_power() { # PIDFILE FOLDER UNSYNCED SEED [posix] [keep-names]
     if has_disk_layer; then
         locked note "down $1" || exit 1
-        # After its first line, the answer has a reply for each file that has lost writes.
+        # After its first line, the answer has a reply for each file that has lost writes, and a note on names.
         sh "$home/daemon" kill "$1" >/dev/null && ask_injector cut-power "$3" "$4" ${5+"$5"} ${6+"$6"} && reply note "$answer"
         return
     fi
