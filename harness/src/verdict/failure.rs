@@ -40,6 +40,10 @@ impl Failure {
         }
     }
 
+    pub(crate) fn property(&self) -> &str {
+        &self.property
+    }
+
     /// True if a run has the same failure, whatever else went wrong.
     pub fn is_in(&self, results: &Results) -> bool {
         results.properties.iter().any(|it| self.is_of(it))

@@ -87,6 +87,9 @@ pub const CRASHES: &str = "crashes";
 /// The name of the property that every member serves again after the faults.
 pub const RECOVERY: &str = "recovery";
 
+/// Part of the reason for which [`RECOVERY`] is unknown, if the daemons had to wait for their machine.
+pub(crate) const OVERLOADED: &str = "the machine was overloaded";
+
 /// The name of the property that nodes at the same position of the log have the same data.
 pub const REPLICAS: &str = "replicas";
 

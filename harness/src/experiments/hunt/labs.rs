@@ -1,16 +1,18 @@
 //! The labs of a hunt. The first one searches, and then shrinks. The others search while processors are idle.
 
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Mutex, MutexGuard, RwLock};
 use std::time::{Duration, Instant};
 
 use ordeal_control::cluster::{self, Kind};
 
-use super::{FILE, Goal, Hunter, Record, show_time_left};
-use crate::experiments::launcher::{Launcher, Place, prepare_systems};
+use super::doubt::is_due_to_load;
+use super::{Draw, FILE, Goal, Hunter, Record, show_time_left};
+use crate::experiments::launcher::{FinishedRun, Launcher, Place, prepare_systems};
 use crate::experiments::room::{Load, Meter};
 use crate::experiments::shrink::{SearchLimits, shrink};
 use crate::runner::{Plan, Progress};
 use crate::store::RunFolder;
+use crate::verdict::RECOVERY;
 
 /// How long the processors are watched.
 const SAMPLE: Duration = Duration::from_secs(3);
@@ -67,6 +69,7 @@ impl Hunter {
             time,
             stage: Mutex::new(Stage::Preparing),
             door: Mutex::default(),
+            machine: (labs > 1).then(RwLock::default),
             progress: Progress::brief(progress.is_quiet()),
         };
         std::thread::scope(|scope| {
@@ -101,6 +104,8 @@ struct Hunt<'a> {
     stage: Mutex<Stage>,
     /// Held by the lab that waits for room, so that the next one sees its load.
     door: Mutex<()>,
+    /// Runs share it, except those that are repeated alone. None if there is only one lab.
+    machine: Option<RwLock<()>>,
     progress: Progress,
 }
 
@@ -125,10 +130,37 @@ impl<'a> Hunt<'a> {
     }
 
     fn attempt(&self, launcher: &Launcher) -> anyhow::Result<()> {
+        let is_wanted = || !self.left().is_zero() && !launcher.is_interrupted();
+        let Some(machine) = &self.machine else {
+            let draw = self.hunter().draw()?;
+            return self.run(launcher, draw).map(drop);
+        };
+        let shared = machine.read().expect("no lab panics");
+        if !is_wanted() {
+            return Ok(());
+        }
         let draw = self.hunter().draw()?;
+        let ran = self.run(launcher, draw.clone())?;
+        drop(shared);
+        // The hunt's own load must not hide a cluster that never recovers. One proof of that is enough.
+        let is_open = || is_wanted() && !self.hunter().summary.has_finding_in(RECOVERY);
+        if is_due_to_load(ran.report.results()) && is_open() {
+            let name = ran.folder.name();
+            let text = format!("the other labs pause, so that {name} can be repeated alone");
+            self.progress.log(&text);
+            let _alone = machine.write().expect("no lab panics");
+            if is_open() {
+                self.run(launcher, draw)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn run(&self, launcher: &Launcher, draw: Draw) -> anyhow::Result<FinishedRun> {
         let ran = launcher.run(draw.plan.clone())?;
         self.hunter()
-            .conclude(draw, &ran, launcher.is_interrupted(), &self.progress)
+            .conclude(draw, &ran, launcher.is_interrupted(), &self.progress)?;
+        Ok(ran)
     }
 
     /// Searches for failures. Up to a third of the time is spent on shrinking them.

@@ -10,6 +10,7 @@
 
 mod behaviours;
 mod corpus;
+mod doubt;
 mod grammar;
 mod labs;
 mod reach;
@@ -22,7 +23,6 @@ mod summary;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
-use ordeal_checker::Verdict;
 use ordeal_control::digest::sha256;
 use ordeal_system::generator;
 use ordeal_yaml::units::Span;
@@ -37,6 +37,7 @@ use crate::store::{self, RunFolder};
 use crate::verdict::Results;
 use crate::verdict::failure::Failure;
 use corpus::{Attempt, Corpus};
+use doubt::doubt;
 use grammar::{Aim, Grammar};
 use reach::Reached;
 use schedule::{Mutator, Schedule};
@@ -97,6 +98,7 @@ struct Track {
 }
 
 /// A run that is about to begin.
+#[derive(Clone)]
 struct Draw {
     track: usize,
     schedule: Schedule,
@@ -342,46 +344,4 @@ impl Hunter {
 fn show_time_left(launcher: &Launcher, left: Duration) {
     let text = format!("{} left", Span::seconds(left.as_secs()));
     launcher.progress.set_position(&text);
-}
-
-/// Why a run without a violation proves nothing. Its verdict does not tell, because some faults of a
-/// random schedule cannot be installed.
-fn doubt(results: &Results) -> Option<String> {
-    let (properties, mut goals) = (results.properties.iter(), results.coverage.iter());
-    if !results.harness.ok {
-        Some("the harness failed".into())
-    } else if let Some(why) = &results.interrupted {
-        Some(why.clone())
-    } else if let Some(goal) = goals.find(|it| !it.met && !it.is_about_a_fault()) {
-        Some(format!("{}: got {}", goal.name, goal.got))
-    } else if results.figures.ok == 0 {
-        Some("no operation succeeded".into())
-    } else {
-        let open = properties.filter(|it| it.verdict != Verdict::Valid);
-        let open: Vec<String> = open
-            .map(|it| format!("{}: {}", it.name, it.reason))
-            .collect();
-        (!open.is_empty()).then(|| open.join("; "))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::verdict::{Coverage, Figures, INSTALLED};
-
-    #[test]
-    fn a_missed_goal_leaves_a_run_undecided_but_a_skipped_fault_does_not() {
-        let with_unmet = |name: String| {
-            let goals = vec![Coverage::at_least(name, 1, 0, None)];
-            let figures = Figures {
-                ok: 10,
-                ..Figures::default()
-            };
-            doubt(&Results::new(vec![], goals, vec![], figures, vec![], None))
-        };
-        assert_eq!(with_unmet(format!("kill {INSTALLED}")), None);
-        let doubt = with_unmet("ok writes before the last fault".into());
-        assert_eq!(doubt.unwrap(), "ok writes before the last fault: got 0");
-    }
 }

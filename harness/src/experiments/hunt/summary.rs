@@ -113,6 +113,10 @@ impl Summary {
         self.findings.iter().map(|finding| &finding.failure)
     }
 
+    pub(super) fn has_finding_in(&self, property: &str) -> bool {
+        self.failures().any(|it| it.property() == property)
+    }
+
     pub(crate) fn exit(&self) -> Exit {
         if self.findings.iter().any(|it| !it.known) {
             Exit::Invalid

@@ -18,7 +18,7 @@ use super::recorder::Recorder;
 use super::tally::{Access, Unserved};
 use super::{Deployed, RunContext};
 use crate::playbook::Tolerance;
-use crate::verdict::{Behaviour, FaultRecord, excuses};
+use crate::verdict::{Behaviour, FaultRecord, OVERLOADED, excuses};
 use member::{Duty, Member, State};
 
 /// Clients get at least this long to be served again, since they need time to reconnect.
@@ -325,8 +325,7 @@ impl<'a> Recovery<'a> {
             )),
             _ => None,
         });
-        let overloaded =
-            is_starved.then(|| "the machine was overloaded, so it may only be slow".to_owned());
+        let overloaded = is_starved.then(|| format!("{OVERLOADED}, so it may only be slow"));
         for (at, problem) in problems.iter_mut().enumerate() {
             let member = self
                 .members
@@ -356,7 +355,7 @@ impl<'a> Recovery<'a> {
             .filter(|late| problems.iter().all(|it| it.node != late.node))
         {
             Some(late) if is_starved => {
-                notes.push(format!("{}; the machine was overloaded", late.description));
+                notes.push(format!("{}; {OVERLOADED}", late.description));
             }
             late => problems.extend(late),
         }
