@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
+use std::fs::File;
+use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, anyhow, bail};
@@ -186,6 +188,15 @@ impl System {
         Ok(files)
     }
 
+    /// The scripts beside the system file that nodes get, by their paths on the nodes.
+    pub(super) fn uploaded_scripts(&self) -> BTreeMap<String, PathBuf> {
+        let uploads = self.nodes.iter().flat_map(|it| self.uploads(it)).flatten();
+        let own = uploads.filter(|it| it.package.is_none() && it.from.contains('/'));
+        let own = own.filter(|it| Path::new(&it.from).is_relative());
+        let own = own.map(|it| (it.to, self.local(&it.from)));
+        own.filter(|(_, file)| is_script(file)).collect()
+    }
+
     /// The command that starts the client program. Empty if the client is not a program.
     pub(super) fn client_command(&self, node: &Node) -> Result<Vec<String>> {
         let Some(exec) = &self.definition.client.exec else {
@@ -194,6 +205,13 @@ impl System {
         let argv = self.engine.command(&exec.argv, &self.node_context(node));
         argv.map_err(|why| anyhow!("client: {why}"))
     }
+}
+
+fn is_script(file: &Path) -> bool {
+    let mut start = [0; 2];
+    let read = File::open(file).and_then(|mut it| it.read_exact(&mut start));
+    let has_extension = |it: &&str| *it != "jar" && file.extension() == Some(OsStr::new(it));
+    read.is_ok() && (start == *b"#!" || SCRIPTS.iter().any(has_extension))
 }
 
 fn existing(file: PathBuf) -> Result<PathBuf> {

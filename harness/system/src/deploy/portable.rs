@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
@@ -14,6 +15,14 @@ use super::settings::Settings;
 use crate::definition::{Argument, Query, Request};
 use crate::generator::Invocation;
 use crate::{Node, System};
+
+/// The folder of an archive that has the scripts of a test.
+const PROGRAMS: &str = "./programs";
+
+fn portable_program(file: &Path) -> String {
+    let name = file.file_name().unwrap_or_default();
+    format!("{PROGRAMS}/{}", name.display())
+}
 
 impl System {
     /// Replaces the paths of a node by relative ones, and the addresses by local ones.
@@ -31,6 +40,8 @@ impl System {
                 .iter()
                 .map(|it| (it.folder(), "./server".to_owned())),
         );
+        let scripts = self.uploaded_scripts().into_iter();
+        pairs.extend(scripts.map(|(to, file)| (to, portable_program(&file))));
         for node in &self.nodes {
             let local = format!("127.0.0.{}", node.id);
             pairs.extend(node.addresses().map(|it| (it.clone(), local.clone())));
@@ -59,7 +70,9 @@ impl System {
                 variables.map(|(name, it)| format!("{name}={it}")).collect();
             words.splice(..0, (!words.is_empty()).then(|| "env".to_owned()));
             let (program, arguments) = part.argv.split_first().context("an empty command")?;
-            words.push(program.rsplit('/').next().unwrap_or(program).to_owned());
+            let is_own = self.uploaded_scripts().contains_key(program);
+            let name = program.rsplit('/').next().filter(|_| !is_own);
+            words.push(name.unwrap_or(program).to_owned());
             words.extend_from_slice(arguments);
             let words: Vec<String> = words.iter().map(|it| self.portable(it)).collect();
             lines.push(shlex::try_join(words.iter().map(String::as_str))?);
@@ -172,7 +185,18 @@ impl System {
         Some(self.line(words))
     }
 
-    /// Packs the data and the configuration of a node whose daemon is not running into a `.tar.gz`.
+    /// Puts the scripts that nodes get where the portable commands expect them, if these run in `folder`.
+    pub fn copy_scripts(&self, folder: &Path) -> Result<()> {
+        for file in self.uploaded_scripts().values() {
+            let (text, copy) = (fs::read(file)?, folder.join(portable_program(file)));
+            fs::create_dir_all(folder.join(PROGRAMS))?;
+            fs::write(&copy, self.portable(&String::from_utf8_lossy(&text)))?;
+            fs::set_permissions(copy, fs::Permissions::from_mode(0o755))?;
+        }
+        Ok(())
+    }
+
+    /// Packs the data, the configuration and the scripts of a node whose daemon is not running into a `.tar.gz`.
     pub async fn archive(
         self: &Arc<Self>,
         session: &Session,
@@ -202,6 +226,7 @@ impl System {
                 fs::write(path, self.portable(&text))?;
             }
         }
+        self.copy_scripts(&top)?;
         tar("-czSf", &std::path::absolute(to)?, &top, &["."])
     }
 }

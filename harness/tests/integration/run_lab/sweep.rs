@@ -112,13 +112,17 @@ fn a_server_that_never_starts_after_a_kill_in_its_first_start_fails_on_the_archi
         &["keeps exiting", "unknown format"],
     );
     let [archive, command] = [0, 1].map(|at| finding["archives"][0][at].as_str().expect("a text"));
-    assert_contains(command, &["python3 -IS", " 127.0.0.1 half-made"]);
+    assert_contains(
+        command,
+        &["python3 -IS ./programs/files.py 127.0.0.1 half-made"],
+    );
     let mut tar = Command::new("tar");
     let listing = tar
         .arg("-tvf")
         .arg(lab.folder.join(archive))
         .exits(0)
         .stdout;
+    assert_contains(&listing, &["./programs/files.py"]);
     let format = listing
         .lines()
         .find(|it| it.ends_with("./var/lib/files/format"));
@@ -136,6 +140,7 @@ fn a_server_that_never_starts_after_a_kill_in_its_first_start_fails_on_the_archi
         .stdout;
     let parts = [
         "mkdir -p ./var/lib/files",
+        "It has `./programs`",
         command,
         "During the very first start",
         "`kill -9`",

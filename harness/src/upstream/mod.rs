@@ -3,19 +3,20 @@
 //! It needs the run's system file, which is compiled but not executed. Its paths become relative ones, and the
 //! addresses of the nodes local ones, so that the commands work on one machine.
 
+mod archive;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::Arc;
 
-use anyhow::{Context as _, Result, anyhow, ensure};
+use anyhow::{Context as _, Result, anyhow};
 use ordeal_checker::Verdict;
-use ordeal_checker::history::{Op, Process, Type, segments};
+use ordeal_checker::history::{Op, Process, Type};
 use ordeal_system::generator::Invocation;
 use ordeal_system::workload::Kind;
-use ordeal_system::{Node, System, shipped};
+use ordeal_system::{Node, System};
 use ordeal_yaml::source::Source;
 use serde_json::Value;
 
@@ -23,15 +24,6 @@ use crate::report::{Report, Room, clip, escape, many, notable_logs, paragraphs, 
 use crate::store;
 use crate::verdict::failure::Failure;
 use crate::verdict::{FaultRecord, Property, Results};
-
-/// The name of the archive in the run's folder.
-const ARCHIVE: &str = "upstream.tar.gz";
-
-/// The archive has the end of each log, and no larger history or data.
-const FILE_BYTES_MAX: usize = 8 << 20;
-
-/// Clients in Python import it.
-const CLIENT_MODULE: &str = "python/ordeal_client.py";
 
 const STEPS_MAX: usize = 40;
 const REQUESTS_MAX: usize = 12;
@@ -50,7 +42,7 @@ const MEANINGS: [(&str, &str); 8] = [
     (
         "power-cut",
         "*Without power* means `kill -9`, after which the disk loses what no `fsync` had made durable, as ext4 does \
-         when the power fails. That can include new files, renames and removals, which the steps do not list. The \
+         when the power fails. That can include new files, renames and removals. The \
          server is then started again. On a virtual machine, `echo b > /proc/sysrq-trigger` has the same effect. So \
          has a data folder on a loop device, if you copy its image after the kill and go on with the copy.",
     ),
@@ -130,14 +122,6 @@ fn system(report: &Report) -> Result<System> {
     });
     let with: BTreeMap<_, _> = with.into_iter().flatten().collect();
     Ok(ordeal_system::compile(&source, &with, nodes.collect())?)
-}
-
-fn files(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
-    fs::read_dir(folder)
-        .into_iter()
-        .flatten()
-        .flatten()
-        .map(|it| it.path())
 }
 
 impl Issue<'_> {
@@ -241,16 +225,10 @@ impl Issue<'_> {
         if commands.contains("./server") {
             self.paragraph("`./server` stands for the unpacked release.");
         }
-        for program in self.programs() {
-            let name = program.file_name().unwrap_or_default().to_string_lossy();
-            if commands.contains(&format!("/{name}")) {
-                let name = escape(&name);
-                self.paragraph(&format!(
-                    "For the path that ends in {name}, use programs/{name} from the archive."
-                ));
-            }
-        }
         let setup = system.portable_setup();
+        if (commands + &setup.concat()).contains("./programs/") {
+            self.paragraph("Unpack the attachment there first. It has `./programs`.");
+        }
         if !setup.is_empty() {
             self.paragraph("Once they run:");
             self.block(setup);
@@ -269,7 +247,9 @@ impl Issue<'_> {
         faults.retain(|it| has_begun(it) && proven_ns.is_none_or(|end| it.start_ns <= end));
         faults.sort_by_key(|it| it.start_ns);
         let omitted = faults.len().saturating_sub(STEPS_MAX);
-        let workloads = folder.run.parts.iter().map(|part| {
+        let parts = folder.run.parts.iter();
+        let parts = parts.filter(|_| !results.figures.functions.is_empty());
+        let workloads = parts.map(|part| {
             let about = Kind::named(&part.kind).map_or("", Kind::about);
             let clients = many(part.clients, "client");
             format!(
@@ -296,7 +276,7 @@ impl Issue<'_> {
                 Some(chore) => format!("the chore `{chore}` began, and did not succeed"),
                 None => it.description.clone(),
             };
-            format!("{when}: {}.", clip(&what, 500).replace('`', "\""))
+            format!("{when}: {}.", clip(&what, 1500).replace('`', "\""))
         });
         let earlier =
             (omitted > 0).then(|| format!("{} are left out here.", many(omitted, "earlier fault")));
@@ -443,110 +423,5 @@ impl Issue<'_> {
             ),
         };
         self.paragraph(&format!("## How often\n\n{text}"));
-    }
-
-    /// The scripts that the run has kept with its system file.
-    fn programs(&self) -> Vec<PathBuf> {
-        let is_program = |path: &PathBuf| match path.extension() {
-            Some(it) => it != "yaml" && it != "yml",
-            None => fs::read(path).is_ok_and(|it| it.starts_with(b"#!")),
-        };
-        files(&self.report.folder.path.join("systems"))
-            .filter(is_program)
-            .collect()
-    }
-
-    /// If the run confirms a finding of a sweep whose state was rebuilt: the calls and answers that have led to the
-    /// archived data.
-    fn recorded_calls(&self) -> Option<Vec<String>> {
-        let folder = &self.report.folder;
-        let summary: Value =
-            store::read_json(&folder.absolute().ancestors().nth(2)?.join("summary.json")).ok()?;
-        let is_own = |it: &&Value| {
-            it["run"]
-                .as_str()
-                .is_some_and(|it| Path::new(it).ends_with(folder.name()))
-        };
-        let finding = summary["findings"].as_array()?.iter().find(is_own)?;
-        let strip = finding["strip"].as_array();
-        let cells = strip.filter(|_| finding["is_rebuilt"] == true)?.iter();
-        Some(
-            cells
-                .map(|it| {
-                    format!(
-                        "{:<13} {} {}",
-                        text(&it["mark"]),
-                        it["node"].as_str().unwrap_or_default(),
-                        text(&it["text"])
-                    )
-                })
-                .collect(),
-        )
-    }
-
-    fn archive(&mut self) -> Result<PathBuf> {
-        let (run, work) = (self.report.folder.absolute(), tempfile::tempdir()?);
-        let logs = files(&run.join("logs")).map(|it| ("logs", it));
-        let programs = self.programs().into_iter().map(|it| ("programs", it));
-        for (folder, path) in logs
-            .chain(programs)
-            .chain([(".", run.join(segments::FILE))])
-        {
-            let name = path.file_name().filter(|_| !path.is_symlink());
-            let (Ok(bytes), Some(name)) = (fs::read(&path), name) else {
-                continue;
-            };
-            let end = String::from_utf8_lossy(&bytes[bytes.len().saturating_sub(FILE_BYTES_MAX)..]);
-            fs::create_dir_all(work.path().join(folder))?;
-            fs::write(work.path().join(folder).join(name), self.public(&end))?;
-        }
-        if let Some(module) = shipped::text(CLIENT_MODULE)
-            && self
-                .programs()
-                .iter()
-                .any(|it| it.extension().is_some_and(|it| it == "py"))
-        {
-            fs::create_dir_all(work.path().join("programs"))?;
-            fs::write(work.path().join("programs/ordeal_client.py"), module)?;
-        }
-        let mut data = Vec::new();
-        for node in &self.system.nodes {
-            let name = format!("{}.tar.gz", node.name);
-            if fs::symlink_metadata(run.join(&name))
-                .is_ok_and(|it| it.is_file() && it.len() <= FILE_BYTES_MAX as u64)
-            {
-                fs::copy(run.join(&name), work.path().join(&name))?;
-                data.push(format!("`{name}`"));
-            }
-        }
-        let (mut tar, archive) = (Command::new("tar"), run.join(ARCHIVE));
-        tar.args(["--owner=0", "--group=0", "--numeric-owner", "-czf"])
-            .arg(&archive);
-        let status = tar
-            .arg(".")
-            .current_dir(work.path())
-            .status()
-            .context("cannot run `tar`")?;
-        ensure!(status.success(), "cannot write {}", archive.display());
-        self.paragraph(&format!("## Attachment\n\n`{ARCHIVE}` has the logs, the operations with their times and results, and the scripts of the test."));
-        let names = data.join(", ");
-        match self.recorded_calls() {
-            _ if data.is_empty() => {}
-            Some(calls) => {
-                self.paragraph(&format!(
-                    "It also has the data as the fault leaves it, in {names}. **This is the quickest way to see the failure.** \
-                     Unpack it into the server's folder, and start the server with the command above. If it starts, read \
-                     the data, write something, kill the server, start it, and read again. The data is from a recording \
-                     of the same steps, so its values can differ from those above."
-                ));
-                self.paragraph("These are the last calls and operations of that recording. What is acknowledged must be in the data:");
-                self.block(calls);
-            }
-            None => self.paragraph(&format!(
-                "It also has the server's data, in {names}. Unpack it into the server's folder. Operations that \
-                 followed the fault may have changed it."
-            )),
-        }
-        Ok(archive)
     }
 }
