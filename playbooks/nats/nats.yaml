@@ -101,6 +101,7 @@ promises:
   with: {sync_interval: always}
   nodes: [3]
   workloads: [log]
+  restart_after_disk_error: true    # https://github.com/nats-io/nats-server/pull/7788
   settings: {logs: [one-stream, a-stream-each]}
   faults:                       # its records have checksums; a clean stop empties the Raft log that could repair them
     - {stop: n1, at: 5s, for: 500ms}

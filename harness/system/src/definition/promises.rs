@@ -25,6 +25,9 @@ pub struct Promises {
     pub level: Option<String>,
     /// The kinds of faults that it need not survive, such as `power-cut`.
     pub except: Vec<String>,
+    /// True if a server stops working by design after a call to its disk has failed, until it is restarted.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub restart_after_disk_error: bool,
     /// Further faults that it must survive, written as in a playbook.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<serde_json::Value>,

@@ -204,11 +204,24 @@ impl<'a, R: Rng> Acts<'a, R> {
     fn alone(&mut self, word: &Word) -> f64 {
         if !word.undo.is_empty() {
             return self.changed(word);
+        } else if word.role == Role::Fatal {
+            return self.restarted(word).unwrap_or_default();
         }
         let target = self.target(word);
         let seconds = self.length(word, &target);
         self.add(word, &target, seconds, json!({"from": "recovery"}));
         seconds
+    }
+
+    /// An error, and then the restart without which the system would not recover.
+    fn restarted(&mut self, error: &Word) -> Option<f64> {
+        let (crash, target) = (self.word(&[Role::Crash])?, self.target(error));
+        let seconds = self.length(error, &target);
+        self.add(error, &target, seconds, json!({"from": "recovery"}));
+        let delay = seconds + self.time(1.0, 3.0);
+        let when = json!({"from": "previous", "at": millis(delay)});
+        self.add(crash, &json!("all"), LASTS.0, when);
+        Some(delay)
     }
 
     /// The members change, and change back. Often a node is absent from before a step, or is struck during it.
@@ -241,7 +254,7 @@ impl<'a, R: Rng> Acts<'a, R> {
     /// A fault that can strike while another lasts.
     fn inner(&mut self, outer: &Word) -> Option<&'a Word> {
         let fits = |it: &&&Word| {
-            it.role != Role::Own
+            ![Role::Own, Role::Fatal].contains(&it.role)
                 && it.undo.is_empty()
                 && (it.role == Role::Crash || it.kind() != outer.kind())
         };

@@ -105,6 +105,11 @@ impl Grammar {
     pub(super) fn new(subject: &Subject) -> Result<(Grammar, Vec<Dropped>)> {
         let (mut words, definition) = (Words::standard(), &subject.system.definition);
         let promises = &definition.promises;
+        for word in &mut words.faults {
+            if word.role == Role::Error && promises.restart_after_disk_error {
+                word.role = Role::Fatal;
+            }
+        }
         let chores = definition.chores.keys();
         let chores = chores.map(|name| json!({"chore": {"name": name, "on": "NODES"}}));
         words

@@ -1,5 +1,7 @@
 use std::collections::BTreeSet;
 
+use ordeal_yaml::units::Span;
+
 use super::super::reach::Reach;
 use super::*;
 use crate::playbook::Cue;
@@ -72,6 +74,32 @@ fn every_shipped_system_has_episodes_within_its_promises() {
             );
         }
     }
+}
+
+#[test]
+fn a_system_that_needs_it_gets_a_restart_after_each_error_of_its_disk() {
+    // For each error, whether all nodes crash after its end.
+    let restarts = |system: &str| -> BTreeSet<bool> {
+        let drawn = episodes(&grammar(system, &[]), &Reach::default(), 30);
+        let all = drawn.iter().map(|it| json!(it.0.loaded.playbook.faults));
+        let seconds = |it: &Value| serde_json::from_value::<Span>(it.clone()).ok();
+        let mut restarts = BTreeSet::new();
+        for entries in all {
+            for pair in entries.as_array().unwrap().windows(2) {
+                let (error, next) = (&pair[0], &pair[1]);
+                if error["disk"]["fail"].is_string() || error["disk"]["full"] == true {
+                    let is_later = seconds(&next["at"][0]).map(|it| it.0)
+                        > seconds(&error["for"]).map(|it| it.0);
+                    restarts.insert(
+                        next["from"] == "previous" && next["read_back"] == true && is_later,
+                    );
+                }
+            }
+        }
+        restarts
+    };
+    assert_eq!(restarts("nats"), [true].into());
+    assert!(restarts("etcd").contains(&false));
 }
 
 #[test]

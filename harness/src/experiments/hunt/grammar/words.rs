@@ -46,6 +46,8 @@ pub(super) enum Role {
     Strain,
     Weather,
     Error,
+    /// An error after which the system needs a restart. Nothing overlaps with it.
+    Fatal,
     Step,
     /// From `promises.faults`. It keeps its target, and nothing overlaps with it.
     Own,
