@@ -1,6 +1,7 @@
 //! The attachment of an issue.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -72,7 +73,6 @@ impl Issue<'_> {
 
     pub(super) fn archive(&mut self) -> Result<PathBuf> {
         let (run, work) = (self.report.folder.absolute(), tempfile::tempdir()?);
-        self.system.copy_scripts(work.path())?;
         let logs = files(&run.join("logs")).map(|it| ("logs", it));
         let programs = self.programs().into_iter().map(|it| ("programs", it));
         for (folder, path) in logs
@@ -85,7 +85,11 @@ impl Issue<'_> {
             };
             let end = String::from_utf8_lossy(&bytes[bytes.len().saturating_sub(FILE_BYTES_MAX)..]);
             fs::create_dir_all(work.path().join(folder))?;
-            fs::write(work.path().join(folder).join(name), self.public(&end))?;
+            let copy = work.path().join(folder).join(name);
+            fs::write(&copy, self.public(&end))?;
+            if folder == "programs" {
+                fs::set_permissions(copy, fs::Permissions::from_mode(0o755))?;
+            }
         }
         if let Some(module) = shipped::text(CLIENT_MODULE)
             && self

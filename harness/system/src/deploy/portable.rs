@@ -186,7 +186,7 @@ impl System {
     }
 
     /// Puts the scripts that nodes get where the portable commands expect them, if these run in `folder`.
-    pub fn copy_scripts(&self, folder: &Path) -> Result<()> {
+    fn copy_scripts(&self, folder: &Path) -> Result<()> {
         for file in self.uploaded_scripts().values() {
             let (text, copy) = (fs::read(file)?, folder.join(portable_program(file)));
             fs::create_dir_all(folder.join(PROGRAMS))?;
