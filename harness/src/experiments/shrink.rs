@@ -1,11 +1,13 @@
 //! Reduces a failing run to a smaller one that fails in the same way.
 
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use ordeal_yaml::units::{Count, Span};
 use serde::{Deserialize, Serialize};
 
 use super::launcher::{Launcher, changed};
+use crate::playbook::Cue;
 use crate::report::many;
 use crate::runner::Plan;
 use crate::store::RunFolder;
@@ -80,6 +82,13 @@ impl Search<'_> {
     fn run(mut self) -> anyhow::Result<(Shrunk, Plan)> {
         let progress = &self.launcher.progress;
         progress.log(&format!("looking for smaller runs with {}", self.failure));
+        for acts in [1, 3, usize::MAX] {
+            let kept = self.before_proof(acts).unwrap_or_default();
+            let what = format!("run with only faults {} to {}", kept.start + 1, kept.end);
+            if self.narrow(&what, self.with_only(kept.clone()))? || kept.start == 0 {
+                break;
+            }
+        }
         self.narrow("stopped right after the violation", self.cut_off())?;
         self.narrow("reduced to the failing workload", self.lone_workload())?;
         self.remove_faults()?;
@@ -158,6 +167,28 @@ impl Search<'_> {
         }))
     }
 
+    /// If all faults follow cues, the entries of the last acts before the violation.
+    fn before_proof(&self, acts: usize) -> Option<Range<usize>> {
+        let Failing { plan, results, .. } = &self.smallest;
+        let cues = plan.loaded.playbook.faults.iter().map(|it| it.when.from);
+        let cues: Vec<Cue> = cues.collect::<Option<_>>()?;
+        let proof = self.failure.proven_after(results).unwrap_or(Duration::MAX);
+        let struck = results.faults.iter().filter(|it| it.is_effective());
+        let earlier = struck.filter(|it| Duration::from_nanos(it.start_ns) <= proof);
+        last_acts(&cues, earlier.filter_map(|it| it.entry).max()?, acts)
+    }
+
+    fn with_only(&self, faults: Range<usize>) -> Option<Plan> {
+        let plan = &self.smallest.plan;
+        if faults.is_empty() || faults.len() == plan.loaded.playbook.faults.len() {
+            return None;
+        }
+        changed(plan, |playbook| {
+            playbook.faults.truncate(faults.end);
+            playbook.faults.drain(..faults.start);
+        })
+    }
+
     fn cut_off(&self) -> Option<Plan> {
         let proof = self.failure.proven_after(&self.smallest.results)?;
         let time = &self.smallest.plan.loaded.playbook.time;
@@ -233,6 +264,16 @@ impl Search<'_> {
     }
 }
 
+/// The entries of the last acts up to an entry. An act is a fault, and those that follow it with `from: previous`.
+fn last_acts(cues: &[Cue], last: usize, acts: usize) -> Option<Range<usize>> {
+    let starts = cues.get(..=last)?.iter().enumerate().rev();
+    let (first, _) = starts
+        .filter(|it| *it.1 != Cue::Previous)
+        .take(acts)
+        .last()?;
+    Some(first..last + 1)
+}
+
 /// Rounds down to tenths of a second.
 fn in_tenths(span: Duration) -> Duration {
     Duration::from_millis(span.as_millis() as u64 / 100 * 100)
@@ -256,4 +297,20 @@ pub(crate) fn size(plan: &Plan, results: &Results) -> String {
         many(clients, "client"),
         results.figures.ops,
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Cue::{Previous, Recovery, Start};
+    use super::*;
+
+    #[test]
+    fn the_last_acts_begin_at_a_fault_that_follows_no_other() {
+        let cues = [
+            Start, Recovery, Previous, Recovery, Previous, Previous, Recovery,
+        ];
+        let kept = [1, 2, usize::MAX].map(|acts| last_acts(&cues, 4, acts).unwrap());
+        assert_eq!(kept, [3..5, 1..5, 0..5]);
+        assert_eq!(last_acts(&cues, 7, 1), None);
+    }
 }
