@@ -32,11 +32,10 @@ fn of_log(log: &str, kinds: &mut BTreeMap<u64, String>) -> BTreeSet<u64> {
     for text in log.lines() {
         let line = template(text);
         kinds.entry(line).or_insert_with(|| text.to_owned());
-        all.extend([line, previous.rotate_left(1) ^ line]);
-        previous = line;
-        if all.len() >= BEHAVIOURS_PER_LOG_MAX {
-            break;
+        if all.len() < BEHAVIOURS_PER_LOG_MAX {
+            all.extend([line, previous.rotate_left(1) ^ line]);
         }
+        previous = line;
     }
     all
 }
@@ -58,6 +57,16 @@ fn template(line: &str) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_situation_is_seen_at_the_end_of_a_log_with_many_kinds_of_lines() {
+        let lines: Vec<String> = (1..BEHAVIOURS_PER_LOG_MAX)
+            .map(|it| "x".repeat(it))
+            .collect();
+        let mut kinds = BTreeMap::new();
+        of_log(&(lines.join("\n") + "\nsnapshot sent"), &mut kinds);
+        assert!(kinds.values().any(|it| it == "snapshot sent"));
+    }
 
     #[test]
     fn the_order_of_lines_matters_but_their_numbers_do_not() {
