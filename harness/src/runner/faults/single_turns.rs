@@ -72,13 +72,13 @@ impl Board {
         )
     }
 
-    /// True while a turn lasts, or is about to follow one that has struck.
+    /// True while a turn lasts, or is about to strike or to be skipped because of the one before it.
     fn is_busy(&self) -> bool {
-        let follows = |at: usize| {
-            self.turns[at].entry.when.from == Some(Cue::Previous) && self.turns[at - 1].has_struck()
-        };
+        let has_begun = |at: usize| self.turns[at].stage >= Stage::Striking;
+        let follows =
+            |at: usize| self.turns[at].entry.when.from == Some(Cue::Previous) && has_begun(at - 1);
         let mut turns = self.turns.iter().enumerate();
-        turns.any(|(at, it)| it.stage < Stage::Over && (it.has_struck() || follows(at)))
+        turns.any(|(at, it)| it.stage < Stage::Over && (has_begun(at) || follows(at)))
     }
 }
 
@@ -342,5 +342,38 @@ impl Shared {
             None => DEFAULT_DURATION,
         };
         Some((installed.id, lasts))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_followers_of_a_skipped_turn_are_awaited_until_they_are_skipped_too() {
+        let is_busy = |stages: [Stage; 2]| {
+            let turns = ["recovery", "previous"]
+                .into_iter()
+                .zip(stages)
+                .map(|(from, stage)| {
+                    let mut record = FaultRecord::new(0, "kill", 0);
+                    effects::record_skipped(&mut record, "its moment never came", None);
+                    let entry = serde_json::json!({"kill": "one", "from": from});
+                    Turn {
+                        entry: serde_json::from_value(entry).unwrap(),
+                        seed: 0,
+                        stage,
+                        record,
+                    }
+                });
+            Board {
+                turns: turns.collect(),
+                is_closed: false,
+            }
+            .is_busy()
+        };
+        assert!(is_busy([Stage::Over, Stage::Waiting]));
+        assert!(!is_busy([Stage::Over, Stage::Over]));
+        assert!(!is_busy([Stage::Cued, Stage::Waiting]));
     }
 }
