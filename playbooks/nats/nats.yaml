@@ -105,11 +105,11 @@ promises:
   settings: {logs: [one-stream, a-stream-each]}
   situations:
     election: JetStream cluster (no metadata|new \w+) leader
+    leader-changed: JetStream cluster new \w+ leader
     snapshot-taken: snapshot starting
     snapshot-installed: Catchup for stream|replaying snapshot
-  faults:                       # its records have checksums; a clean stop empties the Raft log that could repair them
-    - {stop: n1, at: 5s, for: 500ms}
-    - {damage: {on: n1, files: "/var/lib/ordeal/nats/jetstream/*/streams/*/msgs/*.blk", which: largest, how: flip}, at: [9s, 13s], for: 1s}
+  faults:                       # the files of its streams and of its Raft groups have checksums
+    - {damage: {on: n1, files: "/var/lib/ordeal/nats/jetstream/*/*/*/*/*", which: largest, how: flip}, every: 5s, for: 1s}
 
 client:
   exec:
