@@ -158,7 +158,7 @@ promises:
   with: {snapshot_count: 100}   # so that short runs have snapshots
   nodes: [1, 3, 5]
   settings:
-    snapshot_count: {from: 10, to: 1000}
+    snapshot_count: {from: 5, to: 300}
     catchup_entries: {from: 1, to: 5000}
     commit_ms: {from: 20, to: 1000}
     election_ms: [250, 500, 1000]

@@ -164,8 +164,8 @@ promises:
     sessions, retries: [[false, 0], [true, 3]]
     flags:
       - [--timeout-ms, &timeout {from: 200, to: 5000}]
-      - [--snapshot-entries, {from: 50, to: 1000}, --keep-entries, {from: 1, to: 50}, --segment-bytes, {from: 16384, to: 262144}]
-      - [--snapshot-entries, {from: 200, to: 2000}, --keep-entries, {from: 10, to: 200}, --timeout-ms, *timeout,
+      - [--snapshot-entries, {from: 20, to: 500}, --keep-entries, {from: 1, to: 50}, --segment-bytes, {from: 16384, to: 262144}]
+      - [--snapshot-entries, {from: 100, to: 1000}, --keep-entries, {from: 10, to: 200}, --timeout-ms, *timeout,
          {any: [--no-batching, --no-pipelining, --no-parallel-append, --no-pre-vote, --no-async-apply]}]
   sweep:
     with:

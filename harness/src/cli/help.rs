@@ -44,7 +44,7 @@ const RARE: [(&str, &[&str]); 4] = [
         ],
     ),
     ("gallery", &["recorded", "hunt", "scenario"]),
-    ("hunt", &["scenario", "shard", "confirm"]),
+    ("hunt", &["scenario", "episodes", "shard", "confirm"]),
     ("run", &["shard", "only", "flight-recorder", "keep"]),
 ];
 

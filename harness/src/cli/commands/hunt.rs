@@ -54,6 +54,11 @@ pub(super) struct Hunt {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=32))]
     labs: Option<u8>,
 
+    /// With --system: the number of episodes on each cluster before a new one is deployed [default: two to
+    /// four, depending on how long that takes]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=50), conflicts_with_all = ["playbook", "scenario"])]
+    episodes: Option<u8>,
+
     /// Time for searching and shrinking, not counting the runs of --confirm
     #[arg(long = "for", value_name = "TIME", default_value = "30m")]
     time: Span,
@@ -107,6 +112,7 @@ impl Hunt {
             shard: self.shard.number,
             confirm: self.confirm,
             labs: self.labs.map_or_else(room::labs_max, usize::from),
+            episodes: self.episodes.map(usize::from),
             goal: if self.fail_fast {
                 Goal::First
             } else {

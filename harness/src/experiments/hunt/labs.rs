@@ -129,17 +129,22 @@ impl<'a> Hunt<'a> {
         }
     }
 
+    fn draw(&self) -> anyhow::Result<Draw> {
+        let left = self.left();
+        self.hunter().draw(left)
+    }
+
     fn attempt(&self, launcher: &Launcher) -> anyhow::Result<()> {
         let is_wanted = || !self.left().is_zero() && !launcher.is_interrupted();
         let Some(machine) = &self.machine else {
-            let draw = self.hunter().draw()?;
+            let draw = self.draw()?;
             return self.run(launcher, draw).map(drop);
         };
         let shared = machine.read().expect("no lab panics");
         if !is_wanted() {
             return Ok(());
         }
-        let draw = self.hunter().draw()?;
+        let draw = self.draw()?;
         let ran = self.run(launcher, draw.clone())?;
         drop(shared);
         // The hunt's own load must not hide a cluster that never recovers. One proof of that is enough.
@@ -157,9 +162,15 @@ impl<'a> Hunt<'a> {
     }
 
     fn run(&self, launcher: &Launcher, draw: Draw) -> anyhow::Result<FinishedRun> {
+        let began = Instant::now();
         let ran = launcher.run(draw.plan.clone())?;
-        self.hunter()
-            .conclude(draw, &ran, launcher.is_interrupted(), &self.progress)?;
+        self.hunter().conclude(
+            draw,
+            &ran,
+            began.elapsed(),
+            launcher.is_interrupted(),
+            &self.progress,
+        )?;
         Ok(ran)
     }
 
@@ -167,7 +178,7 @@ impl<'a> Hunt<'a> {
     fn lead(&self, launcher: &Launcher) -> anyhow::Result<()> {
         let shrinks = self.hunter().options.goal == Goal::All;
         while !launcher.is_interrupted() {
-            let (left, open) = (self.left(), self.hunter().summary.open());
+            let (left, open) = (self.left(), self.hunter().summary.findings.open());
             show_time_left(launcher, left);
             if shrinks && left <= self.time / 3 && !open.is_empty() {
                 self.shrink(launcher, open[0], left / open.len() as u32)?;
@@ -203,7 +214,7 @@ impl<'a> Hunt<'a> {
 
     fn shrink(&self, launcher: &Launcher, finding: usize, time: Duration) -> anyhow::Result<()> {
         let hunter = self.hunter();
-        let found = &hunter.summary.findings[finding];
+        let found = &hunter.summary.findings.all[finding];
         let folder = RunFolder::open(&hunter.place.store, &found.runs[0])?;
         let limits = SearchLimits {
             tries: 1,
@@ -220,7 +231,7 @@ impl<'a> Hunt<'a> {
             folder.write_json(FILE, &record)?;
             folder.hand_over();
         }
-        self.hunter().summary.findings[finding].smallest = Some(shrunk);
+        self.hunter().summary.findings.all[finding].smallest = Some(shrunk);
         Ok(())
     }
 }

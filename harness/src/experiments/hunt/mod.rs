@@ -11,6 +11,7 @@
 mod behaviours;
 mod corpus;
 mod doubt;
+mod findings;
 mod grammar;
 mod labs;
 mod reach;
@@ -38,7 +39,7 @@ use crate::verdict::Results;
 use crate::verdict::failure::Failure;
 use corpus::{Attempt, Corpus};
 use doubt::doubt;
-use grammar::{Aim, Grammar};
+use grammar::{Grammar, Order, Outline};
 use reach::Reached;
 use schedule::{Mutator, Schedule};
 use standard::Search;
@@ -71,6 +72,8 @@ pub(crate) struct Options {
     pub(crate) confirm: u32,
     /// The most labs that search side by side.
     pub(crate) labs: usize,
+    /// The number of episodes in each generated run. By default, it depends on the time that a deployment takes.
+    pub(crate) episodes: Option<usize>,
     /// Regular expressions for the findings that need not be shrunk, and do not fail the hunt.
     pub(crate) known: Vec<String>,
     pub(crate) goal: Goal,
@@ -103,7 +106,7 @@ struct Draw {
     track: usize,
     schedule: Schedule,
     plan: Plan,
-    aims: Vec<Aim>,
+    outline: Outline,
 }
 
 impl Track {
@@ -221,6 +224,8 @@ impl Hunter {
                 finding.smallest = Some(shrunk.clone());
             }
         }
+        let properties = results.iter().flat_map(|it| &it.properties);
+        self.summary.findings.conclude(folder.name(), properties);
         let has_met_goal = match &self.options.goal {
             Goal::All => false,
             Goal::First => self.summary.exit() == Exit::Invalid,
@@ -247,18 +252,23 @@ impl Hunter {
     }
 
     /// The next run, of the track that has had the fewest.
-    fn draw(&mut self) -> anyhow::Result<Draw> {
+    fn draw(&mut self, left: Duration) -> anyhow::Result<Draw> {
         let begun = |track: &usize| self.tracks[*track].begun;
         let track = (0..self.tracks.len()).min_by_key(begun).unwrap_or_default();
         let (number, stream) = (begun(&track), format!("hunt {}", self.options.shard));
         self.tracks[track].begun += 1;
         let mut random = generator::random(self.options.seed, &stream, number as u64);
-        let (schedule, mut plan, aims) = if let Some(grammar) = &self.grammar {
-            let (plan, aims) = grammar.episode(&self.summary.reach, &mut random)?;
-            (Schedule::of(&plan), plan, aims)
+        let (schedule, mut plan, outline) = if let Some(grammar) = &self.grammar {
+            let order = Order {
+                number,
+                left,
+                episodes: self.options.episodes,
+            };
+            let (plan, outline) = grammar.run(order, &self.summary.reach, &mut random)?;
+            (Schedule::of(&plan), plan, outline)
         } else {
             let (schedule, plan) = self.tracks[track].variation(number, &mut random)?;
-            (schedule, plan, Vec::new())
+            (schedule, plan, Outline::default())
         };
         plan.purpose = Some("hunt".into());
         // The failure of one workload must not cut the others short.
@@ -267,7 +277,7 @@ impl Hunter {
             track,
             schedule,
             plan,
-            aims,
+            outline,
         })
     }
 
@@ -276,6 +286,7 @@ impl Hunter {
         &mut self,
         draw: Draw,
         ran: &FinishedRun,
+        took: Duration,
         is_interrupted: bool,
         progress: &Progress,
     ) -> anyhow::Result<()> {
@@ -283,7 +294,7 @@ impl Hunter {
             track,
             schedule,
             plan,
-            aims,
+            outline,
         } = draw;
         let results = ran.report.results();
         let failures = Failure::all(results);
@@ -308,8 +319,9 @@ impl Hunter {
                 &plan.loaded.playbook,
                 results,
                 &grammar.situations,
-                &aims,
+                &outline,
                 &lines,
+                took,
             )
         });
         let record = Record {

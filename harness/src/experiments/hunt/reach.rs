@@ -8,7 +8,7 @@ use std::time::Duration;
 use ordeal_nemesis::Outage;
 use serde::{Deserialize, Serialize};
 
-use super::grammar::{Aim, Guide, Situation};
+use super::grammar::{Guide, Outline, Situation};
 use crate::playbook::{Cue, Playbook};
 use crate::verdict::{AssertionKind, FaultRecord, Results};
 
@@ -19,7 +19,7 @@ const RECOVERY: [Duration; 3] = [
     Duration::from_secs(4),
 ];
 
-/// What one episode has reached.
+/// What one run has reached.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Reached {
     nodes: usize,
@@ -29,6 +29,12 @@ pub(super) struct Reached {
     aims: Vec<(String, String, bool)>,
     /// The times from the end of a crash until the system took writes again.
     recoveries_ms: Vec<u64>,
+    /// The number of episodes that began after the first.
+    #[serde(default)]
+    further_episodes: usize,
+    /// The time before the history and after the last fault.
+    #[serde(default)]
+    overhead_ms: Option<u64>,
 }
 
 impl Reached {
@@ -37,15 +43,25 @@ impl Reached {
         playbook: &Playbook,
         results: &Results,
         situations: &[Situation],
-        aims: &[Aim],
+        Outline { starts, aims }: &Outline,
         lines: &[String],
+        took: Duration,
     ) -> Reached {
         let effective = |entry: usize| {
             let mut turns = results.faults.iter();
             turns.find(|it| it.entry == Some(entry) && it.is_effective())
         };
+        let struck = || results.faults.iter().filter(|it| it.is_effective());
+        let last_entry = struck().filter_map(|it| it.entry).max();
+        let last_end = struck()
+            .filter_map(|it| it.end_ns)
+            .max()
+            .map(Duration::from_nanos);
+        let further = starts.iter().skip(1).filter(|it| Some(**it) <= last_entry);
         let mut reached = Reached {
             nodes: playbook.nodes,
+            further_episodes: further.count(),
+            overhead_ms: last_end.map(|it| took.saturating_sub(it).as_millis() as u64),
             ..Reached::default()
         };
         let mut logged = BTreeSet::new();
@@ -105,9 +121,29 @@ impl Reached {
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Reach {
     pub(super) situations: BTreeMap<String, Row>,
-    /// By the size of the cluster, in order.
+    /// The number of generated episodes that have begun.
+    pub(super) episodes: usize,
     #[serde(skip)]
-    recoveries_ms: BTreeMap<usize, Vec<u64>>,
+    recoveries: Times,
+    #[serde(skip)]
+    overheads: Times,
+}
+
+/// Milliseconds in ascending order, by the size of the cluster.
+#[derive(Debug, Default)]
+struct Times(BTreeMap<usize, Vec<u64>>);
+
+impl Times {
+    fn add(&mut self, nodes: usize, millis: impl IntoIterator<Item = u64>) {
+        let all = self.0.entry(nodes).or_default();
+        all.extend(millis);
+        all.sort_unstable();
+    }
+
+    fn median(&self, nodes: usize) -> Option<Duration> {
+        let all = self.0.get(&nodes)?;
+        all.get(all.len() / 2).copied().map(Duration::from_millis)
+    }
 }
 
 #[derive(Debug, Default, Serialize)]
@@ -133,19 +169,21 @@ impl Reach {
                 &mut row.missed
             } += 1;
         }
-        let recoveries = self.recoveries_ms.entry(reached.nodes).or_default();
-        recoveries.extend(reached.recoveries_ms);
-        recoveries.sort_unstable();
+        self.recoveries.add(reached.nodes, reached.recoveries_ms);
+        self.overheads.add(reached.nodes, reached.overhead_ms);
+        // The runs of playbooks have reached nothing, and have no size here.
+        self.episodes += usize::from(reached.nodes > 0) + reached.further_episodes;
     }
 }
 
 impl Guide for Reach {
     fn recovery(&self, nodes: usize) -> Duration {
-        let all = self.recoveries_ms.get(&nodes);
-        let median = all.and_then(|it| it.get(it.len() / 2));
-        median.map_or(RECOVERY[0], |it| {
-            Duration::from_millis(*it).clamp(RECOVERY[1], RECOVERY[2])
-        })
+        let median = self.recoveries.median(nodes);
+        median.map_or(RECOVERY[0], |it| it.clamp(RECOVERY[1], RECOVERY[2]))
+    }
+
+    fn overhead(&self, nodes: usize) -> Duration {
+        self.overheads.median(nodes).unwrap_or_default()
     }
 
     /// Empty cells come first, unless waiting for their situation has mostly been in vain.
@@ -211,6 +249,7 @@ mod tests {
                 situations: [("election".into(), true), ("snapshot-taken".into(), false)].into(),
                 aims: vec![aim("election", true), aim("snapshot-taken", false)],
                 recoveries_ms: vec![700, 2000, 9000],
+                ..Reached::default()
             });
         }
         let (empty, full) = (

@@ -7,22 +7,21 @@ use std::path::PathBuf;
 use minijinja::value::{Serde, Value};
 use serde::Serialize;
 
-use super::behaviours::words;
+use super::findings::{Finding, Findings};
 use super::reach::Reach;
 use super::subject::Dropped;
 use crate::exit::Exit;
 use crate::experiments::page;
-use crate::experiments::shrink::Shrunk;
 use crate::report::many;
+use crate::verdict::Property;
 use crate::verdict::failure::Failure;
-use crate::verdict::{CRASHES, Property};
 
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct Summary {
     pub(crate) runs: usize,
     pub(super) undecided: usize,
     pub(super) behaviours: usize,
-    pub(super) findings: Vec<Finding>,
+    pub(super) findings: Findings,
     /// For each kind of fault of the hunt, the number of turns that had an effect.
     pub(super) faults: BTreeMap<String, usize>,
     /// The scenarios that have had no run.
@@ -38,21 +37,6 @@ pub(crate) struct Summary {
     pub(super) page: Option<PathBuf>,
 }
 
-/// All runs that failed in the same way.
-#[derive(Debug, Serialize)]
-pub(super) struct Finding {
-    pub(super) failure: Failure,
-    /// The reason that its first run gives.
-    reason: String,
-    /// What tells it from other failures of the same property.
-    #[serde(skip)]
-    cause: String,
-    /// True if `--known` matches it.
-    pub(super) known: bool,
-    pub(super) runs: Vec<String>,
-    pub(super) smallest: Option<Shrunk>,
-}
-
 impl Summary {
     /// Adds a run to the finding with the same cause. `property` is the one that has failed.
     pub(super) fn finding(
@@ -61,22 +45,9 @@ impl Summary {
         property: Option<&Property>,
         known: &[String],
     ) -> &mut Finding {
-        let cause = property.map(cause).unwrap_or_default();
-        let known = known.iter().any(|it| is_known(failure, property, it));
         self.unmatched.retain(|it| !is_known(failure, property, it));
-        let is_same = |it: &Finding| (&it.failure, &it.cause, it.known) == (failure, &cause, known);
-        let at = self.findings.iter().position(is_same).unwrap_or_else(|| {
-            self.findings.push(Finding {
-                failure: failure.clone(),
-                reason: property.map(|it| it.reason.clone()).unwrap_or_default(),
-                cause,
-                known,
-                runs: Vec::new(),
-                smallest: None,
-            });
-            self.findings.len() - 1
-        });
-        &mut self.findings[at]
+        let known = known.iter().any(|it| is_known(failure, property, it));
+        self.findings.entry(failure, property, known)
     }
 
     /// Writes the page into the store, beside the runs.
@@ -91,7 +62,7 @@ impl Summary {
         };
         let headline = format!(
             "{} in {}",
-            many(self.findings.len(), "finding"),
+            many(self.findings.causes().count(), "finding"),
             many(self.runs, "run")
         );
         let html = page::render(
@@ -106,15 +77,8 @@ impl Summary {
         Ok(())
     }
 
-    /// The findings that are still to be shrunk.
-    pub(super) fn open(&self) -> Vec<usize> {
-        let is_open =
-            |at: &usize| self.findings[*at].smallest.is_none() && !self.findings[*at].known;
-        (0..self.findings.len()).filter(is_open).collect()
-    }
-
     pub(crate) fn failures(&self) -> impl Iterator<Item = &Failure> {
-        self.findings.iter().map(|finding| &finding.failure)
+        self.findings.all.iter().map(|finding| &finding.failure)
     }
 
     pub(super) fn has_finding_in(&self, property: &str) -> bool {
@@ -122,7 +86,7 @@ impl Summary {
     }
 
     pub(crate) fn exit(&self) -> Exit {
-        if self.findings.iter().any(|it| !it.known) {
+        if self.findings.all.iter().any(|it| !it.known) {
             Exit::Invalid
         } else if self.undecided > 0 || self.faults.values().all(|turns| *turns == 0) {
             Exit::Unknown
@@ -130,21 +94,6 @@ impl Summary {
             Exit::Valid
         }
     }
-}
-
-/// The reasons of the checker name operations, and differ for one cause. Those of the harness do not. Crashes
-/// differ in what the daemon has logged.
-fn cause(property: &Property) -> String {
-    let reason = property
-        .reason
-        .split(':')
-        .next()
-        .filter(|_| property.is_observed());
-    let reason = reason.map(|it| it.split(" after ").next().unwrap_or(it));
-    let mut lines = property.report.explanation.iter();
-    let logged = lines.rfind(|it| property.name == CRASHES && it.starts_with("log: "));
-    let texts = reason.into_iter().chain(logged.map(String::as_str));
-    texts.flat_map(words).collect::<Vec<_>>().join(" ")
 }
 
 fn is_known(failure: &Failure, property: Option<&Property>, pattern: &str) -> bool {
@@ -162,7 +111,10 @@ impl fmt::Display for Summary {
         let (runs, findings) = (self.runs, &self.findings);
         write!(f, "runs: {runs}, undecided: {}, ", self.undecided)?;
         write!(f, "behaviours: {}, ", self.behaviours)?;
-        write!(f, "findings: {}", findings.len())?;
+        write!(f, "findings: {}", findings.causes().count())?;
+        if self.reach.episodes > 0 {
+            write!(f, ", episodes: {}", self.reach.episodes)?;
+        }
         let faults = self
             .faults
             .iter()
@@ -207,11 +159,14 @@ impl fmt::Display for Summary {
         if let Some(page) = &self.page {
             write!(f, "\nreport: {}", page.display())?;
         }
-        for finding in findings {
+        for (at, finding) in findings.causes() {
             let known = if finding.known { " (known)" } else { "" };
             writeln!(f, "\n\n{}{known}", finding.failure)?;
             writeln!(f, "  reason:     {}", finding.reason)?;
             writeln!(f, "  found in:   {} of {runs} runs", finding.runs.len())?;
+            for Finding { failure, runs, .. } in findings.symptoms_of(at) {
+                writeln!(f, "  with it:    {failure} ({})", many(runs.len(), "run"))?;
+            }
             let mut run = &finding.runs[0];
             if let Some(smallest) = &finding.smallest {
                 writeln!(f, "  smallest:   {}", smallest.size)?;
@@ -232,6 +187,7 @@ impl fmt::Display for Summary {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::verdict::CRASHES;
 
     fn crash() -> (Failure, Property) {
         let reason = Some("n1 exited".into());
@@ -282,7 +238,11 @@ mod tests {
                 crate::verdict::Results::unfinished(false).with_properties(vec![property]);
             let (failure, known) = (Failure::of(&results).unwrap(), ["no space".to_owned()]);
             summary.finding(&failure, results.properties.first(), &known);
-            (summary.findings.len(), summary.open().len(), summary.exit())
+            (
+                summary.findings.all.len(),
+                summary.findings.open().len(),
+                summary.exit(),
+            )
         };
         assert_eq!(add("10:01 panic: no space at 0x17"), (1, 0, Exit::Valid));
         assert_eq!(add("11:42 panic: no space at 0x99"), (1, 0, Exit::Valid));

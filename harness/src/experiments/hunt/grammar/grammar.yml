@@ -18,7 +18,7 @@ faults:
   - {role: absence, weight: 8, fault: {partition: {shape: groups, groups: NODES}}}
   - {role: absence, weight: 4, fault: {pause: NODES}}
   - {role: absence, weight: 4, fault: {disk: {on: NODES, stall-fsync: 15s}}}
-  - {role: strain, weight: 2, fault: {partition: {any: [random, bridge, link, one-way, {shape: leader, one-way: true}]}}}
+  - {role: strain, weight: 2, fault: {partition: {any: [random, bridge, halves, link, one-way, {shape: leader, one-way: true}]}}}
   - {role: strain, weight: 1, like: pause, fault: {slow: {on: NODES, share: {from: 50, to: 95, unit: "%"}}}}
   - {role: strain, weight: 1, fault: {loss: {on: NODES, share: {from: 2, to: 60, unit: "%"}}}}
   - {role: strain, weight: 2, fault: {delay: {on: NODES, by: {from: 5, to: 1000, unit: ms}}}}
@@ -64,6 +64,9 @@ situations:
   - name: election
     after: absent-leader
     log: '(?i)(became|entering|role=) ?(pre-?)?candidate|(starting|begin\w*) (a )?(new )?election|\bLOOKING\b'
+  - name: leader-changed
+    after: absent-leader
+    log: '(?i)(became|become|becoming|entering|role=) ?(the )?leader|\bLEADING\b|election (won|succeeded)'
   - name: log-truncated
     after: absent-leader
     log: '(?i)truncat\w+ (the )?(unstable )?(log|entries)|found conflict|clearing log suffix'
@@ -101,7 +104,7 @@ calls:
   walked: {any: [{fsync: "*"}, {fsync: "*"}, {fsync: "*"}, {write: "*"}]}
 
 # Of all workloads together, in a second.
-rate: {from: 60, to: 600}
+rate: {from: 40, to: 300}
 
 # How an episode changes the keys of a workload in ../workloads.yml, if the system has the operations.
 workloads:

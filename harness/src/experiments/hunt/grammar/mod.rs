@@ -1,7 +1,10 @@
 //! Generates the episodes of a hunt that has only a system file.
 //!
-//! Each episode draws a size of cluster, settings, a few workloads and a few kinds of faults, and leaves the
-//! rest out (swarm testing). A fault that is always present can keep a system from the state that another needs.
+//! Each run draws a size of cluster, settings and a few workloads, and keeps that cluster up for several episodes.
+//! Each episode draws a few kinds of faults, and leaves the rest out (swarm testing). A fault that is always present
+//! can keep a system from the state that another needs.
+//!
+//! The episodes of a run are one playbook with one history, so a failure that needs an earlier episode can be replayed.
 
 mod acts;
 mod moments;
@@ -41,31 +44,75 @@ pub(super) const OVERLAP: &str = "another-fault";
 /// The situation of a fault that strikes during a change of members, or just after it.
 const MEMBERS: &str = "member-joined";
 
-/// Each workload takes part in two thirds of the episodes, unless these would be more.
+/// Each workload takes part in two thirds of the runs, unless these would be more.
 const WORKLOADS_MAX: usize = 5;
 
-/// The share of the episodes in which one workload runs as fast as it can, and for how long. Races between
+/// The share of the runs in which one workload runs as fast as it can, and for how long. Races between
 /// operations need no fault, and a fault only keeps the operations apart.
 const RUSH: (f64, &str) = (0.1, "20s");
 
 /// That share for a single node that promises a level of isolation.
 const RUSH_WITH_LEVEL: f64 = 0.4;
 
-/// The share of the episodes that end with all of `promises.faults`, in their order.
-const OWN_FAULTS: f64 = 0.4;
+/// The share of the runs that end with all of `promises.faults`, in their order.
+const OWN_FAULTS: f64 = 0.7;
 
-/// The share of the other episodes that have [weather](Role::Weather).
+/// A run has as many episodes as take this many times as long as its deployment and its checks.
+const OVERHEADS: u32 = 3;
+
+/// The fewest and the most episodes of a run. Only a new run tries other settings and workloads.
+const EPISODES: (usize, usize) = (2, 4);
+
+/// The share of the episodes that have [weather](Role::Weather).
 const WEATHER: f64 = 0.5;
 
-/// Faults that are valid alone can be invalid together. So an episode is drawn up to this many times.
+/// The factor for the weights of crashes and absences, once an episode has those that it needs.
+const FURTHER_OUTAGE: f64 = 0.25;
+
+/// Faults that are valid alone can be invalid together. So a run is drawn up to this many times.
 const DRAWS_MAX: usize = 20;
 
 /// What earlier episodes have shown.
 pub(super) trait Guide {
     /// How long a cluster of this size takes to recover from a crash.
     fn recovery(&self, nodes: usize) -> Duration;
+    /// The time that a run of this size spends before and after its faults.
+    fn overhead(&self, nodes: usize) -> Duration;
     /// How much a kind of fault in a situation is wanted.
     fn weight(&self, situation: &str, kind: &str) -> f64;
+}
+
+/// What a hunt asks of its next run.
+#[derive(Clone, Copy)]
+pub(super) struct Order {
+    /// The number of earlier runs.
+    pub(super) number: usize,
+    /// The time until the hunt ends.
+    pub(super) left: Duration,
+    /// The number of episodes, if the user has set it.
+    pub(super) episodes: Option<usize>,
+}
+
+impl Order {
+    fn episodes(self, guide: &dyn Guide, nodes: usize) -> usize {
+        let (length, overhead) = (acts::length(guide, nodes), guide.overhead(nodes));
+        let wanted = (OVERHEADS * overhead).div_duration_f64(length).ceil() as usize;
+        // An episode takes longer than its length: it finishes its last act, and waits for recoveries.
+        let fitting = self
+            .left
+            .saturating_sub(overhead)
+            .div_duration_f64(2 * length) as usize;
+        let chosen = wanted.clamp(EPISODES.0, EPISODES.1).min(fitting.max(1));
+        self.episodes.unwrap_or(chosen)
+    }
+}
+
+/// What the entries of a run are for.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Outline {
+    /// The first entry of each episode.
+    pub(super) starts: Vec<usize>,
+    pub(super) aims: Vec<Aim>,
 }
 
 /// An entry of an episode that is meant to strike in a situation.
@@ -191,22 +238,34 @@ impl Grammar {
         }
     }
 
-    pub(super) fn episode(
+    pub(super) fn run(
         &self,
+        order: Order,
         guide: &dyn Guide,
         random: &mut impl Rng,
-    ) -> Result<(Plan, Vec<Aim>)> {
-        let mut drawn = self.draw(guide, random);
-        for _ in 1..DRAWS_MAX {
-            drawn = drawn.or_else(|_| self.draw(guide, random));
+    ) -> Result<(Plan, Outline)> {
+        let mut drawn = self.draw(order, guide, random);
+        for number in order.number + 1..order.number + DRAWS_MAX {
+            drawn = drawn.or_else(|_| self.draw(Order { number, ..order }, guide, random));
         }
         drawn.context("cannot make an episode for this system")
     }
 
-    fn draw(&self, guide: &dyn Guide, random: &mut impl Rng) -> Result<(Plan, Vec<Aim>)> {
-        let sizes: Vec<_> = self.sizes.iter().collect();
-        let weight = |(nodes, _): &(&usize, _)| if (2..=4).contains(*nodes) { 3 } else { 1 };
-        let (&nodes, all) = *sizes.choose_weighted(random, weight)?;
+    /// The sizes take turns, so that a short hunt has them all. Those of two to four nodes come three times as often.
+    fn size(&self, number: usize) -> usize {
+        let (usual, rare): (Vec<usize>, Vec<usize>) =
+            self.sizes.keys().partition(|it| (2..=4).contains(*it));
+        let turns = [&usual[..], &rare, &usual, &usual].concat();
+        turns[number % turns.len()]
+    }
+
+    fn draw(
+        &self,
+        order: Order,
+        guide: &dyn Guide,
+        random: &mut impl Rng,
+    ) -> Result<(Plan, Outline)> {
+        let nodes = self.size(order.number);
         let mut draft = self.draft.with("nodes", nodes);
         draft.seed = random.random::<u32>().into();
         draft.keys["time"] = json!({"before": "500ms", "during": "500ms", "after": "500ms"});
@@ -222,23 +281,45 @@ impl Grammar {
         let workloads = self.workloads(&draft, is_rush, random);
         // A compaction may end a watch.
         let has_watch = workloads.iter().any(|it| it["kind"] == "watch");
-        let all: Vec<&Word> = all
-            .iter()
+        let words = self.sizes[&nodes].iter();
+        let words: Vec<&Word> = words
             .filter(|it| !has_watch || it.kind() != "chore")
             .collect();
-        let (weathers, all): (Vec<&Word>, _) =
-            all.into_iter().partition(|it| it.role == Role::Weather);
-        let weather = weathers
-            .choose_weighted(random, |it| it.weight)
-            .ok()
-            .copied();
-        let weather = weather.filter(|_| random.random_bool(WEATHER));
-        let words = swarm(&all, nodes, random);
-        ensure!(!words.is_empty(), "no fault fits the workloads");
-        let crash = words.iter().find(|it| it.role == Role::Crash).copied();
+        let episodes = if is_rush {
+            0
+        } else {
+            order.episodes(guide, nodes)
+        };
+        let (entries, outline) = self.faults(&words, nodes, episodes, guide, random)?;
+        let plan = draft
+            .with("workloads", workloads)
+            .with("faults", self.named(entries.into()))
+            .plan()?;
+        if random.random_bool(0.7) {
+            return Ok((plan, outline));
+        }
+        let with_removals = changed(&plan, |playbook| {
+            for load in &mut playbook.workloads {
+                load.add_removals(&plan.system);
+            }
+        });
+        Ok((with_removals.unwrap_or(plan), outline))
+    }
+
+    /// The entries of some episodes, and of the end of the run.
+    fn faults(
+        &self,
+        words: &[&Word],
+        nodes: usize,
+        episodes: usize,
+        guide: &dyn Guide,
+        random: &mut impl Rng,
+    ) -> Result<(Vec<Value>, Outline)> {
+        let with_role = |role| Vec::from_iter(words.iter().copied().filter(|it| it.role == role));
+        let [weathers, crashes, own] = [Role::Weather, Role::Crash, Role::Own].map(with_role);
         let mut acts = Acts {
-            words,
-            weather,
+            words: Vec::new(),
+            weather: None,
             situations: &self.situations,
             calls: &self.calls,
             nodes,
@@ -249,32 +330,33 @@ impl Grammar {
             used: Vec::new(),
             aims: Vec::new(),
         };
-        if !is_rush {
+        let mut starts = vec![0];
+        for episode in 1..=episodes {
+            // The system's own faults may keep a node down for good.
+            let fits = |it: &&Word| {
+                it.role != Role::Weather
+                    && (it.role != Role::Own || episode == episodes || crashes.is_empty())
+            };
+            let usable: Vec<&Word> = words.iter().copied().filter(fits).collect();
+            acts.words = swarm(&usable, nodes, acts.random);
+            ensure!(!acts.words.is_empty(), "no fault fits the workloads");
+            let weather = weathers.choose_weighted(acts.random, |it| it.weight).ok();
+            acts.weather = weather
+                .copied()
+                .filter(|_| acts.random.random_bool(WEATHER));
+            starts.extend((episode > 1).then_some(acts.entries.len()));
             acts.draw();
         }
-        let own: Vec<&Word> = all.into_iter().filter(|it| it.role == Role::Own).collect();
-        if !own.is_empty() && acts.random.random_bool(OWN_FAULTS) {
+        let restart = crashes.choose(acts.random).copied();
+        acts.end(restart);
+        if acts.random.random_bool(OWN_FAULTS) {
             acts.end_with_own(&own);
-        } else {
-            acts.end(crash);
         }
         let Acts { entries, aims, .. } = acts;
-        let plan = draft
-            .with("workloads", workloads)
-            .with("faults", self.named(entries.into()))
-            .plan()?;
-        if random.random_bool(0.7) {
-            return Ok((plan, aims));
-        }
-        let with_removals = changed(&plan, |playbook| {
-            for load in &mut playbook.workloads {
-                load.add_removals(&plan.system);
-            }
-        });
-        Ok((with_removals.unwrap_or(plan), aims))
+        Ok((entries, Outline { starts, aims }))
     }
 
-    /// The first workload is the most basic one, and takes part in most episodes.
+    /// The first workload is the most basic one, and takes part in most runs.
     fn workloads(&self, draft: &Draft, is_rush: bool, random: &mut impl Rng) -> Vec<Value> {
         let mut loads = self.draft.keys["workloads"]
             .as_array()
@@ -322,7 +404,11 @@ fn swarm<'a>(all: &[&'a Word], nodes: usize, random: &mut impl Rng) -> Vec<&'a W
             role.is_none_or(|role| it.role == role) && words.iter().all(|own| own.fault != it.fault)
         };
         let left: Vec<&Word> = all.iter().filter(fits).copied().collect();
-        words.extend(left.choose_weighted(random, |it| it.weight).ok());
+        let weight = |it: &&Word| match (role, it.role) {
+            (None, Role::Crash | Role::Absence) => it.weight * FURTHER_OUTAGE,
+            _ => it.weight,
+        };
+        words.extend(left.choose_weighted(random, weight).ok());
     }
     words
 }

@@ -14,10 +14,52 @@ fn grammar(system: &str, set: &[(&str, &str)]) -> Grammar {
 
 fn episodes(grammar: &Grammar, guide: &dyn Guide, count: usize) -> Vec<(Plan, Vec<Aim>)> {
     let mut random = ordeal_system::generator::random(1, "test", 0);
-    let drawn = (0..count).map(|_| grammar.draw(guide, &mut random));
+    let drawn = (0..count).map(|number| grammar.draw(order(number, Some(1)), guide, &mut random));
     drawn
         .map(|it| it.unwrap_or_else(|why| panic!("{why:#}")))
+        .map(|(plan, outline)| (plan, outline.aims))
         .collect()
+}
+
+fn order(number: usize, episodes: Option<usize>) -> Order {
+    Order {
+        number,
+        left: Duration::from_secs(3600),
+        episodes,
+    }
+}
+
+#[test]
+fn a_cluster_that_is_slow_to_deploy_gets_more_episodes_while_there_is_time() {
+    let count = |millis, left| {
+        let order = Order {
+            left: Duration::from_secs(left),
+            ..order(0, None)
+        };
+        order.episodes(&Fixed(Duration::from_millis(millis)), 3)
+    };
+    assert_eq!(
+        [count(300, 600), count(2000, 600), count(2000, 30)],
+        [2, 4, 1]
+    );
+}
+
+#[test]
+fn the_episodes_of_a_run_have_their_own_faults_and_each_waits_for_a_recovery() {
+    let (grammar, mut kinds) = (grammar("etcd", &[]), 0);
+    let mut random = ordeal_system::generator::random(1, "test", 0);
+    for number in 0..10 {
+        let drawn = grammar.run(order(number, Some(6)), &Reach::default(), &mut random);
+        let (plan, outline) = drawn.unwrap();
+        for start in &outline.starts[1..] {
+            assert_eq!(
+                plan.loaded.playbook.faults[*start].when.from,
+                Some(Cue::Recovery)
+            );
+        }
+        kinds = kinds.max(kinds_of(&plan).len());
+    }
+    assert!(kinds > 7, "{kinds}");
 }
 
 fn kinds_of(plan: &Plan) -> BTreeSet<&'static str> {
@@ -32,7 +74,7 @@ fn episodes_are_valid_and_each_has_a_few_of_all_faults() {
     let (mut kinds, mut aims, mut setups) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
     for (plan, own) in &drawn {
         let playbook = &plan.loaded.playbook;
-        assert!(kinds_of(plan).len() <= 6 && playbook.workloads.len() <= WORKLOADS_MAX);
+        assert!(kinds_of(plan).len() <= 7 && playbook.workloads.len() <= WORKLOADS_MAX);
         assert_eq!(
             playbook.faults.last().unwrap().when.from,
             Some(Cue::Recovery)
@@ -158,6 +200,10 @@ struct Fixed(Duration);
 impl Guide for Fixed {
     fn recovery(&self, _: usize) -> Duration {
         self.0
+    }
+
+    fn overhead(&self, _: usize) -> Duration {
+        10 * self.0
     }
 
     fn weight(&self, situation: &str, _: &str) -> f64 {

@@ -116,6 +116,7 @@ impl Word {
         let others: Vec<Value> = others.filter(|it| !named.contains(it)).collect();
         match target.as_str() {
             Some("leader" | "there" | "one") => json!({"partition": target}),
+            Some("majority" | "followers") => json!({"partition": "halves"}),
             None if !others.is_empty() => {
                 shape::with(&self.fault, "NODES", &json!([named, others]))
             }
