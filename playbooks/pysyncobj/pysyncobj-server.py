@@ -2,13 +2,16 @@
 
     POST /        ["write", KEY, 5], ["add", KEY, 5] or ["read", KEY, null]; reads go through the log, too
     GET  /status  the node's Raft state
+    GET  /data    the index of the last applied entry, and a hash of the values
 """
+import hashlib
 import json
 import os
 import socket
 import sys
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from queue import SimpleQueue
 from typing import Any
 
 from pysyncobj import SyncObj, SyncObjConf, SyncObjException, replicated
@@ -41,6 +44,11 @@ class Store(SyncObj):
         return json.dumps({"id": own, "term": self.raftCurrentTerm, "commit": self.raftCommitIndex,
                            "leader": own if self._isLeader() else None, "version": VERSION})
 
+    def digest(self) -> str:
+        """Call it between two ticks, so that the hash belongs to the index."""
+        values = json.dumps(self.values, sort_keys=True).encode()
+        return json.dumps({"applied": self.raftLastApplied, "hash": hashlib.sha256(values).hexdigest()})
+
 
 class Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
@@ -56,6 +64,11 @@ class Handler(BaseHTTPRequestHandler):
         self.wfile.write(text.encode())
 
     def do_GET(self) -> None:
+        if self.path == "/data":
+            reply: SimpleQueue[str] = SimpleQueue()
+            digest_requests.put(reply)
+            self.answer(200, reply.get())
+            return
         self.answer(200, state)
 
     def do_POST(self) -> None:
@@ -77,7 +90,10 @@ class Server(ThreadingHTTPServer):
 
 store = Store()
 state = store.state()
+digest_requests: SimpleQueue[SimpleQueue[str]] = SimpleQueue()
 threading.Thread(target=Server((address, int(port)), Handler).serve_forever, daemon=True).start()
 while True:
     store.doTick(0.01)
     state = store.state()
+    if not digest_requests.empty():
+        digest_requests.get().put(store.digest())

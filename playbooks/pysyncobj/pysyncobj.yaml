@@ -32,6 +32,7 @@ messages: {ports: ["{{ peer_port }}"]}
 version: {http: {path: /status}, answer: json.version}
 ready: {http: {method: POST, path: /, body: '["read","ready",null]'}, answer: status == 200}
 leader: {http: {path: /status}, answer: json.leader}
+state: {http: {path: /data}, answer: "[json.applied, json.hash]"}
 raft:
   http: {path: /status}
   groups: "[json]"
