@@ -20,6 +20,7 @@ install:
     consul:
       - {when: server, path: "{{ server }}", sha256: "{{ sha256 or '' }}"}
       - {conda: "consul=={{ version }}"}
+  packages: {python3: /usr/bin/python3}
 
 data: [/var/lib/ordeal/consul]
 files:
@@ -50,6 +51,22 @@ ready:
 leader:
   http: {address: "http://{{ node.address }}:{{ port }}", path: /v1/status/leader}
   answer: json or none
+
+# All keys, from the server's own data. Only a header has the index that covers deletes, so this is a command.
+state:
+  command:
+    - /usr/bin/python3
+    - -Sc
+    - |
+      import hashlib, http.client, json
+      server = http.client.HTTPConnection("{{ node.address }}:{{ port }}", timeout=2)
+      server.request("GET", "/v1/kv/?recurse&stale")
+      answer = server.getresponse()
+      assert answer.status in (200, 404), answer.read()
+      keys = [(it["Key"], it["Value"] or "", it["ModifyIndex"], it.get("Session") or "")
+              for it in json.loads(answer.read() or "[]")]
+      print(json.dumps([int(answer.headers["X-Consul-Index"]), hashlib.sha256(json.dumps(keys).encode()).hexdigest()]))
+  answer: json
 
 members:
   starts: when-added
