@@ -49,6 +49,7 @@ messages: {ports: ["{{ peer_port }}"]}
 version: {http: {path: /status}, answer: version}
 ready: {http: {path: /status}, answer: status == 200 and json.leader, within: 90s}
 leader: {http: {path: /status}, answer: json.leader}
+state: {http: {path: /state}, answer: "[json.applied, json.hash]"}
 raft:
   http: {path: /status}
   groups: "[json]"

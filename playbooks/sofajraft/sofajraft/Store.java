@@ -28,6 +28,8 @@ import java.nio.ByteBuffer;
 import java.util.List;
 import java.util.Map;
 import java.util.Properties;
+import java.util.TreeMap;
+import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Executors;
 import java.util.stream.Collectors;
@@ -39,12 +41,15 @@ import java.util.stream.Collectors;
  *
  * <pre>
  * /read/KEY  /write/KEY/VALUE  /cas/KEY/OLD/NEW    409 if the value is not OLD
- * /add/PEER  /remove/PEER  /status
+ * /add/PEER  /remove/PEER  /status  /state
  * </pre>
  *
  * A node that is not the leader refuses changes with 421. After 503, the outcome is unknown.
  */
 public final class Store extends StateMachineAdapter {
+    /** The name of {@link #applied} in a snapshot. No key has a slash. */
+    private static final String APPLIED = "/applied";
+
     private final Map<String, String> values = new ConcurrentHashMap<>();
     private final PeerId own;
     private final boolean readsLocally;
@@ -52,6 +57,8 @@ public final class Store extends StateMachineAdapter {
     /** The latest term with a known leader, and that leader, as JSON fields. */
     private volatile String leadership = "\"term\":0";
     private volatile List<PeerId> voters = List.of();
+    /** The index of the last applied command. It changes with the values, under the lock of this object. */
+    private long applied;
 
     private Store(PeerId own, boolean readsLocally) {
         this.own = own;
@@ -93,13 +100,14 @@ public final class Store extends StateMachineAdapter {
     }
 
     @Override
-    public void onApply(Iterator entries) {
+    public synchronized void onApply(Iterator entries) {
         for (; entries.hasNext(); entries.next()) {
             String[] command = UTF_8.decode(entries.getData().duplicate()).toString().split("/");
             boolean matches = command[0].equals("write") || get(command[1]).equals(command[2]);
             if (matches) {
                 values.put(command[1], command[command.length - 1]);
             }
+            applied = entries.getIndex();
             Reply reply = (Reply) entries.done();
             if (reply != null) {
                 reply.isMismatch = !matches;
@@ -109,9 +117,10 @@ public final class Store extends StateMachineAdapter {
     }
 
     @Override
-    public void onSnapshotSave(SnapshotWriter writer, Closure done) {
+    public synchronized void onSnapshotSave(SnapshotWriter writer, Closure done) {
         Properties saved = new Properties();
         saved.putAll(values);
+        saved.put(APPLIED, Long.toString(applied));
         try (FileOutputStream file = new FileOutputStream(writer.getPath() + "/values")) {
             saved.store(file, null);
             file.getFD().sync();
@@ -125,11 +134,12 @@ public final class Store extends StateMachineAdapter {
 
     /** No key is ever removed, so a snapshot has all keys of the state that it replaces. */
     @Override
-    public boolean onSnapshotLoad(SnapshotReader reader) {
+    public synchronized boolean onSnapshotLoad(SnapshotReader reader) {
         Properties saved = new Properties();
         try (FileInputStream file = new FileInputStream(reader.getPath() + "/values")) {
             saved.load(file);
-        } catch (IOException error) {
+            applied = Long.parseLong((String) saved.remove(APPLIED));
+        } catch (IOException | NumberFormatException error) {
             error.printStackTrace();
             return false;
         }
@@ -160,6 +170,11 @@ public final class Store extends StateMachineAdapter {
         return values.getOrDefault(key, "null");
     }
 
+    private synchronized String state() {
+        UUID hash = UUID.nameUUIDFromBytes(new TreeMap<>(values).toString().getBytes(UTF_8));
+        return "{\"applied\":" + applied + ",\"hash\":\"" + hash + "\"}";
+    }
+
     private static String json(PeerId peer) {
         return peer == null ? "null" : "\"" + peer + "\"";
     }
@@ -188,6 +203,8 @@ public final class Store extends StateMachineAdapter {
         if (command.equals("status")) {
             String members = voters.stream().map(Store::json).collect(Collectors.joining(","));
             reply.send(200, "{" + leadership + ",\"leader\":" + json(node.getLeaderId()) + ",\"voters\":[" + members + "]}");
+        } else if (command.equals("state")) {
+            reply.send(200, state());
         } else if (command.matches("read/[^/]+")) {
             read(words[1], reply);
         } else if (!node.isLeader()) {
