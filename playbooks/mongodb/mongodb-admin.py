@@ -1,8 +1,9 @@
 """Manages MongoDB on a node. It uses only the driver's BSON, because the whole driver is too slow to
 load for each probe.
 
-Usage: mongodb-admin.py PORT ADDRESS COMMAND | initiate ELECTION_MS "MEMBER..."
+Usage: mongodb-admin.py PORT ADDRESS COMMAND | digest | initiate ELECTION_MS "MEMBER..."
 """
+import hashlib
 import json
 import socket
 import struct
@@ -54,8 +55,35 @@ def initiate(election_ms: int, members: list[str]) -> None:
         call(primaries[0], {"create": name, "writeConcern": {"w": len(members)}}, "ordeal", timeout=60)
 
 
+def position() -> str:
+    """The entry of the oplog at which this member answers reads with the concern `majority`."""
+    entry = call(address, {"replSetGetStatus": 1})["optimes"]["readConcernMajorityOpTime"]
+    return f"{entry['t']}/{entry['ts'].time}.{entry['ts'].inc}"
+
+
+def documents(name: str) -> list[Any]:
+    cursor = call(address, {"find": name, "sort": {"_id": 1}, "readConcern": {"level": "majority"},
+                            "$readPreference": {"mode": "nearest"}}, "ordeal")["cursor"]
+    found: list[Any] = cursor["firstBatch"]
+    while cursor["id"]:
+        cursor = call(address, {"getMore": cursor["id"], "collection": name}, "ordeal")["cursor"]
+        found += cursor["nextBatch"]
+    return found
+
+
+def digest() -> tuple[str, str]:
+    """Returns this member's position, and a hash of its documents at that position."""
+    before = position()
+    data = [documents(name) for name in ("registers", "sets", "lists")]
+    if position() != before:
+        sys.exit("the position changed during the read")
+    return before, hashlib.sha256(json.dumps(data, sort_keys=True, default=str).encode()).hexdigest()
+
+
 if verb == "initiate":
     initiate(int(arguments[0]), arguments[1].split())
+elif verb == "digest":
+    print(json.dumps(digest()))
 elif verb == "compact":
     for collection in "registers", "sets", "lists":
         call(address, {"compact": collection, "force": True}, "ordeal", timeout=20)

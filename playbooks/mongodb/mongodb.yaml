@@ -51,6 +51,9 @@ ready:
 leader:
   command: [sh, /var/lib/ordeal/mongodb-admin.sh, "{{ node.address }}", isMaster]
   answer: json.primary
+state:
+  command: [sh, /var/lib/ordeal/mongodb-admin.sh, "{{ node.address }}", digest]
+  answer: json
 
 once:
   init:
