@@ -106,6 +106,30 @@ leader:
   http: {path: /cluster, address: "http://{{ node.address }}:8008"}
   answer: json.members | selectattr('role', 'eq', 'leader') | map(attribute='name') | first
 
+# A commit is in the WAL before it is visible, so the position has the query's snapshot besides the timeline and the
+# place in the WAL. A standby's snapshot does not list open transactions. If there are any below its upper bound, the
+# position has the node's name instead, and equals no other.
+state:
+  command:
+    - psql
+    - -XAt
+    - --set=ON_ERROR_STOP=1
+    - --host={{ node.address }}
+    - --port={{ port }}
+    - --dbname=user=postgres dbname=postgres replication=database
+    - --command=IDENTIFY_SYSTEM
+    - >-
+      --command=select
+      (select case when txid_snapshot_xmin(s) = txid_snapshot_xmax(s) then txid_snapshot_xmax(s)::text
+      else 'open transactions on {{ node.name }}' end from txid_current_snapshot() s)
+      || chr(10) || md5(coalesce(string_agg(md5(line), '' order by line), ''))
+      from ({% for n in range(8) %}select 'lists{{ n }}' || t::text from lists{{ n }} t union all {% endfor %}
+      select 'registers' || t::text from registers t union all select 'accounts' || t::text from accounts t) data (line)
+    - --command=IDENTIFY_SYSTEM
+  answer: >-
+    [((text | split('|') | list)[1:3] + [(text | lines)[1]]) | join(' '), (text | lines)[2]]
+    if status == 0 and (text | lines)[0] == (text | lines)[3] else none
+
 members:
   view:                         # of etcd, which has the quorum; Patroni forgets a node that is down
     http: {method: POST, address: "http://{{ node.address }}:2379", path: /v3/cluster/member/list, body: "{}"}
