@@ -75,6 +75,26 @@ ready:
   answer: "'Synced' in text"
   within: 90s
 
+# The lock pauses replication and waits for commits in progress, so that the rows belong to the position. It ends with
+# the connection.
+state:
+  command:
+    - mariadb
+    - --no-defaults
+    - --host={{ node.address }}
+    - --port={{ port }}
+    - --skip-column-names
+    - >-
+      --execute=set wsrep_sync_wait = 0, lock_wait_timeout = 2;
+      flush tables with read lock;
+      select json_array(
+      (select group_concat(variable_value order by variable_name separator ':') from information_schema.global_status
+      where variable_name in ('wsrep_cluster_state_uuid', 'wsrep_last_committed')),
+      json_array((select sum(crc32(json_array(id, items))) from ordeal.lists),
+      (select sum(crc32(json_array(id, value))) from ordeal.registers),
+      (select sum(crc32(json_array(id, balance))) from ordeal.accounts)))
+  answer: json
+
 once:
   settle:
     - - mariadb
