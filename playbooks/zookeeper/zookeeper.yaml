@@ -93,6 +93,11 @@ leader:
   http: {address: "http://{{ node.address }}:{{ admin_port }}", path: /commands/leader}
   answer: json.leader_ip
 
+# The number of znodes. Its digests of their contents are only published every 128 transactions.
+state:
+  http: {address: "http://{{ node.address }}:{{ admin_port }}", path: /commands/srvr}
+  answer: "[json.server_stats.last_processed_zxid, json.node_count]"
+
 gauges:
   http: {address: "http://{{ node.address }}:{{ admin_port }}", path: /commands/srvr}
   answers:
