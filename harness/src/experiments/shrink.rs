@@ -289,10 +289,10 @@ pub(crate) fn size(plan: &Plan, results: &Results) -> String {
         .sum();
     // Faults that follow a cue take a time of their own.
     let is_open = playbook.faults.iter().any(|it| it.when.from.is_some());
+    let time = (!is_open).then(|| format!("{}, ", playbook.time.total()));
     format!(
-        "{}{}, {}, {}, {} operations",
-        if is_open { "at least " } else { "" },
-        playbook.time.total(),
+        "{}{}, {}, {} operations",
+        time.unwrap_or_default(),
         many(playbook.faults.len(), "fault"),
         many(clients, "client"),
         results.figures.ops,

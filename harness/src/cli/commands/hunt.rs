@@ -54,9 +54,9 @@ pub(super) struct Hunt {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=32))]
     labs: Option<u8>,
 
-    /// With --system: the number of episodes on each cluster before a new one is deployed [default: two to
-    /// four, depending on how long that takes]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=50), conflicts_with_all = ["playbook", "scenario"])]
+    /// With --system: the number of episodes on each cluster before a new one is deployed, up to 50
+    /// [default: two to four, depending on how long that takes]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=50), requires = "system", conflicts_with_all = ["playbook", "scenario"])]
     episodes: Option<u8>,
 
     /// Time for searching and shrinking, not counting the runs of --confirm

@@ -174,18 +174,20 @@ impl<'a> Hunt<'a> {
         Ok(ran)
     }
 
-    /// Searches for failures. Up to a third of the time is spent on shrinking them.
+    /// Searches for failures. Shrinks them once another run would reach into the last third of the time.
     fn lead(&self, launcher: &Launcher) -> anyhow::Result<()> {
         let shrinks = self.hunter().options.goal == Goal::All;
+        let mut last_run = Duration::ZERO;
         while !launcher.is_interrupted() {
             let (left, open) = (self.left(), self.hunter().summary.findings.open());
             show_time_left(launcher, left);
-            if shrinks && left <= self.time / 3 && !open.is_empty() {
+            if shrinks && left <= self.time / 3 + last_run && !open.is_empty() {
                 self.shrink(launcher, open[0], left / open.len() as u32)?;
             } else if left.is_zero() {
                 break;
             } else {
                 self.attempt(launcher)?;
+                last_run = left.saturating_sub(self.left());
             }
         }
         Ok(())

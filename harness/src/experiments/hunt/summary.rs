@@ -169,12 +169,15 @@ impl fmt::Display for Summary {
             }
             let mut run = &finding.runs[0];
             if let Some(smallest) = &finding.smallest {
-                writeln!(f, "  smallest:   {}", smallest.size)?;
-                writeln!(
-                    f,
-                    "  reproduced: {} of {} times",
-                    smallest.failed, smallest.repeated
-                )?;
+                if smallest.run == *run {
+                    writeln!(f, "  not shrunk: `ordeal shrink {run}` tries for longer")?;
+                } else {
+                    writeln!(f, "  smallest:   {}", smallest.size)?;
+                }
+                let (failed, repeated) = (smallest.failed, smallest.repeated);
+                if repeated > 0 {
+                    writeln!(f, "  reproduced: {failed} of {repeated} times")?;
+                }
                 run = &smallest.run;
             }
             writeln!(f, "  repeat it:  ordeal replay {run}")?;

@@ -47,7 +47,7 @@ fn a_generated_episode_passes_on_a_sound_node_and_says_what_it_has_reached() {
     lab.folder.write("node.yaml", system);
     // The first episode of this seed has faults that overlap, so one strikes in a situation whatever the timing.
     let summary = lab
-        .ordeal("hunt --system ./node.yaml --for 2s --labs 1 --seed 3 --json")
+        .ordeal("hunt --system ./node.yaml --for 2s --labs 1 --seed 1 --json")
         .exits(0)
         .json();
     let situations = summary["situations"].as_object().expect("a table");

@@ -315,7 +315,8 @@ impl Grammar {
         guide: &dyn Guide,
         random: &mut impl Rng,
     ) -> Result<(Vec<Value>, Outline)> {
-        let with_role = |role| Vec::from_iter(words.iter().copied().filter(|it| it.role == role));
+        let with_role =
+            |role| -> Vec<&Word> { words.iter().copied().filter(|it| it.role == role).collect() };
         let [weathers, crashes, own] = [Role::Weather, Role::Crash, Role::Own].map(with_role);
         let mut acts = Acts {
             words: Vec::new(),

@@ -59,13 +59,12 @@ impl<'a, R: Rng> Acts<'a, R> {
         while left > 0.0 {
             let seconds = match self.random.random_range(0..16) {
                 0..5 => self.aimed(),
-                5 => self.repeated(),
                 6 if self.weather.is_some() => self.repeated(),
                 7 | 8 if self.nodes > 1 => self.lagging().map(|it| it.1),
                 9..12 if self.nodes > 2 => self.storm(),
                 12 if self.nodes > 2 => self.staggered(),
                 6 | 13 if self.nodes > 4 => self.staggered(),
-                9..12 => self.repeated(),
+                5 | 9..12 => self.repeated(),
                 6..15 => self.nested(),
                 _ => None,
             };
