@@ -191,7 +191,13 @@ impl<'a> Run<'a> {
             let writes = || self.deployed.tally.read(|it| it.workload_writes.clone());
             let observed = recovery.wait(|| load.is_working()).await?;
             if !observed.problems.is_empty() {
-                return Some(observed);
+                // Just after a crash, the system may not have said which nodes have left.
+                let members = Membership::ask(self.context, injection).await;
+                let departed = members.departed(self.context);
+                let mut nodes = observed.problems.iter().map(|it| it.node.as_ref());
+                if !nodes.all(|node| node.is_some_and(|it| departed.contains(it))) {
+                    return Some(observed);
+                }
             }
             let (before, deadline) = (writes(), Instant::now() + limit);
             let has_written = |(workload, now): (usize, Outcomes)| {
