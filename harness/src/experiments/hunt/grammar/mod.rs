@@ -85,7 +85,7 @@ pub(super) trait Guide {
 /// What a hunt asks of its next run.
 #[derive(Clone, Copy)]
 pub(super) struct Order {
-    /// The number of earlier runs.
+    /// The index of the run in its hunt.
     pub(super) number: usize,
     /// The time until the hunt ends.
     pub(super) left: Duration,
