@@ -92,6 +92,9 @@ pub(super) async fn run(
         Some(observed) => Some(observed),
         None => recovery.wait(|| load.is_working()).await,
     };
+    if members.configuration.is_none() {
+        members = Membership::ask(context, injection).await;
+    }
     seen.departed = members.departed(context);
     run.meet_goals(Period::After, &load, || false).await;
     let (clients, commands) = load.finish(&run, seen).await?;
@@ -168,7 +171,14 @@ impl<'a> Run<'a> {
         injection: &mut Injection,
     ) -> Recovery<'a> {
         let within = (self.context, self.deployed, &**self.recorder);
-        Recovery::begin(within, members.configuration.as_ref(), injection.records()).await
+        let changing = injection.changing_members(self.context);
+        Recovery::begin(
+            within,
+            members.configuration.as_ref(),
+            changing,
+            injection.records(),
+        )
+        .await
     }
 
     /// Waits for the faults with `from`, and cues those that follow a recovery. Returns a recovery that has
@@ -191,13 +201,7 @@ impl<'a> Run<'a> {
             let writes = || self.deployed.tally.read(|it| it.workload_writes.clone());
             let observed = recovery.wait(|| load.is_working()).await?;
             if !observed.problems.is_empty() {
-                // Just after a crash, the system may not have said which nodes have left.
-                let members = Membership::ask(self.context, injection).await;
-                let departed = members.departed(self.context);
-                let mut nodes = observed.problems.iter().map(|it| it.node.as_ref());
-                if !nodes.all(|node| node.is_some_and(|it| departed.contains(it))) {
-                    return Some(observed);
-                }
+                return Some(observed);
             }
             let (before, deadline) = (writes(), Instant::now() + limit);
             let has_written = |(workload, now): (usize, Outcomes)| {
@@ -328,6 +332,7 @@ impl Load {
         let pauses = Pauses {
             plan: context.plan.clone(),
             probes: Arc::clone(&deployed.probes),
+            changing: injection.changing_members(context),
             turns: injection.single_turns.board(),
         };
         Ok(Load {

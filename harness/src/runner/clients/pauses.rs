@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ordeal_system::Probes;
+use ordeal_system::{Members, Probes};
 use tokio::sync::watch;
 
 use super::final_reads::{self, Sources};
@@ -18,6 +18,8 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(50);
 pub(in crate::runner) struct Pauses {
     pub(in crate::runner) plan: Plan,
     pub(in crate::runner) probes: Arc<Probes>,
+    /// None if the members stay the same.
+    pub(in crate::runner) changing: Option<Arc<Members>>,
     pub(in crate::runner) turns: watch::Receiver<Board>,
 }
 
@@ -51,15 +53,14 @@ impl Pauses {
                 return workers;
             }
             let stopped = async { drop(stop.wait_for(|stop| *stop).await) };
-            tokio::select! {
-                struck = self.until_ready() => handled = struck,
+            let mut members;
+            (handled, members) = tokio::select! {
+                ready = self.until_ready() => ready,
                 () = stopped => return workers,
-            }
+            };
+            members.retain(|at| self.plan.system.servers().contains(at));
             let sources = Sources {
-                members: self
-                    .founders()
-                    .filter(|at| self.plan.system.servers().contains(at))
-                    .collect(),
+                members,
                 recovered: Vec::new(),
             };
             final_reads::read(&self.plan, &mut workers, &sources, &*sink).await;
@@ -70,21 +71,32 @@ impl Pauses {
         }
     }
 
-    fn founders(&self) -> impl Iterator<Item = usize> {
+    /// The positions of the voters. None while the system does not say who they are.
+    async fn voters(&self) -> Option<Vec<usize>> {
         let nodes = &self.plan.system.nodes;
-        (0..nodes.len()).filter(|at| !nodes[*at].joins)
+        let Some(members) = &self.changing else {
+            return Some((0..nodes.len()).filter(|at| !nodes[*at].joins).collect());
+        };
+        let voters = members.configuration().await?.voters;
+        Some(
+            (0..nodes.len())
+                .filter(|at| voters.contains(&nodes[*at].name))
+                .collect(),
+        )
     }
 
-    /// Waits until the faults are over and the nodes are ready. Returns the number of these faults so far.
-    async fn until_ready(&self) -> usize {
+    /// Waits until the faults are over and the voters are ready. Returns the number of these faults so far, and the voters.
+    async fn until_ready(&self) -> (usize, Vec<usize>) {
         loop {
             let (struck, lasts) = self.turns.borrow().read_backs();
-            let mut is_ready = !lasts;
-            for at in self.founders() {
-                is_ready = is_ready && self.probes.is_ready(&self.plan.system.nodes[at]).await;
-            }
-            if is_ready {
-                return struck;
+            if !lasts && let Some(voters) = self.voters().await {
+                let mut is_ready = true;
+                for at in &voters {
+                    is_ready = is_ready && self.probes.is_ready(&self.plan.system.nodes[*at]).await;
+                }
+                if is_ready {
+                    return (struck, voters);
+                }
             }
             tokio::time::sleep(PROBE_INTERVAL).await;
         }

@@ -112,12 +112,16 @@ impl Injection {
         self.nemesis.last_boot(host).await
     }
 
-    /// The members now. The system is only asked if the plan or an operator may have changed them: it
-    /// must not drop a member on its own. None if it is not asked, or does not answer.
-    pub(crate) async fn configuration(&self, context: &RunContext<'_>) -> Option<Configuration> {
+    /// Whom to ask for the members. None unless the plan or an operator may have changed them: the system
+    /// must not drop a member on its own.
+    pub(crate) fn changing_members(&self, context: &RunContext<'_>) -> Option<Arc<Members>> {
         let may_change = context.plan.members_change() || context.has_operator_actions();
-        let members = self.conditions.members.as_ref().filter(|_| may_change)?;
-        members.configuration().await
+        self.conditions.members.clone().filter(|_| may_change)
+    }
+
+    /// The members now. None if the system is [not asked](Self::changing_members), or does not answer.
+    pub(crate) async fn configuration(&self, context: &RunContext<'_>) -> Option<Configuration> {
+        self.changing_members(context)?.configuration().await
     }
 
     /// Returns the records of all faults, and the harness's errors. Call [`heal_rest`](Self::heal_rest) first.

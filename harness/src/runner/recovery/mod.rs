@@ -7,10 +7,11 @@
 mod member;
 mod pace;
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use ordeal_system::{Configuration, Node};
+use ordeal_system::{Configuration, Members, Node};
 
 use super::checks::crashes::LOG_LINES_SHOWN;
 use super::checks::recovery::{Observed, Problem};
@@ -45,6 +46,8 @@ pub(super) struct Recovery<'a> {
     deployed: &'a Deployed,
     recorder: &'a Recorder,
     members: Vec<Member<'a>>,
+    /// Set while the members may have changed, and the system has not said who they are.
+    unanswered: Option<Arc<Members>>,
     healed: Instant,
     /// The time that the system file states.
     stated: Duration,
@@ -77,6 +80,7 @@ impl<'a> Recovery<'a> {
     pub(super) async fn begin(
         (context, deployed, recorder): (&'a RunContext<'a>, &'a Deployed, &'a Recorder),
         configuration: Option<&Configuration>,
+        changing: Option<Arc<Members>>,
         faults: &[FaultRecord],
     ) -> Recovery<'a> {
         let (system, mut faults) = (&context.plan.system, faults.to_vec());
@@ -97,12 +101,6 @@ impl<'a> Recovery<'a> {
                     Duty::Serve
                 };
             let is_member = current.iter().any(|it| it.name == node.name);
-            if !is_member || !system.serves_clients(node) {
-                deployed.tally.exclude_from_recovery(index);
-            }
-            if !is_member || duty != Duty::Serve {
-                deployed.tally.exempt_from_service(index);
-            }
             members.extend(is_member.then(|| Member::new(node, index, duty)));
         }
         let times = current
@@ -113,6 +111,7 @@ impl<'a> Recovery<'a> {
             deployed,
             recorder,
             members,
+            unanswered: changing.filter(|_| configuration.is_none()),
             healed: Instant::now(),
             stated: times.max().unwrap_or_default(),
             late: None,
@@ -129,7 +128,38 @@ impl<'a> Recovery<'a> {
         }
         recovery.healed = Instant::now();
         deployed.tally.healed(recorder.now_ns());
+        recovery.exempt();
         recovery
+    }
+
+    /// Tells the tally which nodes need not serve in this recovery.
+    fn exempt(&self) {
+        let (system, tally) = (&self.context.plan.system, &self.deployed.tally);
+        for (index, node) in system.nodes.iter().enumerate() {
+            let member = self.members.iter().find(|it| it.index == index);
+            if member.is_none() || !system.serves_clients(node) {
+                tally.exclude_from_recovery(index);
+            }
+            if member.is_none_or(|it| it.duty != Duty::Serve) {
+                tally.exempt_from_service(index);
+            }
+        }
+    }
+
+    /// Just after a crash, no node may be able to say who the members are. The first answer counts.
+    async fn ask_members(&mut self) {
+        if let Some(members) = &self.unanswered
+            && let Some(now) = members.configuration().await
+        {
+            self.unanswered = None;
+            self.members.retain(|it| now.contains(&it.node.name));
+            for member in &mut self.members {
+                if member.duty == Duty::Serve && now.learners.contains(&member.node.name) {
+                    member.duty = Duty::Run;
+                }
+            }
+            self.exempt();
+        }
     }
 
     /// An operator may want a node to stay down.
@@ -139,11 +169,9 @@ impl<'a> Recovery<'a> {
 
     /// Stops waiting for the nodes that have left the cluster since the final heal.
     pub(super) fn keep(&mut self, members: &[&Node]) {
-        let is_gone =
-            |member: &mut Member<'_>| members.iter().all(|it| it.name != member.node.name);
-        for gone in self.members.extract_if(.., is_gone) {
-            self.deployed.tally.exempt_from_service(gone.index);
-        }
+        self.members
+            .retain(|member| members.iter().any(|it| it.name == member.node.name));
+        self.exempt();
     }
 
     /// A client that still calls a node completes an operation within this time.
@@ -173,6 +201,7 @@ impl<'a> Recovery<'a> {
             if self.context.ending.is_requested() {
                 return None;
             }
+            self.ask_members().await;
             self.look().await;
             let unserved = self.unserved();
             let is_back = unserved.is_empty() && self.members.iter().all(Member::is_settled);

@@ -114,9 +114,7 @@ impl Tally {
     pub(crate) fn healed(&self, time_ns: u64) {
         let mut counts = self.lock();
         counts.healed_ns = Some(time_ns);
-        for recovered_ns in &mut counts.recovered_ns {
-            recovered_ns.take_if(|it| *it > 0);
-        }
+        counts.recovered_ns.fill(None);
         counts.service.healed(time_ns);
     }
 
@@ -125,7 +123,7 @@ impl Tally {
         self.lock().recovered_ns[node] = Some(0);
     }
 
-    /// Does not expect a node to serve after the faults.
+    /// Does not expect a node to serve, until the next heal.
     pub(crate) fn exempt_from_service(&self, node: usize) {
         self.lock().service.exempt(node);
     }

@@ -87,6 +87,7 @@ impl Service {
     pub(super) fn healed(&mut self, time_ns: u64) {
         (self.has_faults, self.healed_ns) = (true, Some(time_ns));
         // A fault with `from: recovery` is followed by another recovery.
+        self.exempt.clear();
         for record in self.traffic.values_mut().flat_map(BTreeMap::values_mut) {
             record.answered_before_heal +=
                 u64::from(std::mem::take(&mut record.answered_after_heal));

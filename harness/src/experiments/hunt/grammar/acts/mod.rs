@@ -220,7 +220,6 @@ impl<'a, R: Rng> Acts<'a, R> {
     /// Each configuration on the way must survive a fault too.
     fn changed(&mut self, word: &Word) -> f64 {
         let (target, mut seconds) = (self.target(word), 0.0);
-        let first = self.entries.len();
         for (number, step) in word.steps().enumerate() {
             if let Some(fault) = self.word(&DOWN).filter(|_| number > 0) {
                 seconds += self.unit() + self.alone(fault);
@@ -244,13 +243,6 @@ impl<'a, R: Rng> Acts<'a, R> {
                 seconds += delay + lasts;
             }
             seconds += self.unit();
-        }
-        // The clients would wait for the node that has left.
-        for entry in self.entries[first..]
-            .iter_mut()
-            .filter_map(Value::as_object_mut)
-        {
-            entry.remove("read_back");
         }
         seconds
     }
