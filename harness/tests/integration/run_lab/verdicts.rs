@@ -36,7 +36,11 @@ expect: {ok: {before: {write: 12, read: 1}}}
 ";
 
 fn lab(test: &str) -> Option<Lab> {
-    let lab = Lab::up(test, 1)?;
+    lab_of(test, 1)
+}
+
+fn lab_of(test: &str, nodes: u16) -> Option<Lab> {
+    let lab = Lab::up(test, nodes)?;
     lab.folder.write("flawed.py", include_str!("flawed.py"));
     lab.folder.write("system.yaml", SYSTEM);
     Some(lab)
@@ -113,6 +117,49 @@ fn a_server_that_is_ready_but_takes_no_writes_has_not_recovered() {
     assert_contains(&output.stdout, &["n1 does not serve writes"]);
     let is_overloaded = output.stdout.contains("the machine was overloaded");
     output.exits(if is_overloaded { 2 } else { 1 });
+}
+
+/// The servers replicate nothing, so only their recovery counts. n1 keeps the list of members.
+const MEMBERS: &str = r#"
+extends: ./system.yaml
+files: {/var/lib/flawed/members: "[1, 2, 3]"}
+leader: {http: {path: /ready}, answer: "1"}
+members:
+  view: {command: [cat, /var/lib/flawed/members], voters: json}
+  remove: [sh, -c, "echo '[1, 2]' >/var/lib/flawed/members"]
+  add: [sh, -c, "echo '[1, 2, 3]' >/var/lib/flawed/members"]
+"#;
+
+#[test]
+fn a_node_need_not_serve_while_it_is_removed_but_must_once_it_has_rejoined() {
+    let Some(lab) = lab_of("rejoins", 3) else {
+        return;
+    };
+    lab.folder.write("members.yaml", MEMBERS);
+    let after_removal = |faults: &str| {
+        format!(
+            "name: rejoins
+system: {{use: ./members.yaml}}
+nodes: 3
+time: {{before: 2s, during: 500ms, after: 500ms}}
+workloads: [{{kind: kv, clients: 3, keys: 2, rate: 60/s, follow_leader: false}}]
+expect: {{ok: {{before: {{write: 30}}}}}}
+faults: [{{membership: {{do: remove, on: n3}}, from: recovery}}, {faults}]"
+        )
+    };
+    let stays_out = "{kill: n3, for: 100ms, from: recovery, read_back: true}, {pause: n2, for: 100ms, from: recovery}";
+    run(&lab, &after_removal(stays_out), "hangs");
+    assert_eq!(property(&lab, "recovery")["verdict"], "valid");
+    assert_eq!(lab.results()["faults"][2]["outcome"], "effective");
+
+    let rejoins = "{membership: {do: add, join: vote-at-once}, from: recovery}, {kill: n3, for: 100ms, from: recovery}";
+    run(&lab, &after_removal(rejoins), "none");
+    assert_eq!(property(&lab, "recovery")["verdict"], "valid");
+    run(&lab, &after_removal(rejoins), "read-only");
+    assert_contains(
+        &property(&lab, "recovery").to_string(),
+        &["n3 does not serve writes"],
+    );
 }
 
 #[test]
