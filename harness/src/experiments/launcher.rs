@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use anyhow::Context as _;
 use ordeal_control::cluster::compose::{self, Project, Stack};
@@ -29,6 +29,10 @@ use crate::store::RunFolder;
 
 /// The size of the separate disk of each node, for faults that need one.
 const DISK_MB: u32 = 512;
+
+/// The signal that has interrupted this command. A lab that is still starting must learn of it too.
+static INTERRUPT: LazyLock<watch::Sender<Option<&'static str>>> =
+    LazyLock::new(watch::Sender::default);
 
 /// The cluster is in use. Unlike the lock's own error, this does not get the exit code of an invalid run.
 #[derive(Debug, thiserror::Error)]
@@ -258,8 +262,7 @@ impl Launcher {
                 _ => anyhow::Error::msg(error),
             })
         })?;
-        let (interrupt, interrupted) = watch::channel(None);
-        runtime.spawn(listen(interrupt));
+        runtime.spawn(listen());
         Ok(Self {
             place: place.clone(),
             progress,
@@ -268,7 +271,7 @@ impl Launcher {
             project: None,
             lock,
             used_folders: RefCell::default(),
-            interrupted,
+            interrupted: INTERRUPT.subscribe(),
             runtime,
         })
     }
@@ -397,14 +400,15 @@ pub(crate) struct FinishedRun {
 }
 
 /// Handles signals. The first one ends the run in an orderly way, the third one exits immediately.
-async fn listen(interrupt: watch::Sender<Option<&'static str>>) {
+async fn listen() {
     let mut signals = signals::listen();
     for times in 1.. {
         let Some(signal) = signals.recv().await else {
             return;
         };
-        interrupt.send_replace(Some(signal));
+        let is_known = INTERRUPT.send_replace(Some(signal)).is_some();
         match times {
+            1 if is_known => {}
             1 => note("interrupted: healing faults, then checking the history so far"),
             2 => note("still healing faults; press Ctrl-C again to exit without healing"),
             _ => {
