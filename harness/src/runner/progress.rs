@@ -10,6 +10,9 @@ use super::recorder::Recorder;
 use super::tally::Tally;
 use crate::stderr::{note, printable};
 
+/// Without a terminal, a run shows its counts after each such number of seconds.
+const COUNTS_EVERY: u64 = 60;
+
 #[derive(Debug)]
 pub struct Progress {
     bar: ProgressBar,
@@ -98,8 +101,7 @@ impl Progress {
     }
 
     fn line(&self, text: &str) {
-        let seconds = self.start.elapsed().as_secs_f64();
-        note(format_args!("{seconds:>6.1}s  {text}"));
+        line(self.start, text);
     }
 
     /// Updates the counts every second.
@@ -110,20 +112,29 @@ impl Progress {
         total: Duration,
     ) -> impl Future<Output = ()> + use<> {
         let (bar, tally, recorder) = (self.bar.clone(), Arc::clone(tally), Arc::clone(recorder));
+        let (start, has_lines) = (self.start, !self.terminal && !self.quiet);
         async move {
             let mut last = 0;
-            loop {
+            for tick in 1_u64.. {
                 tokio::time::sleep(Duration::from_secs(1)).await;
                 let counted = tally.total();
                 let seconds = recorder.now_ns() / 1_000_000_000;
-                bar.set_message(format!(
-                    "{seconds}/{}s  {}/s  ok {}  fail {}  info {}",
-                    total.as_secs(),
+                // Faults that wait for a recovery go on after the planned time.
+                let time = match total.as_secs() {
+                    total if seconds <= total => format!("{seconds}/{total}s"),
+                    _ => format!("{seconds}s"),
+                };
+                let counts = format!(
+                    "{time}  {}/s  ok {}  fail {}  info {}",
                     counted.total() - last,
                     counted.ok,
                     counted.fail,
                     counted.info
-                ));
+                );
+                if has_lines && tick.is_multiple_of(COUNTS_EVERY) {
+                    line(start, &format!("running: {counts}"));
+                }
+                bar.set_message(counts);
                 last = counted.total();
             }
         }
@@ -133,4 +144,9 @@ impl Progress {
     pub fn finish(&self) {
         self.bar.finish_and_clear();
     }
+}
+
+fn line(start: Instant, text: &str) {
+    let seconds = start.elapsed().as_secs_f64();
+    note(format_args!("{seconds:>6.1}s  {text}"));
 }
