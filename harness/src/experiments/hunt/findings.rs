@@ -51,7 +51,9 @@ impl Findings {
         known: bool,
     ) -> &mut Finding {
         let cause = property.map(cause).unwrap_or_default();
-        let is_same = |it: &Finding| (&it.failure, &it.cause, it.known) == (failure, &cause, known);
+        // By its heading, because one bug breaks more levels in some runs than in others.
+        let key = (failure.to_string(), &cause, known);
+        let is_same = |it: &Finding| (it.failure.to_string(), &it.cause, it.known) == key;
         let at = self.all.iter().position(is_same).unwrap_or_else(|| {
             self.all.push(Finding {
                 failure: failure.clone(),
