@@ -108,7 +108,10 @@ rate: {from: 40, to: 300}
 
 # How an episode changes the keys of a workload in ../workloads.yml, if the system has the operations.
 workloads:
-  register: {keys: {from: 1, to: 16}}
+  register:
+    any:
+      - {keys: {from: 1, to: 16}}
+      - {keys: {from: 1, to: 16}, clients: 3n, readers: 2n}
   append: {clients: {from: 4, to: 16}, keys: {from: 2, to: 16}}
   lock:
     any:

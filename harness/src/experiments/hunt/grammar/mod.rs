@@ -327,6 +327,7 @@ impl Grammar {
             has_leader: self.has_leader,
             guide,
             random,
+            unit: guide.recovery(nodes).as_secs_f64(),
             entries: Vec::new(),
             used: Vec::new(),
             aims: Vec::new(),

@@ -53,7 +53,7 @@ impl<'a, R: Rng> Acts<'a, R> {
     pub(super) fn aimed(&mut self) -> Option<f64> {
         let (situation, strike) = self.cell()?;
         let (victim, mut when) = (self.node(), json!({"from": "previous"}));
-        let patience = (3.0 * self.unit()).clamp(WAITS.0, WAITS.1);
+        let patience = (3.0 * self.recovery()).clamp(WAITS.0, WAITS.1);
         let (mut before, mut wait) = (0.0, patience);
         match situation.after {
             Prelude::Nothing => when["from"] = "recovery".into(),
@@ -115,7 +115,7 @@ impl<'a, R: Rng> Acts<'a, R> {
             if turn == 0 {
                 self.aim(&situation.name, has_prelude);
             }
-            before += seconds + self.unit() / 2.0;
+            before += seconds + self.recovery() / 2.0;
         }
         Some(before)
     }

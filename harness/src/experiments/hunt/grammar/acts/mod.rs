@@ -24,6 +24,10 @@ const LENGTH: (Duration, u32) = (Duration::from_secs(16), 8);
 /// The shortest and the longest fault, in seconds.
 const LASTS: (f64, f64) = (0.05, 15.0);
 
+/// A recovery is a start, an election and a catch-up. An act may have the pace of one of these parts, but its unit is
+/// not made shorter than this, in seconds.
+const PARTS: (f64, f64) = (3.0, 1.0);
+
 const DOWN: [Role; 2] = [Role::Crash, Role::Absence];
 
 pub(super) struct Acts<'a, R> {
@@ -36,6 +40,8 @@ pub(super) struct Acts<'a, R> {
     pub(super) has_leader: bool,
     pub(super) guide: &'a dyn Guide,
     pub(super) random: &'a mut R,
+    /// The seconds of which the times of the current act are multiples.
+    pub(super) unit: f64,
     pub(super) entries: Vec<Value>,
     /// The faults of the words that have an entry in this episode.
     pub(super) used: Vec<Value>,
@@ -53,10 +59,12 @@ fn millis(seconds: f64) -> Value {
 
 impl<'a, R: Rng> Acts<'a, R> {
     pub(super) fn draw(&mut self) {
-        let unit = self.unit();
+        let recovery = self.recovery();
+        let shortest = (recovery / PARTS.0).max(PARTS.1).min(recovery);
         let mut left = length(self.guide, self.nodes).as_secs_f64();
         self.used.clear();
         while left > 0.0 {
+            self.unit = magnitude(shortest, recovery, self.random);
             let seconds = match self.random.random_range(0..16) {
                 0..5 => self.aimed(),
                 6 if self.weather.is_some() => self.repeated(),
@@ -68,7 +76,7 @@ impl<'a, R: Rng> Acts<'a, R> {
                 6..15 => self.nested(),
                 _ => None,
             };
-            left -= unit + seconds.unwrap_or_else(|| self.single());
+            left -= recovery + seconds.unwrap_or_else(|| self.single());
         }
         // The acts above mostly use crashes and absences.
         for word in self.words.clone() {
@@ -93,13 +101,13 @@ impl<'a, R: Rng> Acts<'a, R> {
         }
     }
 
-    /// How long the system takes to start, elect and catch up. All times are multiples of it.
-    fn unit(&self) -> f64 {
+    /// How long the system takes to start, elect and catch up.
+    fn recovery(&self) -> f64 {
         self.guide.recovery(self.nodes).as_secs_f64()
     }
 
     fn time(&mut self, from: f64, to: f64) -> f64 {
-        (self.unit() * magnitude(from, to, self.random)).clamp(LASTS.0, LASTS.1)
+        (self.unit * magnitude(from, to, self.random)).clamp(LASTS.0, LASTS.1)
     }
 
     fn word(&mut self, roles: &[Role]) -> Option<&'a Word> {
@@ -222,7 +230,7 @@ impl<'a, R: Rng> Acts<'a, R> {
         let (target, mut seconds) = (self.target(word), 0.0);
         for (number, step) in word.steps().enumerate() {
             if let Some(fault) = self.word(&DOWN).filter(|_| number > 0) {
-                seconds += self.unit() + self.alone(fault);
+                seconds += self.recovery() + self.alone(fault);
             }
             let strike = self.word(&DOWN).map(|it| (it, self.target(it)));
             let mut when = json!({"from": "recovery"});
@@ -242,7 +250,7 @@ impl<'a, R: Rng> Acts<'a, R> {
                 self.aim(MEMBERS, true);
                 seconds += delay + lasts;
             }
-            seconds += self.unit();
+            seconds += self.recovery();
         }
         seconds
     }

@@ -67,7 +67,7 @@ impl<R: Rng> Acts<'_, R> {
         let target = self.target(word);
         let (mut turns, mut seconds) = (Vec::new(), 0.0);
         while turns.len() < 2 || (turns.len() < TURNS_MAX && seconds < LASTS.1) {
-            let lasts = self.length(word, &target).min(2.0 * self.unit());
+            let lasts = self.length(word, &target).min(2.0 * self.unit);
             let calm = self.time(1.2, 2.5);
             turns.push((calm, lasts));
             seconds += calm + lasts;
