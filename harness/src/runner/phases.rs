@@ -196,6 +196,10 @@ impl<'a> Run<'a> {
             {
                 return None;
             }
+            let deadline = self.context.plan.deadline.as_ref();
+            if at > 0 && deadline.is_some_and(|it| *it.borrow() <= Instant::now()) {
+                return None;
+            }
             let members = Membership::ask(self.context, injection).await;
             let recovery = self.begin_recovery(&members, injection).await;
             let writes = || self.deployed.tally.read(|it| it.workload_writes.clone());

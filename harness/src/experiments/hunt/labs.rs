@@ -1,9 +1,11 @@
 //! The labs of a hunt. The first one searches, and then shrinks. The others search while processors are idle.
 
-use std::sync::{Mutex, MutexGuard, RwLock};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, OnceLock, RwLock};
 use std::time::{Duration, Instant};
 
 use ordeal_control::cluster::{self, Kind};
+use tokio::sync::watch;
 
 use super::doubt::is_due_to_load;
 use super::{Draw, FILE, Goal, Hunter, Record, show_time_left};
@@ -67,7 +69,8 @@ impl Hunter {
         let hunt = Hunt {
             hunter: Mutex::new(self),
             time,
-            stage: Mutex::new(Stage::Preparing),
+            deadline: OnceLock::new(),
+            has_drawn: AtomicBool::new(false),
             door: Mutex::default(),
             machine: (labs > 1).then(RwLock::default),
             progress: progress.beside(),
@@ -78,10 +81,10 @@ impl Hunter {
             let others = others.map(|place| scope.spawn(move || hunt.beside(&place, plans)));
             let others: Vec<_> = others.collect();
             let hunted = Launcher::scope(&place, plans, false, progress, |launcher| {
-                *hunt.stage() = Stage::Since(Instant::now());
+                hunt.end_in(time);
                 Ok(hunt.lead(launcher))
             });
-            *hunt.stage() = Stage::Over;
+            hunt.end_in(Duration::ZERO);
             let mut others = others
                 .into_iter()
                 .map(|it| it.join().expect("no lab panics"));
@@ -90,18 +93,13 @@ impl Hunter {
     }
 }
 
-#[derive(Clone, Copy)]
-enum Stage {
-    Preparing,
-    Since(Instant),
-    Over,
-}
-
 /// What all labs share.
 struct Hunt<'a> {
     hunter: Mutex<&'a mut Hunter>,
     time: Duration,
-    stage: Mutex<Stage>,
+    /// Set once the first lab is up.
+    deadline: OnceLock<watch::Sender<Instant>>,
+    has_drawn: AtomicBool,
     /// Held by the lab that waits for room, so that the next one sees its load.
     door: Mutex<()>,
     /// Runs share it, except those that are repeated alone. None if there is only one lab.
@@ -114,28 +112,45 @@ impl<'a> Hunt<'a> {
         self.hunter.lock().expect("no lab panics")
     }
 
-    fn stage(&self) -> MutexGuard<'_, Stage> {
-        self.stage.lock().expect("no lab panics")
+    fn end_in(&self, time: Duration) {
+        let end = Instant::now() + time;
+        self.deadline
+            .get_or_init(|| watch::Sender::new(end))
+            .send_replace(end);
     }
 
     fn left(&self) -> Duration {
         if self.hunter().found_in.is_some() {
             return Duration::ZERO;
         }
-        match *self.stage() {
-            Stage::Preparing => self.time,
-            Stage::Since(began) => self.time.saturating_sub(began.elapsed()),
-            Stage::Over => Duration::ZERO,
-        }
+        self.deadline
+            .wait()
+            .borrow()
+            .saturating_duration_since(Instant::now())
     }
 
+    /// True if another run would get to its faults.
+    fn has_time(&self) -> bool {
+        let needed = self.hunter().summary.reach.least_overhead();
+        self.left()
+            > needed
+                .filter(|_| self.has_drawn.load(Ordering::Relaxed))
+                .unwrap_or_default()
+    }
+
+    /// The first run has all its faults, however short the hunt is.
     fn draw(&self) -> anyhow::Result<Draw> {
         let left = self.left();
-        self.hunter().draw(left)
+        let mut hunter = self.hunter();
+        let mut draw = hunter.draw(left)?;
+        if self.has_drawn.swap(true, Ordering::Relaxed) && hunter.grammar.is_some() {
+            draw.plan.deadline = Some(self.deadline.wait().subscribe());
+        }
+        Ok(draw)
     }
 
     fn attempt(&self, launcher: &Launcher) -> anyhow::Result<()> {
-        let is_wanted = || !self.left().is_zero() && !launcher.is_interrupted();
+        let is_wanted = || self.has_time() && !launcher.is_interrupted();
         let Some(machine) = &self.machine else {
             let draw = self.draw()?;
             return self.run(launcher, draw).map(drop);
@@ -171,6 +186,9 @@ impl<'a> Hunt<'a> {
             launcher.is_interrupted(),
             &self.progress,
         )?;
+        if self.hunter().found_in.is_some() {
+            self.end_in(Duration::ZERO);
+        }
         Ok(ran)
     }
 
@@ -181,9 +199,10 @@ impl<'a> Hunt<'a> {
         while !launcher.is_interrupted() {
             let (left, open) = (self.left(), self.hunter().summary.findings.open());
             show_time_left(launcher, left);
-            if shrinks && left <= self.time / 3 + last_run && !open.is_empty() {
+            let is_late = left <= self.time / 3 + last_run || !self.has_time();
+            if shrinks && is_late && !open.is_empty() {
                 self.shrink(launcher, open[0], left / open.len() as u32)?;
-            } else if left.is_zero() {
+            } else if !self.has_time() {
                 break;
             } else {
                 self.attempt(launcher)?;
@@ -195,10 +214,8 @@ impl<'a> Hunt<'a> {
 
     /// The work of a further lab.
     fn beside(&self, place: &Place, plans: &[Plan]) -> anyhow::Result<()> {
-        let is_wanted = || !self.left().is_zero();
-        while matches!(*self.stage(), Stage::Preparing) {
-            std::thread::sleep(Duration::from_millis(100));
-        }
+        let is_wanted = || self.has_time();
+        self.deadline.wait();
         if !wait_for_room(&self.door, is_wanted) {
             return Ok(());
         }

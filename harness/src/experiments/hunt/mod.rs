@@ -271,6 +271,7 @@ impl Hunter {
             (schedule, plan, Outline::default())
         };
         plan.purpose = Some("hunt".into());
+        plan.polls_less = self.grammar.is_some();
         // The failure of one workload must not cut the others short.
         plan.stop_on_violation = plan.loaded.playbook.workloads.len() == 1;
         Ok(Draw {

@@ -75,7 +75,11 @@ impl Reached {
                 pattern.is_some_and(|it| lines.iter().any(|line| it.is_match(line))),
             );
         }
-        for aim in aims {
+        // A run that ends early has not waited for its later situations.
+        for aim in aims
+            .iter()
+            .filter(|it| it.entry <= last_entry.map_or(0, |last| last + 1))
+        {
             let has_struck = effective(aim.entry).is_some();
             let was_set_up = aim.has_prelude
                 && !logged.contains(&aim.situation)
@@ -157,6 +161,14 @@ pub(super) struct Row {
 }
 
 impl Reach {
+    /// The time that a run of the quickest size spends before and after its faults.
+    pub(super) fn least_overhead(&self) -> Option<Duration> {
+        let sizes = self.overheads.0.keys();
+        sizes
+            .filter_map(|nodes| self.overheads.median(*nodes))
+            .min()
+    }
+
     pub(super) fn add(&mut self, reached: Reached) {
         for (name, has_occurred) in reached.situations {
             self.situations.entry(name).or_default().runs += usize::from(has_occurred);

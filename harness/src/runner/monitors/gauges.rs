@@ -31,6 +31,11 @@ pub(crate) fn start(
         probes: Arc::clone(probes),
         recorder: Arc::clone(recorder),
         series: Mutex::default(),
+        interval: if context.plan.polls_less {
+            Duration::from_nanos(RECORD_INTERVAL_NS)
+        } else {
+            POLL_INTERVAL
+        },
     };
     let nodes = context.plan.system.nodes.clone();
     let file = context.folder.file("gauges.jsonl");
@@ -50,6 +55,7 @@ struct Poller {
     probes: Arc<Probes>,
     recorder: Arc<Recorder>,
     series: Mutex<GaugeSeries>,
+    interval: Duration,
 }
 
 impl Poller {
@@ -64,7 +70,7 @@ impl Poller {
 
     /// Polls a node until it is cancelled. A node that hangs does not delay the others.
     async fn poll(&self, node: &Node, mut file: &File) -> std::io::Result<()> {
-        let mut tick = tokio::time::interval(POLL_INTERVAL);
+        let mut tick = tokio::time::interval(self.interval);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let (mut last, mut skipped) = (None::<NodeStatus>, None);
         loop {

@@ -7,7 +7,7 @@ mod stored_system;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
 use ordeal_checker::models::fenced_lock;
@@ -22,6 +22,7 @@ use ordeal_system::{Node, Services, System, compile};
 use ordeal_yaml::source::{Source, YamlError};
 use ordeal_yaml::units::{JitteredSpan, Span};
 use serde_json::{Value, json};
+use tokio::sync::watch;
 
 use crate::playbook::bundle::Bundle;
 use crate::playbook::matrix::Cell;
@@ -51,6 +52,10 @@ pub struct Plan {
     pub mark: Option<Mark>,
     /// Record all changes to the data folders, for a sweep.
     pub records_calls: bool,
+    /// After this time, no further fault with `from: recovery` begins.
+    pub deadline: Option<watch::Receiver<Instant>>,
+    /// Ask the nodes less often for what only the report shows, to leave the processors to other labs.
+    pub polls_less: bool,
 }
 
 /// A workload and its slots. Each client of a run has a slot.
@@ -125,6 +130,8 @@ impl Plan {
             purpose: None,
             mark: None,
             records_calls: false,
+            deadline: None,
+            polls_less: false,
         })
     }
 

@@ -17,6 +17,9 @@ const RESTART_PAUSE_MAX: Duration = Duration::from_secs(16);
 /// A daemon that has exited after this many starts keeps exiting, however much work each start is.
 const RESTARTS_MIN: u32 = 3;
 
+/// How often a host is asked if a daemon that is starting has exited. That costs much more than a probe.
+const SUPERVISION_INTERVAL: Duration = Duration::from_millis(700);
+
 /// What a member owes after the faults.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Duty {
@@ -47,6 +50,7 @@ pub(super) struct Member<'a> {
     pub(super) state: Option<State>,
     pub(super) restarts: u32,
     restarted: Option<Instant>,
+    supervised: Instant,
     pub(super) pace: Pace,
 }
 
@@ -59,6 +63,7 @@ impl<'a> Member<'a> {
             state: None,
             restarts: 0,
             restarted: None,
+            supervised: Instant::now(),
             pace: Pace::default(),
         }
     }
@@ -86,6 +91,7 @@ impl<'a> Member<'a> {
 
     /// Starts the daemon if it has exited on its own, as a supervisor would. Returns true if it had.
     pub(super) async fn supervise(&mut self, deployed: &Deployed, may_start: bool) -> bool {
+        self.supervised = Instant::now();
         let supervising = async {
             if !deployed.deployment.has_exited(self.node).await? {
                 return anyhow::Ok(false);
@@ -117,7 +123,9 @@ impl<'a> Member<'a> {
         };
         let may_have_exited =
             answer.is_err() || is_suspect || self.restarts > 0 || self.duty == Duty::Run;
-        if may_have_exited && self.supervise(deployed, may_start).await {
+        let is_starting = answer.is_err() && matches!(self.state, Some(State::Unready(_)));
+        let is_due = !is_starting || self.supervised.elapsed() >= SUPERVISION_INTERVAL;
+        if may_have_exited && is_due && self.supervise(deployed, may_start).await {
             return;
         }
         if has_failed && answer.is_ok() {
