@@ -19,3 +19,14 @@ runs:
   - playbook: ../record/zookeeper-sync.yaml
     set: {system.version: "3.9.4", system.reads: quorum}
     labels: {bug: ZOOKEEPER-1675, system: ZooKeeper, version: "3.9.4", setting: a write before each read}
+
+  # Searched for in public issues and pull requests on GitHub, by the cause and the symptom. ZOOKEEPER-2872 is about the
+  # first write of this snapshot.
+  - playbook: ../record/zookeeper-snapshot.yaml
+    set: {system.version: "3.9.7"}
+    labels: {bug: new-snapshot, system: ZooKeeper, version: "3.9.7", setting: a kill while the snapshot is rewritten}
+    verdict: invalid
+    symptom: "^lost:"
+  - playbook: ../record/zookeeper-snapshot.yaml
+    set: {system.version: "3.9.7", file: acceptedEpoch.tmp}
+    labels: {bug: new-snapshot, system: ZooKeeper, version: "3.9.7", setting: a kill just after that}
