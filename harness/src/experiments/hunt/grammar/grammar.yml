@@ -55,7 +55,8 @@ faults:
 
 # The moments at which a fault can strike. `log` shows one, and `promises.situations` can replace it. Without
 # that, a call to the disk stands for it. `after` is what brings it about. Many systems log their work only when
-# it is done, so a call on one of its `files` also shows it.
+# it is done, so a call on one of its `files` also shows it. Those in which a node replaces its stored data are
+# `worth` more: a crash can do most harm there, and other faults hardly ever hit them by chance.
 situations:
   - {name: first-start, after: start}
   - {name: disk-call, after: nothing}
@@ -71,6 +72,7 @@ situations:
     after: absent-leader
     log: '(?i)truncat\w+ (the )?(unstable )?(log|entries)|found conflict|clearing log suffix'
   - name: snapshot-taken
+    worth: 2
     after: nothing
     files: &snapshots {any: ["*snap*", "*snap*", "*snap*", "*snap*/*", "*snap*/*/*"]}
     log: '(?i)snapshotting|snapshot (written|saved|complete|created)|(saved|saving|taking|triggering|creating|starting) (a |new )*snapshot'
@@ -78,6 +80,7 @@ situations:
     after: absence
     log: '(?i)snapshot sent|(sending|sent) (a |the |merged |database )*snap'
   - name: snapshot-installed
+    worth: 5
     after: absence
     files: *snapshots
     log: '(?i)snapshot installed|(installing|installed|applying|receiving|received|getting) (a |the |remote |database )*snapshot'

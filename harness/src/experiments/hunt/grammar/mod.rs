@@ -476,6 +476,7 @@ fn situations(
                 after: Prelude::Nothing,
                 log,
                 files: None,
+                worth: None,
             }),
         }
     }

@@ -61,6 +61,8 @@ pub(crate) struct Situation {
     pub(crate) log: Option<String>,
     /// The shape of a pattern for the files that are written in it.
     pub(super) files: Option<Value>,
+    /// How much more often than others it is aimed at.
+    pub(super) worth: Option<f64>,
 }
 
 impl Situation {

@@ -45,7 +45,7 @@ impl<'a, R: Rng> Acts<'a, R> {
         // A crash leaves work half done. Other faults mostly delay it.
         let weight = |(it, word): &(&Situation, &Word)| {
             let worth = if word.role == Role::Absence { 0.4 } else { 1.0 };
-            worth * self.guide.weight(&it.name, word.kind())
+            worth * it.worth.unwrap_or(1.0) * self.guide.weight(&it.name, word.kind())
         };
         cells.choose_weighted(self.random, weight).ok().copied()
     }
