@@ -1,4 +1,4 @@
-//! Progress on stderr: one updated line on a terminal, otherwise one line per phase.
+//! Progress on stderr: one updated line on a terminal, otherwise one line per phase and per minute.
 
 use std::io::IsTerminal;
 use std::sync::{Arc, Mutex};
@@ -70,7 +70,7 @@ impl Progress {
     /// Shows the start of a phase.
     pub fn phase(&self, name: &str) {
         if !self.terminal && !self.quiet && !self.brief {
-            self.line(name);
+            line(self.start, name);
         }
         if self.bar.is_finished() {
             self.bar.reset();
@@ -94,14 +94,10 @@ impl Progress {
     /// Shows a message that the operator must see, even in quiet mode.
     pub(super) fn prompt(&self, text: &str) {
         if self.bar.is_hidden() {
-            self.line(text);
+            line(self.start, text);
         } else {
             self.bar.println(printable(text, &[]));
         }
-    }
-
-    fn line(&self, text: &str) {
-        line(self.start, text);
     }
 
     /// Updates the counts every second.

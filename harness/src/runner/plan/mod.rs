@@ -52,7 +52,7 @@ pub struct Plan {
     pub mark: Option<Mark>,
     /// Record all changes to the data folders, for a sweep.
     pub records_calls: bool,
-    /// After this time, no further fault with `from: recovery` begins.
+    /// After this time, no fault with `from: recovery` begins, unless it is the first turn.
     pub deadline: Option<watch::Receiver<Instant>>,
     /// Ask the nodes less often for what only the report shows, to leave the processors to other labs.
     pub polls_less: bool,
