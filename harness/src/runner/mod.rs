@@ -41,6 +41,7 @@ use ordeal_system::{Deployment, Probes};
 pub use bench::{BenchFigures, BenchOptions, bench};
 pub use clients::serve_as_worker;
 pub use ending::{Cause, Ending};
+pub use faults::deadline::Deadline;
 pub use plan::Plan;
 pub(crate) use plan::placeholders;
 pub use progress::Progress;

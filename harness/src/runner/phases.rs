@@ -197,8 +197,9 @@ impl<'a> Run<'a> {
                 return None;
             }
             let deadline = self.context.plan.deadline.as_ref();
-            if at > 0 && deadline.is_some_and(|it| *it.borrow() <= Instant::now()) {
-                return None;
+            if deadline.is_some_and(|it| it.leaves_out(at)) {
+                injection.single_turns.leave_out(at);
+                continue;
             }
             let members = Membership::ask(self.context, injection).await;
             let recovery = self.begin_recovery(&members, injection).await;

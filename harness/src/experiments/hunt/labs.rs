@@ -8,11 +8,12 @@ use ordeal_control::cluster::{self, Kind};
 use tokio::sync::watch;
 
 use super::doubt::is_due_to_load;
+use super::grammar::Outline;
 use super::{Draw, FILE, Goal, Hunter, Record, show_time_left};
 use crate::experiments::launcher::{FinishedRun, Launcher, Place, prepare_systems};
 use crate::experiments::room::{Load, Meter};
 use crate::experiments::shrink::{SearchLimits, shrink};
-use crate::runner::{Plan, Progress};
+use crate::runner::{Deadline, Plan, Progress};
 use crate::store::RunFolder;
 use crate::verdict::RECOVERY;
 
@@ -138,13 +139,22 @@ impl<'a> Hunt<'a> {
                 .unwrap_or_default()
     }
 
-    /// The first run has all its faults, however short the hunt is.
+    /// A generated run has at least its first act and its final restart. The first run also has its whole first episode.
     fn draw(&self) -> anyhow::Result<Draw> {
-        let left = self.left();
         let mut hunter = self.hunter();
-        let mut draw = hunter.draw(left)?;
-        if self.has_drawn.swap(true, Ordering::Relaxed) && hunter.grammar.is_some() {
-            draw.plan.deadline = Some(self.deadline.wait().subscribe());
+        let mut draw = hunter.draw()?;
+        let is_first = !self.has_drawn.swap(true, Ordering::Relaxed);
+        if hunter.grammar.is_some() {
+            let Outline { starts, end, .. } = &draw.outline;
+            let kept = if is_first {
+                *starts.get(1).unwrap_or(end)
+            } else {
+                1
+            };
+            draw.plan.deadline = Some(Deadline {
+                time: self.deadline.wait().subscribe(),
+                optional: kept..*end,
+            });
         }
         Ok(draw)
     }

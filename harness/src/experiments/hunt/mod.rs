@@ -252,7 +252,7 @@ impl Hunter {
     }
 
     /// The next run, of the track that has had the fewest.
-    fn draw(&mut self, left: Duration) -> anyhow::Result<Draw> {
+    fn draw(&mut self) -> anyhow::Result<Draw> {
         let begun = |track: &usize| self.tracks[*track].begun;
         let track = (0..self.tracks.len()).min_by_key(begun).unwrap_or_default();
         let (number, stream) = (begun(&track), format!("hunt {}", self.options.shard));
@@ -261,7 +261,6 @@ impl Hunter {
         let (schedule, mut plan, outline) = if let Some(grammar) = &self.grammar {
             let order = Order {
                 number,
-                left,
                 episodes: self.options.episodes,
             };
             let (plan, outline) = grammar.run(order, &self.summary.reach, &mut random)?;
@@ -318,7 +317,7 @@ impl Hunter {
         let reached = self.grammar.as_ref().map(|grammar| {
             Reached::of(
                 &plan.loaded.playbook,
-                results,
+                ran,
                 &grammar.situations,
                 &outline,
                 &lines,

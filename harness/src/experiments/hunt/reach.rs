@@ -9,8 +9,9 @@ use ordeal_nemesis::Outage;
 use serde::{Deserialize, Serialize};
 
 use super::grammar::{Guide, Outline, Situation};
+use crate::experiments::launcher::FinishedRun;
 use crate::playbook::{Cue, Playbook};
-use crate::verdict::{AssertionKind, FaultRecord, Results};
+use crate::verdict::{AssertionKind, FaultRecord};
 
 /// The time to recover until one has been measured, and its limits.
 const RECOVERY: [Duration; 3] = [
@@ -35,24 +36,31 @@ pub(super) struct Reached {
     /// The time before the history and after the last fault.
     #[serde(default)]
     overhead_ms: Option<u64>,
+    /// The time before the history.
+    #[serde(default)]
+    deployment_ms: Option<u64>,
 }
 
 impl Reached {
     /// `lines` has one line of each kind from the logs.
     pub(super) fn of(
         playbook: &Playbook,
-        results: &Results,
+        ran: &FinishedRun,
         situations: &[Situation],
-        Outline { starts, aims }: &Outline,
+        Outline { starts, end, aims }: &Outline,
         lines: &[String],
         took: Duration,
     ) -> Reached {
+        let (results, deployment) = (ran.report.results(), ran.report.folder.run.time_to_deploy());
         let effective = |entry: usize| {
             let mut turns = results.faults.iter();
             turns.find(|it| it.entry == Some(entry) && it.is_effective())
         };
         let struck = || results.faults.iter().filter(|it| it.is_effective());
-        let last_entry = struck().filter_map(|it| it.entry).max();
+        let last_entry = struck()
+            .filter_map(|it| it.entry)
+            .filter(|it| it < end)
+            .max();
         let last_end = struck()
             .filter_map(|it| it.end_ns)
             .max()
@@ -62,6 +70,7 @@ impl Reached {
             nodes: playbook.nodes,
             further_episodes: further.count(),
             overhead_ms: last_end.map(|it| took.saturating_sub(it).as_millis() as u64),
+            deployment_ms: deployment.map(|it| it.as_millis() as u64),
             ..Reached::default()
         };
         let mut logged = BTreeSet::new();
@@ -131,6 +140,8 @@ pub(super) struct Reach {
     recoveries: Times,
     #[serde(skip)]
     overheads: Times,
+    #[serde(skip)]
+    deployments: Times,
 }
 
 /// Milliseconds in ascending order, by the size of the cluster.
@@ -183,6 +194,7 @@ impl Reach {
         }
         self.recoveries.add(reached.nodes, reached.recoveries_ms);
         self.overheads.add(reached.nodes, reached.overhead_ms);
+        self.deployments.add(reached.nodes, reached.deployment_ms);
         // The runs of playbooks have reached nothing, and have no size here.
         self.episodes += usize::from(reached.nodes > 0) + reached.further_episodes;
     }
@@ -194,8 +206,8 @@ impl Guide for Reach {
         median.map_or(RECOVERY[0], |it| it.clamp(RECOVERY[1], RECOVERY[2]))
     }
 
-    fn overhead(&self, nodes: usize) -> Duration {
-        self.overheads.median(nodes).unwrap_or_default()
+    fn deployment(&self, nodes: usize) -> Duration {
+        self.deployments.median(nodes).unwrap_or_default()
     }
 
     /// Empty cells come first, unless waiting for their situation has mostly been in vain.

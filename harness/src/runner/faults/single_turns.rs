@@ -186,6 +186,11 @@ impl SingleTurns {
         self.shared.update(at, |turn| turn.stage = Stage::Cued);
     }
 
+    /// Skips a turn with `from: recovery`, and so those that follow from it.
+    pub(crate) fn leave_out(&self, at: usize) {
+        self.shared.update(at, |turn| turn.stage = Stage::Over);
+    }
+
     /// Skips the turns that have not struck, and heals the others. Returns the errors of the harness.
     pub(super) async fn end(&mut self) -> Vec<String> {
         self.shared.board.send_modify(|it| it.is_closed = true);
@@ -243,7 +248,12 @@ impl Shared {
                     return false;
                 }
             }
-            Some(Cue::Recovery) => self.wait(|it| it.turns[at].stage >= Stage::Cued).await,
+            Some(Cue::Recovery) => {
+                self.wait(|it| it.turns[at].stage >= Stage::Cued).await;
+                if self.board.borrow().turns[at].stage == Stage::Over {
+                    return false;
+                }
+            }
             Some(Cue::Start) | None => {}
         }
         sleep(entry.when.at.first().copied().unwrap_or_default().0).await;

@@ -7,7 +7,7 @@ mod stored_system;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use ordeal_checker::models::fenced_lock;
@@ -22,8 +22,8 @@ use ordeal_system::{Node, Services, System, compile};
 use ordeal_yaml::source::{Source, YamlError};
 use ordeal_yaml::units::{JitteredSpan, Span};
 use serde_json::{Value, json};
-use tokio::sync::watch;
 
+use super::Deadline;
 use crate::playbook::bundle::Bundle;
 use crate::playbook::matrix::Cell;
 use crate::playbook::{self, FAULTS_MAX, FaultEntry, Faults, Loaded, Time, Until, When};
@@ -52,8 +52,8 @@ pub struct Plan {
     pub mark: Option<Mark>,
     /// Record all changes to the data folders, for a sweep.
     pub records_calls: bool,
-    /// After this time, no fault with `from: recovery` begins, unless it is the first turn.
-    pub deadline: Option<watch::Receiver<Instant>>,
+    /// Leaves out faults with `from: recovery` once the time of a search is over.
+    pub deadline: Option<Deadline>,
     /// Ask the nodes less often for what only the report shows, to leave the processors to other labs.
     pub polls_less: bool,
 }

@@ -47,9 +47,14 @@ fn a_generated_episode_passes_on_a_sound_node_and_says_what_it_has_reached() {
     lab.folder.write("node.yaml", system);
     // The first episode of this seed has faults that overlap, so one strikes in a situation whatever the timing.
     let summary = lab
-        .ordeal("hunt --system ./node.yaml --for 2s --labs 1 --seed 1 --json")
+        .ordeal("hunt --system ./node.yaml --for 2s --episodes 3 --labs 1 --seed 1 --json")
         .exits(0)
         .json();
+    assert_eq!(summary["episodes"], 1, "the time was over: {summary:#}");
+    let results = lab.ordeal("report hunt --format json").exits(0).json();
+    let turns = results["faults"].as_array().expect("faults").iter();
+    let restart = turns.max_by_key(|it| it["entry"].as_u64()).expect("a turn");
+    assert_eq!(restart["outcome"], "effective", "{restart:#}");
     let situations = summary["situations"].as_object().expect("a table");
     assert_eq!(situations["comet"]["runs"], 0, "{summary:#}");
     assert_eq!(situations["election"]["runs"], 1, "{summary:#}");

@@ -1,6 +1,6 @@
 //! Generates the episodes of a hunt that has only a system file.
 //!
-//! Each run draws a size of cluster, settings and a few workloads, and keeps that cluster up for several episodes.
+//! Each run draws a size of cluster, settings and a few workloads. It has one episode, or several if it is slow to deploy.
 //! Each episode draws a few kinds of faults, and leaves the rest out (swarm testing). A fault that is always present
 //! can keep a system from the state that another needs.
 //!
@@ -57,11 +57,8 @@ const RUSH_WITH_LEVEL: f64 = 0.4;
 /// The share of the runs that end with all of `promises.faults`, in their order.
 const OWN_FAULTS: f64 = 0.7;
 
-/// A run has as many episodes as take this many times as long as its deployment and its checks.
-const OVERHEADS: u32 = 3;
-
-/// The fewest and the most episodes of a run. Only a new run tries other settings and workloads.
-const EPISODES: (usize, usize) = (2, 4);
+/// The most episodes of a run by default. Only a new run tries other settings and workloads.
+const EPISODES_MAX: usize = 4;
 
 /// The share of the episodes that have [weather](Role::Weather).
 const WEATHER: f64 = 0.5;
@@ -76,8 +73,8 @@ const DRAWS_MAX: usize = 20;
 pub(super) trait Guide {
     /// How long a cluster of this size takes to recover from a crash.
     fn recovery(&self, nodes: usize) -> Duration;
-    /// The time that a run of this size spends before and after its faults.
-    fn overhead(&self, nodes: usize) -> Duration;
+    /// The time that a run of this size needs until its clients begin.
+    fn deployment(&self, nodes: usize) -> Duration;
     /// How much a kind of fault in a situation is wanted.
     fn weight(&self, situation: &str, kind: &str) -> f64;
 }
@@ -87,23 +84,18 @@ pub(super) trait Guide {
 pub(super) struct Order {
     /// The index of the run in its hunt.
     pub(super) number: usize,
-    /// The time until the hunt ends.
-    pub(super) left: Duration,
     /// The number of episodes, if the user has set it.
     pub(super) episodes: Option<usize>,
 }
 
 impl Order {
+    /// By default, as few as take longer than the deployment.
     fn episodes(self, guide: &dyn Guide, nodes: usize) -> usize {
-        let (length, overhead) = (acts::length(guide, nodes), guide.overhead(nodes));
-        let wanted = (OVERHEADS * overhead).div_duration_f64(length).ceil() as usize;
-        // An episode takes longer than its length: it finishes its last act, and waits for recoveries.
-        let fitting = self
-            .left
-            .saturating_sub(overhead)
-            .div_duration_f64(2 * length) as usize;
-        let chosen = wanted.clamp(EPISODES.0, EPISODES.1).min(fitting.max(1));
-        self.episodes.unwrap_or(chosen)
+        let wanted = guide
+            .deployment(nodes)
+            .div_duration_f64(acts::length(guide, nodes));
+        self.episodes
+            .unwrap_or((wanted.ceil() as usize).clamp(1, EPISODES_MAX))
     }
 }
 
@@ -112,6 +104,8 @@ impl Order {
 pub(super) struct Outline {
     /// The first entry of each episode.
     pub(super) starts: Vec<usize>,
+    /// The first entry after the last episode.
+    pub(super) end: usize,
     pub(super) aims: Vec<Aim>,
 }
 
@@ -349,13 +343,14 @@ impl Grammar {
             starts.extend((episode > 1).then_some(acts.entries.len()));
             acts.draw();
         }
+        let end = acts.entries.len();
         let restart = crashes.choose(acts.random).copied();
         acts.end(restart);
         if acts.random.random_bool(OWN_FAULTS) {
             acts.end_with_own(&own);
         }
         let Acts { entries, aims, .. } = acts;
-        Ok((entries, Outline { starts, aims }))
+        Ok((entries, Outline { starts, end, aims }))
     }
 
     /// The first workload is the most basic one, and takes part in most runs.

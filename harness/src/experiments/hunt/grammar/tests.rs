@@ -22,26 +22,13 @@ fn episodes(grammar: &Grammar, guide: &dyn Guide, count: usize) -> Vec<(Plan, Ve
 }
 
 fn order(number: usize, episodes: Option<usize>) -> Order {
-    Order {
-        number,
-        left: Duration::from_secs(3600),
-        episodes,
-    }
+    Order { number, episodes }
 }
 
 #[test]
-fn a_cluster_that_is_slow_to_deploy_gets_more_episodes_while_there_is_time() {
-    let count = |millis, left| {
-        let order = Order {
-            left: Duration::from_secs(left),
-            ..order(0, None)
-        };
-        order.episodes(&Fixed(Duration::from_millis(millis)), 3)
-    };
-    assert_eq!(
-        [count(300, 600), count(2000, 600), count(2000, 30)],
-        [2, 4, 1]
-    );
+fn only_a_cluster_that_is_slow_to_deploy_gets_several_episodes() {
+    let count = |millis| order(0, None).episodes(&Fixed(Duration::from_millis(millis)), 3);
+    assert_eq!([0, 300, 600, 2000].map(count), [1, 1, 2, 4]);
 }
 
 #[test]
@@ -202,8 +189,8 @@ impl Guide for Fixed {
         self.0
     }
 
-    fn overhead(&self, _: usize) -> Duration {
-        10 * self.0
+    fn deployment(&self, _: usize) -> Duration {
+        50 * self.0
     }
 
     fn weight(&self, situation: &str, _: &str) -> f64 {
