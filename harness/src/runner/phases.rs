@@ -90,7 +90,10 @@ pub(super) async fn run(
     }
     seen.recovery = match unrecovered {
         Some(observed) => Some(observed),
-        None => recovery.wait(|| load.is_working()).await,
+        None => {
+            run.await_recovery(recovery, &mut members, injection, &load)
+                .await
+        }
     };
     if members.configuration.is_none() {
         members = Membership::ask(context, injection).await;
@@ -181,6 +184,32 @@ impl<'a> Run<'a> {
         .await
     }
 
+    /// A node that has just restarted may name earlier members. So the system is asked again once it serves, and
+    /// the members that were overlooked must recover too.
+    async fn await_recovery(
+        &self,
+        mut recovery: Recovery<'a>,
+        members: &mut Membership<'a>,
+        injection: &mut Injection,
+        load: &Load,
+    ) -> Option<Observed> {
+        let observed = recovery.wait(|| load.is_working()).await?;
+        // An operator may be halfway through adding a node.
+        if observed.problems.is_empty() && !self.context.has_operator_actions() {
+            let now = Membership::ask(self.context, injection).await;
+            if now
+                .configuration
+                .as_ref()
+                .is_some_and(|it| recovery.has_overlooked(it))
+            {
+                *members = now;
+                let mut again = self.begin_recovery(members, injection).await;
+                return again.wait(|| load.is_working()).await;
+            }
+        }
+        Some(observed)
+    }
+
     /// Waits for the faults with `from`, and cues those that follow a recovery. Returns a recovery that has
     /// failed: no further fault strikes then.
     async fn take_single_turns(&self, injection: &mut Injection, load: &Load) -> Option<Observed> {
@@ -201,10 +230,12 @@ impl<'a> Run<'a> {
                 injection.single_turns.leave_out(at);
                 continue;
             }
-            let members = Membership::ask(self.context, injection).await;
+            let mut members = Membership::ask(self.context, injection).await;
             let recovery = self.begin_recovery(&members, injection).await;
             let writes = || self.deployed.tally.read(|it| it.workload_writes.clone());
-            let observed = recovery.wait(|| load.is_working()).await?;
+            let observed = self
+                .await_recovery(recovery, &mut members, injection, load)
+                .await?;
             if !observed.problems.is_empty() {
                 return Some(observed);
             }

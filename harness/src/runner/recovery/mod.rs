@@ -146,7 +146,7 @@ impl<'a> Recovery<'a> {
         }
     }
 
-    /// Just after a crash, no node may be able to say who the members are. The first answer counts.
+    /// Just after a crash, no node may be able to say who the members are.
     async fn ask_members(&mut self) {
         if let Some(members) = &self.unanswered
             && let Some(now) = members.configuration().await
@@ -160,6 +160,18 @@ impl<'a> Recovery<'a> {
             }
             self.exempt();
         }
+    }
+
+    /// True if it has asked less of a node than these members owe.
+    pub(super) fn has_overlooked(&self, now: &Configuration) -> bool {
+        let duty = |name: &String| {
+            let member = self.members.iter().find(|it| it.node.name == *name);
+            member.map(|it| it.duty)
+        };
+        now.voters
+            .iter()
+            .any(|it| matches!(duty(it), None | Some(Duty::Run)))
+            || now.learners.iter().any(|it| duty(it).is_none())
     }
 
     /// An operator may want a node to stay down.
@@ -195,7 +207,7 @@ impl<'a> Recovery<'a> {
     }
 
     /// Waits until all members serve, or cannot be expected to any more. None if the run ends early.
-    pub(super) async fn wait(mut self, clients_work: impl Fn() -> bool) -> Option<Observed> {
+    pub(super) async fn wait(&mut self, clients_work: impl Fn() -> bool) -> Option<Observed> {
         let (mut is_shown, began) = (false, Instant::now());
         loop {
             if self.context.ending.is_requested() {
@@ -348,7 +360,7 @@ impl<'a> Recovery<'a> {
         self.healed.elapsed() >= enough && starved.all(|it| it.pace.unhindered() >= enough)
     }
 
-    async fn conclude(mut self, unserved: &[Unserved]) -> Observed {
+    async fn conclude(&mut self, unserved: &[Unserved]) -> Observed {
         let is_starved = self.members.iter().any(|it| it.pace.is_starved())
             || 5 * self.lag > self.healed.elapsed();
         let mut problems: Vec<Problem> = self

@@ -162,6 +162,50 @@ faults: [{{membership: {{do: remove, on: n3}}, from: recovery}}, {faults}]"
     );
 }
 
+/// After its restart, n3 is missing from the list of members for a while.
+const STALE_MEMBERS: &str = "\
+name: stale
+system: {use: ./stale.yaml}
+nodes: 3
+time: {before: 2s, during: 500ms, after: 5s}
+workloads: [{kind: kv, clients: 3, keys: 2, rate: 60/s, follow_leader: false}]
+faults:
+  - {membership: {do: remove, on: n3}, from: recovery}
+  - {membership: {do: add, join: vote-at-once}, from: recovery}
+  - {kill: n3, for: 100ms, from: recovery}
+  - {command: forget, for: 500ms, from: previous}
+";
+
+const STALE_SYSTEM: &str = r#"
+extends: ./members.yaml
+faults:
+  forget:
+    on: n1
+    install: [touch, /var/lib/flawed/forgetting]
+    verify: [test, -e, /var/lib/flawed/forgetting]
+    heal: [mv, /var/lib/flawed/forgetting, /var/lib/flawed/stale]
+members:
+  view:
+    command: [sh, -c, "cd /var/lib/flawed; find . -name stale -newermt '-4 seconds' | grep -q . && echo '[1, 2]' || cat members"]
+    voters: json
+"#;
+
+#[test]
+fn a_stale_list_of_members_excuses_no_node() {
+    let Some(lab) = lab_of("stale", 3) else {
+        return;
+    };
+    lab.folder.write("members.yaml", MEMBERS);
+    lab.folder.write("stale.yaml", STALE_SYSTEM);
+    run(&lab, STALE_MEMBERS, "none");
+    assert_eq!(property(&lab, "recovery")["verdict"], "valid");
+    run(&lab, STALE_MEMBERS, "hangs");
+    assert_contains(
+        &property(&lab, "recovery").to_string(),
+        &["n3 was not ready"],
+    );
+}
+
 #[test]
 fn acknowledged_data_that_keeps_answering_with_an_error_is_lost() {
     let Some(lab) = lab("bad-key") else { return };
