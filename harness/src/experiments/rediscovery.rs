@@ -51,7 +51,7 @@ pub(crate) fn hunt(
                 seed: cell.seed,
                 shard: 1,
                 labs: room::labs_max(),
-                goal: Goal::Symptom(symptom.to_owned()),
+                goal: Goal::symptom_of(&cell.loaded.playbook, symptom),
                 ..Options::default()
             };
             let search = search(row, cell, scenarios, place)?;
@@ -108,6 +108,20 @@ mod tests {
 
     use super::*;
     use crate::playbook::matrix;
+
+    #[test]
+    fn a_bug_that_needs_damaged_files_is_not_found_without_them() {
+        let plan = Plan::read(
+            Path::new("nats/record/nats-flipped-bits"),
+            &BTreeMap::new(),
+            Some(1),
+        )
+        .unwrap();
+        assert_eq!(
+            Goal::symptom_of(&plan.loaded.playbook, "lost"),
+            Goal::Symptom("lost".into(), vec!["damage"])
+        );
+    }
 
     #[test]
     fn a_hunt_gets_the_settings_of_a_row_but_not_those_of_its_playbook() {

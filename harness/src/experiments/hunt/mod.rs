@@ -33,6 +33,7 @@ use serde::{Deserialize, Serialize};
 use super::launcher::{FinishedRun, Launcher, Place, changed};
 use super::shrink::Shrunk;
 use crate::exit::Exit;
+use crate::playbook::Playbook;
 use crate::runner::{Plan, Progress};
 use crate::store::{self, RunFolder};
 use crate::verdict::Results;
@@ -87,8 +88,18 @@ pub(crate) enum Goal {
     All,
     /// A finding that is not known.
     First,
-    /// A violation that matches this regular expression.
-    Symptom(String),
+    /// A violation that matches a regular expression, in a run in which these kinds of faults had an effect.
+    Symptom(String, Vec<&'static str>),
+}
+
+impl Goal {
+    /// The symptom of a playbook. If that has unusual faults, such as `damage`, the symptom without them is another bug.
+    pub(crate) fn symptom_of(playbook: &Playbook, symptom: &str) -> Goal {
+        let usual = grammar::kinds();
+        let kinds = playbook.faults.iter().map(|it| it.fault.kind());
+        let unusual = kinds.filter(|kind| usual.iter().all(|it| it != kind));
+        Goal::Symptom(symptom.to_owned(), unusual.collect())
+    }
 }
 
 /// A playbook, and the attempts that vary it.
@@ -229,7 +240,11 @@ impl Hunter {
         let has_met_goal = match &self.options.goal {
             Goal::All => false,
             Goal::First => self.summary.exit() == Exit::Invalid,
-            Goal::Symptom(symptom) => results.as_ref().is_some_and(|it| it.has_symptom(symptom)),
+            Goal::Symptom(symptom, kinds) => results.as_ref().is_some_and(|results| {
+                let struck = || results.faults.iter().filter(|it| it.is_effective());
+                results.has_symptom(symptom)
+                    && kinds.iter().all(|kind| struck().any(|it| it.kind == *kind))
+            }),
         };
         if has_met_goal {
             self.found_in.get_or_insert_with(|| folder.name());
