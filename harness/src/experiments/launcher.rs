@@ -20,7 +20,7 @@ use tokio::sync::watch;
 use crate::doctor;
 use crate::exit::{Exit, UsageError};
 use crate::playbook::{FaultEntry, Playbook};
-use crate::report::Report;
+use crate::report::{Report, shell_word};
 use crate::runner::{self, Cause, Ending, Plan, Progress, RunContext};
 use crate::runtime::runtime;
 use crate::signals;
@@ -46,7 +46,38 @@ pub(crate) struct Place {
     pub(crate) store: PathBuf,
 }
 
+/// That of a command without options.
+impl Default for Place {
+    fn default() -> Place {
+        Place {
+            selector: "lab".into(),
+            store: "store".into(),
+        }
+    }
+}
+
 impl Place {
+    /// The command that reads a run of this store, for a shell.
+    pub(crate) fn command_to_read(&self, verb: &str, run: &str) -> String {
+        let command = format!("ordeal {verb} {}", shell_word(run));
+        if self.store == Place::default().store {
+            return command;
+        }
+        format!(
+            "{command} --store {}",
+            shell_word(&self.store.to_string_lossy())
+        )
+    }
+
+    /// The command that repeats a run of this store on this cluster, for a shell.
+    pub(crate) fn command_to_repeat(&self, verb: &str, run: &str) -> String {
+        let command = self.command_to_read(verb, run);
+        if self.selector == Place::default().selector {
+            return command;
+        }
+        format!("{command} --on {}", shell_word(&self.selector))
+    }
+
     pub(crate) fn kind(&self) -> Kind {
         match lab_name(&self.selector) {
             Some(_) => Kind::Lab,

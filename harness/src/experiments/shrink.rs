@@ -37,6 +37,12 @@ pub(crate) struct Shrunk {
     pub(crate) size: String,
     pub(crate) failed: u32,
     pub(crate) repeated: u32,
+    /// What the faults of that run did, in their order.
+    #[serde(default)]
+    pub(crate) faults: Vec<String>,
+    /// True if smaller plans were left untried.
+    #[serde(default)]
+    pub(crate) is_unfinished: bool,
 }
 
 /// Searches for the smallest plan with a failure of a recorded run.
@@ -50,6 +56,7 @@ pub(crate) fn shrink(
         launcher,
         limits,
         failure,
+        is_unfinished: false,
         purpose: format!("shrink {}", recorded.name()),
         smallest: Failing {
             run: recorded.name(),
@@ -76,6 +83,7 @@ struct Search<'a> {
     /// The failure that every smaller run must have, too.
     failure: Failure,
     purpose: String,
+    is_unfinished: bool,
 }
 
 impl Search<'_> {
@@ -96,14 +104,29 @@ impl Search<'_> {
         while self.narrow("run with half of the keys", self.fewer_keys())? {}
         while self.narrow("run with half of the operations", self.fewer_operations())? {}
         let Failing { run, plan, results } = &self.smallest;
+        let mut struck: Vec<_> = results
+            .faults
+            .iter()
+            .filter(|it| it.is_effective())
+            .collect();
+        struck.sort_by_key(|it| it.start_ns);
         let mut shrunk = Shrunk {
             run: run.clone(),
             size: size(plan, results),
             failed: 0,
             repeated: 0,
+            faults: struck
+                .iter()
+                .map(|it| format!("{}: {}", it.kind, it.description))
+                .collect(),
+            is_unfinished: self.is_unfinished,
         };
         while shrunk.repeated < self.limits.confirm && !self.launcher.is_interrupted() {
             shrunk.repeated += 1;
+            progress.log(&format!(
+                "repeating the smallest plan: {} of {}",
+                shrunk.repeated, self.limits.confirm
+            ));
             shrunk.failed += u32::from(self.try_once(plan)?.is_some());
         }
         Ok((shrunk, self.smallest.plan))
@@ -118,6 +141,7 @@ impl Search<'_> {
         for _ in 0..self.limits.tries {
             let is_late = self.limits.deadline.is_some_and(|it| it < Instant::now());
             if self.limits.runs == 0 || is_late || self.launcher.is_interrupted() {
+                self.is_unfinished = true;
                 return Ok(false);
             }
             self.limits.runs -= 1;

@@ -26,7 +26,7 @@ pub(crate) use formats::axis::Linear;
 pub use formats::json::JsonReport;
 pub(crate) use formats::markdown::escape;
 pub(crate) use formats::page::{Hosting, STYLE, content_security_policy};
-pub(crate) use text::{clip, many, plain, seconds, short, text};
+pub(crate) use text::{clip, many, plain, seconds, shell_word, short, text};
 
 /// File name of the HTML page in a run's folder.
 pub const PAGE: &str = "report.html";

@@ -109,7 +109,7 @@ pub(crate) fn plain(text: &str) -> String {
 }
 
 /// Quotes a word for a shell, if necessary.
-pub(super) fn shell_word(word: &str) -> String {
+pub(crate) fn shell_word(word: &str) -> String {
     let is_plain = |c: char| c.is_alphanumeric() || "/._-:,=+@".contains(c);
     if !word.is_empty() && word.chars().all(is_plain) {
         return word.to_owned();

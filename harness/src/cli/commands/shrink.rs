@@ -64,7 +64,8 @@ impl Shrink {
             return Ok(Exit::Unknown);
         }
         let text = format!(
-            "before: {before}\nafter:  {size}\n{again}; run `ordeal replay {run}` to repeat it\n\n{}",
+            "before: {before}\nafter:  {size}\n{again}; run `{}` to repeat it\n\n{}",
+            context.place().command_to_repeat("replay", run),
             timetable(&plan)
         );
         context.print(&shrunk, text)?;

@@ -166,6 +166,7 @@ impl Hunter {
         let entries = playbooks().flat_map(|playbook| playbook.faults.iter());
         let mut summary = Summary {
             dropped,
+            place: place.clone(),
             unmatched: options.known.clone(),
             faults: entries
                 .map(|entry| (entry.fault.kind().into(), 0))

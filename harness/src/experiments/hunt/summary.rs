@@ -11,10 +11,14 @@ use super::findings::{Finding, Findings};
 use super::reach::Reach;
 use super::subject::Dropped;
 use crate::exit::Exit;
-use crate::experiments::page;
-use crate::report::many;
+use crate::experiments::shrink::Shrunk;
+use crate::experiments::{Place, page};
+use crate::report::{clip, many, plain};
 use crate::verdict::Property;
 use crate::verdict::failure::Failure;
+
+/// The most faults of a smallest plan that the text lists, and the most bytes for each.
+const FAULTS_SHOWN: (usize, usize) = (6, 160);
 
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct Summary {
@@ -35,6 +39,8 @@ pub(crate) struct Summary {
     /// None until there is a run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) page: Option<PathBuf>,
+    #[serde(skip)]
+    pub(super) place: Place,
 }
 
 impl Summary {
@@ -74,6 +80,35 @@ impl Summary {
         )?;
         page::write(&path, &html)?;
         self.page = Some(path);
+        Ok(())
+    }
+
+    /// `found` is the run that was shrunk.
+    fn write_smallest(
+        &self,
+        f: &mut fmt::Formatter<'_>,
+        smallest: &Shrunk,
+        found: &str,
+    ) -> fmt::Result {
+        let shrink = self.place.command_to_repeat("shrink", &smallest.run);
+        if smallest.run == found {
+            writeln!(f, "  not shrunk: `{shrink}` tries for longer")?;
+        } else {
+            writeln!(f, "  smallest:   {}", smallest.size)?;
+            for fault in smallest.faults.iter().take(FAULTS_SHOWN.0) {
+                writeln!(f, "              {}", clip(&plain(fault), FAULTS_SHOWN.1))?;
+            }
+            if let more @ 1.. = smallest.faults.len().saturating_sub(FAULTS_SHOWN.0) {
+                writeln!(f, "              and {more} more")?;
+            }
+            if smallest.is_unfinished {
+                writeln!(f, "  unfinished: `{shrink}` may find a smaller plan")?;
+            }
+        }
+        let (failed, repeated) = (smallest.failed, smallest.repeated);
+        if repeated > 0 {
+            writeln!(f, "  reproduced: {failed} of {repeated} times")?;
+        }
         Ok(())
     }
 
@@ -169,19 +204,19 @@ impl fmt::Display for Summary {
             }
             let mut run = &finding.runs[0];
             if let Some(smallest) = &finding.smallest {
-                if smallest.run == *run {
-                    writeln!(f, "  not shrunk: `ordeal shrink {run}` tries for longer")?;
-                } else {
-                    writeln!(f, "  smallest:   {}", smallest.size)?;
-                }
-                let (failed, repeated) = (smallest.failed, smallest.repeated);
-                if repeated > 0 {
-                    writeln!(f, "  reproduced: {failed} of {repeated} times")?;
-                }
+                self.write_smallest(f, smallest, run)?;
                 run = &smallest.run;
             }
-            writeln!(f, "  repeat it:  ordeal replay {run}")?;
-            write!(f, "  report it:  ordeal report {run} --upstream")?;
+            writeln!(
+                f,
+                "  repeat it:  {}",
+                self.place.command_to_repeat("replay", run)
+            )?;
+            write!(
+                f,
+                "  report it:  {} --upstream",
+                self.place.command_to_read("report", run)
+            )?;
         }
         Ok(())
     }
@@ -224,6 +259,34 @@ mod tests {
             "{text}"
         );
         assert!(!text.contains("--known exited"), "{text}");
+    }
+
+    #[test]
+    fn a_finding_names_its_faults_and_commands_for_its_store_and_cluster() {
+        let mut summary = Summary::default();
+        let finding = summary.finding(&crash().0, None, &[]);
+        finding.runs.push("first".into());
+        finding.smallest = Some(Shrunk {
+            run: "small".into(),
+            size: "8 faults".into(),
+            failed: 0,
+            repeated: 0,
+            faults: vec!["kill: n1 killed".into(); 8],
+            is_unfinished: true,
+        });
+        assert!(summary.to_string().contains("ordeal replay small\n"));
+        summary.place = Place {
+            selector: "vagrant".into(),
+            store: "my runs".into(),
+        };
+        let text = summary.to_string();
+        for part in [
+            "kill: n1 killed\n              and 2 more",
+            "unfinished: `ordeal shrink small --store 'my runs' --on vagrant`",
+            "ordeal report small --store 'my runs' --upstream",
+        ] {
+            assert!(text.contains(part), "{text}");
+        }
     }
 
     #[test]
