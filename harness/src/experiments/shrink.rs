@@ -199,7 +199,10 @@ impl Search<'_> {
         let proof = self.failure.proven_after(results).unwrap_or(Duration::MAX);
         let struck = results.faults.iter().filter(|it| it.is_effective());
         let earlier = struck.filter(|it| Duration::from_nanos(it.start_ns) <= proof);
-        last_acts(&cues, earlier.filter_map(|it| it.entry).max()?, acts)
+        let last = earlier.filter_map(|it| it.entry).max()?;
+        let left_out = results.faults.iter().filter(|it| it.is_left_out());
+        let missing = left_out.filter(|it| it.entry < Some(last)).count();
+        last_acts(&cues, last - missing, acts)
     }
 
     fn with_only(&self, faults: Range<usize>) -> Option<Plan> {

@@ -118,6 +118,14 @@ pub struct Settled {
 }
 
 impl FaultRecord {
+    /// The description of a turn for which a search had no time left.
+    pub(crate) const LEFT_OUT: &str = "skipped: the time of the search was over";
+
+    /// True if the turn is no part of its run, nor of a replay.
+    pub(crate) fn is_left_out(&self) -> bool {
+        self.description == Self::LEFT_OUT
+    }
+
     /// A turn that has begun. Its outcome is uncertain until it is set.
     pub(crate) fn new(id: u64, kind: &str, start_ns: u64) -> FaultRecord {
         FaultRecord {

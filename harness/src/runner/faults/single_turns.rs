@@ -186,9 +186,15 @@ impl SingleTurns {
         self.shared.update(at, |turn| turn.stage = Stage::Cued);
     }
 
-    /// Skips a turn with `from: recovery`, and so those that follow from it.
+    /// Skips a turn with `from: recovery`, and those that follow from it.
     pub(crate) fn leave_out(&self, at: usize) {
-        self.shared.update(at, |turn| turn.stage = Stage::Over);
+        self.shared.board.send_modify(|board| {
+            let follows = |_: &Turn, next: &Turn| next.entry.when.from == Some(Cue::Previous);
+            for turn in board.turns[at..].chunk_by_mut(follows).take(1).flatten() {
+                turn.stage = Stage::Over;
+                turn.record.description = FaultRecord::LEFT_OUT.into();
+            }
+        });
     }
 
     /// Skips the turns that have not struck, and heals the others. Returns the errors of the harness.
@@ -303,6 +309,7 @@ impl Shared {
                 .after
                 .as_ref()
                 .filter(|_| turn.record.start_ns == 0 && !turn.has_struck())
+                && !turn.record.is_left_out()
             {
                 turn.record.description = format!("skipped: condition never met: {after}");
             }

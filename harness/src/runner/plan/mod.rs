@@ -186,13 +186,12 @@ impl Plan {
             loaded.playbook.system.name = file.display().to_string();
         }
         let injected = results.faults.iter().filter_map(Plan::replayed_fault);
-        // These have no times of their own.
-        let single = loaded
-            .playbook
-            .faults
-            .iter()
-            .filter(|it| it.when.from.is_some());
-        loaded.playbook.faults = Faults(injected.chain(single.cloned()).collect());
+        let left_out = results.faults.iter().filter(|it| it.is_left_out());
+        let left_out: Vec<usize> = left_out.filter_map(|it| it.entry).collect();
+        // Entries with `from` have no times of their own.
+        let entries = loaded.playbook.faults.iter().cloned().enumerate();
+        let single = entries.filter(|(at, it)| it.when.from.is_some() && !left_out.contains(at));
+        loaded.playbook.faults = Faults(injected.chain(single.map(|it| it.1)).collect());
         loaded.playbook.faults_at_once = FAULTS_MAX;
         // On a slow host, the original run may have extended the time for faults.
         let planned = loaded.playbook.time.during.0;

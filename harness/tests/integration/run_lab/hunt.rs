@@ -1,5 +1,7 @@
 //! A hunt finds a bug that no client can see, and remembers it. A sound system passes.
 
+use ordeal::runner::Plan;
+use ordeal::store::RunFolder;
 use serde_json::Value;
 
 use crate::support::{Lab, Run, assert_contains, built, skip};
@@ -51,10 +53,18 @@ fn a_generated_episode_passes_on_a_sound_node_and_says_what_it_has_reached() {
         .exits(0)
         .json();
     assert_eq!(summary["episodes"], 1, "the time was over: {summary:#}");
-    let results = lab.ordeal("report hunt --format json").exits(0).json();
+    let run = RunFolder::open(&lab.folder.join("store"), "hunt").expect("one run");
+    let results: Value = run.read_json("results.json").expect("results");
     let turns = results["faults"].as_array().expect("faults").iter();
     let restart = turns.max_by_key(|it| it["entry"].as_u64()).expect("a turn");
     assert_eq!(restart["outcome"], "effective", "{restart:#}");
+    let replayed = Plan::replay(&run).expect("a plan").loaded.playbook.faults;
+    let left_out = results["faults"]
+        .to_string()
+        .matches("the time of the search was over")
+        .count();
+    assert!(left_out > 0);
+    assert_eq!(restart["entry"], replayed.len() + left_out - 1);
     let situations = summary["situations"].as_object().expect("a table");
     assert_eq!(situations["comet"]["runs"], 0, "{summary:#}");
     assert_eq!(situations["election"]["runs"], 1, "{summary:#}");
