@@ -1,7 +1,6 @@
 //! Decides when each fault starts and ends. The crate `ordeal-nemesis` implements the faults.
 
 mod conditions;
-pub(super) mod deadline;
 mod effects;
 mod events;
 pub(super) mod injection;

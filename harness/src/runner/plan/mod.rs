@@ -2,6 +2,7 @@
 //! contacted.
 
 mod checks;
+mod deadline;
 mod stored_system;
 
 use std::collections::BTreeMap;
@@ -23,7 +24,6 @@ use ordeal_yaml::source::{Source, YamlError};
 use ordeal_yaml::units::{JitteredSpan, Span};
 use serde_json::{Value, json};
 
-use super::Deadline;
 use crate::playbook::bundle::Bundle;
 use crate::playbook::matrix::Cell;
 use crate::playbook::{self, FAULTS_MAX, FaultEntry, Faults, Loaded, Time, Until, When};
@@ -31,6 +31,7 @@ use crate::store::RunFolder;
 use crate::store::record::{Mark, Part, Phases, RunRecord};
 use crate::verdict::{FaultRecord, Results};
 use checks::{check_command_files, check_names, founders, is_certainly_unknown, system};
+pub use deadline::Deadline;
 use stored_system::current_system;
 
 /// Duration of a fault without `for:`.
