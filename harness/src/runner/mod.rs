@@ -41,8 +41,8 @@ use ordeal_system::{Deployment, Probes};
 pub use bench::{BenchFigures, BenchOptions, bench};
 pub use clients::serve_as_worker;
 pub use ending::{Cause, Ending};
-pub use plan::{Deadline, Plan};
 pub(crate) use plan::placeholders;
+pub use plan::{Deadline, Plan};
 pub use progress::Progress;
 pub use trial::{TriedOperation, try_operations};
 

@@ -77,8 +77,9 @@ impl<'a, R: Rng> Acts<'a, R> {
                         rest,
                     },
                     seconds,
-                ) = self.lagging()?;
-                before = seconds;
+                ) = self.lagging(situation.log.is_some())?;
+                // The others must recover before the node can.
+                (before, wait) = (seconds, (2.0 * patience).min(WAITS.1));
                 if situation.log.is_none() || situation.files.is_some() {
                     when["watch"] = victim;
                 }
@@ -135,10 +136,10 @@ impl<'a, R: Rng> Acts<'a, R> {
     }
 
     /// A node is absent. Meanwhile the others often restart, and so forget what they could have sent it from memory.
-    /// The node may be strained until after its return.
-    pub(super) fn lagging(&mut self) -> Option<(Absent<'a>, f64)> {
+    /// With `must_forget`, they always do. The node may be strained until after its return.
+    pub(super) fn lagging(&mut self, must_forget: bool) -> Option<(Absent<'a>, f64)> {
         let (absence, victim, seconds) = (self.absence()?, self.node(), self.time(4.0, 8.0));
-        let of_others = match self.random.random_range(0..7) {
+        let of_others = match self.random.random_range(0..if must_forget { 5 } else { 7 }) {
             0..5 => self.word(&[Role::Crash]),
             5 => self.inner(absence).filter(|it| it.role != Role::Strain),
             _ => None,

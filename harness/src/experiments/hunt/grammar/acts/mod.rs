@@ -69,7 +69,7 @@ impl<'a, R: Rng> Acts<'a, R> {
             let seconds = match self.random.random_range(0..16) {
                 0..5 => self.aimed(),
                 6 if self.weather.is_some() => self.repeated(),
-                7 | 8 if self.nodes > 1 => self.lagging().map(|it| it.1),
+                7 | 8 if self.nodes > 1 => self.lagging(false).map(|it| it.1),
                 9..12 if self.nodes > 2 => self.storm(),
                 12 if self.nodes > 2 => self.staggered(),
                 6 | 13 if self.nodes > 4 => self.staggered(),
