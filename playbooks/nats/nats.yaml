@@ -108,8 +108,9 @@ promises:
     leader-changed: JetStream cluster new \w+ leader
     snapshot-taken: snapshot starting
     snapshot-installed: Catchup for stream|replaying snapshot
-  faults:                       # the files of its streams and of its Raft groups have checksums
-    - {damage: {on: n1, files: "/var/lib/ordeal/nats/jetstream/*/*/*/*/*", which: largest, how: flip}, every: 5s, for: 1s}
+  faults:                       # the files of its Raft groups and of its streams have checksums
+    - {damage: {on: n1, files: "/var/lib/ordeal/nats/jetstream/*/_js_/*/*/*", which: largest, how: flip}, every: 5s, for: 1s}
+    - {damage: {on: n1, files: "/var/lib/ordeal/nats/jetstream/*/streams/*/*/*", which: largest, how: flip}, every: 5s, for: 1s}
 
 client:
   exec:
