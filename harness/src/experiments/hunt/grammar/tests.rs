@@ -223,7 +223,8 @@ fn times_and_situations_follow_what_earlier_episodes_have_shown() {
         lengths.sort();
         lengths[lengths.len() * 3 / 4]
     });
-    assert!(slow > 4 * quick, "{quick:?} {slow:?}");
+    // The recovery is ten times as long, but an act may have the pace of a third of it.
+    assert!(slow > 3 * quick, "{quick:?} {slow:?}");
 }
 
 #[test]
