@@ -204,7 +204,7 @@ impl Guide for Fixed {
 fn times_and_situations_follow_what_earlier_episodes_have_shown() {
     let grammar = grammar("etcd", &[]);
     let [quick, slow] = [300, 3000].map(|millis| {
-        let drawn = episodes(&grammar, &Fixed(Duration::from_millis(millis)), 10);
+        let drawn = episodes(&grammar, &Fixed(Duration::from_millis(millis)), 50);
         let aims: BTreeSet<&str> = drawn
             .iter()
             .flat_map(|it| &it.1)
@@ -223,8 +223,7 @@ fn times_and_situations_follow_what_earlier_episodes_have_shown() {
         lengths.sort();
         lengths[lengths.len() * 3 / 4]
     });
-    // The recovery is ten times as long, but an act may have the pace of a third of it.
-    assert!(slow > 3 * quick, "{quick:?} {slow:?}");
+    assert!(slow > 4 * quick, "{quick:?} {slow:?}");
 }
 
 #[test]
