@@ -41,7 +41,7 @@ pub struct Global {
         global = true,
         value_name = "DIR",
         env = "ORDEAL_STORE",
-        default_value = "store"
+        default_value = Place::DEFAULT_STORE
     )]
     pub store: PathBuf,
 
@@ -124,7 +124,7 @@ impl Context {
     /// The selector of the cluster for test runs: `--on`, or the local lab. `ordeal use` is
     /// ignored, because a run deletes all data on its cluster.
     pub fn run_selector(&self) -> &str {
-        self.on.as_deref().unwrap_or("lab")
+        self.on.as_deref().unwrap_or(Place::DEFAULT_SELECTOR)
     }
 
     /// The cluster and the store for test runs.

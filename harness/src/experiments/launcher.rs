@@ -50,13 +50,16 @@ pub(crate) struct Place {
 impl Default for Place {
     fn default() -> Place {
         Place {
-            selector: "lab".into(),
-            store: "store".into(),
+            selector: Self::DEFAULT_SELECTOR.into(),
+            store: Self::DEFAULT_STORE.into(),
         }
     }
 }
 
 impl Place {
+    pub(crate) const DEFAULT_SELECTOR: &str = "lab";
+    pub(crate) const DEFAULT_STORE: &str = "store";
+
     /// The command that reads a run of this store, for a shell.
     pub(crate) fn command_to_read(&self, verb: &str, run: &str) -> String {
         let command = format!("ordeal {verb} {}", shell_word(run));
@@ -72,7 +75,7 @@ impl Place {
     /// The command that repeats a run of this store on this cluster, for a shell.
     pub(crate) fn command_to_repeat(&self, verb: &str, run: &str) -> String {
         let command = self.command_to_read(verb, run);
-        if self.selector == Place::default().selector {
+        if self.selector == Self::DEFAULT_SELECTOR {
             return command;
         }
         format!("{command} --on {}", shell_word(&self.selector))
