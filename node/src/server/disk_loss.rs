@@ -8,8 +8,11 @@
 //! which it could not win an election anyway. For a node that was started with `--join`, one answer
 //! is enough: the peers in its flags may have been removed since.
 //!
-//! Limitation: a peer that answers may not have received the registration yet. This can only happen
-//! if other nodes lost their disks or lag behind at the same time.
+//! It also waits for every peer that it can reach, however slow. The others may have lost their
+//! disks too, and would found an empty cluster that overwrites the last copy of the data.
+//!
+//! Limitation: all peers that have the registration may be unreachable. This can only happen if
+//! other nodes lost their disks or lag behind at the same time.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -27,8 +30,10 @@ use crate::state_machine::{Outcome, Refusal};
 use crate::storage::finish_rebuilding;
 use crate::transport::Transport;
 
-/// How long to wait for the answers of all peers rather than of a majority.
+/// How long to wait for unreachable peers if a majority has answered.
 const ALL_PEERS_TIMEOUT: Duration = Duration::from_secs(1);
+/// Pause between two warnings about peers that have not answered.
+const WARNING_PAUSE: Duration = Duration::from_secs(10);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// Grows from the start to the end of the range, since links may be slow.
 const RESPONSE_TIMEOUT: Range<Duration> = Duration::from_millis(500)..Duration::from_secs(8);
@@ -54,7 +59,17 @@ pub(crate) async fn is_wiped(
     let mut answered = 0;
     let started = Instant::now();
     let mut timeout = RESPONSE_TIMEOUT.start;
-    while !pending.is_empty() && (answered < required || started.elapsed() < ALL_PEERS_TIMEOUT) {
+    let mut warned = started;
+    let may_answer =
+        |peer: &NodeId| started.elapsed() < ALL_PEERS_TIMEOUT || !transport.is_unreachable(*peer);
+    while answered < required || pending.iter().any(may_answer) {
+        if warned.elapsed() >= WARNING_PAUSE {
+            warned = Instant::now();
+            tracing::warn!(
+                peers = ?pending,
+                "the data directory is new; waiting for peers to say if this node had another one"
+            );
+        }
         let request = PeerRequest::IsWiped { incarnation }.encode(0);
         let mut responses = JoinSet::new();
         for peer in pending.clone() {

@@ -47,14 +47,14 @@ pub(super) async fn run(
     let mut logged = false;
     let mut last_address = None;
     loop {
-        let mut refused = false;
+        let (mut refused, mut reached) = (false, false);
         for address in addresses.candidates(last_address.as_ref()) {
             let mut lineage = inner.lineage.subscribe();
             let own_lineage = *lineage.borrow_and_update();
             let error = match connect(&inner, peer, &address, lane, own_lineage).await {
                 Ok((stream, process, seal)) => {
                     tracing::info!(peer, %address, ?lane, "connected");
-                    (backoff, logged) = (BACKOFF_MIN, false);
+                    (backoff, logged, reached) = (BACKOFF_MIN, false, true);
                     last_address = Some(address.clone());
                     if lane == Lane::Urgent {
                         inner.connected(peer, process);
@@ -79,6 +79,9 @@ pub(super) async fn run(
             }
         }
         logged = true;
+        if !reached {
+            outbox.failed_to_connect();
+        }
         if refused {
             backoff = BACKOFF_REFUSED;
         }

@@ -340,6 +340,12 @@ impl Transport {
             .is_some_and(|peer| peer.urgent.is_connected())
     }
 
+    /// True if the latest attempt to connect has failed. False during the first attempt.
+    pub(crate) fn is_unreachable(&self, peer: NodeId) -> bool {
+        let peers = self.inner.peers.read();
+        peers.get(&peer).is_none_or(|it| it.urgent.is_unreachable())
+    }
+
     /// The priority that a peer advertises.
     pub(crate) fn priority(&self, peer: NodeId) -> Priority {
         let peers = self.inner.peers.read();

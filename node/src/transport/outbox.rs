@@ -34,6 +34,8 @@ struct State {
     /// Start of the last frame if it is incomplete.
     open: Option<usize>,
     connection: Connection,
+    /// True if the latest attempt to connect has failed at every address.
+    is_unreachable: bool,
     /// Encrypts the frames of the connection; `None` while there is none.
     seal: Option<Seal>,
     last_written: Instant,
@@ -63,6 +65,7 @@ impl Outbox {
                 sent: 0,
                 open: None,
                 connection: Connection::Down,
+                is_unreachable: false,
                 seal: None,
                 last_written: Instant::now(),
             }),
@@ -76,6 +79,7 @@ impl Outbox {
         let mut state = self.state.lock();
         state.clear();
         state.seal = Some(seal);
+        state.is_unreachable = false;
         state.connection = match stream {
             Some(stream) => Connection::Direct {
                 stream,
@@ -91,6 +95,14 @@ impl Outbox {
         state.clear();
         state.connection = Connection::Down;
         state.seal = None;
+    }
+
+    pub(super) fn failed_to_connect(&self) {
+        self.state.lock().is_unreachable = true;
+    }
+
+    pub(super) fn is_unreachable(&self) -> bool {
+        self.state.lock().is_unreachable
     }
 
     pub(crate) fn is_connected(&self) -> bool {

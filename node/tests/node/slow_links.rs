@@ -43,6 +43,30 @@ async fn adaptive_timeouts_elect_a_stable_leader_where_fixed_ones_do_not() {
     assert!(elections <= 1, "{elections} more elections");
 }
 
+#[tokio::test]
+async fn a_majority_that_lost_its_disks_waits_for_a_slow_survivor() {
+    let mut cluster = Cluster::with_proxies(3, &["--timeouts", "auto"], delay_connections);
+    let lost = [2, 3];
+    for id in lost {
+        // Only the links to node 1 stay slow.
+        cluster.move_peer_address(id);
+    }
+    (1..=3).for_each(|id| cluster.start_node(id));
+    for id in lost {
+        cluster.wait_for_registration(id).await;
+    }
+    cluster.put(2, "k", 1).await;
+    assert_eq!(cluster.get(1, "k").await, Some(json!(1)));
+    for id in lost {
+        cluster.kill(id);
+        std::fs::remove_dir_all(&cluster.node(id).data).unwrap();
+    }
+    lost.into_iter().for_each(|id| cluster.start_node(id));
+    for id in lost {
+        cluster.wait_for(id, "wiped", true).await;
+    }
+}
+
 /// Forwards accepted connections to an address, with a delay in each direction.
 async fn delay_connections(listener: std::net::TcpListener, to: String) {
     listener.set_nonblocking(true).unwrap();
