@@ -193,18 +193,18 @@ impl<'a> Run<'a> {
         injection: &mut Injection,
         load: &Load,
     ) -> Option<Observed> {
-        let observed = recovery.wait(|| load.is_working()).await?;
+        let mut observed = recovery.wait(|| load.is_working()).await?;
         // An operator may be halfway through adding a node.
         if observed.problems.is_empty() && !self.context.has_operator_actions() {
-            let now = Membership::ask(self.context, injection).await;
-            if now
-                .configuration
-                .as_ref()
-                .is_some_and(|it| recovery.has_overlooked(it))
-            {
-                *members = now;
-                let mut again = self.begin_recovery(members, injection).await;
-                return again.wait(|| load.is_working()).await;
+            match recovery.corrected_members().await {
+                Ok(None) => {}
+                Ok(corrected) => {
+                    *members = Membership::of(corrected, self.context, injection);
+                    let mut again = self.begin_recovery(members, injection).await;
+                    return again.wait(|| load.is_working()).await;
+                }
+                Err(_) if self.context.ending.is_requested() => return None,
+                Err(unconfirmed) => observed.problems.push(unconfirmed),
             }
         }
         Some(observed)
@@ -315,7 +315,14 @@ struct Membership<'a> {
 
 impl<'a> Membership<'a> {
     async fn ask(context: &RunContext<'a>, injection: &mut Injection) -> Self {
-        let configuration = injection.configuration(context).await;
+        Self::of(injection.configuration(context).await, context, injection)
+    }
+
+    fn of(
+        configuration: Option<Configuration>,
+        context: &RunContext<'a>,
+        injection: &mut Injection,
+    ) -> Self {
         let all = &context.plan.system.nodes;
         let nodes = recovery::members(all, configuration.as_ref(), injection.records());
         Self {

@@ -46,8 +46,10 @@ pub(super) struct Recovery<'a> {
     deployed: &'a Deployed,
     recorder: &'a Recorder,
     members: Vec<Member<'a>>,
-    /// Set while the members may have changed, and the system has not said who they are.
-    unanswered: Option<Arc<Members>>,
+    /// Whom to ask, if the members may have changed.
+    changing: Option<Arc<Members>>,
+    /// True once the system has said who the members are.
+    has_answered: bool,
     healed: Instant,
     /// The time that the system file states.
     stated: Duration,
@@ -111,7 +113,8 @@ impl<'a> Recovery<'a> {
             deployed,
             recorder,
             members,
-            unanswered: changing.filter(|_| configuration.is_none()),
+            changing,
+            has_answered: configuration.is_some(),
             healed: Instant::now(),
             stated: times.max().unwrap_or_default(),
             late: None,
@@ -148,10 +151,11 @@ impl<'a> Recovery<'a> {
 
     /// Just after a crash, no node may be able to say who the members are.
     async fn ask_members(&mut self) {
-        if let Some(members) = &self.unanswered
+        if !self.has_answered
+            && let Some(members) = &self.changing
             && let Some(now) = members.configuration().await
         {
-            self.unanswered = None;
+            self.has_answered = true;
             self.members.retain(|it| now.contains(&it.node.name));
             for member in &mut self.members {
                 if member.duty == Duty::Serve && now.learners.contains(&member.node.name) {
@@ -162,16 +166,48 @@ impl<'a> Recovery<'a> {
         }
     }
 
-    /// True if it has asked less of a node than these members owe.
-    pub(super) fn has_overlooked(&self, now: &Configuration) -> bool {
-        let duty = |name: &String| {
-            let member = self.members.iter().find(|it| it.node.name == *name);
-            member.map(|it| it.duty)
+    /// Asks for the members again. Returns them if a node owes more than was asked of it. Fails if an earlier
+    /// answer has spared a node, and the system does not confirm that.
+    pub(super) async fn corrected_members(&self) -> Result<Option<Configuration>, Problem> {
+        let Some(members) = &self.changing else {
+            return Ok(None);
         };
-        now.voters
-            .iter()
-            .any(|it| matches!(duty(it), None | Some(Duty::Run)))
-            || now.learners.iter().any(|it| duty(it).is_none())
+        let nodes = self.context.plan.system.nodes.iter();
+        let names = nodes.map(|it| it.name.as_str());
+        let spared: Vec<_> = names.filter(|it| self.is_spared(it)).collect();
+        let deadline = Instant::now() + self.service_time();
+        while Instant::now() < deadline && !self.context.ending.is_requested() {
+            let now = members.configuration().await;
+            if now.is_some() || spared.is_empty() || !self.has_answered {
+                return Ok(now.filter(|it| self.has_overlooked(it)));
+            }
+            self.context.ending.sleep(PAUSE.1).await;
+        }
+        Err(Problem {
+            description: format!(
+                "the system's list of voters lacked {} after the faults",
+                spared.join(", ")
+            ),
+            doubt: Some("that list may be stale, and `members.view` no longer answers".into()),
+            time_ns: self.recorder.now_ns(),
+            ..Problem::default()
+        })
+    }
+
+    fn duty(&self, node: &str) -> Option<Duty> {
+        let member = self.members.iter().find(|it| it.node.name == node);
+        member.map(|it| it.duty)
+    }
+
+    /// True if the node need not serve because it is no voter.
+    fn is_spared(&self, node: &str) -> bool {
+        matches!(self.duty(node), None | Some(Duty::Run))
+    }
+
+    /// True if it has asked less of a node than these members owe.
+    fn has_overlooked(&self, now: &Configuration) -> bool {
+        now.voters.iter().any(|it| self.is_spared(it))
+            || now.learners.iter().any(|it| self.duty(it).is_none())
     }
 
     /// An operator may want a node to stay down.

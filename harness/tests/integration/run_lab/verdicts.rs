@@ -204,6 +204,13 @@ fn a_stale_list_of_members_excuses_no_node() {
         &property(&lab, "recovery").to_string(),
         &["n3 was not ready"],
     );
+
+    let falls_silent = STALE_SYSTEM.replace("cat members", "(test ! -e stale && cat members)");
+    lab.folder.write("stale.yaml", &falls_silent);
+    run(&lab, STALE_MEMBERS, "hangs");
+    let recovery = property(&lab, "recovery");
+    assert_ne!(recovery["verdict"], "valid");
+    assert_contains(&recovery.to_string(), &["n3"]);
 }
 
 #[test]
