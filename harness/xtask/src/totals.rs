@@ -36,6 +36,13 @@ impl Totals {
     }
 }
 
+/// Where and why tests have failed: each panic, with the first line of its message.
+pub(crate) fn panics(lines: &[String]) -> impl Iterator<Item = String> {
+    let is_panic = |line: &str| line.starts_with("thread '") && line.contains(" panicked at ");
+    let pairs = lines.windows(2).filter(move |pair| is_panic(&pair[0]));
+    pairs.map(|pair| format!("{} {:.300}", pair[0], pair[1]))
+}
+
 /// The number before a word in the closing line of a test binary.
 fn number(line: &str, word: &str) -> usize {
     let before = line.split_once(word).map(|(before, _)| before);
@@ -46,6 +53,21 @@ fn number(line: &str, word: &str) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_panic_is_repeated_with_its_message() {
+        let lines = [
+            "n1 panicked at its start",
+            "thread 'lab::one' (7) panicked at lab.rs:1:5:",
+            "timed out",
+            "stack backtrace:",
+        ]
+        .map(str::to_owned);
+        assert_eq!(
+            panics(&lines).collect::<Vec<_>>(),
+            ["thread 'lab::one' (7) panicked at lab.rs:1:5: timed out"]
+        );
+    }
 
     #[test]
     fn results_are_added_up_and_skipped_tests_do_not_pass() {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use crate::step::{Outcome, binaries, cargo, root, run, run_expecting};
-use crate::totals::Totals;
+use crate::totals::{Totals, panics};
 
 /// The node with known bugs is built on its own, so that everything else is tested as it ships.
 const BROKEN_NODE: &str = "build --package ordeal-node --features bugs --bin ordeal-node-bugs";
@@ -158,6 +158,9 @@ fn summarize(outcomes: &[Outcome], skipped_steps: Vec<String>) -> bool {
     for step in outcomes {
         let (result, seconds) = (step.result(), step.elapsed.as_secs_f64());
         println!("{result:<6} {seconds:>7.1} s  {}", step.name);
+        if !step.ok {
+            panics(&step.lines).for_each(|panic| println!("    {panic}"));
+        }
     }
     // The total shows failed tests or failed steps, whichever number is higher.
     let failed = outcomes.iter().filter(|outcome| !outcome.ok).count();
