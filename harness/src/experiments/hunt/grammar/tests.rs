@@ -66,8 +66,6 @@ fn episodes_are_valid_and_each_has_a_few_of_all_faults() {
             playbook.faults.last().unwrap().when.from,
             Some(Cue::Recovery)
         );
-        let is_rush = playbook.faults.len() == 1;
-        assert!(is_rush || playbook.faults.iter().any(|it| it.when.after.is_some()));
         kinds.extend(kinds_of(plan));
         aims.extend(own.iter().map(|it| it.situation.as_str()));
         setups.insert((

@@ -63,7 +63,6 @@ impl<'a, R: Rng> Acts<'a, R> {
         let shortest = (recovery / PARTS.0).max(PARTS.1).min(recovery);
         let mut left = length(self.guide, self.nodes).as_secs_f64();
         self.used.clear();
-        let first = self.entries.len();
         while left > 0.0 {
             self.unit = magnitude(shortest, recovery, self.random);
             let seconds = match self.random.random_range(0..16) {
@@ -78,11 +77,6 @@ impl<'a, R: Rng> Acts<'a, R> {
                 _ => None,
             };
             left -= recovery + seconds.unwrap_or_else(|| self.single());
-        }
-        // Faults at random times hardly ever hit a situation, so each episode waits for one.
-        let waits = |it: &Value| !it["after"].is_null() && it["from"] != "start";
-        if !self.entries[first..].iter().any(waits) {
-            self.aimed();
         }
         // The acts above mostly use crashes and absences.
         for word in self.words.clone() {
