@@ -61,7 +61,9 @@ async fn a_majority_that_lost_its_disks_waits_for_a_slow_survivor() {
         cluster.kill(id);
         std::fs::remove_dir_all(&cluster.node(id).data).unwrap();
     }
-    lost.into_iter().for_each(|id| cluster.start_node(id));
+    for id in lost {
+        cluster.start_node(id);
+    }
     for id in lost {
         cluster.wait_for(id, "wiped", true).await;
     }
