@@ -23,7 +23,7 @@ use serde_json::Value;
 use crate::report::{Report, Room, escape, many, notable_logs, paragraphs, plain, text};
 use crate::store;
 use crate::verdict::failure::Failure;
-use crate::verdict::{Property, Results};
+use crate::verdict::{AVAILABILITY, CRASHES, INVARIANTS, Property, RECOVERY, REPLICAS, Results};
 
 /// Begins the steps of a proof that quote a log.
 const LOGGED: &str = "log: ";
@@ -161,8 +161,7 @@ impl Issue<'_> {
                 "{} What was acknowledged must outlast the faults below.",
                 kind.about()
             ),
-            None => "No server crashes, and each one serves again with its data after the faults."
-                .into(),
+            None => promise_of(&property.name),
         };
         let source = match &definition.promises.documented {
             Some(place) if is_url(place) => format!("It is promised in <{place}>."),
@@ -281,5 +280,43 @@ impl Issue<'_> {
             ),
         };
         self.paragraph(&format!("## How often\n\n{text}"));
+    }
+}
+
+/// What a property demands, unless it is that of a built-in workload.
+fn promise_of(property: &str) -> String {
+    match property {
+        CRASHES | RECOVERY => {
+            "No server crashes, and each one serves again with its data after the faults.".into()
+        }
+        INVARIANTS => {
+            "What the servers report about their own state obeys the rules of their protocol."
+                .into()
+        }
+        REPLICAS => "Servers that have applied the same log have the same data.".into(),
+        AVAILABILITY => "The cluster keeps serving clients despite the faults below.".into(),
+        other => format!("The check \"{other}\" holds despite the faults below."),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_crashes_and_recovery_promise_that_no_server_crashes() {
+        let all = [
+            CRASHES,
+            RECOVERY,
+            INVARIANTS,
+            REPLICAS,
+            AVAILABILITY,
+            "mine",
+        ];
+        let about_crashes = all
+            .into_iter()
+            .filter(|it| promise_of(it).contains("crashes"));
+        assert_eq!(about_crashes.collect::<Vec<_>>(), [CRASHES, RECOVERY]);
+        assert!(promise_of("mine").contains("mine"));
     }
 }
