@@ -8,7 +8,7 @@
 //! which it could not win an election anyway. For a node that was started with `--join`, one answer
 //! is enough: the peers in its flags may have been removed since.
 //!
-//! It also waits for every peer that it can reach, however slow. The others may have lost their
+//! It also waits for every peer that it can connect to. The others may have lost their
 //! disks too, and would found an empty cluster that overwrites the last copy of the data.
 //!
 //! Limitation: all peers that have the registration may be unreachable. This can only happen if
