@@ -11,8 +11,8 @@ use crate::playbook::Cue;
 use crate::report::many;
 use crate::runner::Plan;
 use crate::store::RunFolder;
-use crate::verdict::Results;
 use crate::verdict::failure::Failure;
+use crate::verdict::{FaultRecord, Results, TurnOutcome};
 
 /// A shortened run continues for this long after the violation.
 const AFTER_PROOF: Duration = Duration::from_secs(1);
@@ -97,6 +97,10 @@ impl Search<'_> {
                 break;
             }
         }
+        self.narrow(
+            "run with only the faults that struck before the violation",
+            self.without_idle_faults(),
+        )?;
         self.narrow("stopped right after the violation", self.cut_off())?;
         self.narrow("reduced to the failing workload", self.lone_workload())?;
         self.remove_faults()?;
@@ -216,6 +220,24 @@ impl Search<'_> {
         })
     }
 
+    /// None unless all faults follow cues, so that each entry has one record.
+    fn without_idle_faults(&self) -> Option<Plan> {
+        let Failing { plan, results, .. } = &self.smallest;
+        let proof = self.failure.proven_after(results).unwrap_or(Duration::MAX);
+        let (entries, kept) = (
+            &plan.loaded.playbook.faults,
+            struck_until(&results.faults, proof),
+        );
+        let are_cued = entries.iter().all(|it| it.when.from.is_some());
+        if !are_cued || kept.len() != entries.len() || !kept.contains(&false) {
+            return None;
+        }
+        changed(plan, |playbook| {
+            let mut kept = kept.iter();
+            playbook.faults.retain(|_| kept.next() == Some(&true));
+        })
+    }
+
     fn cut_off(&self) -> Option<Plan> {
         let proof = self.failure.proven_after(&self.smallest.results)?;
         let time = &self.smallest.plan.loaded.playbook.time;
@@ -291,6 +313,16 @@ impl Search<'_> {
     }
 }
 
+/// For each entry that a replay has, whether it had struck by a time. One with an uncertain effect counts.
+fn struck_until(records: &[FaultRecord], time: Duration) -> Vec<bool> {
+    let mut records: Vec<_> = records.iter().filter(|it| !it.is_left_out()).collect();
+    records.sort_by_key(|it| it.entry);
+    let has_struck = |it: &FaultRecord| {
+        it.outcome() != TurnOutcome::Skipped && Duration::from_nanos(it.start_ns) <= time
+    };
+    records.into_iter().map(has_struck).collect()
+}
+
 /// The entries of the last acts up to an entry. An act is a fault, and those that follow it with `from: previous`.
 fn last_acts(cues: &[Cue], last: usize, acts: usize) -> Option<Range<usize>> {
     let starts = cues.get(..=last)?.iter().enumerate().rev();
@@ -339,5 +371,28 @@ mod tests {
         let kept = [1, 2, usize::MAX].map(|acts| last_acts(&cues, 4, acts).unwrap());
         assert_eq!(kept, [3..5, 1..5, 0..5]);
         assert_eq!(last_acts(&cues, 7, 1), None);
+    }
+
+    #[test]
+    fn faults_that_were_skipped_or_came_after_the_proof_are_idle() {
+        use TurnOutcome::{Effective, Skipped, Uncertain};
+        let turns = [
+            (4, 9, Effective),
+            (0, 1, Effective),
+            (1, 0, Skipped),
+            (2, 0, Skipped),
+            (3, 2, Uncertain),
+        ];
+        let mut records = turns.map(|(entry, start_ns, outcome)| {
+            let mut record = FaultRecord::new(0, "kill", start_ns);
+            record.entry = Some(entry);
+            record.set_outcome(outcome);
+            record
+        });
+        records[2].description = FaultRecord::LEFT_OUT.into();
+        assert_eq!(
+            struck_until(&records, Duration::from_nanos(5)),
+            [true, false, true, false]
+        );
     }
 }
