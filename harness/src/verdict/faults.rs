@@ -126,6 +126,18 @@ impl FaultRecord {
         self.description == Self::LEFT_OUT
     }
 
+    /// The faults in the order in which reports number them: by time, and then those that never began.
+    pub(crate) fn as_numbered(records: &[FaultRecord]) -> Vec<&FaultRecord> {
+        let mut records = Vec::from_iter(records);
+        // An operator's command that was refused is no fault, not even a missed one.
+        records.retain(|it| it.is_effective() || it.kind != super::BY_HAND);
+        records.sort_by_key(|it| {
+            let never_began = it.start_ns == 0 && it.outcome() == TurnOutcome::Skipped;
+            (never_began, it.start_ns)
+        });
+        records
+    }
+
     /// A turn that has begun. Its outcome is uncertain until it is set.
     pub(crate) fn new(id: u64, kind: &str, start_ns: u64) -> FaultRecord {
         FaultRecord {

@@ -14,7 +14,7 @@ use crate::runner::{Plan, Progress};
 use crate::store::RunFolder;
 use crate::store::record::Setup;
 use crate::verdict::failure::Failure;
-use crate::verdict::{BY_HAND, FaultRecord, Results};
+use crate::verdict::{FaultRecord, Results};
 pub(crate) use inference::{Experiment, Explanation, TIMES_MAX};
 use inference::{Suspect, Trials};
 
@@ -84,10 +84,7 @@ fn cut_after(
     results: &Results,
 ) -> (Vec<Suspect>, Vec<FaultEntry>) {
     let playbook = &mut plan.loaded.playbook;
-    let mut records: Vec<&FaultRecord> = results.faults.iter().collect();
-    // The numbers must be those of the report, which leaves out refused commands.
-    records.retain(|record| record.is_effective() || record.kind != BY_HAND);
-    records.sort_by_key(|record| record.start_ns);
+    let records = FaultRecord::as_numbered(&results.faults);
     let (mut suspects, mut entries, mut end) = (Vec::new(), Vec::new(), proof);
     for (record, number) in records.into_iter().zip(1..) {
         let start = Duration::from_nanos(record.start_ns);

@@ -80,13 +80,13 @@ impl FaultView {
 /// All faults in the order they began. A run that is live or was killed has no records yet, so its
 /// faults come from the history.
 pub(crate) fn views(records: &[FaultRecord], log: &FaultLog, run_end_ns: u64) -> Vec<FaultView> {
-    let mut faults: Vec<FaultView> = match records {
-        [] => log.0.values().cloned().collect(),
-        _ => records.iter().map(|it| FaultView::new(it, log)).collect(),
-    };
-    // An operator's command that was refused is no fault, not even a missed one.
-    faults.retain(|fault| fault.installed || fault.kind != BY_HAND);
-    faults.sort_by_key(|fault| fault.start_ns);
+    let numbered = FaultRecord::as_numbered(records).into_iter();
+    let mut faults: Vec<FaultView> = numbered.map(|it| FaultView::new(it, log)).collect();
+    if records.is_empty() {
+        faults.extend(log.0.values().cloned());
+        faults.retain(|fault| fault.installed || fault.kind != BY_HAND);
+        faults.sort_by_key(|fault| fault.start_ns);
+    }
     for (fault, number) in faults.iter_mut().zip(1..) {
         fault.number = number;
         fault.outage = FaultRecord::outage_of(&fault.kind);
@@ -184,5 +184,18 @@ mod tests {
             let shown = json!(views(&[record], &FaultLog::default(), 9));
             assert_eq!(shown[0]["outage"].as_str(), outage, "{kind}");
         }
+    }
+
+    #[test]
+    fn a_fault_that_never_began_is_numbered_after_those_that_did() {
+        let mut records = [("clock", 0), ("pause", 5), ("kill", 0)]
+            .map(|(kind, start_ns)| FaultRecord::new(0, kind, start_ns));
+        records[0].set_outcome(TurnOutcome::Skipped);
+        let faults = views(&records, &FaultLog::default(), 9);
+        let shown: Vec<_> = faults
+            .iter()
+            .map(|it| (it.number, it.kind.as_str()))
+            .collect();
+        assert_eq!(shown, [(1, "kill"), (2, "pause"), (3, "clock")]);
     }
 }
