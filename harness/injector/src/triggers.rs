@@ -40,6 +40,8 @@ pub(crate) struct Triggers {
 struct Armed {
     /// The events that have yet to happen.
     awaited: VecDeque<Event>,
+    /// The log line that it has waited for, if calls are to follow it.
+    logged: Option<String>,
     freezes: bool,
     holds_disk: bool,
     /// The event that has fired it.
@@ -47,7 +49,7 @@ struct Armed {
 }
 
 impl Armed {
-    /// Counts an event. Returns its matching subject if it was the last one.
+    /// Counts an event. Describes it if it was the last one.
     fn count(&mut self, source: Source, subjects: impl Fn() -> Vec<String>) -> Option<String> {
         let next = self.awaited.front_mut().filter(|it| it.source == source)?;
         let subject = subjects().into_iter().find(|it| next.pattern.matches(it))?;
@@ -55,7 +57,17 @@ impl Armed {
             Some(skip) => next.skip = skip,
             None => _ = self.awaited.pop_front(),
         }
-        self.awaited.is_empty().then_some(subject)
+        let event = describe(source, &subject);
+        if !self.awaited.is_empty() {
+            if source == Source::Log {
+                self.logged = Some(event);
+            }
+            return None;
+        }
+        Some(match &self.logged {
+            Some(logged) => format!("{logged}, and then {event}"),
+            None => event,
+        })
     }
 }
 
@@ -95,6 +107,7 @@ impl Triggers {
             id.to_owned(),
             Armed {
                 awaited: [trigger.first].into_iter().chain(trigger.then).collect(),
+                logged: None,
                 freezes: trigger.freeze,
                 holds_disk: false,
                 event: None,
@@ -142,10 +155,9 @@ impl Triggers {
     ) -> Option<String> {
         let mut holder = None;
         for (id, armed) in &mut *self.armed.lock() {
-            let Some(subject) = armed.count(source, &subjects) else {
+            let Some(event) = armed.count(source, &subjects) else {
                 continue;
             };
-            let event = describe(source, &subject);
             holder = armed.freezes.then(|| id.clone()).or(holder);
             armed.holds_disk = armed.freezes && source.is_on_disk();
             if !armed.holds_disk {
@@ -187,10 +199,10 @@ impl Triggers {
             let Some(armed) = armed.get_mut(id).filter(|it| it.event.is_none()) else {
                 return;
             };
-            if let Some(line) =
+            if let Some(event) =
                 line.and_then(|line| armed.count(Source::Log, || vec![line.clone()]))
             {
-                return self.fire(armed, describe(Source::Log, &line));
+                return self.fire(armed, event);
             }
         }
     }

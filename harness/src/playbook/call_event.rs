@@ -103,6 +103,14 @@ impl CallEvent {
         }
         Ok(events)
     }
+
+    /// The calls, without the log line that comes before them.
+    pub(crate) fn after_log(&self) -> &CallEvent {
+        match (&self.log, &self.then) {
+            (Some(_), Some(then)) => then,
+            _ => self,
+        }
+    }
 }
 
 impl fmt::Display for CallEvent {

@@ -118,6 +118,32 @@ faults:
 }
 
 #[test]
+fn a_fault_after_a_log_line_and_a_call_quotes_the_line() {
+    let Some(lab) = Lab::up("quoted", 1) else {
+        return;
+    };
+    let playbook = "
+name: quoted
+system: {use: raft-node}
+nodes: 1
+time: {before: 1s, during: 1s, after: 1s}
+workloads: [{kind: register, clients: 2, rate: 30/s}]
+faults:
+  - {kill: n1, from: recovery, for: 5s}
+  - {pause: there, from: previous, after: {log: 'r[o]le', then: {fsync: '*.wal', nth: 9}}, for: 100ms}
+";
+    lab.run(playbook).exits(0);
+    let description = lab.results()["faults"][1]["description"].to_string();
+    let expected = [
+        "after n1 logged",
+        "role",
+        "and then began to sync",
+        "(fsync number 9 of `*.wal`)",
+    ];
+    assert_contains(&description, &expected);
+}
+
+#[test]
 fn a_second_fault_of_one_clock_is_skipped() {
     let Some(lab) = Lab::up("two-clocks", 1) else {
         return;

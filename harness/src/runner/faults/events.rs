@@ -61,10 +61,10 @@ impl Events {
         if let Some(first) = on_node.next() {
             let then: Vec<_> = on_node.collect();
             let is_counted = first.skip > 0 || !then.is_empty();
-            let count = if is_counted {
-                format!(" ({until})")
-            } else {
-                String::new()
+            let count = match until {
+                // The injector quotes the log line, which says more than its pattern.
+                Until::Call(call) if is_counted => format!(" ({})", call.after_log()),
+                _ => String::new(),
             };
             let trigger = Trigger {
                 first,
