@@ -233,7 +233,27 @@ impl Issue<'_> {
                 self.block(logged);
             }
         }
+        self.observation();
         self.exchanges();
+    }
+
+    /// Says how to see a failure that no client sees.
+    fn observation(&mut self) {
+        let (text, command) = match self.property.name.as_str() {
+            INVARIANTS => (
+                "To see this state, keep asking each server during the steps:",
+                self.system.portable_raft(),
+            ),
+            REPLICAS => (
+                "To compare the servers, stop the clients and ask each server:",
+                self.system.portable_state(),
+            ),
+            _ => return,
+        };
+        if let Some(command) = command {
+            self.paragraph(text);
+            self.block([command]);
+        }
     }
 
     fn logs(&mut self) {

@@ -12,7 +12,7 @@ use minijinja::value::{Serde, Value};
 use ordeal_control::{Call, Session, secrets};
 
 use crate::client::exec::request_line;
-use crate::definition::{Argument, Query, Request};
+use crate::definition::{Argument, Probe, Query, Request};
 use crate::generator::Invocation;
 use crate::{Node, System};
 
@@ -132,10 +132,25 @@ impl System {
 
     /// The command that asks the first node whether it is ready.
     pub fn portable_ready(&self) -> Option<String> {
-        let (ready, node) = (&self.definition.ready, self.first_server());
-        let line = match &ready.http {
+        self.portable_probe(&self.definition.ready)
+    }
+
+    /// The command that asks the first node for the position and the hash of its data.
+    pub fn portable_state(&self) -> Option<String> {
+        self.portable_probe(self.definition.state.as_ref()?)
+    }
+
+    /// The command that asks the first node for its Raft state.
+    pub fn portable_raft(&self) -> Option<String> {
+        let (raft, node) = (self.definition.raft.as_ref()?, self.first_server());
+        self.curl(&raft.http, node, Some(&self.node_context(node)))
+    }
+
+    fn portable_probe(&self, probe: &Probe) -> Option<String> {
+        let node = self.first_server();
+        let line = match &probe.http {
             Some(request) => self.curl(request, node, Some(&self.node_context(node)))?,
-            None => self.portable_line(ready.command.as_ref()?, node),
+            None => self.portable_line(probe.command.as_ref()?, node),
         };
         Some(line).filter(|it| !it.is_empty())
     }

@@ -38,6 +38,8 @@ fn a_hunt_finds_a_broken_invariant_and_resumes() {
         .arg(&playbook)
         .exits(0);
     assert_contains(&known.stdout, &["vote-lost in invariants (known)"]);
+    let issue = lab.ordeal("report --upstream").exits(0).stdout;
+    assert_contains(&issue, &["curl -X GET http://127.0.0.1:7000/status"]);
 }
 
 #[test]
