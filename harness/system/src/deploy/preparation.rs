@@ -6,6 +6,7 @@ use std::ffi::OsString;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Mutex;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
@@ -53,17 +54,15 @@ impl System {
             source.fetch(progress)?;
         }
         self.prepare_clients(progress)?;
+        let folder = self.bases.build_folder.as_ref().unwrap_or(&self.folder);
+        let mut commands = Vec::new();
         for command in build.iter().flat_map(|build| &build.commands) {
             let argv = self.engine.command(command, &Value::from(()));
             let argv = argv.map_err(|why| anyhow!("install: build: {why}"))?;
-            let folder = self.bases.build_folder.as_ref().unwrap_or(&self.folder);
             let follow = |word: String| former::argument(folder, &word).unwrap_or(word);
-            let argv: Vec<String> = argv.into_iter().map(follow).collect();
-            let argv: Vec<&str> = argv.iter().map(String::as_str).collect();
-            progress(&format!("build: {}", argv.join(" ")));
-            run(&argv, folder)?;
+            commands.push(argv.into_iter().map(follow).collect());
         }
-        Ok(())
+        build_once(commands, folder, progress)
     }
 
     /// A system that uses the machine's packages by default can come from a registry instead.
@@ -188,6 +187,24 @@ pub(crate) fn install_python(packages: &[String], progress: &dyn Fn(&str)) -> Re
     Ok(())
 }
 
+/// Runs a build, unless it is the last one that this process has finished in the folder. A repetition could
+/// rewrite the files that another lab is uploading.
+fn build_once(commands: Vec<Vec<String>>, folder: &Path, progress: &dyn Fn(&str)) -> Result<()> {
+    static LAST: Mutex<BTreeMap<PathBuf, Vec<Vec<String>>>> = Mutex::new(BTreeMap::new());
+    let mut last = LAST.lock().expect("no build panics");
+    if commands.is_empty() || last.get(folder) == Some(&commands) {
+        return Ok(());
+    }
+    last.remove(folder);
+    for argv in &commands {
+        let argv: Vec<&str> = argv.iter().map(String::as_str).collect();
+        progress(&format!("build: {}", argv.join(" ")));
+        run(&argv, folder)?;
+    }
+    last.insert(folder.to_owned(), commands);
+    Ok(())
+}
+
 /// Runs a command on this machine.
 fn run(argv: &[&str], folder: &Path) -> Result<()> {
     let (program, arguments) = argv.split_first().context("empty command")?;
@@ -204,4 +221,21 @@ fn run(argv: &[&str], folder: &Path) -> Result<()> {
     let lines: Vec<&str> = text.trim().lines().collect();
     let last = lines[lines.len().saturating_sub(20)..].join("\n");
     bail!("`{}` failed: {}\n{last}", argv.join(" "), output.status);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_build_is_repeated_only_after_another_one_or_a_failure() {
+        let folder = tempfile::tempdir().unwrap();
+        for name in ["a", "a", "b", "a", "fails", "fails", "a"] {
+            let argv = ["sh", "-c", "printf '%s ' $0 >>log; test $0 != fails", name];
+            let built = build_once(vec![argv.map(String::from).into()], folder.path(), &|_| {});
+            assert_eq!(built.is_err(), name == "fails");
+        }
+        let log = fs::read_to_string(folder.path().join("log")).unwrap();
+        assert_eq!(log, "a b a fails fails a ");
+    }
 }
