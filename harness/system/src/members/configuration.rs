@@ -313,6 +313,9 @@ impl Configuration {
 
     /// The members, and how many more failures they survive.
     pub fn summary(&self) -> String {
+        if !self.has_quorum() {
+            return format!("{self}; {}, no quorum", self.votes());
+        }
         let failures = match self.failures_survived() {
             0 => "no failure".to_owned(),
             1 => "1 failure".to_owned(),
@@ -463,5 +466,12 @@ mod tests {
         };
         let (_, why) = change(&changing, Change::Remove, "n1", None, Join::default());
         assert_eq!(why, "another membership change is in progress");
+    }
+
+    #[test]
+    fn a_cluster_without_a_quorum_is_not_said_to_survive() {
+        let summary = |up| cluster("n1 n2 n3", "", up).summary();
+        assert!(summary("n1 n2").ends_with("2 required, survives no failure"));
+        assert!(summary("n1").ends_with("2 required, no quorum"));
     }
 }

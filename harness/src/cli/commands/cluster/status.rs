@@ -91,6 +91,9 @@ pub(super) async fn status(operator: &Operator<'_>) -> (Value, String) {
     if let Some(now) = &seen.configuration {
         let leader = match (&system.leader, &seen.leader) {
             (None, _) => String::new(),
+            (_, Some(leader)) if role(leader, &seen, false) == UNREACHABLE => {
+                format!("last known leader {leader}; ")
+            }
             (_, leader) => format!("leader {}; ", leader.as_deref().unwrap_or("none")),
         };
         notes.insert(0, leader + &now.summary());
@@ -102,10 +105,12 @@ pub(super) async fn status(operator: &Operator<'_>) -> (Value, String) {
     (result, format!("{table}\n\n{}", notes.join("\n")))
 }
 
+const UNREACHABLE: &str = "unreachable";
+
 fn role(node: &str, seen: &Observation, is_up: bool) -> &'static str {
     match &seen.configuration {
         Some(now) if now.foreign_nodes.contains(node) => "other cluster",
-        Some(now) if now.contains(node) && !now.reachable.contains(node) => "unreachable",
+        Some(now) if now.contains(node) && !now.reachable.contains(node) => UNREACHABLE,
         Some(now) if now.wiped.contains(node) => "no vote",
         Some(now) if now.unready.contains(node) => "not ready",
         _ if seen.leader.as_deref() == Some(node) => "leader",
