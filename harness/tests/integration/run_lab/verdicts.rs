@@ -206,11 +206,18 @@ fn a_stale_list_of_members_excuses_no_node() {
     );
 
     let falls_silent = STALE_SYSTEM.replace("cat members", "(test ! -e stale && cat members)");
-    lab.folder.write("stale.yaml", &falls_silent);
-    run(&lab, STALE_MEMBERS, "hangs");
-    let recovery = property(&lab, "recovery");
-    assert_ne!(recovery["verdict"], "valid");
-    assert_contains(&recovery.to_string(), &["n3"]);
+    lab.folder
+        .write("stale.yaml", falls_silent.replace("on: n1", "on: all"));
+    // A slow run can miss the stale list, and then finds that n3 hangs.
+    let mut recoveries = (0..3).map(|_| {
+        run(&lab, STALE_MEMBERS, "hangs");
+        property(&lab, "recovery")
+    });
+    let recovery = recoveries
+        .find(|it| it["verdict"] != "invalid")
+        .expect("a run that got the stale list");
+    assert_eq!(recovery["verdict"], "unknown");
+    assert_contains(&recovery.to_string(), &["list of voters lacked n3"]);
 }
 
 #[test]
