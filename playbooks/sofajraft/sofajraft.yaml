@@ -26,6 +26,7 @@ daemon:
     - -Xmx256m
     - -XX:+UseSerialGC          # this and the next option let it start faster
     - -XX:TieredStopAtLevel=1
+    - --add-opens=java.base/java.util=ALL-UNNAMED    # 1.4.0 reads private fields
     - -Dsun.net.httpserver.nodelay=true
     - -Djava.io.tmpdir=/var/lib/ordeal/sofajraft    # RocksDB unpacks its library at each start
     - -Dlogging.path=/var/lib/ordeal/sofajraft      # for the logs of its RPC library
