@@ -252,7 +252,7 @@ fn a_voter_that_lost_its_data_has_no_vote_until_it_is_readmitted() {
     lab.ordeal("members readmit n3").exits(0);
     assert_contains(&health(0), &["survives 1 failure"]);
     lab.forced("cluster kill n1 n2").exits(0);
-    assert_contains(&health(2), &["no quorum"]);
+    assert_contains(&health(2), &["no quorum: "]);
 }
 
 #[test]
