@@ -110,13 +110,13 @@ once:
 chores:
   flush: [[mariadb, --no-defaults, "--host={{ node.address }}", "--port={{ port }}", "--execute=flush tables; flush logs"]]
 
-# It restarts by itself only if it was complete when all nodes went down.
+# It restarts by itself only if it was complete when all nodes went down. An error of the disk takes a node down too.
 promises:
   with: {snapshot_isolation: "ON", sync_wait: 15}
   nodes: [3]
   level: read-committed
   workloads: [append, register]
-  except: [kill, power-cut]
+  except: [kill, power-cut, disk]
 
 client:
   exec:
