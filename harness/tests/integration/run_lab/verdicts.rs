@@ -172,15 +172,15 @@ workloads: [{kind: kv, clients: 3, keys: 2, rate: 60/s, follow_leader: false}]
 faults:
   - {membership: {do: remove, on: n3}, from: recovery}
   - {membership: {do: add, join: vote-at-once}, from: recovery}
-  - {kill: n3, for: 100ms, from: recovery}
-  - {command: forget, for: 500ms, from: previous}
+  - {command: forget, for: 2s, from: recovery}
+  - {kill: n3, for: 100ms, from: previous}
 ";
 
 const STALE_SYSTEM: &str = r#"
 extends: ./members.yaml
 faults:
   forget:
-    on: n1
+    on: all
     install: [touch, /var/lib/flawed/forgetting]
     verify: [test, -e, /var/lib/flawed/forgetting]
     heal: [mv, /var/lib/flawed/forgetting, /var/lib/flawed/stale]
@@ -206,8 +206,7 @@ fn a_stale_list_of_members_excuses_no_node() {
     );
 
     let falls_silent = STALE_SYSTEM.replace("cat members", "(test ! -e stale && cat members)");
-    lab.folder
-        .write("stale.yaml", falls_silent.replace("on: n1", "on: all"));
+    lab.folder.write("stale.yaml", falls_silent);
     // A slow run can miss the stale list, and then finds that n3 hangs.
     let mut recoveries = (0..3).map(|_| {
         run(&lab, STALE_MEMBERS, "hangs");
