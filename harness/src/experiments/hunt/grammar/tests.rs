@@ -262,3 +262,31 @@ fn each_order_of_magnitude_is_equally_likely() {
         "{digits:?}"
     );
 }
+
+#[test]
+fn steering_aims_at_more_pairs_of_situation_and_fault() {
+    let grammar = grammar("raft-node", &[]);
+    let pairs = |seed, is_steered: bool| {
+        let (mut reach, mut pairs) = (Reach::default(), BTreeSet::new());
+        for number in 0..60 {
+            let mut random = ordeal_system::generator::random(seed, "test", number as u64);
+            let drawn = grammar.draw(order(number, Some(1)), &reach, &mut random);
+            let (plan, outline) = drawn.unwrap();
+            for aim in outline.aims {
+                let kind = plan.loaded.playbook.faults[aim.entry].fault.kind();
+                if is_steered {
+                    let struck = serde_json::json!({"nodes": 3, "situations": {}, "recoveries_ms": [],
+                                                    "aims": [[aim.situation, kind, true]]});
+                    reach.add(serde_json::from_value(struck).unwrap());
+                }
+                pairs.insert((aim.situation, kind));
+            }
+        }
+        pairs.len()
+    };
+    let [steered, blind] = [true, false].map(|it| [1, 2, 3].map(|seed| pairs(seed, it)));
+    assert!(
+        steered.iter().sum::<usize>() > blind.iter().sum(),
+        "{steered:?}, {blind:?}"
+    );
+}
