@@ -32,7 +32,7 @@ pub(crate) use text::{clip, many, plain, seconds, shell_word, short, text};
 pub const PAGE: &str = "report.html";
 
 #[derive(Debug, thiserror::Error)]
-#[error("{} is not the folder of a run: it has no results.json and no history", .0.display())]
+#[error("{} is not the folder of a run: it has no results.json and no history; run `ordeal runs` for a list", .0.display())]
 pub struct NotARun(PathBuf);
 
 /// The report on a run, ready to be rendered in any format.
