@@ -63,14 +63,6 @@ impl RunRecord {
         second.replace('T', " ")
     }
 
-    /// The time from the start until the history began.
-    pub(crate) fn time_to_deploy(&self) -> Option<std::time::Duration> {
-        let time = |text: &str| humantime::parse_rfc3339(text).ok();
-        time(self.history_began.as_ref()?)?
-            .duration_since(time(&self.started)?)
-            .ok()
-    }
-
     /// How far the timestamps of a node are ahead. None if that was not measured.
     pub(crate) fn clock_offset_ms(&self, node: &str) -> Option<f64> {
         let measured = *self

@@ -55,7 +55,7 @@ pub(super) struct Hunt {
     labs: Option<u8>,
 
     /// With --system: the number of episodes on each cluster before a new one is deployed, up to 50
-    /// [default: one, or up to four if that takes long]
+    /// [default: 1]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=50), requires = "system", conflicts_with_all = ["playbook", "scenario"])]
     episodes: Option<u8>,
 

@@ -36,9 +36,6 @@ pub(super) struct Reached {
     /// The time before the history and after the last fault.
     #[serde(default)]
     overhead_ms: Option<u64>,
-    /// The time before the history.
-    #[serde(default)]
-    deployment_ms: Option<u64>,
 }
 
 impl Reached {
@@ -51,7 +48,7 @@ impl Reached {
         lines: &[String],
         took: Duration,
     ) -> Reached {
-        let (results, deployment) = (ran.report.results(), ran.report.folder.run.time_to_deploy());
+        let results = ran.report.results();
         let effective = |entry: usize| {
             let mut turns = results.faults.iter();
             turns.find(|it| it.entry == Some(entry) && it.is_effective())
@@ -70,7 +67,6 @@ impl Reached {
             nodes: playbook.nodes,
             further_episodes: further.count(),
             overhead_ms: last_end.map(|it| took.saturating_sub(it).as_millis() as u64),
-            deployment_ms: deployment.map(|it| it.as_millis() as u64),
             ..Reached::default()
         };
         let mut logged = BTreeSet::new();
@@ -140,8 +136,6 @@ pub(super) struct Reach {
     recoveries: Times,
     #[serde(skip)]
     overheads: Times,
-    #[serde(skip)]
-    deployments: Times,
 }
 
 /// Milliseconds in ascending order, by the size of the cluster.
@@ -194,7 +188,6 @@ impl Reach {
         }
         self.recoveries.add(reached.nodes, reached.recoveries_ms);
         self.overheads.add(reached.nodes, reached.overhead_ms);
-        self.deployments.add(reached.nodes, reached.deployment_ms);
         // The runs of playbooks have reached nothing, and have no size here.
         self.episodes += usize::from(reached.nodes > 0) + reached.further_episodes;
     }
@@ -204,10 +197,6 @@ impl Guide for Reach {
     fn recovery(&self, nodes: usize) -> Duration {
         let median = self.recoveries.median(nodes);
         median.map_or(RECOVERY[0], |it| it.clamp(RECOVERY[1], RECOVERY[2]))
-    }
-
-    fn deployment(&self, nodes: usize) -> Duration {
-        self.deployments.median(nodes).unwrap_or_default()
     }
 
     /// Empty cells come first, unless waiting for their situation has mostly been in vain.

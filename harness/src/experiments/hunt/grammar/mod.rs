@@ -57,9 +57,6 @@ const RUSH_WITH_LEVEL: f64 = 0.4;
 /// The share of the runs that end with all of `promises.faults`, in their order.
 const OWN_FAULTS: f64 = 0.7;
 
-/// The most episodes of a run by default. Only a new run tries other settings and workloads.
-const EPISODES_MAX: usize = 4;
-
 /// The share of the episodes that have [weather](Role::Weather).
 const WEATHER: f64 = 0.5;
 
@@ -73,8 +70,6 @@ const DRAWS_MAX: usize = 20;
 pub(super) trait Guide {
     /// How long a cluster of this size takes to recover from a crash.
     fn recovery(&self, nodes: usize) -> Duration;
-    /// The time that a run of this size needs until its clients begin.
-    fn deployment(&self, nodes: usize) -> Duration;
     /// How much a kind of fault in a situation is wanted.
     fn weight(&self, situation: &str, kind: &str) -> f64;
 }
@@ -86,17 +81,6 @@ pub(super) struct Order {
     pub(super) number: usize,
     /// The number of episodes, if the user has set it.
     pub(super) episodes: Option<usize>,
-}
-
-impl Order {
-    /// By default, as few as take longer than the deployment.
-    fn episodes(self, guide: &dyn Guide, nodes: usize) -> usize {
-        let wanted = guide
-            .deployment(nodes)
-            .div_duration_f64(acts::length(guide, nodes));
-        self.episodes
-            .unwrap_or((wanted.ceil() as usize).clamp(1, EPISODES_MAX))
-    }
 }
 
 /// What the entries of a run are for.
@@ -282,7 +266,7 @@ impl Grammar {
         let episodes = if is_rush {
             0
         } else {
-            order.episodes(guide, nodes)
+            order.episodes.unwrap_or(1)
         };
         let (entries, outline) = self.faults(&words, nodes, episodes, guide, random)?;
         let plan = draft

@@ -26,12 +26,6 @@ fn order(number: usize, episodes: Option<usize>) -> Order {
 }
 
 #[test]
-fn only_a_cluster_that_is_slow_to_deploy_gets_several_episodes() {
-    let count = |millis| order(0, None).episodes(&Fixed(Duration::from_millis(millis)), 3);
-    assert_eq!([0, 300, 600, 2000].map(count), [1, 1, 2, 4]);
-}
-
-#[test]
 fn the_episodes_of_a_run_have_their_own_faults_and_each_waits_for_a_recovery() {
     let (grammar, mut kinds) = (grammar("etcd", &[]), 0);
     let mut random = ordeal_system::generator::random(1, "test", 0);
@@ -187,10 +181,6 @@ struct Fixed(Duration);
 impl Guide for Fixed {
     fn recovery(&self, _: usize) -> Duration {
         self.0
-    }
-
-    fn deployment(&self, _: usize) -> Duration {
-        50 * self.0
     }
 
     fn weight(&self, situation: &str, _: &str) -> f64 {

@@ -49,7 +49,7 @@ pub(super) struct Acts<'a, R> {
 }
 
 /// An episode ends with the act that takes it beyond this time.
-pub(super) fn length(guide: &dyn Guide, nodes: usize) -> Duration {
+fn length(guide: &dyn Guide, nodes: usize) -> Duration {
     LENGTH.0.max(LENGTH.1 * guide.recovery(nodes))
 }
 
