@@ -157,7 +157,9 @@ impl Property {
             }
             .into(),
         });
-        let descriptions: Vec<&str> = violations.iter().map(|it| &*it.description).collect();
+        let mut descriptions: Vec<&str> = violations.iter().map(|it| &*it.description).collect();
+        // One observation can break several rules.
+        descriptions.dedup();
         let mut property = Property::new(name, Verdict::Invalid, Some(descriptions.join("; ")));
         property.report.anomalies = anomalies.collect();
         property
