@@ -155,6 +155,10 @@ impl Search<'_> {
                 return Ok(true);
             }
         }
+        if self.launcher.is_interrupted() {
+            self.is_unfinished = true;
+            return Ok(false);
+        }
         progress.log(&format!("did not fail in the same way when {what}"));
         Ok(false)
     }
