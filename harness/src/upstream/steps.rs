@@ -181,6 +181,10 @@ impl<'a> Issue<'a> {
         let text = format!("{when}: {}", clip(&what, 1500).replace('`', "\""));
         let mut lines: Vec<String> = text.split("; ").map(|it| format!("{it}.")).collect();
         let entry = fault.entry.map(|at| &self.playbook["faults"][at]);
+        let options = entry.map(|it| &it[&fault.kind]);
+        if options.is_some_and(|it| it == "leader" || it["on"] == "leader") {
+            lines.push("Aim this at the server that leads at that time.".into());
+        }
         if waited_for_call(fault) && entry.is_some_and(|it| it["from"] == "start") {
             lines.push(
                 "Arm this before the first start of the server. Calls count from there.".into(),
