@@ -211,6 +211,15 @@ impl<'a> Issue<'a> {
             self.paragraph(STRACE);
             self.block(calls);
         }
+        let changes = faults.iter().filter(|it| it.kind == "membership");
+        let mut targets = changes.flat_map(|it| &it.targets);
+        if let Some(target) =
+            targets.find_map(|name| self.system.nodes.iter().find(|it| it.name == *name))
+        {
+            let (name, lines) = (escape(&target.name), self.system.portable_changes(target));
+            self.paragraph(&format!("These commands change the members, with {name} as the example. Send them to the leader, if there is one:"));
+            self.block(lines);
+        }
         for (name, _) in self.system.definition.chores.clone() {
             if faults
                 .iter()

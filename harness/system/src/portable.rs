@@ -12,7 +12,7 @@ use minijinja::value::{Serde, Value};
 use ordeal_control::{Call, Session, secrets};
 
 use crate::client::exec::request_line;
-use crate::definition::{Argument, Probe, Query, Request};
+use crate::definition::{Argument, MembersDefinition, Probe, Query, Request};
 use crate::generator::Invocation;
 use crate::{Node, System};
 
@@ -167,6 +167,36 @@ impl System {
         let lines = steps.iter().filter_map(|step| match step {
             Query::Command(command) => Some(self.portable_line(command, node)),
             Query::Http(request) => self.curl(request, node, None),
+        });
+        lines.collect()
+    }
+
+    /// Each change of members that concerns only the target, as a comment and a command for the first node.
+    /// Templates that need an answer are left as they are.
+    pub fn portable_changes(&self, target: &Node) -> Vec<String> {
+        let (node, target) = (self.first_server(), Value::from(Serde(target)));
+        let context = minijinja::context! { target, group => (), ..self.node_context(node) };
+        let changes = self
+            .definition
+            .members
+            .iter()
+            .flat_map(MembersDefinition::changes);
+        let lines = changes.filter(|it| it.0 != "replace").map(|(name, query)| {
+            let line = match query {
+                Query::Command(command) => self
+                    .engine
+                    .command(command, &context)
+                    .ok()
+                    .map(|it| self.line(it)),
+                Query::Http(request) => self
+                    .curl(request, node, Some(&context))
+                    .or_else(|| self.curl(request, node, None)),
+            };
+            format!(
+                "# {name}\n{}",
+                line.as_deref()
+                    .unwrap_or("# this command depends on the list of members")
+            )
         });
         lines.collect()
     }

@@ -52,3 +52,30 @@ fn an_operation_of_a_client_program_can_be_pasted_into_a_shell() {
     assert_contains(&output.stdout, &[r#""type": "ok""#]);
     assert_eq!(output.stderr, "closed\n");
 }
+
+#[test]
+fn a_change_of_members_comes_with_its_request_and_its_aim() {
+    let Some(lab) = Lab::up("changed", 3) else {
+        return;
+    };
+    let system = "{extends: raft-node, state: {command: [echo, '{{ node.id }}'], http: null, answer: '[1, text]'}}";
+    lab.folder.write("own.yaml", system);
+    let playbook = "{name: own, system: {use: ./own.yaml}, nodes: 3,
+        time: {before: 1s, during: 1s, after: 1s}, workloads: [{kind: register, clients: 3, rate: 30/s}],
+        faults: [{membership: {do: remove, on: leader}, from: recovery}]}";
+    lab.run(playbook).exits(1);
+    let issue = lab.ordeal("report --upstream").exits(0).stdout;
+    let removed = lab.results()["faults"][0]["targets"][0].clone();
+    let request = format!(
+        r#"{{"remove":{}}}"#,
+        &removed.as_str().expect("a node")[1..]
+    );
+    assert_contains(
+        &issue,
+        &[
+            &request,
+            "the server that leads",
+            "ask each server:\n\n    echo 1",
+        ],
+    );
+}
