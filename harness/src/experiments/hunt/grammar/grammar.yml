@@ -45,7 +45,7 @@ faults:
     weight: 6
     fault: {disk: {on: NODES, fail: {any: [write, write, fsync, fsync, create, rename]}, nth: {from: 1, to: 10}, error: {any: [eio, enospc]}}}
   - {role: error, weight: 2, fault: {disk: {on: NODES, full: true}}}
-  - {role: step, weight: 1, fault: {restart: {on: NODES, between: 100ms}}}
+  - {role: step, weight: 1, like: kill, fault: {restart: {on: NODES, between: 100ms}}}
   - {role: step, weight: 4, fault: {membership: transfer}}
   - {role: step, weight: 2, fault: &remove {membership: {do: remove, on: NODES}}, undo: [{membership: add}]}
   - {role: step, weight: 2, fault: *remove, undo: [{membership: {do: add, join: vote-at-once}}]}

@@ -280,3 +280,9 @@ fn steering_aims_at_more_pairs_of_situation_and_fault() {
         "{steered:?}, {blind:?}"
     );
 }
+
+#[test]
+fn a_system_that_need_not_survive_kills_gets_no_overlapping_restarts() {
+    let has_restarts = |system| grammar(system, &[]).fault_kinds().any(|it| it == "restart");
+    assert!(has_restarts("etcd") && !has_restarts("galera"));
+}
