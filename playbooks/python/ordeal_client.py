@@ -31,6 +31,8 @@ import socket
 import sys
 import threading
 
+_WAITING_MAX = 256                # well below the usual limit of open files
+
 
 class Fail(Exception):
     """The operation did not take effect, and never will. With `reconnect`, the next operation gets a
@@ -112,15 +114,36 @@ def serve(make):
         poll.register(server, select.POLLIN)
         # Ordeal keeps stdin open for as long as it lives.
         poll.register(0, select.POLLHUP)
-        while not dict(poll.poll()).get(0, 0) & select.POLLHUP:
-            connection, _ = server.accept()
+        waiting: "list[socket.socket]" = []
+        while not dict(poll.poll(0 if waiting else None)).get(0, 0) & select.POLLHUP:
+            connection = _newest(server, waiting)
+            if connection is None:
+                continue
             if os.fork() == 0:
-                server.close()
+                for other in [server, *waiting]:
+                    other.close()
                 signal.signal(signal.SIGCHLD, signal.SIG_DFL)
                 threading.Thread(target=end_with, args=[connection], daemon=True).start()
                 converse(make, errors, connection.makefile("r"), connection.makefile("w"))
                 os._exit(0)
             connection.close()
+
+
+def _newest(server: socket.socket, waiting: "list[socket.socket]") -> "socket.socket | None":
+    """Takes the newest connection that is still open. Each timeout makes a new one, so a busy machine
+    that served the oldest first might never again answer in time."""
+    while len(waiting) < _WAITING_MAX and _has_event(server, select.POLLIN):
+        waiting.append(server.accept()[0])
+    for closed in [it for it in waiting if _has_event(it, select.POLLRDHUP)]:
+        waiting.remove(closed)
+        closed.close()
+    return waiting.pop() if waiting else None
+
+
+def _has_event(endpoint: socket.socket, event: int) -> bool:
+    poll = select.poll()
+    poll.register(endpoint, event)
+    return bool(poll.poll(0))
 
 
 def end_with(connection):

@@ -27,6 +27,7 @@ mod own_workload;
 mod playbook_schema;
 mod playbook_typed;
 mod playbook_verbs;
+mod python_client;
 mod readme;
 mod release;
 mod run_campaign;

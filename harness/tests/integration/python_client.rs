@@ -1,0 +1,69 @@
+//! The Python module for client programs.
+
+use std::io::{BufRead, BufReader, Write};
+use std::os::unix::net::UnixStream;
+use std::process::{Command, Stdio};
+
+use crate::support::{Folder, repository, wait_until};
+
+/// Answers with the number of its process. The first one is held back until the file `go` exists.
+const CLIENT: &str = r#"
+import os, time, ordeal_client
+
+forks = []
+
+def count():
+    forks.append(open("held", "w"))
+    while not os.path.exists("go"):
+        time.sleep(0.01)
+
+class Client(ordeal_client.Client):
+    def read(self, op):
+        return len(forks)
+
+os.register_at_fork(before=count)
+ordeal_client.serve(Client)
+"#;
+
+#[test]
+fn a_backlog_is_served_newest_first_and_without_the_connections_that_have_timed_out() {
+    let folder = Folder::new();
+    let mut program = Command::new("python3")
+        .args(["-B", "-c", CLIENT])
+        .env("PYTHONPATH", repository("playbooks/python"))
+        .env("ORDEAL_SOCKET", "socket")
+        .current_dir(folder.path())
+        .stdin(Stdio::piped())
+        .spawn()
+        .expect("Python");
+    let connect = || UnixStream::connect(folder.join("socket")).ok();
+    let mut first = None;
+    wait_until("it listens", || {
+        first = connect();
+        first.is_some()
+    });
+    wait_until("it is busy", || folder.join("held").exists());
+    let older = connect();
+    // Unlike closing, this also works while another test's child holds a copy of the socket.
+    connect()
+        .expect("a connection")
+        .shutdown(std::net::Shutdown::Both)
+        .expect("it is open");
+    let newer = connect();
+    folder.write("go", "");
+
+    let numbers = [first, newer, older].map(|connection| {
+        let (mut connection, mut line) = (connection.expect("a connection"), String::new());
+        writeln!(
+            connection,
+            r#"{{"workload": "kv", "f": "read", "node": null}}"#
+        )
+        .expect("it is open");
+        BufReader::new(connection)
+            .read_line(&mut line)
+            .expect("an answer");
+        serde_json::from_str::<serde_json::Value>(&line).expect("JSON")["value"].clone()
+    });
+    assert!(program.wait().expect("it ends with its input").success());
+    assert_eq!(numbers, [1, 2, 3]);
+}
