@@ -305,10 +305,13 @@ fn shipped_playbooks_and_the_python_module_stay() {
             .filter(|it| !it.is_empty())
             .nth(1);
         let name = name.unwrap_or_default();
+        if name.starts_with('_') {
+            continue;
+        }
         if line.starts_with("class ") || line.starts_with("def ") {
             class = name;
             items.insert(format!("ordeal_client.{name}"));
-        } else if line.starts_with("    def ") && !name.starts_with('_') {
+        } else if line.starts_with("    def ") {
             items.insert(format!("ordeal_client.{class}.{name}"));
         }
     }
