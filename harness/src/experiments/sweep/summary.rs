@@ -198,7 +198,7 @@ impl Summary {
         };
         let summary = Summary {
             findings: vec![finding.shown_by(recorded.path(), results)],
-            notes: vec!["no state was tried, because the recorded run is invalid".into()],
+            notes: vec!["no state was tried, because the recorded run is invalid; another --seed records a new one".into()],
             ..Summary::default()
         };
         summary.store(folder, plan, recorded)

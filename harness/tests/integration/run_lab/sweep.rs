@@ -40,9 +40,24 @@ fn sweep(lab: &Lab, flaw: &str, more: &str, code: i32) -> Value {
     serde_json::from_str(&lab.ordeal(&line).exits(code).stdout).expect("a summary")
 }
 
+/// A sweep that finds a flaw, and has tried states for that. The kill of the recorded run can hit the flaw by
+/// chance, which rightly ends a sweep before its first state.
+fn sweep_of_states(lab: &Lab, flaw: &str) -> Value {
+    for _ in 0..8 {
+        let summary = sweep(lab, flaw, "--models kill,ext4 --fail-fast --for 1h", 1);
+        if summary["findings"][0]["run"] != summary["recorded_run"] {
+            return summary;
+        }
+        assert_eq!(flaw, "in-place", "a kill cannot show it: {summary:#}");
+        assert_contains(&summary["notes"].to_string(), &["another --seed"]);
+        std::fs::remove_dir_all(lab.folder.join("store")).expect("the store can be removed");
+    }
+    panic!("every recorded run was invalid");
+}
+
 /// The first finding of a flaw.
 fn finding(lab: &Lab, flaw: &str, model: &str, call: &str) -> Value {
-    let summary = sweep(lab, flaw, "--models kill,ext4 --fail-fast --for 1h", 1);
+    let summary = sweep_of_states(lab, flaw);
     let finding = summary["findings"][0].clone();
     assert_eq!(finding["model"], model, "{summary:#}");
     assert_contains(finding["fault"].as_str().expect("a text"), &[call]);
