@@ -1,6 +1,6 @@
 name: nats-members
 about: >-
-  A fourth server joins NATS JetStream, the leadership moves, and one of the first three servers is
+  The leadership of NATS JetStream moves, a fourth server joins, and one of the first three servers is
   removed, so its replica of the stream moves, too. No acknowledged message may be lost.
 
 system: {use: nats, with: {sync_interval: always}}
@@ -10,8 +10,8 @@ time: {before: 2s, during: 25s, after: 12s}
 workloads:
   - {kind: log, clients: 1n, keys: 2, rate: 50/s, mix: {send: 30, poll: 1}}
 faults:
-  - {membership: {do: add, join: vote-at-once}, at: 1s}
-  - {membership: transfer, at: 8s}
+  - {membership: transfer, at: 1s}     # a new server has no replica, so it could not lead
+  - {membership: {do: add, join: vote-at-once}, at: 8s}
   - {membership: {do: remove, on: n1}, at: 15s}
 expect:
   ok: {during: {send: 100}}
