@@ -23,7 +23,9 @@ use serde_json::Value;
 use crate::report::{Report, Room, escape, many, notable_logs, paragraphs, plain, text};
 use crate::store;
 use crate::verdict::failure::Failure;
-use crate::verdict::{AVAILABILITY, CRASHES, INVARIANTS, Property, RECOVERY, REPLICAS, Results};
+use crate::verdict::{
+    AVAILABILITY, CRASHES, INVARIANTS, Property, RECOVERY, REPLICAS, RaftRule, Results,
+};
 
 /// Begins the steps of a proof that quote a log.
 const LOGGED: &str = "log: ";
@@ -161,7 +163,11 @@ impl Issue<'_> {
                 "{} What was acknowledged must outlast the faults below.",
                 kind.about()
             ),
-            None => promise_of(&property.name),
+            None => self
+                .broken_rules()
+                .fold(promise_of(&property.name), |text, rule| {
+                    format!("{text} {}", rule.demand)
+                }),
         };
         let source = match &definition.promises.documented {
             Some(place) if is_url(place) => format!("It is promised in <{place}>."),
@@ -253,7 +259,36 @@ impl Issue<'_> {
         if let Some(command) = command {
             self.paragraph(text);
             self.block([command]);
+            self.watched_values();
         }
+    }
+
+    fn broken_rules(&self) -> impl Iterator<Item = RaftRule> {
+        let anomalies = self.property.report.anomalies.iter();
+        anomalies
+            .filter(|_| self.property.name == INVARIANTS)
+            .filter_map(|it| RaftRule::named(&it.name))
+    }
+
+    /// Says where a server's answer has the values of the broken rules.
+    fn watched_values(&mut self) {
+        let names: BTreeSet<_> = self.broken_rules().flat_map(|it| it.values).collect();
+        let Some(raft) = self
+            .system
+            .definition
+            .raft
+            .as_ref()
+            .filter(|_| !names.is_empty())
+        else {
+            return;
+        };
+        let values = names
+            .iter()
+            .filter_map(|name| Some(format!("  {name} = {}", raft.answers.get(**name)?)));
+        let mut lines = vec![format!("for item in {}:", raft.groups)];
+        lines.extend(values);
+        self.paragraph("Watch these values. The answer is `text`, or parsed `json`, and each `item` is a Raft group:");
+        self.block(lines);
     }
 
     fn logs(&mut self) {

@@ -13,6 +13,7 @@ pub(crate) mod excuses;
 pub mod failure;
 mod faults;
 mod findings;
+mod raft_rules;
 
 use std::collections::BTreeMap;
 
@@ -28,6 +29,7 @@ pub use assertions::{AssertionKind, AssertionRecord, AssertionResult, Evaluation
 pub use commands::CommandRecord;
 pub(crate) use details::{Ground, Sighting};
 pub use faults::{Behaviour, Excuse, FaultRecord, Leadership, Settled, TurnOutcome};
+pub(crate) use raft_rules::RaftRule;
 
 /// Why the results of a run that is in progress are incomplete.
 pub const STILL_RUNNING: &str = "the run is still in progress";

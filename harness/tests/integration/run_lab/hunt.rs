@@ -42,7 +42,14 @@ fn a_hunt_finds_a_broken_invariant_and_resumes() {
     assert_contains(&without_name, &["run `ordeal runs` for a list"]);
     let run = finding["smallest"]["run"].as_str().expect("a name");
     let issue = lab.ordeal("report --upstream").arg(run).exits(0).stdout;
-    assert_contains(&issue, &["curl -X GET http://127.0.0.1:7000/status"]);
+    assert_contains(
+        &issue,
+        &[
+            "curl -X GET http://127.0.0.1:7000/status",
+            "never forgets a vote",
+            "synced-vote = item",
+        ],
+    );
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use serde_json::{Map, Value};
 
 use super::rules::{Invariants, Sample};
+use crate::verdict::RaftRule;
 
 const HEALTHY: &str = "id: 1, term: 2, leader: 1, vote: 1, commit: 5, last: 9, terms: [[1, 1], [2, 2]], \
     voters: [1, 2, 3], voters-index: 1, disk: a, synced-term: 2, synced-vote: 1, synced-index: 5, \
@@ -31,6 +32,15 @@ fn broken(samples: &[&str]) -> String {
         }
     }
     let names: Vec<&str> = invariants.violations.iter().map(|it| it.name).collect();
+    for name in &names {
+        let rule = RaftRule::named(name).expect("each rule is explained");
+        assert!(
+            rule.values
+                .iter()
+                .all(|it| parse(HEALTHY).contains_key(*it)),
+            "{name}"
+        );
+    }
     names.join(" ")
 }
 
