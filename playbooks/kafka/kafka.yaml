@@ -88,6 +88,29 @@ version: {command: ["true"], answer: version}
 ready: {command: [sh, /var/lib/ordeal/kafka-admin.sh, status], answer: node.id in json.brokers, within: 120s}
 leader: {command: [sh, /var/lib/ordeal/kafka-admin.sh, status], answer: json.leader}
 
+# The records in a broker's files. Replicas that end with the same offset and leader epoch must have the same bytes.
+state:
+  command:
+    - /usr/bin/python3
+    - -Sc
+    - |
+      import hashlib, json, pathlib, struct
+      positions, digest = [], hashlib.sha256()
+      for partition in sorted(pathlib.Path("/var/lib/ordeal/kafka").glob("log-[0-9]*")):
+          batches = []
+          for segment in sorted(partition.glob("*.log")):
+              data = memoryview(segment.read_bytes())
+              while len(data) >= 16:
+                  offset, length, epoch = struct.unpack_from(">qii", data)
+                  if not 0 < length <= len(data) - 12:
+                      break
+                  digest.update(data[:12 + length])
+                  batches.append(f"{offset}@{epoch}")
+                  data = data[12 + length:]
+          positions.append(f"{partition.name}:{'-'.join(batches[:1] + batches[-1:])}")
+      print(json.dumps([" ".join(positions) or "no partition on {{ node.name }}", digest.hexdigest()]))
+  answer: json
+
 once:
   init: [[sh, /var/lib/ordeal/kafka-admin.sh, create]]
 

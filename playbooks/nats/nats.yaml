@@ -71,6 +71,32 @@ leader:                         # of each stream; before there are any, that of 
     json.account_details[0].stream_detail | sort(attribute="name") | map(attribute="cluster.leader") if json.streams
     else json.meta_cluster.leader
 
+# The number and the size of each stream's messages. Work queues are left out: their messages are removed outside
+# the stream's own log. Without /raftz, which early versions lack, a server has no position to compare.
+state:
+  command:
+    - /usr/bin/python3
+    - -Sc
+    - |
+      import http.client, json
+      def get(path):
+          server = http.client.HTTPConnection("{{ node.address }}:{{ monitor_port }}", timeout=2)
+          server.request("GET", path)
+          answer = server.getresponse()
+          return json.load(answer) if answer.status == 200 else {}
+      before, local, after = map(get, ["/raftz?acc=$G", "/jsz?streams=1&config=1&raft=1", "/raftz?acc=$G"])
+      streams = [it for account in local.get("account_details", []) for it in account.get("stream_detail", [])]
+      positions, sizes = [], []
+      for stream in sorted(streams, key=lambda it: it["name"]):
+          if stream["config"]["retention"] == "limits":
+              groups = [it.get("$G", {}).get(stream.get("stream_raft_group"), {}) for it in (before, after)]
+              index, *others = {it.get(key) for it in groups for key in ("committed", "applied")}
+              is_settled = index is not None and not others
+              positions.append(f"{stream['name']}:{index if is_settled else 'unknown on {{ node.name }}'}")
+              sizes.append([stream["state"][key] for key in ("messages", "bytes", "last_seq")])
+      print(json.dumps([" ".join(positions) or "no stream on {{ node.name }}", sizes]))
+  answer: json
+
 members:                        # of the group that manages JetStream
   starts: when-added
   view:

@@ -75,6 +75,30 @@ leader:
             get-master-addr-by-name, ordeal]
   answer: text | split | first
 
+# A script reads the position and the data at one moment. Keys that expire are left out.
+state:
+  command:
+    - *cli
+    - -h
+    - "{{ node.address }}"
+    - -p
+    - "{{ port }}"
+    - eval
+    - |
+      local info, keys, hash = redis.call('info', 'replication'), redis.call('keys', '*'), ''
+      if info:find('master_link_status:down') then return redis.error_reply('it has no primary') end
+      table.sort(keys)
+      for _, key in ipairs(keys) do
+        local kind, value = redis.call('type', key).ok, ''
+        if kind == 'string' then value = redis.call('get', key) end
+        if kind == 'list' then value = redis.call('lrange', key, 0, -1) end
+        if kind == 'set' then value = redis.call('smembers', key); table.sort(value) end
+        if redis.call('ttl', key) == -1 then hash = redis.sha1hex(cjson.encode({hash, key, kind, value})) end
+      end
+      return cjson.encode({info:match('master_replid:(%x+)') .. ':' .. info:match('master_repl_offset:(%d+)'), hash})
+    - "0"
+  answer: json
+
 chores:
   rewrite-log: [[*cli, -e, -h, "{{ node.address }}", -p, "{{ port }}", bgrewriteaof]]
 

@@ -24,6 +24,21 @@ fn the_gallery_shows_that_redis_loses_writes_unless_it_syncs_them() {
 }
 
 #[test]
+fn a_changed_replica_is_found_although_no_client_reads_it() {
+    let Some(lab) = Lab::up("replica", 3) else {
+        return;
+    };
+    for (command, verdict, code) in [("SISMEMBER", "valid", 0), ("SADD", "invalid", 1)] {
+        let line = format!("run canary/redis-changed-replica --json --set command={command}");
+        let results = lab.ordeal(&line).exits(code).json();
+        let properties = results["properties"].as_array().expect("a list");
+        let named = |name| properties.iter().find(|it| it["name"] == name).expect(name);
+        assert_eq!(named("set")["verdict"], "valid", "{results}");
+        assert_eq!(named("replicas")["verdict"], verdict, "{results}");
+    }
+}
+
+#[test]
 fn an_upgrade_that_ends_a_node_is_not_valid_and_spares_the_others() {
     let Some(lab) = Lab::up("upgrade", 3) else {
         return;

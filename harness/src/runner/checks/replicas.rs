@@ -24,6 +24,9 @@ type State<'a> = (&'a str, &'a str, &'a str);
 /// Asks the members until all of them are at the same position. Returns the reason instead if they
 /// cannot be compared: lagging is not a violation.
 pub(crate) async fn compare(probes: &Probes, members: &[&Node]) -> Result<Property, String> {
+    if members.len() < 2 {
+        return Err("the cluster has only one member".to_owned());
+    }
     let start = Instant::now();
     let mut has_answer = false;
     loop {
@@ -42,9 +45,6 @@ pub(crate) async fn compare(probes: &Probes, members: &[&Node]) -> Result<Proper
         }
         let is_level = known.windows(2).all(|two| two[0].1 == two[1].1);
         if known.len() == members.len() && is_level {
-            if members.len() < 2 {
-                return Err("the cluster has only one member".to_owned());
-            }
             return Ok(Property::new(REPLICAS, Verdict::Valid, None));
         }
         if start.elapsed() >= CATCH_UP_TIMEOUT {
