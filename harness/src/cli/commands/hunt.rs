@@ -112,7 +112,7 @@ impl Hunt {
             shard: self.shard.number,
             confirm: self.confirm,
             labs: self.labs.map_or_else(room::labs_max, usize::from),
-            episodes: self.episodes.map(usize::from),
+            episodes: self.episodes.map_or(1, usize::from),
             goal: if self.fail_fast {
                 Goal::First
             } else {

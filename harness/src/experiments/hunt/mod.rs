@@ -73,8 +73,8 @@ pub(crate) struct Options {
     pub(crate) confirm: u32,
     /// The most labs that search side by side.
     pub(crate) labs: usize,
-    /// The number of episodes in each generated run. By default, it depends on the time that a deployment takes.
-    pub(crate) episodes: Option<usize>,
+    /// The number of episodes in each generated run.
+    pub(crate) episodes: usize,
     /// Regular expressions for the findings that need not be shrunk, and do not fail the hunt.
     pub(crate) known: Vec<String>,
     pub(crate) goal: Goal,

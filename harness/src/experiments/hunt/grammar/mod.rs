@@ -1,6 +1,6 @@
 //! Generates the episodes of a hunt that has only a system file.
 //!
-//! Each run draws a size of cluster, settings and a few workloads. It has one episode, or several if it is slow to deploy.
+//! Each run draws a size of cluster, settings and a few workloads. It has one episode, unless the user asks for more.
 //! Each episode draws a few kinds of faults, and leaves the rest out (swarm testing). A fault that is always present
 //! can keep a system from the state that another needs.
 //!
@@ -79,8 +79,7 @@ pub(super) trait Guide {
 pub(super) struct Order {
     /// The index of the run in its hunt.
     pub(super) number: usize,
-    /// The number of episodes, if the user has set it.
-    pub(super) episodes: Option<usize>,
+    pub(super) episodes: usize,
 }
 
 /// What the entries of a run are for.
@@ -263,11 +262,7 @@ impl Grammar {
         let words: Vec<&Word> = words
             .filter(|it| !has_watch || it.kind() != "chore")
             .collect();
-        let episodes = if is_rush {
-            0
-        } else {
-            order.episodes.unwrap_or(1)
-        };
+        let episodes = if is_rush { 0 } else { order.episodes };
         let (entries, outline) = self.faults(&words, nodes, episodes, guide, random)?;
         let plan = draft
             .with("workloads", workloads)

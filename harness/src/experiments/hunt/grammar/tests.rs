@@ -14,14 +14,14 @@ fn grammar(system: &str, set: &[(&str, &str)]) -> Grammar {
 
 fn episodes(grammar: &Grammar, guide: &dyn Guide, count: usize) -> Vec<(Plan, Vec<Aim>)> {
     let mut random = ordeal_system::generator::random(1, "test", 0);
-    let drawn = (0..count).map(|number| grammar.draw(order(number, Some(1)), guide, &mut random));
+    let drawn = (0..count).map(|number| grammar.draw(order(number, 1), guide, &mut random));
     drawn
         .map(|it| it.unwrap_or_else(|why| panic!("{why:#}")))
         .map(|(plan, outline)| (plan, outline.aims))
         .collect()
 }
 
-fn order(number: usize, episodes: Option<usize>) -> Order {
+fn order(number: usize, episodes: usize) -> Order {
     Order { number, episodes }
 }
 
@@ -30,7 +30,7 @@ fn the_episodes_of_a_run_have_their_own_faults_and_each_waits_for_a_recovery() {
     let (grammar, mut kinds) = (grammar("etcd", &[]), 0);
     let mut random = ordeal_system::generator::random(1, "test", 0);
     for number in 0..10 {
-        let drawn = grammar.run(order(number, Some(6)), &Reach::default(), &mut random);
+        let drawn = grammar.run(order(number, 6), &Reach::default(), &mut random);
         let (plan, outline) = drawn.unwrap();
         for start in &outline.starts[1..] {
             assert_eq!(
@@ -260,7 +260,7 @@ fn steering_aims_at_more_pairs_of_situation_and_fault() {
         let (mut reach, mut pairs) = (Reach::default(), BTreeSet::new());
         for number in 0..60 {
             let mut random = ordeal_system::generator::random(seed, "test", number as u64);
-            let drawn = grammar.draw(order(number, Some(1)), &reach, &mut random);
+            let drawn = grammar.draw(order(number, 1), &reach, &mut random);
             let (plan, outline) = drawn.unwrap();
             for aim in outline.aims {
                 let kind = plan.loaded.playbook.faults[aim.entry].fault.kind();
