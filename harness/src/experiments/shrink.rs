@@ -12,7 +12,7 @@ use crate::report::many;
 use crate::runner::Plan;
 use crate::store::RunFolder;
 use crate::verdict::failure::Failure;
-use crate::verdict::{FaultRecord, Results, TurnOutcome};
+use crate::verdict::{FaultRecord, Results};
 
 /// A shortened run continues for this long after the violation.
 const AFTER_PROOF: Duration = Duration::from_secs(1);
@@ -321,9 +321,8 @@ impl Search<'_> {
 fn struck_until(records: &[FaultRecord], time: Duration) -> Vec<bool> {
     let mut records: Vec<_> = records.iter().filter(|it| !it.is_left_out()).collect();
     records.sort_by_key(|it| it.entry);
-    let has_struck = |it: &FaultRecord| {
-        it.outcome() != TurnOutcome::Skipped && Duration::from_nanos(it.start_ns) <= time
-    };
+    let has_struck =
+        |it: &FaultRecord| it.has_struck() && Duration::from_nanos(it.start_ns) <= time;
     records.into_iter().map(has_struck).collect()
 }
 
@@ -379,7 +378,7 @@ mod tests {
 
     #[test]
     fn faults_that_were_skipped_or_came_after_the_proof_are_idle() {
-        use TurnOutcome::{Effective, Skipped, Uncertain};
+        use crate::verdict::TurnOutcome::{Effective, Skipped, Uncertain};
         let turns = [
             (4, 9, Effective),
             (0, 1, Effective),

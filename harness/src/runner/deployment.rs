@@ -25,7 +25,6 @@ use super::tally::Tally;
 use super::{Deployed, RunContext, calls, first_start, phases, setup};
 use crate::clock::clock_offset_ms;
 use crate::store::record::RunRecord;
-use crate::verdict::TurnOutcome;
 
 const NOT_DEPLOYED: &str = "cannot deploy the system";
 
@@ -151,10 +150,7 @@ fn notice_reboots(
             .is_some_and(|it| !after[*host].starts_with(it))
     };
     let hosts = names::join(after.keys().filter(is_new), ", ");
-    let mut turns = seen
-        .faults
-        .iter()
-        .filter(|it| it.outcome() != TurnOutcome::Skipped);
+    let mut turns = seen.faults.iter().filter(|it| it.has_struck());
     if !hosts.is_empty() && !turns.any(|it| it.strain() == Strain::Operator) {
         let what = format!("{hosts} rebooted or was replaced during the run");
         seen.errors.insert(

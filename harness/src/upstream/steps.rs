@@ -213,9 +213,7 @@ impl<'a> Issue<'a> {
         }
         let changes = faults.iter().filter(|it| it.kind == "membership");
         let mut targets = changes.flat_map(|it| &it.targets);
-        if let Some(target) =
-            targets.find_map(|name| self.system.nodes.iter().find(|it| it.name == *name))
-        {
+        if let Some(target) = targets.find_map(|name| self.system.node(name)) {
             let (name, lines) = (escape(&target.name), self.system.portable_changes(target));
             self.paragraph(&format!("These commands change the members, with {name} as the example. Send them to the leader, if there is one:"));
             self.block(lines);

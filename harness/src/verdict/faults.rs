@@ -132,7 +132,7 @@ impl FaultRecord {
         // An operator's command that was refused is no fault, not even a missed one.
         records.retain(|it| it.is_effective() || it.kind != super::BY_HAND);
         records.sort_by_key(|it| {
-            let never_began = it.start_ns == 0 && it.outcome() == TurnOutcome::Skipped;
+            let never_began = it.start_ns == 0 && !it.has_struck();
             (never_began, it.start_ns)
         });
         records
@@ -181,6 +181,11 @@ impl FaultRecord {
 
     pub fn is_effective(&self) -> bool {
         self.outcome() == TurnOutcome::Effective
+    }
+
+    /// True if the fault was installed, or may have been, even without an effect.
+    pub(crate) fn has_struck(&self) -> bool {
+        self.outcome() != TurnOutcome::Skipped
     }
 
     /// The fault with its options. None for an operator's command.

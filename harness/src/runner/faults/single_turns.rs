@@ -65,7 +65,7 @@ impl Board {
     /// The number of turns with `read_back` that have struck, and whether one of them still lasts.
     pub(crate) fn read_backs(&self) -> (usize, bool) {
         let turns = self.turns.iter();
-        let mut struck = turns.filter(|it| it.entry.when.read_back && it.has_struck());
+        let mut struck = turns.filter(|it| it.entry.when.read_back && it.record.has_struck());
         (
             struck.clone().count(),
             struck.any(|it| it.stage < Stage::Over),
@@ -79,12 +79,6 @@ impl Board {
             |at: usize| self.turns[at].entry.when.from == Some(Cue::Previous) && has_begun(at - 1);
         let mut turns = self.turns.iter().enumerate();
         turns.any(|(at, it)| it.stage < Stage::Over && (has_begun(at) || follows(at)))
-    }
-}
-
-impl Turn {
-    fn has_struck(&self) -> bool {
-        self.record.outcome() != TurnOutcome::Skipped
     }
 }
 
@@ -158,12 +152,17 @@ impl SingleTurns {
     /// The number of turns that have struck.
     pub(crate) fn struck(&self) -> usize {
         let board = self.shared.board.borrow();
-        board.turns.iter().filter(|it| it.has_struck()).count()
+        board
+            .turns
+            .iter()
+            .filter(|it| it.record.has_struck())
+            .count()
     }
 
     /// Waits until more than a number of turns have struck.
     pub(crate) async fn strike(&self, before: usize) {
-        let has_more = |it: &Board| it.turns.iter().filter(|it| it.has_struck()).count() > before;
+        let has_more =
+            |it: &Board| it.turns.iter().filter(|it| it.record.has_struck()).count() > before;
         self.shared.wait(has_more).await;
     }
 
@@ -250,7 +249,7 @@ impl Shared {
             Some(Cue::Previous) => {
                 self.wait(|it| it.turns[at - 1].stage >= Stage::Installed)
                     .await;
-                if !self.board.borrow().turns[at - 1].has_struck() {
+                if !self.board.borrow().turns[at - 1].record.has_struck() {
                     return false;
                 }
             }
@@ -308,7 +307,7 @@ impl Shared {
                 .when
                 .after
                 .as_ref()
-                .filter(|_| turn.record.start_ns == 0 && !turn.has_struck())
+                .filter(|_| turn.record.start_ns == 0 && !turn.record.has_struck())
                 && !turn.record.is_left_out()
             {
                 turn.record.description = format!("skipped: condition never met: {after}");
