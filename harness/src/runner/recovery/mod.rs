@@ -5,6 +5,7 @@
 //! [`checks::recovery`](super::checks::recovery) judges what was seen.
 
 mod member;
+mod own_waits;
 mod pace;
 
 use std::sync::Arc;
@@ -21,6 +22,7 @@ use super::{Deployed, RunContext};
 use crate::playbook::Tolerance;
 use crate::verdict::{Behaviour, FaultRecord, OVERLOADED, excuses};
 use member::{Duty, Member, State};
+use own_waits::{OwnWaits, THREADS};
 
 /// Clients get at least this long to be served again, since they need time to reconnect.
 const SERVICE_TIME_MIN: Duration = Duration::from_secs(10);
@@ -57,6 +59,8 @@ pub(super) struct Recovery<'a> {
     late: Option<Problem>,
     /// The time for which the harness itself did not get to run.
     lag: Duration,
+    /// As they were when the first operation had timed out.
+    own_waits: Option<OwnWaits>,
 }
 
 /// The nodes that are members. Without a configuration, those that began as members or were added.
@@ -119,6 +123,7 @@ impl<'a> Recovery<'a> {
             stated: times.max().unwrap_or_default(),
             late: None,
             lag: Duration::ZERO,
+            own_waits: None,
         };
         if recovery.may_start() {
             join_all(
@@ -295,6 +300,10 @@ impl<'a> Recovery<'a> {
     }
 
     async fn sample(&mut self, unserved: &[Unserved]) {
+        if unserved.iter().any(|it| it.has_timed_out) {
+            self.own_waits
+                .get_or_insert_with(|| OwnWaits::read(THREADS));
+        }
         let pending = self
             .members
             .iter_mut()
@@ -479,9 +488,9 @@ impl<'a> Recovery<'a> {
             }
             Some(State::Ready) => {
                 let own = unserved.iter().filter(|it| it.node == Some(member.index));
-                return Some(self.problem_of_service(
-                    own.max_by_key(|it| it.is_proven && !it.has_other_cause)?,
-                ));
+                return Some(
+                    self.problem_of_service(own.max_by_key(|it| self.doubt_about(it).is_none())?),
+                );
             }
             None | Some(State::Exited) => {
                 format!("{name} has exited, and is not running after the faults")
@@ -521,20 +530,31 @@ impl<'a> Recovery<'a> {
             },
             seconds,
         ) = (unserved, self.healed.elapsed().as_secs_f64());
-        let doubt = if unserved.has_other_cause {
-            Some("the client, or the size of the data, may be the cause".to_owned())
-        } else {
-            (!unserved.is_proven).then(|| "too few operations were tried to be sure".to_owned())
-        };
         Problem {
             node,
             description: format!(
                 "{subject} {access} {seconds:.0} s after the faults: all {failures} of the workload \
                  {workload} failed, the last with {error:?}"
             ),
-            doubt,
+            doubt: self.doubt_about(unserved),
             time_ns: self.recorder.now_ns(),
             ..Problem::default()
+        }
+    }
+
+    /// Why the system may not be to blame for operations that fail.
+    fn doubt_about(&self, unserved: &Unserved) -> Option<String> {
+        if unserved.has_other_cause {
+            Some("the client, or the size of the data, may be the cause".into())
+        } else if unserved.has_timed_out
+            && let Some(earlier) = &self.own_waits
+            && let Some(wait) = OwnWaits::read(THREADS).starvation_since(earlier)
+        {
+            Some(format!(
+                "{OVERLOADED}: Ordeal waited {wait:.0?} for each turn on a processor"
+            ))
+        } else {
+            (!unserved.is_proven).then(|| "too few operations were tried to be sure".into())
         }
     }
 }

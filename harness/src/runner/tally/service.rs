@@ -64,8 +64,9 @@ pub(crate) struct Unserved {
     pub(crate) access: Access,
     pub(crate) failures: u64,
     pub(crate) last_ns: u64,
-    /// The last error.
+    /// The last error, and whether it was a timeout.
     pub(crate) error: String,
+    pub(crate) has_timed_out: bool,
     /// False while the failures are too few, or too old, to blame the system.
     pub(crate) is_proven: bool,
     /// True if the cause can be the client, or the size of the data.
@@ -217,6 +218,7 @@ impl Service {
             failures: count,
             last_ns: last.last_ns,
             error: last.error.clone(),
+            has_timed_out: last.has_timed_out,
             is_proven: count >= FAILURES_MIN
                 && last.last_ns - first_ns >= FAILING_NS_MIN
                 && is_recent(last.last_ns),

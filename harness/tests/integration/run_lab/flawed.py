@@ -51,6 +51,8 @@ class Handler(BaseHTTPRequestHandler):
         value = json.loads(self.rfile.read(int(self.headers["content-length"])))
         if flaw == "read-only":
             return self.answer(503, None)
+        if flaw == "writes-hang":
+            threading.Event().wait()
         with lock:
             if self.path == "/queue":
                 queue.append(value)

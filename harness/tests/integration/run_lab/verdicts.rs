@@ -113,10 +113,12 @@ fn a_server_that_keeps_exiting_or_panics_once_is_invalid() {
 #[test]
 fn a_server_that_is_ready_but_takes_no_writes_has_not_recovered() {
     let Some(lab) = lab("read-only") else { return };
-    let output = run(&lab, PLAYBOOK, "read-only");
-    assert_contains(&output.stdout, &["n1 does not serve writes"]);
-    let is_overloaded = output.stdout.contains("the machine was overloaded");
-    output.exits(if is_overloaded { 2 } else { 1 });
+    for flaw in ["read-only", "writes-hang"] {
+        let output = run(&lab, PLAYBOOK, flaw);
+        assert_contains(&output.stdout, &["n1 does not serve writes"]);
+        let is_overloaded = output.stdout.contains("the machine was overloaded");
+        output.exits(if is_overloaded { 2 } else { 1 });
+    }
 }
 
 /// The servers replicate nothing, so only their recovery counts. n1 keeps the list of members.
