@@ -35,12 +35,14 @@ files:                          # Redis and its sentinels keep their roles in th
     appendonly {{ appendonly }}
     appendfsync {{ appendfsync }}
     repl-diskless-sync-delay 0
+    replica-announce-ip {{ node.address }}
     {% if node.name != nodes[0].name %}replicaof {{ nodes[0].address }} {{ port }}{% endif %}
   /var/lib/ordeal/redis/sentinel.conf: |
     bind {{ node.address }}
     port {{ sentinel_port }}
     protected-mode no
     dir /var/lib/ordeal/redis
+    sentinel announce-ip {{ node.address }}
     sentinel monitor ordeal {{ nodes[0].address }} {{ port }} {{ nodes | length // 2 + 1 }}
     sentinel down-after-milliseconds ordeal {{ down_ms }}
     sentinel failover-timeout ordeal 5000
