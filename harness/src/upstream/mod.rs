@@ -150,7 +150,10 @@ impl Issue<'_> {
         let server = format!("{} {}", definition.name, version.unwrap_or_default());
         let server = escape(server.trim_end());
         let finding = self.report.results().finding().unwrap_or_default();
-        let finding = finding.split(": ").next().unwrap_or_default();
+        let finding = match property.name.as_str() {
+            REPLICAS => "replicas have different data",
+            _ => finding.split(": ").next().unwrap_or_default(),
+        };
         let workload = self
             .report
             .folder
@@ -251,7 +254,8 @@ impl Issue<'_> {
                 self.system.portable_raft(),
             ),
             REPLICAS => (
-                "To compare the servers, stop the clients and ask each server:",
+                "To compare the servers, stop the clients and ask each server for its position in the log and its \
+                 data, or a hash of it. Repeat that until the positions are equal:",
                 self.system.portable_state(),
             ),
             _ => return,
@@ -287,7 +291,9 @@ impl Issue<'_> {
             .filter_map(|name| Some(format!("  {name} = {}", raft.answers.get(**name)?)));
         let mut lines = vec![format!("for item in {}:", raft.groups)];
         lines.extend(values);
-        self.paragraph("Watch these values. The answer is `text`, or parsed `json`, and each `item` is a Raft group:");
+        self.paragraph(
+            "Watch these values of each Raft group. `json` and `text` stand for the answer:",
+        );
         self.block(lines);
     }
 

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use ordeal_nemesis::Fault;
 use ordeal_system::workload::Kind;
 
 use super::Issue;
 use crate::report::{clip, escape, many, seconds};
-use crate::verdict::FaultRecord;
+use crate::verdict::{FaultRecord, INVARIANTS};
 
 const STEPS_MAX: usize = 40;
 
@@ -91,7 +92,8 @@ impl<'a> Issue<'a> {
     /// The faults up to the failure, in their order.
     fn faults(&self) -> Vec<&'a FaultRecord> {
         let proven_ns = self.property.violations().first().and_then(|it| it.time_ns);
-        let proven_ns = proven_ns.filter(|_| !self.property.is_observed());
+        let proven_ns =
+            proven_ns.filter(|_| !self.property.is_observed() || self.property.name == INVARIANTS);
         let mut faults: Vec<&FaultRecord> = self.report.results().faults.iter().collect();
         // A chore that a fault has interrupted is often the trigger.
         let has_begun =
@@ -136,6 +138,29 @@ impl<'a> Issue<'a> {
         self.text.push('\n');
         self.examples(faults.first().map_or(0, |it| it.start_ns));
         self.explain(&faults);
+        self.own_faults(&faults[omitted..]);
+    }
+
+    /// The commands of the faults that the user has defined.
+    fn own_faults(&mut self, faults: &[&FaultRecord]) {
+        let mut shown = BTreeSet::new();
+        for fault in faults {
+            if let Some(Fault::Command(own)) = fault.fault()
+                && let Some(node) = fault.targets.first()
+                && let Ok([install, _, heal]) = own.commands(Some(&self.system), node).as_deref()
+                && shown.insert(install.clone())
+            {
+                let [install, heal] =
+                    [install, heal].map(|it| self.system.portable_words(it.clone()));
+                let (step, node) = (escape(&fault.description), escape(node));
+                self.paragraph(&format!(
+                    "The step *{step}* begins with this, in the folder of {node}:"
+                ));
+                self.block([install]);
+                self.paragraph("It ends with:");
+                self.block([heal]);
+            }
+        }
     }
 
     /// A step, and its details below it.

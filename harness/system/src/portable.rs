@@ -99,18 +99,22 @@ impl System {
             .chain(self.definition.data.iter().map(String::as_str))
             .collect();
         let folders = folders.iter().map(|it| format!(".{it}"));
-        let mut lines = vec![self.line(["mkdir".into(), "-p".into()].into_iter().chain(folders))];
+        let mut lines =
+            vec![self.portable_words(["mkdir".into(), "-p".into()].into_iter().chain(folders))];
         for (path, text) in &files {
-            let print = self.line(["printf".into(), "%s".into(), text.clone()]);
-            lines.push(format!("{print} > {}", self.line([path.clone()])));
+            let print = self.portable_words(["printf".into(), "%s".into(), text.clone()]);
+            lines.push(format!("{print} > {}", self.portable_words([path.clone()])));
         }
         let secret = self.definition.secret.iter();
-        lines.extend(secret.map(|path| self.line(["chmod".into(), "600".into(), path.clone()])));
+        lines.extend(
+            secret.map(|path| self.portable_words(["chmod".into(), "600".into(), path.clone()])),
+        );
         lines.push(self.portable_command(node)?);
         Ok(lines)
     }
 
-    fn line(&self, words: impl IntoIterator<Item = String>) -> String {
+    /// A command as a line for a shell.
+    pub fn portable_words(&self, words: impl IntoIterator<Item = String>) -> String {
         let words: Vec<String> = words.into_iter().map(|it| self.portable(&it)).collect();
         shlex::try_join(words.iter().map(String::as_str)).unwrap_or_default()
     }
@@ -158,7 +162,7 @@ impl System {
     fn portable_line(&self, command: &[Argument], node: &Node) -> String {
         let context =
             minijinja::context! { leader => Value::from(Serde(node)), ..self.node_context(node) };
-        self.line(self.engine.command(command, &context).unwrap_or_default())
+        self.portable_words(self.engine.command(command, &context).unwrap_or_default())
     }
 
     /// The steps of a chore on the first node. Templates that need an answer are left as they are.
@@ -187,7 +191,7 @@ impl System {
                     .engine
                     .command(command, &context)
                     .ok()
-                    .map(|it| self.line(it)),
+                    .map(|it| self.portable_words(it)),
                 Query::Http(request) => self
                     .curl(request, node, Some(&context))
                     .or_else(|| self.curl(request, node, None)),
@@ -229,7 +233,7 @@ impl System {
                 *word = portable_program(&file);
             }
         }
-        let (line, client) = (self.line([line]), self.line(argv));
+        let (line, client) = (self.portable_words([line]), self.portable_words(argv));
         reads_input.then(|| format!(r"printf '%s\n' {line} | {client}"))
     }
 
@@ -256,7 +260,7 @@ impl System {
         if let Some(body) = request.body.as_deref().filter(|it| !it.is_empty()) {
             words.extend(["--data-raw".into(), render(body)?]);
         }
-        Some(self.line(words))
+        Some(self.portable_words(words))
     }
 
     /// Puts the scripts that nodes get where the portable commands expect them, if these run in `folder`.

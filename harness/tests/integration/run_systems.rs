@@ -36,6 +36,15 @@ fn a_changed_replica_is_found_although_no_client_reads_it() {
         assert_eq!(named("set")["verdict"], "valid", "{results}");
         assert_eq!(named("replicas")["verdict"], verdict, "{results}");
     }
+    let issue = lab.ordeal("report --upstream").exits(0).stdout;
+    assert_contains(
+        &issue,
+        &[
+            "replicas have different data",
+            "in the folder of n3",
+            "replica-read-only no",
+        ],
+    );
 }
 
 #[test]

@@ -1,10 +1,10 @@
 name: canary-redis-changed-replica
 about: >-
   Someone writes to a replica directly. Clients only read the primary, so only the comparison of the replicas shows it.
-  The run must be invalid. With `--set command=SISMEMBER`, the replica is only read, and the run is valid.
+  The run must be invalid.
 
 parameters:
-  command: SADD
+  command: SADD                 # SISMEMBER only reads the replica, and the run is valid
 
 system: {use: redis-sentinel, with: {down_ms: 30000}}
 nodes: 3

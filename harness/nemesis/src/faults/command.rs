@@ -52,8 +52,13 @@ impl Command {
         self.own_commands().into_iter().all(Vec::is_empty)
     }
 
+    /// The commands `install`, `verify` and `heal` for a host.
     /// Templates are rendered only here, so a stored fault has no addresses and no secrets.
-    fn commands(&self, system: Option<&System>, host: &str) -> Result<Vec<Vec<String>>, String> {
+    pub fn commands(
+        &self,
+        system: Option<&System>,
+        host: &str,
+    ) -> Result<Vec<Vec<String>>, String> {
         if !self.is_from_system_file() {
             return Ok(self.own_commands().into_iter().cloned().collect());
         }
