@@ -75,7 +75,7 @@ fn a_change_of_members_comes_with_its_request_and_its_aim() {
         &[
             &request,
             "the server that leads",
-            "ask each server:\n\n    echo 1",
+            "the positions are equal:\n\n    echo 1",
         ],
     );
 }
