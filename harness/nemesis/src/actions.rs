@@ -71,9 +71,9 @@ impl Nemesis {
         let begin = Instant::now();
         for step in &plan.steps {
             let taken = members.take(step, None, |_| ()).await;
-            taken.map_err(|why| NemesisError::Members {
-                targets: plan.targets.clone(),
-                why,
+            taken.map_err(|why| NemesisError::Indefinite {
+                why: format!("membership change failed: {why}"),
+                attempt: None,
             })?;
             if let Some(plan) = self.active.lock().get_mut(&id) {
                 plan.steps.remove(0);
@@ -88,15 +88,15 @@ impl Nemesis {
         Ok(notes)
     }
 
-    /// A chore that fails is left out: the node may be down, or busy with another one.
+    /// A chore that fails is no error of the harness: the node may be down, or busy with another one.
     async fn do_chore(&self, name: &str, host: &str) -> Result<(), NemesisError> {
         let no_daemon = || NemesisError::NoDaemon(host.to_owned());
         let deployed = self.upgrader.as_ref().ok_or_else(no_daemon)?;
         let node = deployed.deployment.system().node(host);
         let done = deployed.probes.do_chore(name, node.ok_or_else(no_daemon)?);
-        done.await.map_err(|why| NemesisError::Busy {
-            host: host.to_owned(),
-            reason: format!("the chore `{name}` failed: {why}"),
+        done.await.map_err(|why| NemesisError::Indefinite {
+            why: format!("host {host}: the chore `{name}` failed: {why}"),
+            attempt: None,
         })
     }
 

@@ -4,6 +4,8 @@
 use ordeal_control::ControlError;
 use ordeal_control::journal::JournalError;
 
+use crate::Attempt;
+
 #[derive(Debug, thiserror::Error)]
 pub enum NemesisError {
     #[error("unknown node {name}, expected one of {nodes}")]
@@ -55,9 +57,13 @@ pub enum NemesisError {
     MembersUnknown,
     #[error("membership change skipped as unsafe: {0}")]
     Unsafe(String),
-    /// The system was asked for a change, and may have made a part of it, or may still make it.
-    #[error("membership change failed: {why}")]
-    Members { targets: Vec<String>, why: String },
+    /// The system was asked for something, and may have done a part of it, or may still do it.
+    #[error("{why}")]
+    Indefinite {
+        why: String,
+        /// Always set when the error leaves this crate.
+        attempt: Option<Box<Attempt>>,
+    },
     #[error("there is no active fault with id {0}")]
     NoSuchFault(u64),
     #[error(transparent)]
@@ -68,6 +74,14 @@ pub enum NemesisError {
 }
 
 impl NemesisError {
+    /// The fault that may have happened despite this error.
+    pub fn attempt(&self) -> Option<&Attempt> {
+        match self {
+            Self::Indefinite { attempt, .. } => attempt.as_deref(),
+            _ => None,
+        }
+    }
+
     /// True if the fault was not installed because of the cluster's current state, so that it may
     /// succeed later.
     pub fn is_only_bad_timing(&self) -> bool {
@@ -78,7 +92,7 @@ impl NemesisError {
                 | Self::Busy { .. }
                 | Self::MembersUnknown
                 | Self::Unsafe(_)
-                | Self::Members { .. }
+                | Self::Indefinite { .. }
         )
     }
 }

@@ -110,6 +110,14 @@ pub struct Installed {
     pub losses: Vec<Loss>,
 }
 
+/// A fault whose outcome is unknown. The fields are those of [`Installed`].
+#[derive(Clone, Debug)]
+pub struct Attempt {
+    pub settled: Fault,
+    pub targets: Vec<String>,
+    pub description: String,
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Healed {
     pub id: u64,
@@ -267,7 +275,16 @@ impl Nemesis {
             plan.description = format!("{role} on {}", plan.description);
             plan.role = Some(role.to_owned());
         }
-        let (id, notes) = self.execute(&plan).await?;
+        let (id, notes) = self.execute(&plan).await.map_err(|mut error| {
+            if let NemesisError::Indefinite { attempt, .. } = &mut error {
+                *attempt = Some(Box::new(Attempt {
+                    settled: settled.clone(),
+                    targets: plan.targets.clone(),
+                    description: plan.description.clone(),
+                }));
+            }
+            error
+        })?;
         let is_target = |leader: &String| kind.targets_leader() && plan.targets.contains(leader);
         Ok(Installed {
             id,

@@ -121,6 +121,10 @@ impl Target {
         }
     }
 
+    pub fn is_random(&self) -> bool {
+        matches!(self.nodes(), Self::One | Self::Minority | Self::Majority)
+    }
+
     pub fn needs_leader(&self) -> bool {
         matches!(self.nodes(), Self::Leader | Self::Leaders | Self::Followers)
     }

@@ -3,6 +3,7 @@
 
 pub(crate) mod bisect;
 pub(crate) mod campaign;
+mod doubt;
 pub(crate) mod explain;
 pub(crate) mod gallery;
 pub(crate) mod hunt;

@@ -52,6 +52,7 @@ pub(crate) fn shrink(
     failure: Failure,
     limits: SearchLimits,
 ) -> anyhow::Result<(Shrunk, Plan)> {
+    let (plan, results) = Plan::replay_with_results(recorded)?;
     let search = Search {
         launcher,
         limits,
@@ -60,8 +61,8 @@ pub(crate) fn shrink(
         purpose: format!("shrink {}", recorded.name()),
         smallest: Failing {
             run: recorded.name(),
-            plan: Plan::replay(recorded)?,
-            results: recorded.read_json("results.json")?,
+            plan,
+            results,
         },
     };
     search.run()
@@ -111,7 +112,7 @@ impl Search<'_> {
         let mut struck: Vec<_> = results
             .faults
             .iter()
-            .filter(|it| it.is_effective())
+            .filter(|it| it.may_have_acted())
             .collect();
         struck.sort_by_key(|it| it.start_ns);
         let mut shrunk = Shrunk {
@@ -175,7 +176,7 @@ impl Search<'_> {
                     _ => format!("run without faults {} to {end}", start + 1),
                 };
                 let smaller = changed(&self.smallest.plan, |playbook| {
-                    playbook.faults.drain(start..end);
+                    playbook.faults.keep(|at| !(start..end).contains(&at));
                 });
                 self.narrow(&what, smaller)?;
                 end = start;
@@ -205,12 +206,10 @@ impl Search<'_> {
         let cues = plan.loaded.playbook.faults.iter().map(|it| it.when.from);
         let cues: Vec<Cue> = cues.collect::<Option<_>>()?;
         let proof = self.failure.proven_after(results).unwrap_or(Duration::MAX);
-        let struck = results.faults.iter().filter(|it| it.is_effective());
+        let struck = results.faults.iter().filter(|it| it.may_have_acted());
         let earlier = struck.filter(|it| Duration::from_nanos(it.start_ns) <= proof);
         let last = earlier.filter_map(|it| it.entry).max()?;
-        let left_out = results.faults.iter().filter(|it| it.is_left_out());
-        let missing = left_out.filter(|it| it.entry < Some(last)).count();
-        last_acts(&cues, last - missing, acts)
+        last_acts(&cues, last, acts)
     }
 
     fn with_only(&self, faults: Range<usize>) -> Option<Plan> {
@@ -219,26 +218,19 @@ impl Search<'_> {
             return None;
         }
         changed(plan, |playbook| {
-            playbook.faults.truncate(faults.end);
-            playbook.faults.drain(..faults.start);
+            playbook.faults.keep(|at| faults.contains(&at))
         })
     }
 
-    /// None unless all faults follow cues, so that each entry has one record.
     fn without_idle_faults(&self) -> Option<Plan> {
         let Failing { plan, results, .. } = &self.smallest;
         let proof = self.failure.proven_after(results).unwrap_or(Duration::MAX);
-        let (entries, kept) = (
-            &plan.loaded.playbook.faults,
-            struck_until(&results.faults, proof),
-        );
-        let are_cued = entries.iter().all(|it| it.when.from.is_some());
-        if !are_cued || kept.len() != entries.len() || !kept.contains(&false) {
+        let kept = struck_until(&results.faults, proof);
+        if kept.len() == plan.loaded.playbook.faults.len() {
             return None;
         }
         changed(plan, |playbook| {
-            let mut kept = kept.iter();
-            playbook.faults.retain(|_| kept.next() == Some(&true));
+            playbook.faults.keep(|at| kept.contains(&at))
         })
     }
 
@@ -253,9 +245,9 @@ impl Search<'_> {
             playbook.time.after = Span(enough.saturating_sub(playbook.time.during.0));
             playbook.time.during = Span(enough.min(playbook.time.during.0));
             let during = playbook.time.during.0;
-            playbook
-                .faults
-                .retain(|entry| entry.when.at.iter().all(|at| at.0 < during));
+            playbook.faults.retain(|entry| {
+                entry.when.from.is_some() || entry.when.at.iter().all(|at| at.0 < during)
+            });
         })
     }
 
@@ -317,13 +309,11 @@ impl Search<'_> {
     }
 }
 
-/// For each entry that a replay has, whether it had struck by a time. One with an uncertain effect counts.
-fn struck_until(records: &[FaultRecord], time: Duration) -> Vec<bool> {
-    let mut records: Vec<_> = records.iter().filter(|it| !it.is_left_out()).collect();
-    records.sort_by_key(|it| it.entry);
-    let has_struck =
-        |it: &FaultRecord| it.has_struck() && Duration::from_nanos(it.start_ns) <= time;
-    records.into_iter().map(has_struck).collect()
+/// The entries that may have had an effect by a time.
+fn struck_until(records: &[FaultRecord], time: Duration) -> Vec<usize> {
+    let struck = records.iter().filter(|it| it.may_have_acted());
+    let earlier = struck.filter(|it| Duration::from_nanos(it.start_ns) <= time);
+    earlier.filter_map(|it| it.entry).collect()
 }
 
 /// The entries of the last acts up to an entry. An act is a fault, and those that follow it with `from: previous`.
@@ -386,16 +376,12 @@ mod tests {
             (2, 0, Skipped),
             (3, 2, Uncertain),
         ];
-        let mut records = turns.map(|(entry, start_ns, outcome)| {
+        let records = turns.map(|(entry, start_ns, outcome)| {
             let mut record = FaultRecord::new(0, "kill", start_ns);
             record.entry = Some(entry);
             record.set_outcome(outcome);
             record
         });
-        records[2].description = FaultRecord::LEFT_OUT.into();
-        assert_eq!(
-            struck_until(&records, Duration::from_nanos(5)),
-            [true, false, true, false]
-        );
+        assert_eq!(struck_until(&records, Duration::from_nanos(5)), [0, 3]);
     }
 }

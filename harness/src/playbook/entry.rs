@@ -128,6 +128,11 @@ impl When {
         }
     }
 
+    /// The event on a node for which the fault waits, if there is one.
+    pub fn event(&self) -> Option<&Until> {
+        self.after.as_ref().filter(|it| it.is_event())
+    }
+
     /// The conditions with their keys.
     pub fn conditions(&self) -> impl Iterator<Item = (&'static str, &Until)> {
         let (after, until) = (self.after.as_ref(), self.until.as_ref());

@@ -19,7 +19,7 @@ use serde::de::{self, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::json;
 
-use super::entry::{CheckedKey, FaultEntry, When, read_fault};
+use super::entry::{CheckedKey, Cue, FaultEntry, When, read_fault};
 
 /// The default interval for each fault of a group. Every fault occurs in a run of half a minute.
 const EVERY: &str = "6s ± 3s";
@@ -56,6 +56,21 @@ impl Faults {
 
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    /// Keeps some entries, by their indexes. An entry with `from: previous` then follows an earlier one of its
+    /// chain, or else begins when the system has recovered.
+    pub(crate) fn keep(&mut self, is_kept: impl Fn(usize) -> bool) {
+        let mut can_follow = false;
+        for (at, mut entry) in std::mem::take(&mut self.0).into_iter().enumerate() {
+            if entry.when.from != Some(Cue::Previous) {
+                can_follow = false;
+            } else if !can_follow {
+                entry.when.from = Some(Cue::Recovery);
+            }
+            can_follow |= is_kept(at);
+            self.0.extend(is_kept(at).then_some(entry));
+        }
     }
 
     /// Adapts the faults to a system, and leaves out faults of groups that it does not support.
@@ -226,5 +241,27 @@ impl JsonSchema for Faults {
         let mut when = When::json_schema(generator);
         when.ensure_object()["properties"]["use"] = group.clone().into();
         json_schema!({"anyOf": [{"type": "array", "items": entry}, group, when]})
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Cue::{Previous, Recovery};
+    use super::*;
+
+    #[test]
+    fn an_entry_never_comes_to_follow_one_of_another_chain() {
+        let cues = |kept: &[usize]| {
+            let all = [Recovery, Recovery, Previous, Previous]
+                .map(|it| json!({"kill": "one", "from": it}));
+            let mut faults: Faults = serde_json::from_value(json!(all)).unwrap();
+            faults.keep(|at| kept.contains(&at));
+            faults
+                .iter()
+                .filter_map(|it| it.when.from)
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(cues(&[0, 2, 3]), [Recovery, Recovery, Previous]);
+        assert_eq!(cues(&[1, 3]), [Recovery, Previous]);
     }
 }

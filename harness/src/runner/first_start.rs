@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use super::Deployed;
 use super::checks::crashes::{self, LOG_LINES_SHOWN};
 use super::checks::recovery::{Observed, Problem};
-use super::faults::single_turns::SingleTurns;
+use super::faults::turns::Turns;
 use super::observations::Observations;
 
 /// How often a daemon that exits after a fault is started, as a supervisor would.
@@ -24,7 +24,7 @@ const SLOW_SHARE: f64 = 1.0 / 3.0;
 /// Starts the installed system. Returns false if it has not recovered from a fault; `seen` then says why.
 pub(super) async fn boot(
     deployed: &Deployed,
-    turns: &mut SingleTurns,
+    turns: &mut Turns,
     seen: &mut Observations,
 ) -> Result<bool> {
     let Deployed {

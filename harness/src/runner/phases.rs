@@ -18,7 +18,7 @@ use super::clients::worker::Recording;
 use super::commands::Repeating;
 use super::ending::{Cause, Ending};
 use super::faults::injection::Injection;
-use super::faults::scheduler::FaultScheduler;
+use super::faults::timetable::Timetable;
 use super::monitors::lifecycle::Monitor;
 use super::monitors::{gauges, membership_log, operator_actions};
 use super::observations::Observations;
@@ -57,7 +57,7 @@ pub(super) async fn run(
         recording: Recording::new(recorder, &deployed.tally),
     };
     let watchers = Watchers::start(&run, registration).await?;
-    injection.single_turns.set_recorder(recorder);
+    injection.turns.set_recorder(recorder);
     let load = Load::start(&run, clients, injection)?;
     let phases = &mut record.phases;
 
@@ -65,14 +65,13 @@ pub(super) async fn run(
     run.warm_up(&load).await;
 
     run.enter(phases, "faults", Period::During);
-    let mut scheduler = FaultScheduler::new(context, injection, recorder);
-    scheduler.run().await;
+    Timetable::new(context, injection, recorder).run().await;
     if context.is_taken_over() {
         load.working.stop();
     }
 
     run.enter(phases, "heal", Period::During);
-    scheduler.heal().await;
+    injection.turns.end_timed().await;
     let unrecovered = run.take_single_turns(injection, &load).await;
     injection.heal_rest().await;
     let mut members = Membership::ask(context, injection).await;
@@ -171,7 +170,7 @@ impl<'a> Run<'a> {
     async fn begin_recovery(
         &self,
         members: &Membership<'_>,
-        injection: &mut Injection,
+        injection: &Injection,
     ) -> Recovery<'a> {
         let within = (self.context, self.deployed, &**self.recorder);
         let changing = injection.changing_members(self.context);
@@ -179,7 +178,7 @@ impl<'a> Run<'a> {
             within,
             members.configuration.as_ref(),
             changing,
-            injection.records(),
+            &injection.records(),
         )
         .await
     }
@@ -190,7 +189,7 @@ impl<'a> Run<'a> {
         &self,
         mut recovery: Recovery<'a>,
         members: &mut Membership<'a>,
-        injection: &mut Injection,
+        injection: &Injection,
         load: &Load,
     ) -> Option<Observed> {
         let mut observed = recovery.wait(|| load.is_working()).await?;
@@ -212,22 +211,22 @@ impl<'a> Run<'a> {
 
     /// Waits for the faults with `from`, and cues those that follow a recovery. Returns a recovery that has
     /// failed: no further fault strikes then.
-    async fn take_single_turns(&self, injection: &mut Injection, load: &Load) -> Option<Observed> {
-        let (ending, cues) = (&self.context.ending, injection.single_turns.cues());
+    async fn take_single_turns(&self, injection: &Injection, load: &Load) -> Option<Observed> {
+        let (ending, cues) = (&self.context.ending, injection.turns.cues());
         let playbook = &self.context.plan.loaded.playbook;
         let waits = playbook.faults.iter().filter_map(|it| it.when.within);
         let limit = Time::overtime(playbook.time.during).max(SINGLE_TURN_WAIT_MIN)
             + waits.map(|it| it.0).max().unwrap_or_default();
-        for at in (0..cues.len()).filter(|at| cues[*at] == Some(Cue::Recovery)) {
+        for at in (0..cues.len()).filter(|at| cues[*at] == Cue::Recovery) {
             if !ending
-                .unless(injection.single_turns.finish_first(at, limit))
+                .unless(injection.turns.finish_first(at, limit))
                 .await?
             {
                 return None;
             }
             let deadline = self.context.plan.deadline.as_ref();
             if deadline.is_some_and(|it| it.leaves_out(at)) {
-                injection.single_turns.leave_out(at);
+                injection.turns.leave_out(at);
                 continue;
             }
             let mut members = Membership::ask(self.context, injection).await;
@@ -251,10 +250,10 @@ impl<'a> Run<'a> {
             {
                 ending.sleep(POLL_INTERVAL).await;
             }
-            injection.single_turns.cue(at);
+            injection.turns.cue(at);
         }
         ending
-            .unless(injection.single_turns.finish_first(cues.len(), limit))
+            .unless(injection.turns.finish_first(cues.len(), limit))
             .await;
         None
     }
@@ -314,17 +313,17 @@ struct Membership<'a> {
 }
 
 impl<'a> Membership<'a> {
-    async fn ask(context: &RunContext<'a>, injection: &mut Injection) -> Self {
+    async fn ask(context: &RunContext<'a>, injection: &Injection) -> Self {
         Self::of(injection.configuration(context).await, context, injection)
     }
 
     fn of(
         configuration: Option<Configuration>,
         context: &RunContext<'a>,
-        injection: &mut Injection,
+        injection: &Injection,
     ) -> Self {
         let all = &context.plan.system.nodes;
-        let nodes = recovery::members(all, configuration.as_ref(), injection.records());
+        let nodes = recovery::members(all, configuration.as_ref(), &injection.records());
         Self {
             configuration,
             nodes,
@@ -376,7 +375,7 @@ impl Load {
             plan: context.plan.clone(),
             probes: Arc::clone(&deployed.probes),
             changing: injection.changing_members(context),
-            turns: injection.single_turns.board(),
+            turns: injection.turns.board(),
         };
         Ok(Load {
             working: Monitor::start(|stop| clients.run(Arc::clone(recording), pauses, stop)),

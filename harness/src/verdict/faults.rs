@@ -115,16 +115,14 @@ pub struct Settled {
     /// Nanoseconds since the start of the fault phase.
     pub at_ns: u64,
     pub lasts_ns: u64,
+    /// The nodes that were watched for its event, if they were chosen at random.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub watched: Option<Vec<String>>,
 }
 
 impl FaultRecord {
     /// The description of a turn for which a search had no time left.
     pub(crate) const LEFT_OUT: &str = "skipped: the time of the search was over";
-
-    /// True if the turn is no part of its run, nor of a replay.
-    pub(crate) fn is_left_out(&self) -> bool {
-        self.description == Self::LEFT_OUT
-    }
 
     /// The faults in the order in which reports number them: by time, and then those that never began.
     pub(crate) fn as_numbered(records: &[FaultRecord]) -> Vec<&FaultRecord> {
@@ -186,6 +184,11 @@ impl FaultRecord {
     /// True if the fault was installed, or may have been, even without an effect.
     pub(crate) fn has_struck(&self) -> bool {
         self.outcome() != TurnOutcome::Skipped
+    }
+
+    /// True if the fault had an effect, or may have had one.
+    pub(crate) fn may_have_acted(&self) -> bool {
+        !matches!(self.outcome(), TurnOutcome::Skipped | TurnOutcome::Idle)
     }
 
     /// The fault with its options. None for an operator's command.

@@ -5,11 +5,11 @@ mod inference;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
-use ordeal_checker::Verdict;
 use ordeal_yaml::units::Span;
 
+use super::doubt::doubt;
 use super::launcher::{Launcher, Place, changed};
-use crate::playbook::{FaultEntry, Faults};
+use crate::playbook::Playbook;
 use crate::runner::{Plan, Progress};
 use crate::store::RunFolder;
 use crate::store::record::Setup;
@@ -33,20 +33,17 @@ pub(crate) fn explain(
     progress: Progress,
 ) -> anyhow::Result<Explanation> {
     let name = recorded.name();
-    let results: Results = recorded.read_json("results.json")?;
     let setup = Setup::read(recorded.path());
-    let mut plan = Plan::replay(recorded)?;
+    let (mut plan, results) = Plan::replay_with_results(recorded)?;
     place.check(&plan)?;
     let proof = failure.proven_after(&results);
-    let (suspects, entries) = cut_after(proof.unwrap_or(Duration::MAX), &mut plan, &results);
+    let (suspects, turns) = cut_after(proof.unwrap_or(Duration::MAX), &mut plan, &results);
     progress.log(&format!("looking for the cause of {failure}"));
     let try_with = |launcher: &Launcher, numbers: &[usize]| {
-        let kept = suspects
-            .iter()
-            .zip(&entries)
-            .filter(|(fault, _)| numbers.contains(&fault.number));
-        let faults = Faults(kept.map(|(_, entry)| entry.clone()).collect());
-        let variant = changed(&plan, |playbook| playbook.faults = faults);
+        let is_kept = suspects.iter().map(|it| numbers.contains(&it.number));
+        let variant = changed(&plan, |playbook| {
+            keep(playbook, turns.iter().copied().zip(is_kept))
+        });
         let mut variant =
             variant.with_context(|| format!("cannot plan faults {}", list(numbers)))?;
         variant.stop_on_violation = true;
@@ -70,31 +67,54 @@ pub(crate) fn explain(
         |launcher: &Launcher| inference::explain(&suspects, |numbers| try_with(launcher, numbers));
     let mut explanation = Launcher::scope(place, [&plan], false, progress, search)?.cleanly()?;
     let mut entries = setup.iter().flat_map(|setup| &setup.faults);
-    if !explanation.is_explained && entries.any(|entry| !entry["after"].is_null()) {
+    if !explanation.is_explained
+        && entries.any(|entry| !entry["after"].is_null() && entry["from"].is_null())
+    {
         explanation.conclusions.push(TRIGGERS_LOST.to_owned());
     }
     Ok(explanation)
 }
 
+/// Keeps some turns. The clients go on for the time that the other turns with `from` took, so that a fault
+/// does not seem necessary only because it makes the run longer.
+fn keep<'a>(playbook: &mut Playbook, turns: impl Iterator<Item = (&'a FaultRecord, bool)>) {
+    let mut kept = Vec::new();
+    for (turn, is_kept) in turns {
+        if is_kept {
+            kept.extend(turn.entry);
+        } else if turn
+            .entry
+            .is_some_and(|it| playbook.faults[it].when.from.is_some())
+        {
+            let took_ns = turn
+                .end_ns
+                .unwrap_or_default()
+                .saturating_sub(turn.start_ns);
+            playbook.time.after.0 += Duration::from_millis(took_ns / 1_000_000);
+        }
+    }
+    playbook.faults.keep(|at| kept.contains(&at));
+}
+
 /// Shortens a replayed plan to the faults that began before the violation was proven, and returns
 /// them.
-fn cut_after(
+fn cut_after<'a>(
     proof: Duration,
     plan: &mut Plan,
-    results: &Results,
-) -> (Vec<Suspect>, Vec<FaultEntry>) {
+    results: &'a Results,
+) -> (Vec<Suspect>, Vec<&'a FaultRecord>) {
     let playbook = &mut plan.loaded.playbook;
     let records = FaultRecord::as_numbered(&results.faults);
-    let (mut suspects, mut entries, mut end) = (Vec::new(), Vec::new(), proof);
+    let (mut suspects, mut turns, mut end) = (Vec::new(), Vec::new(), proof);
     for (record, number) in records.into_iter().zip(1..) {
         let start = Duration::from_nanos(record.start_ns);
-        if let Some(entry) = Plan::replayed_fault(record).filter(|_| start <= proof) {
+        if record.entry.is_some() && record.may_have_acted() && start <= proof {
             suspects.push(Suspect {
                 number,
                 kind: record.kind.clone(),
                 start_seconds: start.as_secs_f64(),
             });
-            entries.push(entry);
+            turns.push(record);
             end = end.max(record.end_ns.map_or(Duration::MAX, Duration::from_nanos));
         }
     }
@@ -102,15 +122,13 @@ fn cut_after(
         .saturating_add(MARGIN)
         .saturating_sub(playbook.time.before.0);
     playbook.time.during = Span(during.max(MARGIN).min(playbook.time.during.0));
-    (suspects, entries)
+    (suspects, turns)
 }
 
 fn count(trials: &mut Trials, results: &Results, failure: &Failure) {
     if failure.is_in(results) {
         trials.failed += 1;
-    } else if results.verdict == Verdict::Valid
-        && results.faults.iter().all(FaultRecord::is_effective)
-    {
+    } else if doubt(results).is_none() && results.faults.iter().all(FaultRecord::may_have_acted) {
         trials.passed += 1;
     } else {
         trials.inconclusive += 1;

@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 use ordeal_control::cluster::{self, Kind};
 use tokio::sync::watch;
 
-use super::doubt::is_due_to_load;
 use super::grammar::Outline;
 use super::{Draw, FILE, Goal, Hunter, Record, show_time_left};
+use crate::experiments::doubt::is_due_to_load;
 use crate::experiments::launcher::{FinishedRun, Launcher, Place, prepare_systems};
 use crate::experiments::room::{Load, Meter};
 use crate::experiments::shrink::{SearchLimits, shrink};

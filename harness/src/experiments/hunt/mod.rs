@@ -10,7 +10,6 @@
 
 mod behaviours;
 mod corpus;
-mod doubt;
 mod findings;
 mod grammar;
 mod labs;
@@ -30,6 +29,7 @@ use ordeal_yaml::units::Span;
 use rand::{Rng, RngExt};
 use serde::{Deserialize, Serialize};
 
+use super::doubt::doubt;
 use super::launcher::{FinishedRun, Launcher, Place, changed};
 use super::shrink::Shrunk;
 use crate::exit::Exit;
@@ -39,7 +39,6 @@ use crate::store::{self, RunFolder};
 use crate::verdict::Results;
 use crate::verdict::failure::Failure;
 use corpus::{Attempt, Corpus};
-use doubt::doubt;
 use grammar::{Grammar, Order, Outline};
 use reach::Reached;
 use schedule::{Mutator, Schedule};

@@ -34,7 +34,7 @@ pub(crate) struct FaultView {
     pub(crate) installed: bool,
     pub(crate) healed: bool,
     /// True if its installation failed in a way that leaves its effect unknown.
-    #[serde(skip)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) may_have_acted: bool,
     /// True if it can destroy data that a node has synced.
     #[serde(skip)]

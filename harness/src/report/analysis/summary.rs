@@ -334,12 +334,13 @@ fn fault_figure(faults: &[FaultView]) -> Figure {
     let (installed, missing): (Vec<&FaultView>, Vec<&FaultView>) =
         faults.iter().partition(|it| it.installed);
     let kinds: BTreeSet<&str> = installed.iter().map(|it| it.kind.as_str()).collect();
-    let mut notes = Vec::from_iter(kinds);
-    let reason = missing.first().map_or("", |fault| &fault.description);
-    let first = if missing.len() > 1 { "the first: " } else { "" };
-    let missing = format!("{} not installed ({first}{reason})", missing.len());
-    if installed.len() < faults.len() {
-        notes.push(&missing);
+    let mut notes: Vec<String> = kinds.into_iter().map(str::to_owned).collect();
+    let (uncertain, missing): (Vec<_>, Vec<_>) =
+        missing.into_iter().partition(|it| it.may_have_acted);
+    for (faults, state) in [(uncertain, "uncertain"), (missing, "not installed")] {
+        let first = if faults.len() > 1 { "the first: " } else { "" };
+        let reason = faults.first().map(|it| &it.description);
+        notes.extend(reason.map(|it| format!("{} {state} ({first}{it})", faults.len())));
     }
     Figure {
         name: "Faults",

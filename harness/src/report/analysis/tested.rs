@@ -154,9 +154,12 @@ fn faults(folder: &Folder) -> Vec<String> {
             .map(|(kind, it)| format!("{kind}: {}", flow(it)));
         let words: Vec<String> = fault.chain(fields(schedule.into_iter())).collect();
         let times = installed().filter(|it| it.entry == Some(position)).count();
+        let mut turns = records.iter().filter(|it| it.entry == Some(position));
+        let is_uncertain = turns.any(FaultRecord::may_have_acted);
         lines.push(match times {
             // A run that is live or was killed has no records.
             0 if records.is_empty() => words.join(", "),
+            0 if is_uncertain => format!("{} (outcome unknown)", words.join(", ")),
             0 => format!("{} (never installed)", words.join(", ")),
             _ => format!("{} (installed {})", words.join(", "), many(times, "time")),
         });

@@ -134,6 +134,7 @@ fn fault_table(faults: &[FaultView]) -> Vec<String> {
         let times_ns = [fault.start_ns, fault.end_ns - fault.start_ns];
         let [start, duration] = times_ns.map(|ns| format!("{:.1}", ns as f64 / 1e9));
         let name = match (fault.installed, fault.healed) {
+            _ if fault.may_have_acted => format!("{} (outcome unknown)", fault.kind),
             (false, _) => format!("{} (not installed)", fault.kind),
             (true, false) => format!("{} (not healed)", fault.kind),
             (true, true) => fault.kind.clone(),

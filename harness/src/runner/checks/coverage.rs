@@ -275,6 +275,11 @@ fn never_installed(plan: &Plan, faults: &[FaultRecord]) -> Vec<Coverage> {
         let why = if turns.iter().any(|it| it.affected == Some(0)) {
             let unit = Fault::properties_of(entry.fault.kind()).affected_unit;
             format!(" (it touched none of the system's {unit})")
+        } else if turns
+            .iter()
+            .any(|it| it.outcome() == TurnOutcome::Uncertain)
+        {
+            " (it ended in an error, so its outcome is unknown)".into()
         } else if !turns.is_empty() || plan.faults.iter().any(|it| it.entry == at) {
             String::new()
         } else if when.chance.is_some() {

@@ -9,7 +9,7 @@ use tokio::sync::watch;
 
 use super::final_reads::{self, Sources};
 use super::worker::{Sink, Worker, run_workers_since};
-use crate::runner::faults::single_turns::Board;
+use crate::runner::faults::board::Board;
 use crate::runner::plan::Plan;
 
 /// How often the nodes are asked if they are ready again.

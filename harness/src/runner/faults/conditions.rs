@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use ordeal_nemesis::NemesisError;
 use ordeal_system::Members;
@@ -10,6 +11,9 @@ use tokio::task::JoinSet;
 
 use super::events::Events;
 use crate::playbook::{Until, When};
+
+/// How often a fault checks its condition.
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Checks conditions on the running system.
 #[derive(Debug, Clone)]

@@ -1,11 +1,7 @@
 //! Records what a fault has done to the system: what it touched, and whether the leadership moved.
 
-use std::sync::Arc;
-
 use ordeal_nemesis::{Fault, Healed, Installed, NemesisError};
-use ordeal_system::Probes;
 use serde_json::{Value, json};
-use tokio::task::JoinSet;
 
 use super::chain;
 use crate::runner::recorder::Recorder;
@@ -31,11 +27,17 @@ pub(super) fn record_failure(
     error: &NemesisError,
     recorder: Option<&Recorder>,
 ) -> Option<String> {
-    record.description = chain("not installed", error);
+    record.description = match error.attempt() {
+        Some(attempt) => chain(&format!("outcome unknown ({})", attempt.description), error),
+        None => chain("not installed", error),
+    };
     record.end_ns = Some(note(recorder, "failed", record, &json!(record.description)));
     record.set_outcome(TurnOutcome::Uncertain);
     match error {
-        NemesisError::Members { targets, .. } => record.targets.clone_from(targets),
+        NemesisError::Indefinite {
+            attempt: Some(attempt),
+            ..
+        } => record.targets.clone_from(&attempt.targets),
         NemesisError::Stuck { .. } => record.end_ns = None,
         _ if error.is_only_bad_timing() => record.set_outcome(TurnOutcome::Skipped),
         _ => {}
@@ -83,10 +85,7 @@ pub(super) fn record_end(
         "id": record.id, "targets": record.targets,
         "dropped_packets": healed.dropped_packets, "installed": record.is_effective(),
     });
-    let end_ns = *record.end_ns.insert(note(recorder, "stop", record, &value));
-    if let Some(settled) = &mut record.settled {
-        settled.lasts_ns = end_ns - record.start_ns;
-    }
+    record.end_ns = Some(note(recorder, "stop", record, &value));
     None
 }
 
@@ -125,35 +124,15 @@ pub(super) fn unsettle_idle_turns(records: &mut [FaultRecord]) {
     }
 }
 
-/// The questions for the leader at the end of faults on it. They run in the background, because a node
-/// that is down makes them slow.
-#[derive(Debug, Default)]
-pub(super) struct LeaderChecks(JoinSet<(usize, Leadership)>);
-
-impl LeaderChecks {
-    /// Asks for the leader. `record` is the index of a fault that is about to be healed.
-    pub(super) fn start(&mut self, probes: &Arc<Probes>, record: usize, before: String) {
-        let probes = Arc::clone(probes);
-        self.0.spawn(async move {
-            let after = probes.leaders().await;
-            let moved = !after.is_empty() && !after.contains(&before);
-            let leadership = Leadership {
-                before,
-                after,
-                moved,
-            };
-            (record, leadership)
-        });
-    }
-
-    /// Adds the answers to the records of their faults.
-    pub(super) async fn finish(self, records: &mut [FaultRecord]) {
-        for (record, leadership) in self.0.join_all().await {
-            let record = &mut records[record];
-            record.description = format!("{}; {}", record.description, describe(&leadership));
-            record.leadership = Some(leadership);
-        }
-    }
+/// Records the leaders at the end of a fault on the leader `before`.
+pub(super) fn record_leadership(record: &mut FaultRecord, before: String, after: Vec<String>) {
+    let leadership = Leadership {
+        moved: !after.is_empty() && !after.contains(&before),
+        before,
+        after,
+    };
+    record.description = format!("{}; {}", record.description, describe(&leadership));
+    record.leadership = Some(leadership);
 }
 
 fn describe(leadership: &Leadership) -> String {
@@ -182,6 +161,7 @@ mod tests {
                 fault,
                 at_ns: 0,
                 lasts_ns: 1,
+                watched: None,
             });
             let healed = Healed {
                 affected: Some(affected),

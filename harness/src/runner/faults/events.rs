@@ -31,6 +31,8 @@ pub(super) struct Event {
 /// A wait for an event. It must be [ended](Events::end), because it may have frozen a daemon.
 pub(super) struct Watch {
     pub(super) event: BoxFuture<'static, Result<Event, NemesisError>>,
+    /// The watched nodes, if they were chosen at random.
+    pub(super) drawn: Option<Vec<String>>,
     trigger: Option<u64>,
 }
 
@@ -56,6 +58,7 @@ impl Events {
                 .map(|node| node.name.clone())
                 .collect(),
         };
+        let drawn = nodes.filter(|it| it.is_random()).map(|_| names.clone());
         let on_node = until.on_node(&self.system);
         let mut on_node = on_node.map_err(NemesisError::BadOptions)?.into_iter();
         if let Some(first) = on_node.next() {
@@ -71,7 +74,8 @@ impl Events {
                 then,
                 freeze,
             };
-            return self.arm(trigger, names, count).await;
+            let watch = self.arm(trigger, names, count).await?;
+            return Ok(Watch { drawn, ..watch });
         }
         let (events, until) = (self.clone(), until.clone());
         let event = async move {
@@ -83,6 +87,7 @@ impl Events {
         };
         Ok(Watch {
             event: event.boxed(),
+            drawn,
             trigger: None,
         })
     }
@@ -129,6 +134,7 @@ impl Events {
         };
         Ok(Watch {
             event: event.boxed(),
+            drawn: None,
             trigger: Some(id),
         })
     }

@@ -10,20 +10,20 @@ use super::chain;
 use super::conditions::Conditions;
 use super::events::Events;
 use super::launchers::Launchers;
-use super::single_turns::SingleTurns;
+use super::turns::Turns;
 use crate::runner::plan::Plan;
 use crate::runner::{Deployed, RunContext};
 use crate::verdict::FaultRecord;
 
-/// It outlives the scheduler, so that faults are healed and reported even after a panic.
+/// It outlives the phases of a run, so that faults are healed and reported even after a panic.
 #[derive(Debug)]
 pub(crate) struct Injection {
-    pub(super) nemesis: Arc<Nemesis>,
+    nemesis: Arc<Nemesis>,
     pub(super) conditions: Conditions,
-    pub(super) launchers: Launchers,
-    pub(in crate::runner) single_turns: SingleTurns,
-    pub(super) records: Vec<FaultRecord>,
-    pub(super) errors: Vec<String>,
+    launchers: Launchers,
+    pub(in crate::runner) turns: Turns,
+    /// Those of the final heal.
+    errors: Vec<String>,
 }
 
 /// Finds the leaders, for faults with the target `leader`.
@@ -64,13 +64,12 @@ impl Injection {
             probes,
             tally,
         };
-        let single_turns = SingleTurns::new(plan, events.clone());
+        let conditions = Conditions::new(events, members);
         Ok(Injection {
             nemesis,
-            conditions: Conditions::new(events, members),
+            turns: Turns::new(plan, conditions.clone()),
+            conditions,
             launchers,
-            records: single_turns.records(),
-            single_turns,
             errors: Vec::new(),
         })
     }
@@ -82,21 +81,18 @@ impl Injection {
             self.nemesis.can(&entry.fault).await?;
         }
         self.launchers.survey(&self.nemesis).await?;
-        self.single_turns.set_launchers(self.launchers.clone());
+        self.turns.set_launchers(self.launchers.clone());
         Ok(())
     }
 
     /// The turns so far. Those of the entries with `from` come first.
-    pub(crate) fn records(&mut self) -> &[FaultRecord] {
-        let single = self.single_turns.records();
-        self.records.splice(..single.len(), single);
-        &self.records
+    pub(crate) fn records(&self) -> Vec<FaultRecord> {
+        self.turns.board().borrow().records.clone()
     }
 
-    /// Ends the single turns, and heals the faults that have no end in the history, as after an error.
+    /// Ends all turns, and heals the faults that have no end in the history, as after an error.
     pub(crate) async fn heal_rest(&mut self) {
-        self.errors.extend(self.single_turns.end().await);
-        self.records();
+        self.turns.end().await;
         let failures = self
             .nemesis
             .heal_all()
@@ -126,10 +122,12 @@ impl Injection {
 
     /// Returns the records of all faults, and the harness's errors. Call [`heal_rest`](Self::heal_rest) first.
     pub(crate) async fn close(self) -> (Vec<FaultRecord>, Vec<String>) {
-        drop((self.conditions, self.single_turns));
+        let (records, mut errors) = (self.records(), self.turns.board().borrow().errors.clone());
+        errors.extend(self.errors);
+        drop((self.conditions, self.turns));
         if let Ok(nemesis) = Arc::try_unwrap(self.nemesis) {
             nemesis.close().await;
         }
-        (self.records, self.errors)
+        (records, errors)
     }
 }

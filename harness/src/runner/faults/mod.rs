@@ -1,14 +1,18 @@
 //! Decides when each fault starts and ends. The crate `ordeal-nemesis` implements the faults.
+//!
+//! Each time that a fault strikes is a *turn*. The [`timetable`] or the entry's `from` begins it, and all turns
+//! have the same [`life_cycle`].
 
+pub(super) mod board;
 mod conditions;
 mod effects;
 mod events;
 pub(super) mod injection;
 pub(super) mod launchers;
+mod life_cycle;
 mod manual_steps;
-pub(super) mod scheduler;
-pub(super) mod single_turns;
-mod triggered;
+pub(super) mod timetable;
+pub(super) mod turns;
 
 use ordeal_nemesis::NemesisError;
 

@@ -3,6 +3,7 @@
 
 mod checks;
 mod deadline;
+mod repeated_faults;
 mod stored_system;
 
 use std::collections::BTreeMap;
@@ -21,15 +22,15 @@ use ordeal_system::program::Ability;
 use ordeal_system::workload::{GeneratorContext, Load, Shared};
 use ordeal_system::{Node, Services, System, compile};
 use ordeal_yaml::source::{Source, YamlError};
-use ordeal_yaml::units::{JitteredSpan, Span};
+use ordeal_yaml::units::JitteredSpan;
 use serde_json::{Value, json};
 
 use crate::playbook::bundle::Bundle;
 use crate::playbook::matrix::Cell;
-use crate::playbook::{self, FAULTS_MAX, FaultEntry, Faults, Loaded, Time, Until, When};
+use crate::playbook::{self, FAULTS_MAX, FaultEntry, Loaded, Time};
 use crate::store::RunFolder;
 use crate::store::record::{Mark, Part, Phases, RunRecord};
-use crate::verdict::{FaultRecord, Results};
+use crate::verdict::Results;
 use checks::{check_command_files, check_names, founders, is_certainly_unknown, system};
 pub use deadline::Deadline;
 use stored_system::current_system;
@@ -166,8 +167,13 @@ impl Plan {
     /// files of the system, to show if a change has fixed the failure. If they are gone, it uses the
     /// copies in the run's folder.
     pub fn replay(folder: &RunFolder) -> anyhow::Result<Plan> {
+        Ok(Plan::replay_with_results(folder)?.0)
+    }
+
+    /// Like [`replay`](Self::replay), with the run's results. The `entry` of their faults refers to the new plan.
+    pub fn replay_with_results(folder: &RunFolder) -> anyhow::Result<(Plan, Results)> {
         let record: RunRecord = folder.read_json("run.json")?;
-        let results: Results = folder.read_json("results.json")?;
+        let mut results: Results = folder.read_json("results.json")?;
         let text = std::fs::read_to_string(folder.file("playbook.yaml"))?;
         if text.contains(secrets::MASK) {
             bail!(
@@ -186,39 +192,8 @@ impl Plan {
         if let Some(file) = current_system(&record, &loaded) {
             loaded.playbook.system.name = file.display().to_string();
         }
-        let injected = results.faults.iter().filter_map(Plan::replayed_fault);
-        let left_out = results.faults.iter().filter(|it| it.is_left_out());
-        let left_out: Vec<usize> = left_out.filter_map(|it| it.entry).collect();
-        // Entries with `from` have no times of their own.
-        let entries = loaded.playbook.faults.iter().cloned().enumerate();
-        let single = entries.filter(|(at, it)| it.when.from.is_some() && !left_out.contains(at));
-        loaded.playbook.faults = Faults(injected.chain(single.map(|it| it.1)).collect());
-        loaded.playbook.faults_at_once = FAULTS_MAX;
-        // On a slow host, the original run may have extended the time for faults.
-        let planned = loaded.playbook.time.during.0;
-        let settled = results.faults.iter().filter_map(|it| it.settled.as_ref());
-        let late = settled.filter(|it| Duration::from_nanos(it.at_ns) >= planned);
-        if let Some(end_ns) = late.map(|it| it.at_ns + it.lasts_ns.max(1)).max() {
-            loaded.playbook.time.during = Span(Duration::from_nanos(end_ns));
-        }
-        // Faults that were not injected in the original run are not expected in the replay.
-        let entries = loaded.playbook.faults.iter();
-        let kinds: Vec<&str> = entries.map(|entry| entry.fault.kind()).collect();
-        let expected = &mut loaded.playbook.expect.faults;
-        expected.retain(|kind, _| kinds.contains(&kind.as_str()));
-        Ok(Plan::of(loaded.written_again()?, record.seed)?)
-    }
-
-    /// The entry that repeats a fault. None if it was skipped, or was the step of an operator.
-    pub fn replayed_fault(record: &FaultRecord) -> Option<FaultEntry> {
-        let settled = record.settled.clone()?;
-        let span = |nanos| Span(Duration::from_nanos(nanos));
-        let entry = FaultEntry {
-            fault: settled.fault,
-            when: When::once(span(settled.at_ns), span(settled.lasts_ns)),
-            is_of_group: false,
-        };
-        (!matches!(entry.fault, Fault::Manual(_))).then_some(entry)
+        repeated_faults::pin(&mut loaded.playbook, &mut results.faults);
+        Ok((Plan::of(loaded.written_again()?, record.seed)?, results))
     }
 
     /// Writes the playbook with everything that it needs into the run's folder.
@@ -353,9 +328,7 @@ impl Plan {
         let mut spare = plan_faults(&self.loaded, during.0 + Time::overtime(during), self.seed);
         spare.retain(|turn| {
             let when = &playbook.faults[turn.entry].when;
-            turn.at >= during.0
-                && when.every.is_some()
-                && !when.after.as_ref().is_some_and(Until::is_event)
+            turn.at >= during.0 && when.every.is_some() && when.event().is_none()
         });
         spare
     }
@@ -566,7 +539,7 @@ fn plan_faults(loaded: &Loaded, during: Duration, seed: u64) -> Vec<PlannedFault
     let plan = |with_event: bool, at_once| {
         let mut schedules = schedules.clone();
         for (schedule, entry) in schedules.iter_mut().zip(playbook.faults.iter()) {
-            if entry.when.after.as_ref().is_some_and(Until::is_event) != with_event {
+            if entry.when.event().is_some() != with_event {
                 *schedule = Schedule::default();
             }
         }

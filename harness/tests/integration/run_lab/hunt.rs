@@ -76,7 +76,9 @@ fn a_generated_episode_passes_on_a_sound_node_and_says_what_it_has_reached() {
         .matches("the time of the search was over")
         .count();
     assert!(left_out > 0);
-    assert_eq!(restart["entry"], replayed.len() + left_out - 1);
+    let turns = results["faults"].as_array().expect("faults").iter();
+    let struck = turns.filter(|it| it["outcome"] != "skipped");
+    assert_eq!(replayed.len(), struck.count());
     let situations = summary["situations"].as_object().expect("a table");
     assert_eq!(situations["comet"]["runs"], 0, "{summary:#}");
     assert_eq!(situations["election"]["runs"], 1, "{summary:#}");

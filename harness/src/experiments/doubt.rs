@@ -1,4 +1,4 @@
-//! The runs of a hunt that prove nothing.
+//! The runs of an experiment that prove nothing.
 
 use ordeal_checker::Verdict;
 
