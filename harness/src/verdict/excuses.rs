@@ -2,7 +2,7 @@
 //!
 //! `docs/verdicts.md` has the resulting table, which a test holds against the checks.
 //!
-//! A removed node is excused until it is added again. A lying disk counts as damage from the next power cut
+//! A removed node is excused until the next attempt to add it begins. A lying disk counts as damage from the next power cut
 //! of its node. A slow disk or a wrong clock casts no doubt on a panic within 5 s of a restart. While a
 //! damaged member is down, other members that do not recover leave the verdict unknown.
 
@@ -16,6 +16,9 @@ use super::faults::{Excuse, FaultRecord, TurnOutcome};
 /// How long a fault explains an exit after its effect is gone, and how long a daemon counts as
 /// recovering after its start. Both the daemon and the harness need time to notice.
 const GRACE_NS: u64 = 5_000_000_000;
+
+/// How long the harness may need to notice an exit.
+const NOTICE_NS: u64 = 500_000_000;
 
 /// All that a node can do once it has no data, or is no member.
 const ANY_END: &[Behaviour] = &[Exit, Panic, Segfault, StayDown];
@@ -46,7 +49,19 @@ pub(crate) fn find<'a>(
         .flat_map(|turn| turn.excuses.iter().map(move |it| (turn, it)));
     let fitting = all.filter(|(_, excuse)| applies(excuse));
     let (turn, excuse) = fitting.max_by_key(|(turn, excuse)| (excuse.is_certain, turn.start_ns))?;
-    Some((turn, excuse.verdict()))
+    // The excuse of a removal has no grace period: what came just after it belongs to the join.
+    let may_be_later = turn.strain() == Strain::Membership
+        && behaviour != Outage
+        && excuse.until_ns.is_some_and(|end_ns| end_ns < until_ns);
+    let is_certain = excuse.is_certain && !may_be_later;
+    Some((
+        turn,
+        if is_certain {
+            Verdict::Valid
+        } else {
+            Verdict::Unknown
+        },
+    ))
 }
 
 impl Excuse {
@@ -68,14 +83,6 @@ impl Excuse {
     pub(crate) fn overlaps(&self, from_ns: u64, until_ns: u64) -> bool {
         self.from_ns <= until_ns && self.until_ns.is_none_or(|end_ns| from_ns <= end_ns)
     }
-
-    fn verdict(&self) -> Verdict {
-        if self.is_certain {
-            Verdict::Valid
-        } else {
-            Verdict::Unknown
-        }
-    }
 }
 
 fn excuses(turn: &FaultRecord, all: &[FaultRecord], departed: &[String]) -> Vec<Excuse> {
@@ -87,15 +94,9 @@ fn excuses(turn: &FaultRecord, all: &[FaultRecord], departed: &[String]) -> Vec<
             possible.map(Excuse::in_doubt).collect()
         }
     };
-    // The members at the end show that a removal took effect, even if it seemed to fail.
-    let mut gone = departed.to_vec();
-    match turn.strain() {
-        Strain::Operator => {}
-        _ if !turn.is_effective() => gone.retain(|node| removed_by(turn) == Some(node)),
-        _ => gone.clear(),
-    }
-    if !gone.is_empty() {
-        excuses.push(Excuse::new(ANY_END, Some(&gone), (turn.start_ns, None)));
+    excuses.extend(of_removal(turn, all, departed));
+    if turn.strain() == Strain::Operator && !departed.is_empty() {
+        excuses.push(Excuse::new(ANY_END, Some(departed), (turn.start_ns, None)));
     }
     let is_halfway = turn.outcome() == TurnOutcome::Uncertain && turn.restarts_daemon();
     if turn.end_ns.is_none() || is_halfway {
@@ -138,7 +139,7 @@ fn of_effect(turn: &FaultRecord, all: &[FaultRecord]) -> Vec<Excuse> {
             Excuse::new(&[Exit, Panic, Segfault], targets, during),
             Excuse::new(&[Panic, StayDown], targets, for_good).in_doubt(),
         ]),
-        Strain::Membership => excuses.extend(of_change(turn, all)),
+        Strain::Membership => excuses.extend(of_failed_addition(turn, all)),
         Strain::Operator => excuses.extend([
             Excuse::new(&[Exit], None, during),
             Excuse::new(&[Outage, Panic, Segfault, StayDown], None, for_good).in_doubt(),
@@ -147,27 +148,40 @@ fn of_effect(turn: &FaultRecord, all: &[FaultRecord]) -> Vec<Excuse> {
     excuses
 }
 
-fn of_change(turn: &FaultRecord, all: &[FaultRecord]) -> Option<Excuse> {
-    let is_effective = turn.is_effective();
-    // A node whose addition failed halfway can be a member that was never started.
-    let node = if is_effective {
-        removed_by(turn)
-    } else {
-        added_by(turn)
-    }?;
-    let mut later = all.iter().filter(|it| it.start_ns > turn.start_ns);
-    let added = later.find(|it| it.is_effective() && added_by(it) == Some(node));
-    let until_ns = added
-        .and_then(|it| it.end_ns)
-        .map(|end_ns| end_ns + GRACE_NS);
-    let behaviours = match (is_effective, added) {
-        (true, None) => ANY_END,
-        (true, Some(_)) => &[Exit, Panic, Segfault],
-        (false, None) => &[StayDown],
-        (false, Some(_)) => return None,
+/// The attempts to add a node after a turn.
+fn additions<'a>(
+    node: &'a String,
+    turn: &'a FaultRecord,
+    all: &'a [FaultRecord],
+) -> impl Iterator<Item = &'a FaultRecord> {
+    let later = all.iter().filter(|it| it.start_ns > turn.start_ns);
+    later.filter(move |it| it.has_struck() && added_by(it) == Some(node))
+}
+
+fn of_removal(turn: &FaultRecord, all: &[FaultRecord], departed: &[String]) -> Vec<Excuse> {
+    let Some(node) = removed_by(turn) else {
+        return Vec::new();
     };
+    let joins_ns = additions(node, turn, all).map(|it| it.start_ns).min();
+    // Only a node that has left can be added. So both show that a removal took effect, even if it seemed to fail.
+    if !turn.is_effective() && joins_ns.is_none() && !departed.contains(node) {
+        return Vec::new();
+    }
     let node = Some(std::slice::from_ref(node));
-    Some(Excuse::new(behaviours, node, (turn.start_ns, until_ns)))
+    let mut excuses = vec![Excuse::new(ANY_END, node, (turn.start_ns, joins_ns))];
+    let noticed_ns = turn.end_ns.map(|it| it + NOTICE_NS);
+    if let Some(joins_ns) = joins_ns.filter(|it| Some(*it) < noticed_ns) {
+        excuses.push(Excuse::new(&[Exit, Panic], node, (joins_ns, noticed_ns)).in_doubt());
+    }
+    excuses
+}
+
+/// A node whose addition failed halfway can be a member that was never started.
+fn of_failed_addition(turn: &FaultRecord, all: &[FaultRecord]) -> Option<Excuse> {
+    let node = added_by(turn).filter(|_| !turn.is_effective())?;
+    let has_joined = additions(node, turn, all).any(FaultRecord::is_effective);
+    let node = Some(std::slice::from_ref(node));
+    (!has_joined).then(|| Excuse::new(&[StayDown], node, (turn.start_ns, None)))
 }
 
 /// The effective turns on a node, in order.

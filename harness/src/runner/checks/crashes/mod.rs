@@ -22,6 +22,9 @@ use crate::verdict::{Behaviour, CRASHES, DaemonExit, FaultRecord, Ground, Proper
 pub(crate) const LOG_LINES_SHOWN: usize = 5;
 const LOG_LINE_CHARS_MAX: usize = 300;
 
+/// An error and an exit of one daemon within this time are one event.
+const DYING_NS: u64 = 3_000_000_000;
+
 /// Signs of crashes, collected during and after a run.
 #[derive(Debug, Default)]
 pub(crate) struct Evidence {
@@ -71,6 +74,25 @@ impl<'a> Finding<'a> {
     }
 }
 
+/// The times between which an error was logged. If the daemon exited with it, that time is more exact than the
+/// searches of its log.
+fn narrowed(searched_ns: (u64, u64), node: &str, error: &str, exits: &[DaemonExit]) -> (u64, u64) {
+    let first_line = error.lines().next().unwrap_or_default();
+    let exits = exits
+        .iter()
+        .filter(|it| it.node == node && it.time_ns >= searched_ns.0);
+    let Some(exit) = exits.min_by_key(|it| it.time_ns) else {
+        return searched_ns;
+    };
+    // The tail of a long stack trace lacks its first line.
+    let is_close = exit.time_ns - searched_ns.0 <= DYING_NS;
+    if is_close || (exit.time_ns <= searched_ns.1 && exit.log.contains(first_line)) {
+        let time_ns = exit.time_ns.min(searched_ns.1);
+        return (time_ns, time_ns);
+    }
+    searched_ns
+}
+
 fn findings<'a>(seen: &'a Evidence, faults: &[FaultRecord]) -> Vec<Finding<'a>> {
     let mut found = Vec::new();
     for exit in &seen.exits {
@@ -99,6 +121,7 @@ fn findings<'a>(seen: &'a Evidence, faults: &[FaultRecord]) -> Vec<Finding<'a>> 
         let (node, all) = (Daemon::node_of_log(log), logged.join("\n"));
         for (index, error) in logged.iter().enumerate() {
             let between_ns = watching::logged_between(&seen.searches, log, index);
+            let between_ns = narrowed(between_ns, node, error, &seen.exits);
             let behaviour = signs::of_logged(error);
             let text = format!("{log} reported an error in the program");
             let mut finding = Finding::new((node, behaviour, between_ns), text, error, faults);

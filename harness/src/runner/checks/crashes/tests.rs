@@ -64,6 +64,31 @@ fn a_node_is_only_excused_while_it_is_removed() {
 }
 
 #[test]
+fn a_crash_of_a_joining_node_is_not_excused_by_its_removal() {
+    for [removal, addition] in [
+        [Effective; 2],
+        [Effective, Uncertain],
+        [Uncertain, Effective],
+    ] {
+        let faults = [
+            FaultRecord::example("membership: add", &["n2"], 30..40, addition),
+            FaultRecord::example("membership: remove", &["n2"], 10..11, removal),
+        ];
+        assert_eq!(of_abort(20, &faults), Verdict::Valid);
+        for second in [31, 42, 90] {
+            assert_eq!(
+                of_abort(second, &faults),
+                Verdict::Invalid,
+                "{second} {faults:?}"
+            );
+        }
+        // As in Go, only the log tells this panic from an exit.
+        let of_panic = |second| verdict(&[exit(2, second, "panic: x")], &["panic: x"], &faults);
+        assert_eq!([20, 31].map(of_panic), [Verdict::Valid, Verdict::Invalid]);
+    }
+}
+
+#[test]
 fn a_removal_that_seemed_to_fail_only_excuses_a_node_that_did_leave() {
     let faults = [FaultRecord::example(
         "membership: remove",
@@ -118,7 +143,7 @@ fn a_logged_error_is_only_excused_by_a_fault_of_its_time() {
     for (first_seen, expected) in [
         (60, Verdict::Invalid),
         (180, Verdict::Valid),
-        (300, Verdict::Valid),
+        (300, Verdict::Unknown),
         (420, Verdict::Invalid),
     ] {
         let searches = [60_u64, 180, 300].map(|second| LogSearch {
