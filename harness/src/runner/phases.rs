@@ -113,7 +113,8 @@ pub(super) async fn run(
             .conclude(&servers, healed_ns, context.progress)
             .await;
         seen.errors.append(&mut seen.commands.errors);
-        seen.replicas = Some(replicas::compare(&deployed.probes, &servers).await);
+        seen.replicas =
+            Some(replicas::compare(&deployed.probes, &servers, replicas::CATCH_UP_TIMEOUT).await);
         seen.collect(setup::record_upgraded(context.plan, &deployed.probes, context.folder).await);
     }
     watchers.finish(seen).await?;

@@ -97,7 +97,12 @@ impl Lane<'_, '_> {
 
     fn rebuilder(&mut self) -> Result<&Rebuilder> {
         let Work { plan, recorded, .. } = self.work;
-        let opening = Rebuilder::open((*plan).clone(), &self.launcher.cluster, recorded);
+        let opening = Rebuilder::open(
+            (*plan).clone(),
+            &self.launcher.cluster,
+            recorded,
+            self.work.timeline.calm_lines(),
+        );
         let rebuilder = self
             .rebuilder
             .take()
@@ -160,13 +165,7 @@ impl Lane<'_, '_> {
 
 /// The violation of a run, if it is invalid.
 pub(super) fn violation(results: &Results) -> Option<Trouble> {
-    let property = results.first(Verdict::Invalid)?;
-    let symptom = if property.is_observed() {
-        Symptom::NotRecovered
-    } else {
-        Symptom::WrongData
-    };
-    Some(Trouble::of(symptom, property))
+    results.first(Verdict::Invalid).map(Trouble::of)
 }
 
 /// True for a goal that a run of a few seconds with a few clients can miss by chance: a chore, contention, a

@@ -349,6 +349,13 @@ impl Timeline {
         }
     }
 
+    /// The lines before the first restart.
+    pub(super) fn calm_lines(&self) -> &[Op] {
+        let restarts = self.faults.iter().filter(|it| it.restarts_daemon());
+        let first_ns = restarts.map(|it| it.start_ns).min().unwrap_or(u64::MAX);
+        &self.lines[..self.lines.partition_point(|op| op.time < first_ns)]
+    }
+
     /// The longest time from a restart to the next operation that succeeded.
     pub(super) fn recovery(&self) -> Duration {
         let times = self

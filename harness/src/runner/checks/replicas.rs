@@ -14,7 +14,7 @@ use tokio::time::sleep;
 use crate::verdict::{Property, REPLICAS};
 
 /// How long to wait until all nodes have reached the same position.
-const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 
 const INTERVAL: Duration = Duration::from_millis(100);
 
@@ -23,7 +23,11 @@ type State<'a> = (&'a str, &'a str, &'a str);
 
 /// Asks the members until all of them are at the same position. Returns the reason instead if they
 /// cannot be compared: lagging is not a violation.
-pub(crate) async fn compare(probes: &Probes, members: &[&Node]) -> Result<Property, String> {
+pub(crate) async fn compare(
+    probes: &Probes,
+    members: &[&Node],
+    limit: Duration,
+) -> Result<Property, String> {
     if members.len() < 2 {
         return Err("the cluster has only one member".to_owned());
     }
@@ -47,10 +51,14 @@ pub(crate) async fn compare(probes: &Probes, members: &[&Node]) -> Result<Proper
         if known.len() == members.len() && is_level {
             return Ok(Property::new(REPLICAS, Verdict::Valid, None));
         }
-        if start.elapsed() >= CATCH_UP_TIMEOUT {
+        if start.elapsed() >= limit {
             let error = states.iter().find_map(|state| state.as_ref().err());
             let Some(why) = error.filter(|_| !has_answer) else {
-                return Err(lag(members.iter().map(|it| it.name.as_str()), &known));
+                return Err(lag(
+                    members.iter().map(|it| it.name.as_str()),
+                    &known,
+                    limit,
+                ));
             };
             let reason = format!(
                 "cannot read the state of any node: {why}; check `state:` in the system file"
@@ -62,14 +70,14 @@ pub(crate) async fn compare(probes: &Probes, members: &[&Node]) -> Result<Proper
 }
 
 /// Says where each member was when the wait ended.
-fn lag<'a>(members: impl Iterator<Item = &'a str>, known: &[State]) -> String {
+fn lag<'a>(members: impl Iterator<Item = &'a str>, known: &[State], limit: Duration) -> String {
     let positions = members.map(|node| match known.iter().find(|state| state.0 == node) {
         Some((_, position, _)) => format!("{node} at {position}"),
         None => format!("{node} did not answer"),
     });
     format!(
         "the members did not reach the same position of the log within {} s ({})",
-        CATCH_UP_TIMEOUT.as_secs(),
+        limit.as_secs(),
         positions.collect::<Vec<_>>().join(", ")
     )
 }
@@ -106,7 +114,7 @@ mod tests {
     #[test]
     fn a_lag_shows_the_position_of_each_member() {
         let known = [("n1", "9", "a"), ("n3", "7", "b")];
-        let lag = lag(["n1", "n2", "n3"].into_iter(), &known);
+        let lag = lag(["n1", "n2", "n3"].into_iter(), &known, CATCH_UP_TIMEOUT);
         assert!(
             lag.ends_with("(n1 at 9, n2 did not answer, n3 at 7)"),
             "{lag}"

@@ -1,15 +1,17 @@
 //! Continues a recorded run from a state that a crash could have left.
 //!
 //! The system starts on the rebuilt folders. The run's own clients read everything back and write, the daemons
-//! are killed and started, and the clients read again. The run's own checks then judge the whole history.
+//! are killed and started, and the clients read again. The run's own checks judge the whole history, the
+//! invariants and the replicas, and each node must serve as in a run.
 //!
 //! This is a quick look, with short timeouts. Only a run with a real fault proves a violation.
 
+mod history;
 mod nodes;
 mod resume;
 
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
@@ -19,23 +21,24 @@ use ordeal_checker::history::{Op, segments};
 use ordeal_control::cluster::Cluster;
 use ordeal_control::{Control, secrets};
 use ordeal_injector::crash::{Request, State, Status};
-use ordeal_system::workload::Kind;
-use ordeal_system::{Client, ClientFailure, Deployment, Outcome, Probes};
+use ordeal_system::{Client, Deployment, Probes};
 use ordeal_yaml::units::Span;
 use regex_lite::Regex;
 use serde::{Deserialize, Serialize};
 use tempfile::TempDir;
 use tokio::sync::watch;
 
-use super::checks::{crashes, judge};
+use super::checks::{crashes, invariants, judge, replicas};
 use super::clients::final_reads::{self, Sources};
 use super::clients::local;
 use super::clients::worker::{Sink, Worker, run_workers};
+use super::ending::Ending;
 use super::plan::Plan;
-use super::recorder::{Line, Recorder};
-use super::tally::{Access, Measurement};
+use super::recorder::Recorder;
+use super::tally::{Access, Duties};
 use crate::store::RunFolder;
-use crate::verdict::Property;
+use crate::verdict::{CRASHES, Property, RECOVERY};
+use history::History;
 use nodes::Nodes;
 
 /// The time that replicas have to converge: in a single node, and in a cluster.
@@ -46,6 +49,9 @@ const PAUSE: (Duration, Duration) = (Duration::from_millis(3), Duration::from_mi
 
 /// The injector is asked for exits after this many probes.
 const PROBES_PER_LOOK: u32 = 8;
+
+/// Each client gets this many operations to come up with a write.
+const ROUNDS_TO_WRITE: u32 = 8;
 
 /// A crash of all nodes.
 pub(crate) struct Crash<'a> {
@@ -63,7 +69,7 @@ pub(crate) struct Crash<'a> {
 pub(crate) enum Symptom {
     /// It does not start, or does not serve.
     NotRecovered,
-    /// The history is invalid.
+    /// The history is invalid, replicas differ, or an invariant is broken.
     WrongData,
     /// There is no verdict.
     Undecided,
@@ -85,7 +91,14 @@ pub(crate) struct Trouble {
 
 impl Trouble {
     /// A property that is not valid.
-    pub(crate) fn of(symptom: Symptom, property: &Property) -> Trouble {
+    pub(crate) fn of(property: &Property) -> Trouble {
+        let symptom = match property.verdict {
+            Verdict::Invalid if [CRASHES, RECOVERY].contains(&&*property.name) => {
+                Symptom::NotRecovered
+            }
+            Verdict::Invalid => Symptom::WrongData,
+            _ => Symptom::Undecided,
+        };
         let Property {
             name,
             reason,
@@ -124,6 +137,7 @@ pub(crate) struct Rebuilder {
     /// Has the workloads' programs, and the history of the current state.
     folder: (RunFolder, TempDir),
     errors: Regex,
+    duties: Duties,
 }
 
 fn trouble(symptom: Symptom, reason: impl AsRef<str>, has_timed_out: bool) -> Trouble {
@@ -137,11 +151,13 @@ fn trouble(symptom: Symptom, reason: impl AsRef<str>, has_timed_out: bool) -> Tr
 }
 
 impl Rebuilder {
-    /// Installs the system of a recorded run. This deletes the data on the nodes.
+    /// Installs the system of a recorded run. This deletes the data on the nodes. `calm` is the run's history
+    /// before its first restart.
     pub(crate) async fn open(
         plan: Plan,
         cluster: &Cluster,
         recorded: &RunFolder,
+        calm: &[Op],
     ) -> Result<Rebuilder> {
         let mut plan = plan.on(cluster)?;
         let store = tempfile::tempdir()?;
@@ -175,6 +191,7 @@ impl Rebuilder {
             probes: probes.map_err(anyhow::Error::msg)?,
             clients,
             errors: Regex::new(&format!("(?m){}", patterns.join("|")))?,
+            duties: Duties::new(&plan, calm),
             folder: (folder, store),
             plan,
             control,
@@ -198,18 +215,8 @@ impl Rebuilder {
         let began = Instant::now()
             .checked_sub(time)
             .context("the machine has only just started")?;
-        let history = Arc::new(History {
-            recorder: Recorder::create(folder.path(), began)?,
-            kinds: self
-                .plan
-                .loaded
-                .playbook
-                .workloads
-                .iter()
-                .map(|it| it.kind)
-                .collect(),
-            round: Mutex::default(),
-        });
+        let recorder = Recorder::create(folder.path(), began)?;
+        let history = Arc::new(History::new(&self.plan, recorder, self.duties.clone()));
         let logs = folder.file("logs");
         let workers = local::workers(&self.plan, &self.clients, 0, &logs).await?;
         let mut workers: Vec<Worker> = workers.into_iter().map(|(worker, _)| worker).collect();
@@ -218,10 +225,11 @@ impl Rebuilder {
             .ask(|at| vec![Request::Restore(crash.states[at]), Request::Start])
             .await?;
         let started = Instant::now();
-        let mut found = self
+        let exercised = self
             .exercise(crash, &mut workers, &history, patience)
-            .await?
-            .err();
+            .await?;
+        let (observed, mut found) =
+            exercised.map_or_else(|it| (Vec::new(), Some(it)), |it| (it, None));
         let (waited, longest_step) = (started.elapsed(), history.end_step());
         for worker in &mut workers {
             worker.connection.close().await;
@@ -238,7 +246,7 @@ impl Rebuilder {
             .as_ref()
             .is_none_or(|it| it.symptom == Symptom::Undecided)
         {
-            found = self.judge()?.or(found);
+            found = self.judge(observed)?.or(found);
         }
         Ok(Attempt {
             trouble: found,
@@ -247,13 +255,15 @@ impl Rebuilder {
         })
     }
 
+    /// Returns the properties that were observed on the nodes.
     async fn exercise(
         &self,
         crash: &Crash<'_>,
         workers: &mut Vec<Worker>,
         history: &Arc<History>,
         patience: Duration,
-    ) -> Result<Result<(), Trouble>> {
+    ) -> Result<Result<Vec<Property>, Trouble>> {
+        let (mut observed, mut polling) = (Vec::new(), None);
         for is_first in [true, false] {
             if !is_first {
                 self.nodes.ask(|_| vec![Request::Kill]).await?;
@@ -296,19 +306,62 @@ impl Rebuilder {
             for worker in workers.iter_mut() {
                 worker.reconnect().await;
             }
-            let sources = Sources {
-                members: self.plan.system.servers(),
-                recovered: Vec::new(),
-            };
-            history.begin_step(patience);
-            if !final_reads::read(&self.plan, workers, &sources, &**history).await {
-                return failed("its data cannot be read", history.lock().error.clone());
+            if is_first {
+                polling =
+                    invariants::start(&self.plan, &history.recorder, &Ending::default()).await?;
             }
-            if is_first && !self.write(workers, history, patience).await {
-                return failed("it takes no writes", history.lock().error.clone());
+            let mut served = self.read(workers, history, patience).await;
+            if is_first && served.is_ok() {
+                served = self.write(workers, history, patience).await;
+            }
+            if let Err(what) = served {
+                return failed(&what, history.lock().error.clone());
             }
         }
-        Ok(Ok(()))
+        history.end_step();
+        let system = &self.plan.system;
+        let servers: Vec<_> = system
+            .nodes
+            .iter()
+            .filter(|it| system.serves_clients(it))
+            .collect();
+        let limit = patience.min(replicas::CATCH_UP_TIMEOUT);
+        observed.extend(replicas::compare(&self.probes, &servers, limit).await);
+        if let Some(polling) = polling {
+            observed.push(polling.finish().await?);
+        }
+        Ok(Ok(observed))
+    }
+
+    /// A node that fails the reads or the writes of some workload.
+    fn failing(&self, history: &History, access: Access) -> Option<String> {
+        let mut loads = 0..self.plan.loaded.playbook.workloads.len();
+        loads.find_map(|load| history.lock().duties.failing(&self.plan, load, access))
+    }
+
+    /// Reads everything back through every node. The error says what does not work.
+    async fn read(
+        &self,
+        workers: &mut [Worker],
+        history: &History,
+        patience: Duration,
+    ) -> Result<(), String> {
+        let sources = Sources {
+            members: self.plan.system.servers(),
+            recovered: Vec::new(),
+        };
+        history.begin_step(patience);
+        if !final_reads::read(&self.plan, workers, &sources, history).await {
+            return Err("its data cannot be read".into());
+        }
+        while let Some(node) = self.failing(history, Access::Read) {
+            if history.has_failed() {
+                return Err(format!("{node} does not serve reads"));
+            }
+            tokio::time::sleep(PAUSE.1).await;
+            final_reads::read(&self.plan, workers, &sources, history).await;
+        }
+        Ok(())
     }
 
     /// The inner error is the answer to the last probe.
@@ -337,19 +390,20 @@ impl Rebuilder {
         }
     }
 
-    /// Lets the clients go on until each workload that writes has done so. Returns false after a timeout.
+    /// Lets the clients go on until each workload that writes has done so through every node.
     async fn write(
         &self,
         workers: &mut Vec<Worker>,
         history: &Arc<History>,
         patience: Duration,
-    ) -> bool {
+    ) -> Result<(), String> {
         history.begin_step(patience);
         let loads = self.plan.loaded.playbook.workloads.iter().enumerate();
         let mut lacking: Vec<usize> = loads
             .filter(|(_, it)| it.kind.writes(it))
             .map(|it| it.0)
             .collect();
+        let mut rounds = 0;
         while !lacking.is_empty() && !history.has_failed() {
             for worker in workers.iter_mut() {
                 worker.left = u64::from(lacking.contains(&worker.workload));
@@ -363,12 +417,29 @@ impl Rebuilder {
                     .filter(|it| it.workload == load)
                     .all(|it| it.left > 0)
             };
-            lacking.retain(|load| {
-                !history.lock().written.contains(load)
-                    && (history.has_failed() || !has_ended(*load))
-            });
+            let is_served = |load: usize| {
+                let round = history.lock();
+                let mut writers = workers
+                    .iter()
+                    .filter(|it| it.workload == load && it.left == 0);
+                // The generator of a user's workload can have clients that only read.
+                let have_tried = rounds >= ROUNDS_TO_WRITE
+                    || writers.all(|it| round.writers.contains(&(load, it.home)));
+                have_tried
+                    && round.written.contains(&load)
+                    && round
+                        .duties
+                        .failing(&self.plan, load, Access::Write)
+                        .is_none()
+            };
+            lacking.retain(|load| !is_served(*load) && (history.has_failed() || !has_ended(*load)));
+            rounds += 1;
         }
-        lacking.is_empty()
+        match self.failing(history, Access::Write) {
+            _ if lacking.is_empty() => Ok(()),
+            Some(node) => Err(format!("{node} takes no writes")),
+            None => Err("it takes no writes".into()),
+        }
     }
 
     fn signs_of_crash(&self, statuses: &[Status]) -> Option<Trouble> {
@@ -394,12 +465,13 @@ impl Rebuilder {
         reason.map(|it| trouble(Symptom::NotRecovered, it, false))
     }
 
-    fn judge(&self) -> Result<Option<Trouble>> {
-        let properties = judge::judge(self.folder.0.path(), &self.plan.parts())?;
+    fn judge(&self, observed: Vec<Property>) -> Result<Option<Trouble>> {
+        let mut properties = judge::judge(self.folder.0.path(), &self.plan.parts())?;
+        properties.extend(observed);
         let first = |verdict| properties.iter().find(|it| it.verdict == verdict);
-        let worst = first(Verdict::Invalid).map(|it| (Symptom::WrongData, it));
-        let worst = worst.or(first(Verdict::Unknown).map(|it| (Symptom::Undecided, it)));
-        Ok(worst.map(|(symptom, it)| Trouble::of(symptom, it)))
+        Ok(first(Verdict::Invalid)
+            .or(first(Verdict::Unknown))
+            .map(Trouble::of))
     }
 }
 
@@ -414,82 +486,4 @@ pub(crate) async fn archive(plan: &Plan, control: &Control, folder: &Path) -> Re
         archived.with_context(|| format!("cannot pack the data of {}", node.name))?;
     }
     Ok(())
-}
-
-/// The history after a crash. Its clients stop when the time of a step is over.
-struct History {
-    recorder: Recorder,
-    kinds: Vec<Kind>,
-    round: Mutex<Round>,
-}
-
-#[derive(Default)]
-struct Round {
-    /// The beginning of the current step, and its time limit.
-    step: Option<(Instant, Duration)>,
-    longest_step: Duration,
-    /// The workloads whose last change has left something to read.
-    written: Vec<usize>,
-    /// The last error of an operation.
-    error: String,
-    /// Why the clients do not work.
-    failure: Option<String>,
-}
-
-impl History {
-    fn lock(&self) -> MutexGuard<'_, Round> {
-        self.round.lock().expect("no worker panics")
-    }
-
-    fn begin_step(&self, patience: Duration) {
-        self.end_step();
-        let mut round = self.lock();
-        round.step = Some((Instant::now(), patience));
-        round.written.clear();
-    }
-
-    /// Returns the time of the longest step so far.
-    fn end_step(&self) -> Duration {
-        let mut round = self.lock();
-        let last = round.step.take().map(|(began, _)| began.elapsed());
-        round.longest_step = round.longest_step.max(last.unwrap_or_default());
-        round.longest_step
-    }
-}
-
-impl Sink for History {
-    fn invoke(&self, line: Line<'_>) -> u64 {
-        self.recorder.record(line)
-    }
-
-    fn complete(&self, line: Line<'_>, measurement: Measurement) -> Duration {
-        self.recorder.record(line);
-        let mut round = self.lock();
-        if let Some(error) = line.error {
-            round.error = format!("`{}` ended with {error:?}", line.f);
-        } else if measurement.outcome == Outcome::Ok && measurement.access != Access::Read {
-            round.written.retain(|it| *it != measurement.workload);
-            let is_removal = self.kinds[measurement.workload].is_removal(line.f);
-            round
-                .written
-                .extend((!is_removal).then_some(measurement.workload));
-        }
-        Duration::ZERO
-    }
-
-    fn fail(&self, (ClientFailure::Invalid(why) | ClientFailure::Ended(why)): ClientFailure) {
-        self.lock().failure.get_or_insert(why);
-    }
-
-    fn is_healed(&self) -> bool {
-        false
-    }
-
-    fn has_failed(&self) -> bool {
-        let round = self.lock();
-        round.failure.is_some()
-            || round
-                .step
-                .is_some_and(|(began, limit)| began.elapsed() > limit)
-    }
 }

@@ -1,6 +1,7 @@
 //! Live counts of a run: the source of its progress line, its coverage and its figures.
 
 mod contention;
+mod duties;
 mod measurement;
 mod readback;
 mod service;
@@ -16,6 +17,7 @@ use tokio::sync::mpsc;
 use super::recorder::Line;
 use crate::verdict::{Figures, Latency, Outcomes};
 use contention::Contention;
+pub(crate) use duties::Duties;
 pub(crate) use measurement::{Access, Measurement, Period};
 pub(crate) use readback::{Readback, Unread};
 pub(crate) use service::{Service, Unserved};

@@ -18,7 +18,7 @@ use ordeal_system::RaftProbe;
 use tokio::task::JoinSet;
 
 use crate::runner::ending::{Cause, Ending};
-use crate::runner::monitors::lifecycle::{Monitor, stopped};
+use crate::runner::monitors::lifecycle::{Monitor, Stop, stopped};
 use crate::runner::plan::Plan;
 use crate::runner::recorder::Recorder;
 use crate::verdict::{INVARIANTS, Property};
@@ -68,9 +68,9 @@ pub(crate) async fn start(
             .trust_disks();
     }
     Ok(Some(Monitor::start(|stop| async move {
-        let polling: JoinSet<()> = pollers.into_iter().map(Poller::run).collect();
-        stopped(stop).await;
-        judge(&observed.lock().expect("no holder panics"), polling.len())
+        let polling: JoinSet<()> = pollers.into_iter().map(|it| it.run(stop.clone())).collect();
+        let nodes = polling.join_all().await.len();
+        judge(&observed.lock().expect("no holder panics"), nodes)
     })))
 }
 
@@ -109,10 +109,16 @@ struct Poller {
 }
 
 impl Poller {
-    async fn run(mut self) {
-        loop {
+    /// Asks once more at the end, so that even the briefest time after a restart is checked.
+    async fn run(mut self, stop: Stop) {
+        while !*stop.borrow() {
             let groups = self.poll().await;
-            tokio::time::sleep(POLL_INTERVAL.max(INTERVAL_PER_GROUP * groups)).await;
+            let pause = POLL_INTERVAL.max(INTERVAL_PER_GROUP * groups);
+            let _ = tokio::time::timeout(pause, stopped(stop.clone())).await;
+        }
+        // The first question fails if a restart has closed the connection.
+        if self.poll().await == 0 {
+            self.poll().await;
         }
     }
 
