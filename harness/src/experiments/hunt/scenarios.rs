@@ -100,12 +100,10 @@ pub(super) fn plans(subject: &Subject) -> Result<(Vec<Plan>, Vec<Dropped>)> {
         }
         // A system may lack what a fault needs, such as a way to change its members.
         faults.retain(|fault| {
-            let reason = if promises.except.iter().any(|it| it == kind_of(fault)) {
-                Some("it is in `promises.except`".to_owned())
-            } else {
+            let reason = promises.exception(kind_of(fault)).or_else(|| {
                 let planned = draft.with("faults", vec![fault.clone()]).plan();
                 planned.err().map(|error| error.message)
-            };
+            });
             reason
                 .inspect(|it| leave_out(Some(kind_of(fault)), it))
                 .is_none()

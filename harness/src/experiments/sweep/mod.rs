@@ -75,20 +75,7 @@ pub(crate) fn run(
     mut options: Options,
     progress: &Progress,
 ) -> Result<(Summary, Result<()>)> {
-    let mut notes = Vec::new();
-    if options.models.is_empty() {
-        options.models = [Model::Kill, Model::Ext4, Model::Error].into();
-        let except = &plan.system.definition.promises.except;
-        for (model, fault) in [(Model::Ext4, "power-cut"), (Model::Error, "disk")] {
-            if except.iter().any(|it| it == fault) {
-                options.models.remove(&model);
-                notes.push(format!(
-                    "the model {} is left out, because `promises.except` has {fault}",
-                    model.name()
-                ));
-            }
-        }
-    }
+    let mut notes = choose_models(plan, &mut options.models)?;
     notes.extend(playbooks::unused_removals(plan));
     place.check(plan)?;
     prepare_systems(plan, place.kind(), progress)?;
@@ -153,6 +140,35 @@ pub(crate) fn run(
     progress.finish();
     let summary = Summary::new(&folder, &work, &shard, notes)?;
     Ok((summary, worked))
+}
+
+/// Without a choice of the user, takes the usual models that the system promises to survive. Returns notes.
+fn choose_models(plan: &Plan, models: &mut BTreeSet<Model>) -> Result<Vec<String>> {
+    let (promises, is_chosen) = (&plan.system.definition.promises, !models.is_empty());
+    if !is_chosen {
+        if let Some(why) = promises.exception("kill") {
+            bail!(UsageError(format!(
+                "cannot sweep this system: a sweep kills all nodes, and {why}; add `--models kill` to try it anyway"
+            )));
+        }
+        models.extend([Model::Kill, Model::Ext4, Model::Error]);
+    }
+    let fate = if is_chosen {
+        "asks for more than the system promises"
+    } else {
+        "is left out"
+    };
+    let mut notes = Vec::new();
+    models.retain(|model| {
+        let exception = promises.exception(model.fault());
+        notes.extend(
+            exception
+                .iter()
+                .map(|why| format!("the model {} {fate}, because {why}", model.name())),
+        );
+        is_chosen || exception.is_none()
+    });
+    Ok(notes)
 }
 
 /// The sweep's folder in the store, and a lock on it. Its name depends on all that decides its states.

@@ -102,6 +102,10 @@ fn changed(plan: &Plan, change: impl FnOnce(&mut Playbook)) -> Result<Plan> {
     })
 }
 
+fn is_promised(plan: &Plan, kind: &str) -> bool {
+    plan.system.definition.promises.exception(kind).is_none()
+}
+
 fn entries(entries: impl IntoIterator<Item = Value>) -> impl Iterator<Item = FaultEntry> {
     let entries = entries.into_iter();
     entries.map(|it| serde_json::from_value(it).expect("a sweep writes valid entries"))
@@ -111,16 +115,7 @@ fn entries(entries: impl IntoIterator<Item = Value>) -> impl Iterator<Item = Fau
 /// few disks gets out. Up to three nodes take turns as that one. Only the states of a lab are rebuilt.
 fn stalls(base: &Plan, kind: Kind) -> Vec<Value> {
     let names = || base.system.nodes.iter().map(|it| &it.name);
-    if kind != Kind::Lab
-        || names().len() < 3
-        || base
-            .system
-            .definition
-            .promises
-            .except
-            .iter()
-            .any(|it| it == "disk")
-    {
+    if kind != Kind::Lab || names().len() < 3 {
         return Vec::new();
     }
     let turns = names()
@@ -182,6 +177,10 @@ pub(crate) fn recording(base: &Plan, kind: Kind) -> Result<Plan> {
         }
         (playbook.commands, playbook.client_hosts) = (Vec::new(), Vec::new());
         playbook.faults = Faults(entries(chores.chain(stalls(base, kind)).chain(ends)).collect());
+        // There is no sweep without a kill.
+        playbook
+            .faults
+            .retain(|it| it.fault.kind() == "kill" || is_promised(base, it.fault.kind()));
         playbook.faults_at_once = 3;
         playbook.flight_recorder = false;
         playbook.expect = playbook.expect.without_coverage();
@@ -214,7 +213,10 @@ pub(super) fn with_fault(
             if point.model == Model::Posix {
                 options["strict"] = "posix".into();
             }
-            if point.contents.is_none() || attempt.is_multiple_of(2) {
+            if point.contents.is_none()
+                || attempt.is_multiple_of(2)
+                || !is_promised(recorded, "disk")
+            {
                 vec![crash("power-cut", options)]
             } else {
                 // A held call stops only one disk, and all its calls. This lets out each answer that waits for no sync.
@@ -230,7 +232,7 @@ pub(super) fn with_fault(
             let is_sync = step.call == Call::Fsync;
             let nth = (!is_sync || point.error != Some(DiskError::Eio)).then_some(1);
             let error = json!({"on": "there", "fail": step.call, "error": point.error, "nth": nth, "files": step.pattern});
-            let (fault, options) = if is_sync {
+            let (fault, options) = if is_sync && is_promised(recorded, "power-cut") {
                 ("power-cut", json!({"on": "all"}))
             } else {
                 ("kill", json!("all"))

@@ -49,6 +49,16 @@ pub(crate) enum Model {
 }
 
 impl Model {
+    /// The kind of fault that it stands for.
+    pub(super) fn fault(self) -> &'static str {
+        match self {
+            Model::Kill => "kill",
+            Model::Ext4 | Model::Posix => "power-cut",
+            Model::Error => "disk",
+            Model::Damage => "damage",
+        }
+    }
+
     pub(super) fn name(self) -> String {
         format!("{self:?}").to_lowercase()
     }

@@ -42,6 +42,21 @@ pub struct Promises {
     pub sweep: Sweep,
 }
 
+impl Promises {
+    /// The reason why a search must not choose a kind of fault, if there is one.
+    pub fn exception(&self, kind: &str) -> Option<String> {
+        let covers = |it: &&String| {
+            *it == kind
+                || matches!(
+                    (it.as_str(), kind),
+                    ("kill", "stop" | "restart") | ("pause", "slow")
+                )
+        };
+        let entry = self.except.iter().find(covers)?;
+        Some(format!("`promises.except` has {entry}"))
+    }
+}
+
 /// The system as a sweep records it.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]

@@ -1,7 +1,7 @@
 # What the episodes of `ordeal hunt --system` are made of. shape.rs explains `any`, `from` and `to`.
 
-# NODES stands for the target. A fault that the system does not support is left out. So is one whose kind, or
-# whose `like`, is in `promises.except`.
+# NODES stands for the target. A fault that the system does not support is left out. So is one that
+# `promises.except` covers.
 #
 #   crash    ends the daemon
 #   absence  keeps a node from the others
@@ -11,7 +11,7 @@
 #   step     is over once it is done; the steps of `undo` follow it
 faults:
   - {role: crash, weight: 8, fault: {kill: NODES}}
-  - {role: crash, weight: 2, like: kill, fault: {stop: NODES}}
+  - {role: crash, weight: 2, fault: {stop: NODES}}
   - role: crash
     weight: 8
     fault: {power-cut: {on: NODES, unsynced: {any: [lost, lost, torn, reordered]}, names: {any: [lost, kept]}}}
@@ -19,7 +19,7 @@ faults:
   - {role: absence, weight: 4, fault: {pause: NODES}}
   - {role: absence, weight: 4, fault: {disk: {on: NODES, stall-fsync: 15s}}}
   - {role: strain, weight: 2, fault: {partition: {any: [random, bridge, halves, link, one-way, {shape: leader, one-way: true}]}}}
-  - {role: strain, weight: 1, like: pause, fault: {slow: {on: NODES, share: {from: 50, to: 95, unit: "%"}}}}
+  - {role: strain, weight: 1, fault: {slow: {on: NODES, share: {from: 50, to: 95, unit: "%"}}}}
   - {role: strain, weight: 1, fault: {loss: {on: NODES, share: {from: 2, to: 60, unit: "%"}}}}
   - {role: strain, weight: 2, fault: {delay: {on: NODES, by: {from: 5, to: 1000, unit: ms}}}}
   - {role: strain, weight: 0.3, fault: {reorder: {on: NODES, share: {from: 2, to: 50, unit: "%"}, by: {from: 2, to: 200, unit: ms}}}}
@@ -45,7 +45,7 @@ faults:
     weight: 6
     fault: {disk: {on: NODES, fail: {any: [write, write, fsync, fsync, create, rename]}, nth: {from: 1, to: 10}, error: {any: [eio, enospc]}}}
   - {role: error, weight: 2, fault: {disk: {on: NODES, full: true}}}
-  - {role: step, weight: 1, like: kill, fault: {restart: {on: NODES, between: 100ms}}}
+  - {role: step, weight: 1, fault: {restart: {on: NODES, between: 100ms}}}
   - {role: step, weight: 4, fault: {membership: transfer}}
   - {role: step, weight: 2, fault: &remove {membership: {do: remove, on: NODES}}, undo: [{membership: add}]}
   - {role: step, weight: 2, fault: *remove, undo: [{membership: {do: add, join: vote-at-once}}]}

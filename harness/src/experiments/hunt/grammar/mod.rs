@@ -148,7 +148,10 @@ impl Grammar {
         for &nodes in &subject.sizes {
             let (mut usable, draft) = (Vec::new(), subject.draft.with("nodes", nodes));
             for word in &words.faults {
-                match obstacle(word, &draft, nodes, &promises.except) {
+                let exception = promises
+                    .exception(word.kind())
+                    .filter(|_| word.role != Role::Own);
+                match exception.or_else(|| obstacle(word, &draft, nodes)) {
                     None => usable.push(word.clone()),
                     Some(reason) if Some(&nodes) == subject.sizes.last() => dropped.push(Dropped {
                         scenario: NAME.into(),
@@ -401,7 +404,7 @@ fn sample(word: &Word, nodes: usize) -> Vec<Value> {
 }
 
 /// Why a system cannot have a fault, such as for want of a way to change its members.
-fn obstacle(word: &Word, draft: &Draft, nodes: usize, except: &[String]) -> Option<String> {
+fn obstacle(word: &Word, draft: &Draft, nodes: usize) -> Option<String> {
     let between_nodes = [
         "partition",
         "loss",
@@ -413,10 +416,7 @@ fn obstacle(word: &Word, draft: &Draft, nodes: usize, except: &[String]) -> Opti
         "message",
         "membership",
     ];
-    let is_excepted = |it: &String| it == word.kind() || Some(it) == word.like.as_ref();
-    if word.role != Role::Own && except.iter().any(is_excepted) {
-        Some("it is in `promises.except`".into())
-    } else if nodes == 1 && between_nodes.contains(&word.kind()) {
+    if nodes == 1 && between_nodes.contains(&word.kind()) {
         Some("the system has only one node".into())
     } else {
         let planned = draft.with("faults", sample(word, nodes)).plan();

@@ -31,7 +31,6 @@ impl Words {
 pub(super) struct Word {
     pub(super) role: Role,
     pub(super) weight: f64,
-    pub(super) like: Option<String>,
     pub(super) fault: Value,
     /// The steps that must follow it, in their order.
     #[serde(default)]
@@ -90,7 +89,6 @@ impl Word {
         Word {
             role,
             weight: 3.0,
-            like: None,
             fault,
             undo: Vec::new(),
         }
