@@ -36,5 +36,6 @@ pub(super) fn render(
 /// Writes a text without its secrets.
 pub(super) fn write(path: &Path, text: &str) -> Result<()> {
     let written = std::fs::write(path, secrets::mask(text).as_bytes());
+    crate::store::hand_over(path);
     written.with_context(|| format!("cannot write {}", path.display()))
 }

@@ -133,7 +133,9 @@ fn is_own(host: &str, address: SocketAddr) -> bool {
 fn page(store: &Path, path: &str, query: &Query) -> Result<Option<String>> {
     let parts: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
     // Neither a name nor a link may lead out of the store.
-    let run = |name: &str| store::find(store, name).filter(|run| RunSummary::read(run).is_some());
+    let run = |name: &str| {
+        store::sweeps::find_run(store, name).filter(|run| RunSummary::read(name, run).is_some())
+    };
     match parts[..] {
         [] | ["index.html"] => pages::index(&runs(store)?, query, false).map(Some),
         ["compare.html"] => {

@@ -43,13 +43,17 @@ pub(super) struct RunSummary {
 
 /// All runs of a store, the newest first.
 pub(super) fn runs(store: &Path) -> Result<Vec<RunSummary>> {
-    let runs = store::list(store)?;
-    Ok(runs.iter().rev().filter_map(RunSummary::read).collect())
+    let runs = store::sweeps::all_runs(store)?;
+    Ok(runs
+        .iter()
+        .rev()
+        .filter_map(|(name, it)| RunSummary::read(name, it))
+        .collect())
 }
 
 impl RunSummary {
     /// None for a folder that is damaged, or has links, which could lead out of the store.
-    pub(super) fn read(folder: &RunFolder) -> Option<RunSummary> {
+    pub(super) fn read(name: &str, folder: &RunFolder) -> Option<RunSummary> {
         let served = [".", "logs", segments::FOLDER];
         if served.iter().any(|name| has_links(&folder.file(name))) {
             return None;
@@ -72,7 +76,7 @@ impl RunSummary {
         Some(RunSummary {
             folder: folder.clone(),
             mark: record.mark.clone(),
-            run: folder.name(),
+            run: name.to_owned(),
             started: record.started_utc(),
             playbook: record.name,
             system: text(&record.system["name"]),

@@ -1,6 +1,7 @@
 //! The store keeps a folder for each run: `store/<YYYYMMDDTHHMMSS>-<playbook>`.
 
 pub mod record;
+pub(crate) mod sweeps;
 pub mod version;
 
 use std::collections::HashMap;
@@ -98,10 +99,14 @@ impl RunFolder {
                 return Ok(RunFolder { path, _lock: None });
             }
         }
-        let mut matching = list(store)?;
-        matching.retain(|run| run.name().contains(name));
+        let mut matching = sweeps::all_runs(store)?;
+        matching.retain(|(own, _)| own.contains(name));
+        // The many runs of a sweep must not make the name of another run ambiguous.
+        if matching.iter().any(|(own, run)| *own == run.name()) {
+            matching.retain(|(own, run)| *own == run.name());
+        }
         match matching.len() {
-            1 => Ok(matching.remove(0)),
+            1 => Ok(matching.remove(0).1),
             0 => bail!(
                 "no run in {} matches {name}; run `ordeal runs` for a list",
                 store.display()
@@ -124,6 +129,9 @@ impl RunFolder {
             _ => name.trim_end_matches('/').to_owned(),
         };
         let Some(run) = find(store, &name) else {
+            if sweeps::find_run(store, &name).is_some() {
+                bail!("cannot delete {name}: its sweep needs it; delete the sweep's whole folder");
+            }
             bail!(
                 "no run in {} is called {name:?}; run `ordeal runs` for a list of full names",
                 store.display()
@@ -187,13 +195,7 @@ impl RunFolder {
 
     /// Makes the run readable for the user who called `sudo`, if any.
     pub fn hand_over(&self) {
-        let [user, group] = ["SUDO_UID", "SUDO_GID"].map(std::env::var);
-        if let (Ok(user), Ok(group)) = (user, group) {
-            let mut chown = Command::new("chown");
-            chown.args(["-R", "--", &format!("{user}:{group}")]);
-            // If this fails, the user can still read the run with `sudo`.
-            let _ = chown.arg(&self.path).status();
-        }
+        hand_over(&self.path);
     }
 
     pub fn read_json<T: DeserializeOwned>(&self, name: &str) -> Result<T> {
@@ -220,6 +222,17 @@ pub fn is_running(run: &Path) -> bool {
 /// of the tested system.
 pub(crate) fn keep_private() {
     rustix::process::umask(Mode::RWXG | Mode::RWXO);
+}
+
+/// Gives a file or a folder to the user who called `sudo`, if any.
+pub(crate) fn hand_over(path: &Path) {
+    let [user, group] = ["SUDO_UID", "SUDO_GID"].map(std::env::var);
+    if let (Ok(user), Ok(group)) = (user, group) {
+        let mut chown = Command::new("chown");
+        chown.args(["-R", "--", &format!("{user}:{group}")]);
+        // If this fails, the user can still read it with `sudo`.
+        let _ = chown.arg(path).status();
+    }
 }
 
 /// Removes shared files whose runs have all been deleted.
@@ -260,7 +273,7 @@ pub fn list(store: &Path) -> Result<Vec<RunFolder>> {
     Ok(runs)
 }
 
-/// Copies the runs of another store that are not in this one. Returns their number.
+/// Copies the runs and sweeps of another store that are not in this one. Returns the number of runs.
 ///
 /// Runs of two shards that started in the same second have the same name. The copy then gets a new
 /// one.
@@ -268,6 +281,10 @@ pub fn merge(store: &Path, other: &Path) -> Result<usize> {
     if !other.is_dir() {
         bail!("there is no store at {}", other.display());
     }
+    Ok(merge_runs(store, other)? + sweeps::merge(store, other)?)
+}
+
+fn merge_runs(store: &Path, other: &Path) -> Result<usize> {
     fs::create_dir_all(store)?;
     keep_private();
     let mut merged = 0;

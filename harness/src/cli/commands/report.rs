@@ -70,7 +70,13 @@ impl ReportCommand {
             return Ok(Exit::Valid);
         }
         let stored = context.store.join(&self.run);
-        let folder = if stored.is_dir() { stored } else { self.run };
+        let folder = match [&stored, &self.run].into_iter().find(|it| it.exists()) {
+            Some(folder) => folder.clone(),
+            None => context
+                .open_run(&self.run.to_string_lossy())?
+                .path()
+                .to_owned(),
+        };
         let report = Report::read_at(&folder, self.at).map_err(|error| {
             match error.downcast::<NotARun>() {
                 Ok(error) => UsageError::wrap(error),

@@ -91,7 +91,10 @@ impl Runs {
     }
 
     fn list(&self, context: &Context) -> anyhow::Result<()> {
-        let mut rows: Vec<Row> = store::list(&context.store)?.iter().map(row).collect();
+        let mut rows: Vec<Row> = store::sweeps::all_runs(&context.store)?
+            .iter()
+            .map(|(name, it)| row(name, it))
+            .collect();
         if let Some(verdict) = &self.verdict {
             rows.retain(|row| row.verdict == *verdict);
         }
@@ -121,7 +124,7 @@ fn campaign(context: &Context, name: &str) -> anyhow::Result<()> {
     context.print(&Summary::of(&stored.runs), text)
 }
 
-fn row(folder: &RunFolder) -> Row {
+fn row(name: &str, folder: &RunFolder) -> Row {
     let record: Option<RunRecord> = folder.read_json("run.json").ok();
     let results: Option<Results> = folder.read_json("results.json").ok();
     let is_unreadable = record.is_none() || results.is_none();
@@ -132,7 +135,7 @@ fn row(folder: &RunFolder) -> Row {
         None => "unfinished",
     };
     Row {
-        run: folder.name(),
+        run: name.to_owned(),
         verdict,
         seed: record.map_or(0, |record| record.seed),
         ops: results.as_ref().map_or(0, |it| it.figures.ops),
@@ -151,9 +154,9 @@ mod tests {
         let store = tempfile::tempdir().unwrap();
         std::fs::write(store.path().join("run.json"), "").unwrap();
         let folder = RunFolder::open(store.path(), ".").unwrap();
-        assert_eq!(row(&folder).verdict, "unfinished");
+        assert_eq!(row("run", &folder).verdict, "unfinished");
         let lock = std::fs::File::open(folder.path()).unwrap();
         lock.lock().unwrap();
-        assert_eq!(row(&folder).verdict, "running");
+        assert_eq!(row("run", &folder).verdict, "running");
     }
 }

@@ -90,12 +90,13 @@ impl Sweep {
                 None => room::labs_min()..=room::labs_max(),
             },
         };
-        let (summary, result) = sweep::run(
+        let (mut summary, result) = sweep::run(
             &context.place(),
             &plan,
             options,
             &Progress::brief(context.json),
         )?;
+        summary.place = context.place();
         context.print(&summary, &summary)?;
         context.conclude(summary.exit(), result)
     }

@@ -113,7 +113,9 @@ impl<'a> Agenda<'a> {
         let class = &*self.points[point].class;
         match attempts.outcome() {
             None => self.queue.push_back(point),
-            Some(Outcome::Unreached) if attempts.runs.len() < RUNS_TO_REACH => {
+            Some(Outcome::Unreached | Outcome::FailedElsewhere(_))
+                if attempts.runs.len() < RUNS_TO_REACH =>
+            {
                 self.tried_classes.remove(class);
                 let is_repetition = |it: &usize| self.points[*it].is_repetition;
                 let at = self
@@ -123,7 +125,7 @@ impl<'a> Agenda<'a> {
                     .unwrap_or(self.queue.len());
                 self.queue.insert(at, point);
             }
-            Some(Outcome::Unreached) => {}
+            Some(Outcome::Unreached | Outcome::FailedElsewhere(_)) => {}
             Some(Outcome::Passed) => _ = self.tried_classes.insert(class),
             Some(Outcome::Failed(_)) => {
                 self.tried_classes.insert(class);

@@ -15,6 +15,7 @@ use super::timeline::Timeline;
 use crate::experiments::launcher::{FinishedRun, Launched, Launcher, Place};
 use crate::runner::rebuilt::{self, Rebuilder, Symptom, Trouble};
 use crate::runner::{Plan, Progress};
+use crate::stderr::note;
 use crate::store::RunFolder;
 use crate::verdict::{Coverage, FaultRecord, RECOVERY, Results};
 
@@ -140,26 +141,34 @@ impl Lane<'_, '_> {
         if launcher.is_interrupted() {
             return Ok(());
         }
-        let results = report.results();
-        if results.verdict == Verdict::Invalid && point.contents.is_some() {
-            let states = work
-                .timeline
-                .crash(point.step, point.is_mid_write, point.cut())
-                .states;
-            launcher.block_on(self.rebuilder()?.archive(&states, folder.path()))?;
-        } else if results.verdict == Verdict::Invalid {
-            let plan = plan.on(&launcher.cluster)?;
-            launcher.block_on(async {
-                let control = Control::connect(&plan.hosts_of(&launcher.cluster)).await?;
-                rebuilt::archive(&plan, &control, folder.path()).await
-            })?;
+        let outcome = outcome(report.results(), fault, point.model);
+        let is_proof = matches!(&outcome, Outcome::Failed(it) if it.symptom != Symptom::Undecided);
+        if is_proof && let Err(error) = self.archive(point, plan, &folder) {
+            note(format_args!(
+                "warning: {} lacks the nodes' data: {error:#}",
+                folder.name()
+            ));
         }
         let entry = Entry {
             point: at,
-            outcome: outcome(results, fault, point.model),
+            outcome,
             run: Some(folder.name()),
         };
         work.agenda().done(entry, None)
+    }
+
+    /// Adds the data of each node to the run that has confirmed a state.
+    fn archive(&mut self, point: &Point, plan: Plan, run: &RunFolder) -> Result<()> {
+        let (timeline, launcher) = (self.work.timeline, self.launcher);
+        if point.contents.is_some() {
+            let crash = timeline.crash(point.step, point.is_mid_write, point.cut());
+            return launcher.block_on(self.rebuilder()?.archive(&crash.states, run.path()));
+        }
+        let plan = plan.on(&launcher.cluster)?;
+        launcher.block_on(async {
+            let control = Control::connect(&plan.hosts_of(&launcher.cluster)).await?;
+            rebuilt::archive(&plan, &control, run.path()).await
+        })
     }
 }
 
@@ -205,7 +214,8 @@ pub(super) fn doubt(results: &Results) -> Option<String> {
 /// `fault` is the index of the entry that the run is about.
 fn outcome(results: &Results, fault: usize, model: Model) -> Outcome {
     let mut own = results.faults.iter().filter(|it| it.entry >= Some(fault));
-    let has_struck = own.next().is_some_and(FaultRecord::is_effective);
+    let turn = own.next();
+    let has_struck = turn.is_some_and(FaultRecord::is_effective);
     // A node may refuse to start on damaged data. Nothing can be read then.
     let has_refused = model == Model::Damage
         && results.harness.ok
@@ -217,7 +227,10 @@ fn outcome(results: &Results, fault: usize, model: Model) -> Outcome {
         .find(|it| !it.is_effective())
         .map(|it| format!("`{}` was {}", it.kind, it.description));
     match (violation(results), doubt(results).or(unfinished)) {
-        (Some(trouble), _) => Outcome::Failed(trouble),
+        (Some(trouble), _) if turn.is_some_and(FaultRecord::may_have_acted) => {
+            Outcome::Failed(trouble)
+        }
+        (Some(trouble), _) => Outcome::FailedElsewhere(trouble),
         _ if !has_struck && results.harness.ok => Outcome::Unreached,
         (None, Some(reason)) if !has_refused => Outcome::Failed(Trouble {
             symptom: Symptom::Undecided,
@@ -227,5 +240,26 @@ fn outcome(results: &Results, fault: usize, model: Model) -> Outcome {
             is_of_harness: !results.harness.ok,
         }),
         _ => Outcome::Passed,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::verdict::{CRASHES, Property, TurnOutcome};
+
+    #[test]
+    fn an_invalid_run_confirms_a_state_only_if_its_fault_has_struck() {
+        let with = |turn| {
+            let crash = Property::new(CRASHES, Verdict::Invalid, Some("n1 panicked".into()));
+            let mut results = Results::unfinished(false).with_properties(vec![crash]);
+            results.faults = vec![FaultRecord::example("kill: all", &["n1"], 1..2, turn)];
+            results.faults[0].entry = Some(0);
+            outcome(&results, 0, Model::Kill)
+        };
+        assert!(matches!(with(TurnOutcome::Effective), Outcome::Failed(_)));
+        for turn in [TurnOutcome::Skipped, TurnOutcome::Idle] {
+            assert!(matches!(with(turn), Outcome::FailedElsewhere(_)));
+        }
     }
 }

@@ -34,6 +34,7 @@ use super::room::Meter;
 use crate::exit::UsageError;
 use crate::runner::{Plan, Progress};
 use crate::runtime::on_new_thread;
+use crate::store::sweeps::{RECORDED, RUNS, STATES};
 use crate::store::{self, RunFolder};
 use crate::verdict::Results;
 use agenda::Agenda;
@@ -45,9 +46,6 @@ use timeline::Timeline;
 
 /// The version of the rules that number the states. A sweep is only continued under the same ones.
 const NUMBERING: u32 = 3;
-
-/// The file with the name of the recorded run, once there is one.
-const RECORDED: &str = "recorded";
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -82,7 +80,7 @@ pub(crate) fn run(
     let (folder, _lock) = open_folder(place, plan, &options)?;
     let own = Place {
         selector: place.selector.clone(),
-        store: folder.join("runs"),
+        store: folder.join(RUNS),
     };
     cluster::acquire_privileges(&place.selector)?;
     let recorded = recorded_run(&own, &folder, plan, &options, progress)?;
@@ -116,7 +114,7 @@ pub(crate) fn run(
         digest as usize % options.shard.1 + 1 == options.shard.0
     };
     let shard: Vec<usize> = (0..points.len()).filter(is_own).collect();
-    let outcomes = Outcomes::open(&folder.join("states.jsonl"), points.len())?;
+    let outcomes = Outcomes::open(&folder.join(STATES), points.len())?;
     let labs = labs(&own, *options.labs.end());
     let work = Work {
         agenda: Mutex::new(Agenda::new(
@@ -189,8 +187,11 @@ fn open_folder(place: &Place, plan: &Plan, options: &Options) -> Result<(PathBuf
         &sha256(identity.to_string().as_bytes())[..8]
     );
     let folder = place.store.join(name);
+    let failed = || format!("cannot create {}", folder.display());
+    fs::create_dir_all(&place.store).with_context(failed)?;
     store::keep_private();
-    fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
+    fs::create_dir_all(folder.join(RUNS)).with_context(failed)?;
+    store::hand_over(&folder);
     let lock = File::open(&folder)?;
     if let Err(fs::TryLockError::WouldBlock) = lock.try_lock() {
         bail!(UsageError(format!(

@@ -17,6 +17,8 @@ pub(super) enum Outcome {
     Passed,
     /// The call did not occur in a real run.
     Unreached,
+    /// The same, and yet the run is invalid. That says nothing about the state.
+    FailedElsewhere(Trouble),
     Failed(Trouble),
 }
 
@@ -51,7 +53,7 @@ impl Attempts {
     /// None if the state has not been tried. A run that passes does not clear a rebuilt state that has failed.
     pub(super) fn outcome(&self) -> Option<&Outcome> {
         let weight = |outcome: &&Outcome| match outcome {
-            Outcome::Unreached => 0,
+            Outcome::Unreached | Outcome::FailedElsewhere(_) => 0,
             Outcome::Failed(trouble) if trouble.symptom == Symptom::Undecided => 1,
             Outcome::Passed => 2,
             Outcome::Failed(_) => 3,

@@ -16,11 +16,12 @@ use super::outcomes::{Attempts, Outcome, causes};
 use super::points::{Model, Point};
 use super::strip::{self, Cell};
 use crate::exit::Exit;
-use crate::experiments::page;
+use crate::experiments::{Place, page};
 use crate::report::many;
 use crate::runner::Plan;
-use crate::store::RunFolder;
 use crate::store::record::Setup;
+use crate::store::sweeps::RUNS;
+use crate::store::{self, RunFolder};
 use crate::verdict::Results;
 
 #[derive(Debug, Default, Serialize)]
@@ -42,6 +43,8 @@ pub(crate) struct Summary {
     timing: Timing,
     recorded_run: PathBuf,
     page: PathBuf,
+    #[serde(skip)]
+    pub(crate) place: Place,
 }
 
 #[derive(Debug, Default, Serialize)]
@@ -174,13 +177,34 @@ impl Finding {
 
 fn archives(plan: &Plan, run: &RunFolder, nodes: &[String]) -> Result<Vec<(PathBuf, String)>> {
     let nodes = plan.system.nodes.iter().zip(nodes);
-    let all = nodes.map(|(node, name)| {
-        Ok((
-            run.file(&format!("{name}.tar.gz")),
-            plan.system.portable_command(node)?,
-        ))
+    let files = nodes.map(|(node, name)| (node, run.file(&format!("{name}.tar.gz"))));
+    let packed = files.filter(|(_, file)| file.is_file());
+    packed
+        .map(|(node, file)| Ok((file, plan.system.portable_command(node)?)))
+        .collect()
+}
+
+/// The violations of runs that never got to the fault of their state.
+fn found_elsewhere(folder: &Path, all: &[Attempts]) -> Result<Vec<Finding>> {
+    let mut kinds: BTreeMap<_, Vec<&String>> = BTreeMap::new();
+    for (run, outcome) in all.iter().flat_map(|it| &it.runs) {
+        if let Outcome::FailedElsewhere(it) = outcome {
+            kinds
+                .entry((it.symptom, &it.anomaly))
+                .or_default()
+                .push(run);
+        }
+    }
+    let findings = kinds.into_values().map(|runs| {
+        let run = RunFolder::open(&folder.join(RUNS), runs[0])?;
+        let finding = Finding {
+            fault: "a run in which the aimed fault did not strike".into(),
+            runs: runs.len(),
+            ..Finding::default()
+        };
+        Ok(finding.shown_by(run.path(), &run.read_json("results.json")?))
     });
-    all.collect()
+    findings.collect()
 }
 
 impl Summary {
@@ -231,10 +255,12 @@ impl Summary {
             .filter(|it| is_tried(&all[**it]))
             .map(|it| &points[*it].class)
             .collect();
-        for at in shard
-            .iter()
-            .filter(|it| matches!(all[**it].outcome(), Some(Outcome::Unreached)))
-        {
+        for at in shard.iter().filter(|it| {
+            matches!(
+                all[**it].outcome(),
+                Some(Outcome::Unreached | Outcome::FailedElsewhere(_))
+            )
+        }) {
             summary.not_reached.extend(
                 reached
                     .insert(&points[*at].class)
@@ -261,7 +287,7 @@ impl Summary {
                 summary.unconfirmed.push(finding);
                 continue;
             };
-            let run = RunFolder::open(&folder.join("runs"), run)?;
+            let run = RunFolder::open(&folder.join(RUNS), run)?;
             let archives = archives(work.plan, &run, &work.timeline.nodes)?;
             summary.findings.push(
                 Finding {
@@ -271,6 +297,7 @@ impl Summary {
                 .shown_by(run.path(), &run.read_json("results.json")?),
             );
         }
+        summary.findings.extend(found_elsewhere(folder, all)?);
         summary.store(folder, work.plan, work.recorded)
     }
 
@@ -302,6 +329,7 @@ impl Summary {
             &folder.join("summary.json"),
             &serde_json::to_string_pretty(&self)?,
         )?;
+        store::hand_over(folder);
         Ok(self)
     }
 
@@ -385,8 +413,8 @@ impl fmt::Display for Summary {
                 let playbook = run.join("playbook.yaml").display().to_string();
                 writeln!(
                     f,
-                    "  repeat it: ordeal run {}",
-                    shlex::try_quote(&playbook).unwrap_or_default()
+                    "  repeat it: {}",
+                    self.place.command_to_repeat("run", &playbook)
                 )?;
                 let run = run.display().to_string();
                 let run = shlex::try_quote(&run).unwrap_or_default();

@@ -483,6 +483,8 @@ pub(crate) async fn archive(plan: &Plan, control: &Control, folder: &Path) -> Re
             folder.join(format!("{}.tar.gz", node.name)),
         );
         let archived = plan.system.archive(session, node, &file).await;
+        // A part of an archive would pass for the data.
+        let archived = archived.inspect_err(|_| drop(std::fs::remove_file(&file)));
         archived.with_context(|| format!("cannot pack the data of {}", node.name))?;
     }
     Ok(())
