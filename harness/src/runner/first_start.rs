@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use anyhow::{Context, Result};
 use tokio::sync::watch;
+use tokio::time::timeout;
 
 use super::Deployed;
 use super::checks::crashes::{self, LOG_LINES_SHOWN};
@@ -20,6 +21,8 @@ const STARTS_MAX: u32 = 3;
 
 /// A system whose undisturbed start takes more than this share of `ready.within` may only be slow.
 const SLOW_SHARE: f64 = 1.0 / 3.0;
+
+const NOT_REPEATABLE: &str = "the commands of its setup may not work a second time";
 
 /// Starts the installed system. Returns false if it has not recovered from a fault; `seen` then says why.
 pub(super) async fn boot(
@@ -79,24 +82,29 @@ pub(super) async fn boot(
             });
         }
     }
-    let is_of_setup = problems.is_empty() || failure.to_string().contains("repeating `init`");
-    if is_of_setup {
-        problems = vec![Problem {
-            description: format!("the setup failed after a fault in the first start: {failure:#}"),
-            doubt: Some("its commands may not work a second time".into()),
+    if problems.is_empty()
+        && system.definition.leader.is_some()
+        && probes.wait_leader().await.is_err()
+    {
+        problems.push(Problem {
+            description: format!(
+                "no leader is elected after a fault in the first start: {failure:#}"
+            ),
             ..Problem::default()
-        }];
+        });
+    }
+    let doubt = if problems.is_empty() {
+        problems.push(Problem {
+            description: format!("the setup failed after a fault in the first start: {failure:#}"),
+            ..Problem::default()
+        });
+        Some(NOT_REPEATABLE)
     } else {
-        deployment.start_over().await?;
-        collect_exits(deployed, seen).await?;
-        let began = Instant::now();
-        deployment.boot(probes).await?;
-        if began.elapsed() > system.definition.ready.within.0.mul_f64(SLOW_SHARE) {
-            let doubt = "it is slow to start without a fault, too; increase `ready.within`";
-            for problem in &mut problems {
-                problem.doubt = Some(doubt.into());
-            }
-        }
+        let is_in_init = failure.to_string().contains("repeating `init`");
+        doubt(deployed, is_in_init, seen).await?
+    };
+    for problem in &mut problems {
+        problem.doubt = doubt.map(str::to_owned);
     }
     seen.recovery = Some(Observed {
         members: system.nodes.iter().map(|it| it.name.clone()).collect(),
@@ -104,6 +112,38 @@ pub(super) async fn boot(
         ..Observed::default()
     });
     Ok(false)
+}
+
+/// Starts the system on empty folders, and returns the reason why the fault may not be to blame. If `init` has
+/// failed, it is only cleared if it works twice, or if the system comes up without it.
+async fn doubt(
+    deployed: &Deployed,
+    is_in_init: bool,
+    seen: &mut Observations,
+) -> Result<Option<&'static str>> {
+    let (deployment, probes) = (&deployed.deployment, &deployed.probes);
+    let quick = deployment
+        .system()
+        .definition
+        .ready
+        .within
+        .0
+        .mul_f64(SLOW_SHARE);
+    deployment.start_over().await?;
+    collect_exits(deployed, seen).await?;
+    let began = Instant::now();
+    deployment.boot(probes).await?;
+    if began.elapsed() > quick {
+        return Ok(Some(
+            "it is slow to start without a fault, too; increase `ready.within`",
+        ));
+    }
+    if !is_in_init || matches!(timeout(quick, deployment.boot(probes)).await, Ok(Ok(()))) {
+        return Ok(None);
+    }
+    deployment.start_over().await?;
+    let started = timeout(quick, deployment.start_without_init(probes)).await;
+    Ok((!matches!(started, Ok(Ok(())))).then_some(NOT_REPEATABLE))
 }
 
 /// Moves the exits so far from the nodes to the evidence. Returns true if there were any.

@@ -54,6 +54,18 @@ impl Deployment {
         Ok(())
     }
 
+    /// Starts the daemons, and waits until they are ready and have a leader, all without `once.init`.
+    pub async fn start_without_init(&self, probes: &Probes) -> Result<()> {
+        let nodes: Vec<&Node> = self.system.nodes.iter().filter(|it| !it.joins).collect();
+        self.start_all(&nodes).await?;
+        let waiting = nodes.iter().map(|node| probes.wait_ready(node));
+        try_join_all(waiting).await.map_err(anyhow::Error::msg)?;
+        if self.system.definition.leader.is_some() {
+            probes.wait_leader().await.map_err(anyhow::Error::msg)?;
+        }
+        Ok(())
+    }
+
     /// Runs `once.init`, and waits until the founders are ready and settled.
     pub(super) async fn form_cluster(&self, probes: &Probes) -> Result<()> {
         let (nodes, definition) = (&self.system.nodes, &self.system.definition);

@@ -232,7 +232,7 @@ impl Probes {
     }
 
     /// Waits for a leader, as long as a node may take to become ready.
-    pub(crate) async fn wait_leader(&self) -> Result<&Node, String> {
+    pub async fn wait_leader(&self) -> Result<&Node, String> {
         let within = self.system.definition.ready.within.0;
         let deadline = Instant::now() + within;
         loop {
