@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use ordeal_control::cluster;
 use serde::Serialize;
 
+use super::Place;
 use super::hunt::{Goal, Hunter, Options, standard};
-use super::{Place, room};
 use crate::exit::UsageError;
 use crate::playbook::matrix::{Cell, SingleRun};
 use crate::runner::{Plan, Progress};
@@ -49,8 +49,6 @@ pub(crate) fn hunt(
         if let Some((row, symptom)) = row.zip(cell.symptom.as_deref()) {
             let options = Options {
                 seed: cell.seed,
-                shard: 1,
-                labs: room::labs_max(),
                 goal: Goal::symptom_of(&cell.loaded.playbook, symptom),
                 ..Options::default()
             };

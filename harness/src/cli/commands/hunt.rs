@@ -11,7 +11,6 @@ use crate::cli::{Context, Exit, UsageError};
 use crate::experiments::Place;
 use crate::experiments::hunt::standard::{self, Search};
 use crate::experiments::hunt::{Goal, Hunter, Options};
-use crate::experiments::room;
 use crate::runner::{Plan, Progress};
 
 /// Search for schedules of faults that break a system, and shrink each failure
@@ -107,12 +106,13 @@ impl Hunt {
     }
 
     pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
+        let usual = Options::default();
         let options = Options {
             seed: self.seed,
             shard: self.shard.number,
             confirm: self.confirm,
-            labs: self.labs.map_or_else(room::labs_max, usize::from),
-            episodes: self.episodes.map_or(1, usize::from),
+            labs: self.labs.map_or(usual.labs, usize::from),
+            episodes: self.episodes.map_or(usual.episodes, usize::from),
             goal: if self.fail_fast {
                 Goal::First
             } else {

@@ -23,6 +23,9 @@ const SAMPLE: Duration = Duration::from_secs(3);
 /// How long they are watched between two runs of a lab.
 const GLANCE: Duration = Duration::from_secs(1);
 
+/// Enough to begin the first smaller plan, which keeps only the last faults before the violation.
+const SHRINK_MIN: Duration = Duration::from_secs(1);
+
 fn load_during(time: Duration) -> Load {
     let meter = Meter::start();
     std::thread::sleep(time);
@@ -180,7 +183,13 @@ impl<'a> Hunt<'a> {
             self.progress.log(&text);
             let _alone = machine.write().expect("no lab panics");
             if is_open() {
-                self.run(launcher, draw)?;
+                self.run(
+                    launcher,
+                    Draw {
+                        is_repetition: true,
+                        ..draw
+                    },
+                )?;
             }
         }
         Ok(())
@@ -213,7 +222,12 @@ impl<'a> Hunt<'a> {
             if shrinks && is_late && !open.is_empty() {
                 self.shrink(launcher, open[0], left / open.len() as u32)?;
             } else if !self.has_time() {
-                break;
+                // The last runs of the other labs may have findings, too.
+                self.end_in(Duration::ZERO);
+                drop(self.machine.as_ref().map(RwLock::write));
+                if !shrinks || self.hunter().summary.findings.open().is_empty() {
+                    break;
+                }
             } else {
                 self.attempt(launcher)?;
                 last_run = left.saturating_sub(self.left());
@@ -249,7 +263,7 @@ impl<'a> Hunt<'a> {
             tries: 1,
             runs: 30,
             confirm: hunter.options.confirm,
-            deadline: Some(Instant::now() + time),
+            deadline: Some(Instant::now() + time.max(SHRINK_MIN)),
         };
         let failure = found.failure.clone();
         drop(hunter);

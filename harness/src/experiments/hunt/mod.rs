@@ -61,9 +61,12 @@ struct Record {
     shrunk: Vec<(Failure, Shrunk)>,
     #[serde(default)]
     reached: Reached,
+    /// True if it takes the place of a run that the hunt's own load has left undecided.
+    #[serde(default)]
+    is_repetition: bool,
 }
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub(crate) struct Options {
     pub(crate) seed: u64,
     /// The number of this shard. Each shard tries different schedules.
@@ -77,6 +80,20 @@ pub(crate) struct Options {
     /// Regular expressions for the findings that need not be shrunk, and do not fail the hunt.
     pub(crate) known: Vec<String>,
     pub(crate) goal: Goal,
+}
+
+impl Default for Options {
+    fn default() -> Options {
+        Options {
+            seed: 1,
+            shard: 1,
+            confirm: 0,
+            labs: super::room::labs_max(),
+            episodes: 1,
+            known: Vec::new(),
+            goal: Goal::All,
+        }
+    }
 }
 
 /// What ends a hunt before its time is over. It does not guide the search.
@@ -117,6 +134,7 @@ struct Draw {
     schedule: Schedule,
     plan: Plan,
     outline: Outline,
+    is_repetition: bool,
 }
 
 impl Track {
@@ -262,7 +280,11 @@ impl Hunter {
         }
         self.summary.runs += 1;
         self.summary.behaviours += new;
-        self.summary.undecided += usize::from(!record.is_decided);
+        let undecided = self
+            .summary
+            .undecided
+            .saturating_sub(record.is_repetition.into());
+        self.summary.undecided = undecided + usize::from(!record.is_decided);
         new
     }
 
@@ -293,6 +315,7 @@ impl Hunter {
             schedule,
             plan,
             outline,
+            is_repetition: false,
         })
     }
 
@@ -310,6 +333,7 @@ impl Hunter {
             schedule,
             plan,
             outline,
+            is_repetition,
         } = draw;
         let results = ran.report.results();
         let failures = Failure::all(results);
@@ -347,6 +371,7 @@ impl Hunter {
                 failures,
             },
             is_decided,
+            is_repetition,
             shrunk: Vec::new(),
             reached: reached.unwrap_or_default(),
         };

@@ -33,6 +33,9 @@ pub(super) struct Reached {
     /// The number of episodes that began after the first.
     #[serde(default)]
     further_episodes: usize,
+    /// True for a run that has only its final restart.
+    #[serde(default)]
+    has_no_episode: bool,
     /// The time before the history and after the last fault.
     #[serde(default)]
     overhead_ms: Option<u64>,
@@ -65,6 +68,7 @@ impl Reached {
         let further = starts.iter().skip(1).filter(|it| Some(**it) <= last_entry);
         let mut reached = Reached {
             nodes: playbook.nodes,
+            has_no_episode: *end == 0,
             further_episodes: further.count(),
             overhead_ms: last_end.map(|it| took.saturating_sub(it).as_millis() as u64),
             ..Reached::default()
@@ -189,7 +193,8 @@ impl Reach {
         self.recoveries.add(reached.nodes, reached.recoveries_ms);
         self.overheads.add(reached.nodes, reached.overhead_ms);
         // The runs of playbooks have reached nothing, and have no size here.
-        self.episodes += usize::from(reached.nodes > 0) + reached.further_episodes;
+        self.episodes +=
+            usize::from(reached.nodes > 0 && !reached.has_no_episode) + reached.further_episodes;
     }
 }
 

@@ -39,7 +39,9 @@ impl Schedule {
     }
 
     pub(crate) fn apply(&self, playbook: &mut Playbook) {
-        playbook.faults = Faults(self.faults.clone());
+        // Entries with `from` have no times to vary.
+        let cued = playbook.faults.iter().filter(|it| it.when.from.is_some());
+        playbook.faults = Faults(self.faults.iter().chain(cued).cloned().collect());
         playbook.faults_at_once = playbook.faults_at_once.max(AT_ONCE);
         if let Some(promise) = &mut playbook.expect.available {
             // The availability promise covers the playbook's faults, not harsher ones.
@@ -163,6 +165,20 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
+
+    #[test]
+    fn faults_with_a_cue_stay_in_every_variation() {
+        let plan = Plan::read("standard".as_ref(), &BTreeMap::new(), Some(1)).unwrap();
+        let (mut playbook, cued) = (
+            plan.loaded.playbook.clone(),
+            json!({"kill": "all", "from": "recovery"}),
+        );
+        playbook
+            .faults
+            .push(serde_json::from_value(cued.clone()).unwrap());
+        Schedule::of(&plan).apply(&mut playbook);
+        assert_eq!(json!(playbook.faults.last()), cued);
+    }
 
     #[test]
     fn mutations_are_valid_playbooks_and_can_be_stored() {

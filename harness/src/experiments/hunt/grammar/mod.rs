@@ -354,7 +354,9 @@ impl Grammar {
         let rate = shape::draw(&self.rate, random).as_u64().unwrap_or_default();
         let rate = (rate / loads.len() as u64).max(30);
         for load in &mut loads {
-            load["rate"] = json!((!is_rush).then(|| format!("{rate}/s")));
+            // Without a rate, a queue builds up a backlog that takes minutes to drain.
+            let has_rate = !is_rush || load["kind"] == "queue";
+            load["rate"] = json!(has_rate.then(|| format!("{rate}/s")));
             let Some(keys) = load["kind"].as_str().and_then(|it| self.workloads.get(it)) else {
                 continue;
             };
