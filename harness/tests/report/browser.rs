@@ -24,6 +24,7 @@ static CHROMIUM: LazyLock<Option<PathBuf>> = LazyLock::new(|| {
             .into_iter()
             .find_map(programs::find)
     };
+    let _turn = crate::support::lock_packages();
     if find().is_none() && nix::unistd::geteuid().is_root() {
         packages::install(&["chromium", "fonts-liberation"]).expect("Chromium can be installed");
     }

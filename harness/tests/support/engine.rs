@@ -33,6 +33,7 @@ impl Engine {
         let needed = needed
             .map(|(name, file)| ((*name).into(), (*file).into()))
             .collect();
+        let _turn = super::lock_packages();
         let missing = packages::missing(&needed);
         if !missing.is_empty() {
             packages::install(&missing)?;

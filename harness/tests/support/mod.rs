@@ -84,11 +84,16 @@ pub(crate) fn has_root() -> bool {
     is_root
 }
 
+/// Waits while another test installs packages. Their programs appear before they are ready for use.
+pub(crate) fn lock_packages() -> std::fs::File {
+    let lock = std::fs::File::open(env!("CARGO_MANIFEST_DIR")).expect("a folder");
+    lock.lock().expect("it can be locked");
+    lock
+}
+
 /// Installs a Debian package, unless its program is there.
 pub(crate) fn install(package: &str, program: &str) {
-    // Only one `apt-get update` can run at a time.
-    static APT: std::sync::Mutex<()> = std::sync::Mutex::new(());
-    let _turn = APT.lock();
+    let _turn = lock_packages();
     if ordeal_control::programs::find(program).is_none() {
         ordeal_control::packages::install(&[package]).expect("apt works");
     }

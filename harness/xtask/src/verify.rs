@@ -5,10 +5,11 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use crate::step::{Outcome, binaries, cargo, root, run, run_expecting};
-use crate::totals::{Totals, panics};
+use crate::totals::Totals;
 
-/// The node with known bugs is built on its own, so that everything else is tested as it ships.
-const BROKEN_NODE: &str = "build --package ordeal-node --features bugs --bin ordeal-node-bugs";
+/// The known bugs are built on their own, so that everything else is tested as it ships. With `--workspace` and a
+/// test, the dependencies have the same features as in all other tests, and are not built again.
+const WITH_BUGS: &str = "--workspace --features ordeal-node/bugs --test simulation";
 
 /// How much is repeated that a shorter test shows too.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -26,30 +27,39 @@ pub(crate) fn verify(is_root: bool, depth: Depth) -> bool {
     outcomes.extend([
         run("files for CI services", &mut script("check-workflows")),
         run("docs", cargo(docs).env("RUSTDOCFLAGS", "-D warnings")),
-        run("build the broken node", &mut cargo(BROKEN_NODE)),
+        run("build the broken node", &mut broken_node()),
         run("build", &mut cargo("test --no-run --workspace")),
     ]);
     if is_root {
         outcomes.push(run("doctor", &mut ordeal("doctor --fix")));
     }
-    let simulation = "test --package ordeal-raft --features bugs --test simulation bugs::";
-    outcomes.extend([
-        run(
-            "tests",
-            &mut tests("--workspace -- --skip recorded::", depth),
-        ),
-        run("the simulation finds known bugs", &mut cargo(simulation)),
-    ]);
-    let mut skipped = Vec::new();
+    let mut totals = Totals::default();
+    outcomes.push(test(
+        "tests",
+        &mut nextest("--workspace", depth),
+        &mut totals,
+    ));
     if let Some(folder) = recorded_histories() {
-        let mut tests = cargo("test --workspace --tests -- --ignored recorded::");
-        outcomes.push(run(
+        let mut tests = nextest("--workspace --run-ignored only recorded::", depth);
+        outcomes.push(test(
             "recorded histories",
             tests.env("ORDEAL_HISTORIES", folder),
+            &mut totals,
         ));
     } else {
-        skipped.push("recorded histories: set ORDEAL_HISTORIES to their folder".to_owned());
+        totals
+            .skipped
+            .insert("recorded histories: set ORDEAL_HISTORIES to their folder".into());
     }
+    let mut simulation = nextest(&format!("{WITH_BUGS} bugs::"), Depth::All);
+    outcomes.extend([
+        test(
+            "the simulation finds known bugs",
+            &mut simulation,
+            &mut totals,
+        ),
+        run("examples in the docs", &mut cargo("test --workspace --doc")),
+    ]);
     let playbooks = [
         ("a sound cluster passes", "quickstart.yaml", 0),
         ("a broken cluster is caught", "canary/stale-reads.yaml", 1),
@@ -57,26 +67,26 @@ pub(crate) fn verify(is_root: bool, depth: Depth) -> bool {
     let no_labs = if is_root { None } else { lab_error() };
     for (name, file, exit_code) in playbooks {
         if let Some(why) = &no_labs {
-            skipped.push(format!("{name}: {why}"));
+            totals.skipped.insert(format!("{name}: {why}"));
         } else {
             outcomes.push(run_expecting(name, &mut playbook(file), exit_code));
         }
     }
-    summarize(&outcomes, skipped)
+    summarize(&outcomes, totals)
 }
 
 /// `cargo verify quick`: formatting, lints, and the tests that need no lab.
 pub(crate) fn quick() -> bool {
     let mut outcomes = lint();
-    let mut tests = tests("--workspace --lib --tests", Depth::Usual);
-    outcomes.push(run("tests", tests.env("ORDEAL_QUICK", "1")));
-    summarize(&outcomes, Vec::new())
+    let (mut tests, mut totals) = (nextest("--workspace", Depth::Usual), Totals::default());
+    outcomes.push(test("tests", tests.env("ORDEAL_QUICK", "1"), &mut totals));
+    summarize(&outcomes, totals)
 }
 
 /// `cargo verify manual`: builds the book, and runs the commands of all its pages.
 pub(crate) fn manual() -> bool {
     let test = "test --workspace --test integration -- --ignored manual::";
-    run("build the broken node", &mut cargo(BROKEN_NODE)).ok
+    run("build the broken node", &mut broken_node()).ok
         && run("build", &mut cargo("build --workspace")).ok
         && run(
             "book",
@@ -131,43 +141,58 @@ fn recorded_histories() -> Option<PathBuf> {
     given.or_else(|| above.find(|it| it.is_dir()))
 }
 
-fn tests(selection: &str, depth: Depth) -> Command {
-    let mut command = cargo(&format!("test --no-fail-fast {selection}"));
+fn broken_node() -> Command {
+    cargo(&format!("build {WITH_BUGS} --bin ordeal-node-bugs"))
+}
+
+/// Runs nextest, and counts its results.
+fn test(name: &'static str, nextest: &mut Command, totals: &mut Totals) -> Outcome {
+    let report = root().join("target/nextest/default/junit.xml");
+    // There is none before the first run.
+    let _ = std::fs::remove_file(&report);
+    let mut outcome = run(name, nextest);
+    let read = std::fs::read_to_string(&report);
+    outcome.ok &= read.map(|it| totals.add_report(&it)).is_ok();
+    outcome
+}
+
+fn nextest(selection: &str, depth: Depth) -> Command {
+    let mut command = script("nextest");
+    command.arg("run").args(selection.split(' '));
     if depth == Depth::All {
         command.env("ORDEAL_NODES", "100");
     } else if std::env::var_os("ORDEAL_SEEDS").is_none() {
         command.env("ORDEAL_SEEDS", "50");
     }
-    if std::env::var_os("RUST_TEST_THREADS").is_none() {
+    if std::env::var_os("NEXTEST_TEST_THREADS").is_none() {
         // Most tests wait for a cluster, so more of them run at once than there are cores.
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        command.env("RUST_TEST_THREADS", (2 * cores).min(16).to_string());
+        command.env("NEXTEST_TEST_THREADS", (3 * cores).min(16).to_string());
     }
     command
 }
 
 /// Prints each step and the totals. True if nothing failed.
-fn summarize(outcomes: &[Outcome], skipped_steps: Vec<String>) -> bool {
-    let mut totals = Totals::of(outcomes.iter().flat_map(|outcome| &outcome.lines));
-    totals.skipped += skipped_steps.len();
-    totals.reasons.extend(skipped_steps);
+fn summarize(outcomes: &[Outcome], mut totals: Totals) -> bool {
+    totals.add_skipped(outcomes.iter().flat_map(|it| &it.lines).map(String::as_str));
     println!("\n==> summary");
-    for what in &totals.reasons {
+    for what in &totals.skipped {
         println!("skipped            {what}");
     }
     for step in outcomes {
         let (result, seconds) = (step.result(), step.elapsed.as_secs_f64());
         println!("{result:<6} {seconds:>7.1} s  {}", step.name);
-        if !step.ok {
-            panics(&step.lines).for_each(|panic| println!("    {panic}"));
-        }
+    }
+    for test in &totals.failed {
+        println!("FAILED             {test}");
     }
     // The total shows failed tests or failed steps, whichever number is higher.
     let failed = outcomes.iter().filter(|outcome| !outcome.ok).count();
-    let failed = failed.max(totals.failed);
+    let failed = failed.max(totals.failed.len());
     println!(
         "{} passed, {failed} failed, {} skipped",
-        totals.passed, totals.skipped
+        totals.passed,
+        totals.skipped.len()
     );
     failed == 0
 }

@@ -14,8 +14,11 @@ if [ "$(id -u)" != 0 ] || [ ! -O /etc ]; then
 fi
 installed() { dpkg-query -W -f '${db:Status-Abbrev} ${Package}\n' | sed -n 's/^ii  *//p'; }
 install() {
-    apt-get install -y -q --no-install-recommends -o DPkg::Lock::Timeout=300 -- "$@" </dev/null
+    apt-get install -y -q --no-install-recommends -o DPkg::Lock::Timeout=300 -- "$@" </dev/null 9<&-
 }
+# Another installation would remove the policy too early, and `apt-get update` waits for no lock.
+exec 9</var/lib/apt
+! command -v flock >/dev/null || flock 9
 before=$(installed)
 if [ ! -e "$policy" ]; then
     trap 'rm -f "$policy"' EXIT
