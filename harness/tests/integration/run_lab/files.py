@@ -24,7 +24,11 @@ def checksum(data):
 
 def store(name, data, in_place=False):
     data = checksum(data) + data
-    with open(name if in_place else "new.tmp", "w+b", buffering=0) as file:
+    # Without O_TRUNC, the calls are the same if a kill has left the file behind, so every run can reach them.
+    descriptor = os.open(name if in_place else "new.tmp", os.O_RDWR | os.O_CREAT | os.O_TRUNC * in_place)
+    with open(descriptor, "r+b", buffering=0) as file:
+        if not in_place:
+            file.truncate(0)
         if FLAW == "mapped":
             file.truncate(len(data))
             with mmap.mmap(file.fileno(), 0) as memory:

@@ -178,24 +178,10 @@ fn a_sound_server_passes_under_every_model_of_crashes_and_errors() {
     let Some(lab) = lab("sound-files") else {
         return;
     };
-    let line = "sweep --system ./system.yaml --quick --labs 1 --json --models kill,ext4,posix,error --for 1h";
-    let output = lab.ordeal(line).output().expect("it runs");
-    let summary: Value = serde_json::from_slice(&output.stdout).expect("a summary");
-    for list in ["findings", "unconfirmed"] {
+    let summary = sweep(&lab, "none", "--models kill,ext4,posix,error --for 1h", 0);
+    for list in ["findings", "unconfirmed", "not_reached"] {
         assert_eq!(summary[list], serde_json::json!([]), "{summary:#}");
     }
-    // The recorded kill can leave a file behind that no other run has. Its calls are then not reached.
-    let unreached = summary["not_reached"].as_array().expect("a list").len() as u64;
-    let [classes, tried] =
-        ["classes", "classes_tried"].map(|it| summary["total"][it].as_u64().expect("a number"));
-    assert!(
-        unreached <= 4 && classes <= tried + unreached,
-        "{summary:#}"
-    );
-    assert_eq!(
-        output.status.code(),
-        Some(if classes == tried { 0 } else { 2 })
-    );
     assert_eq!(summary["is_complete"], false);
     assert!(
         summary["models"]["error"]["classes"].as_u64() > Some(5),
