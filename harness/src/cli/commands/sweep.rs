@@ -77,7 +77,7 @@ impl Sweep {
                 self.seed,
             ),
         };
-        let plan = base.and_then(|it| playbooks::recording(&it, context.place().kind()));
+        let plan = base.and_then(|it| playbooks::recording(it, &context.place()));
         let plan = plan.map_err(|error| UsageError(format!("{error:#}")))?;
         let options = Options {
             models: self.models.into_iter().collect(),

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use super::points::{Model, Point};
 use super::timeline::{Lookup, Stage, Timeline};
+use crate::experiments::launcher::Place;
 use crate::experiments::promises::{self, Draft};
 use crate::playbook::{FaultEntry, Faults, Playbook, Time, system_parameters};
 use crate::runner::Plan;
@@ -128,7 +129,12 @@ fn stalls(base: &Plan, kind: Kind) -> Vec<Value> {
 }
 
 /// The run to record: a playbook's workloads at a low rate, the system's chores, a kill and a clean stop.
-pub(crate) fn recording(base: &Plan, kind: Kind) -> Result<Plan> {
+pub(crate) fn recording(base: Plan, place: &Place) -> Result<Plan> {
+    // Only the Compose file tells how many nodes its services have.
+    let base = &match place.stack(&base.system)? {
+        Some(stack) => base.on(&stack.preview())?,
+        None => base,
+    };
     let (definition, playbook) = (&base.system.definition, &base.loaded.playbook);
     let name = &definition.name;
     ensure!(
@@ -176,7 +182,8 @@ pub(crate) fn recording(base: &Plan, kind: Kind) -> Result<Plan> {
             }
         }
         (playbook.commands, playbook.client_hosts) = (Vec::new(), Vec::new());
-        playbook.faults = Faults(entries(chores.chain(stalls(base, kind)).chain(ends)).collect());
+        playbook.faults =
+            Faults(entries(chores.chain(stalls(base, place.kind())).chain(ends)).collect());
         // There is no sweep without a kill.
         playbook
             .faults

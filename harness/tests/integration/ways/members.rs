@@ -1,0 +1,64 @@
+//! Crashes that a change of members causes.
+
+use super::site::Site;
+use crate::support::{Run, assert_contains};
+
+const MEMBERS: &str = r#"
+leader: {http: {path: /status}, answer: json.leader}
+members:
+  starts: when-added
+  view: {http: {path: /status}, voters: json.voters | list}
+  add: {method: POST, path: "/join/{{ target.name }}"}
+  remove: {method: POST, path: "/leave/{{ target.name }}"}
+"#;
+
+const PLAYBOOK: &str = "
+name: members
+system: own.yaml
+nodes: 3
+time: {before: 300ms, during: 500ms, after: 3s}
+workloads: [{kind: unique-ids, clients: 3, rate: 40/s}]
+faults:
+  - {membership: {do: remove, on: n2}, at: 0s}
+  - {membership: {do: add, on: n2, join: vote-at-once}, from: recovery, at: 1s}
+";
+
+fn site() -> Option<Site> {
+    let site = Site::lab_of(3)?;
+    site.extend(MEMBERS);
+    site.folder().write("test.yaml", PLAYBOOK);
+    Some(site)
+}
+
+#[test]
+fn a_panic_of_a_node_that_joins_again_is_invalid() {
+    let Some(site) = site() else { return };
+    site.ordeal("run test.yaml --set system.flaw=none").exits(0);
+    let output = site
+        .ordeal("run test.yaml --set system.flaw=panics-when-it-joins")
+        .exits(1);
+    assert_contains(&output.stdout, &["crashes", "the snapshot is missing"]);
+}
+
+#[test]
+fn a_change_that_ends_in_an_error_is_replayed_and_reported() {
+    let Some(site) = site() else { return };
+    site.ordeal("run test.yaml --set system.flaw=panics-at-a-removal")
+        .exits(1);
+    assert_contains(
+        &site.ordeal("report --format markdown").exits(0).stdout,
+        &["membership (outcome unknown)"],
+    );
+    assert_contains(
+        &site.ordeal("report --upstream").exits(0).stdout,
+        &["/leave/n2"],
+    );
+    assert_contains(
+        &site.ordeal("replay").exits(1).stdout,
+        &["the member is in use"],
+    );
+    assert_eq!(
+        site.latest("results.json")["faults"][0]["outcome"],
+        "uncertain"
+    );
+}
