@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use super::Deployed;
 use super::checks::crashes::{self, LOG_LINES_SHOWN};
-use super::checks::recovery::{Observed, Problem};
+use super::checks::recovery::{Ailment, Observed, Problem};
 use super::faults::turns::Turns;
 use super::observations::Observations;
 
@@ -61,17 +61,18 @@ pub(super) async fn boot(
     let mut problems = Vec::new();
     for node in system.nodes.iter().filter(|node| !node.joins) {
         if let Err(why) = probes.ask_ready(node).await {
-            let what = match seen
+            let (what, ailment) = match seen
                 .crashes
                 .exits
                 .iter()
                 .filter(|it| it.node == node.name)
                 .count()
             {
-                exits if exits >= STARTS_MAX as usize => "keeps exiting",
-                _ => "does not become ready",
+                exits if exits >= STARTS_MAX as usize => ("keeps exiting", Ailment::Exits),
+                _ => ("does not become ready", Ailment::Unready),
             };
             problems.push(Problem {
+                ailment,
                 node: Some(node.name.clone()),
                 description: format!(
                     "{} {what} after a fault in its first start: {why}",

@@ -8,6 +8,36 @@ use serde_json::{Value, json};
 
 const PROGRAM_FAILED: &str = "program_failed";
 const EXIT_NS: &str = "exit_ns";
+const INCIDENTS: &str = "incidents";
+
+/// One of the crashes or failed recoveries that make a property invalid.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Incident {
+    /// What the node does: `crashes` or `does not start`.
+    pub(crate) behaviour: String,
+    /// The title of the server's own error, or else its signal.
+    pub(crate) error: Option<String>,
+    /// A time by which it had happened.
+    pub(crate) time_ns: Option<u64>,
+    /// Its part of the property's explanation.
+    pub(crate) explanation: Vec<String>,
+}
+
+impl Incident {
+    pub(crate) fn all(report: &Report) -> Vec<Incident> {
+        Vec::deserialize(&report.details[INCIDENTS]).unwrap_or_default()
+    }
+
+    /// Notes the first incident of each kind, in order of time.
+    pub(crate) fn note_in(mut all: Vec<Incident>, report: &mut Report) {
+        let mut seen = std::collections::BTreeSet::new();
+        all.sort_by_key(|it| it.time_ns.unwrap_or(u64::MAX));
+        all.retain(|it| seen.insert((it.behaviour.clone(), it.error.clone())));
+        if !all.is_empty() {
+            report.details[INCIDENTS] = json!(all);
+        }
+    }
+}
 
 /// When a violation that is not in the history was seen, and by whom.
 #[derive(Debug, Default, Serialize, Deserialize)]

@@ -18,7 +18,7 @@ use super::faults::{Excuse, FaultRecord, TurnOutcome};
 const GRACE_NS: u64 = 5_000_000_000;
 
 /// How long the harness may need to notice an exit.
-const NOTICE_NS: u64 = 500_000_000;
+const NOTICE_NS: u64 = 1_000_000_000;
 
 /// All that a node can do once it has no data, or is no member.
 const ANY_END: &[Behaviour] = &[Exit, Panic, Segfault, StayDown];

@@ -1,4 +1,4 @@
-//! The kind of a failure, to decide whether another run fails in the same way.
+//! The signature and the title of a violation, to decide whether another run fails in the same way.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use ordeal_checker::{Report, Verdict};
 use serde::{Deserialize, Serialize};
 
-use super::{Property, Results};
+use super::{ASSERTIONS, INVARIANTS, Incident, Property, Results};
 
 /// A violated property, and how it was violated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,27 +17,103 @@ pub struct Failure {
     anomaly: Option<String>,
     /// The consistency levels that do not hold.
     broken: BTreeSet<String>,
+    /// For a crash or a failed recovery: see [`Incident`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    behaviour: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    error: Option<String>,
 }
 
 impl Failure {
     /// The first failure of a run. None if it is not invalid.
     pub fn of(results: &Results) -> Option<Failure> {
-        results.first(Verdict::Invalid).map(Failure::new)
+        Failure::all(results).into_iter().next()
     }
 
-    /// One failure for each violated property of a run.
+    /// One failure for each violation of a run.
     pub fn all(results: &Results) -> Vec<Failure> {
         let properties = results.properties.iter();
         let violated = properties.filter(|it| it.verdict == Verdict::Invalid);
-        violated.map(Failure::new).collect()
+        violated.flat_map(Failure::of_property).collect()
     }
 
-    fn new(Property { name, report, .. }: &Property) -> Failure {
-        Failure {
+    /// In a history, the later anomalies are usually symptoms of the first.
+    fn of_property(Property { name, report, .. }: &Property) -> Vec<Failure> {
+        let first = Failure {
             property: name.clone(),
             anomaly: report.anomalies.first().map(|worst| worst.name.clone()),
             broken: broken_levels(report),
+            behaviour: None,
+            error: None,
+        };
+        let incidents = Incident::all(report).into_iter();
+        let of_incidents = incidents.map(|it| Failure {
+            behaviour: Some(it.behaviour),
+            error: it.error,
+            ..first.clone()
+        });
+        let are_independent = [INVARIANTS, ASSERTIONS].contains(&name.as_str());
+        let anomalies = report.anomalies.iter().filter(|_| are_independent);
+        let of_anomalies = anomalies.map(|it| Failure {
+            anomaly: Some(it.name.clone()),
+            ..first.clone()
+        });
+        let all: Vec<Failure> = of_incidents.chain(of_anomalies).collect();
+        if all.is_empty() { vec![first] } else { all }
+    }
+
+    /// Equal for the violations of one bug in one system. A server's error is the same bug whether or not the
+    /// server starts again.
+    pub(crate) fn signature(&self) -> String {
+        let of_server = self.error.as_ref().or(self.behaviour.as_ref());
+        of_server.cloned().unwrap_or_else(|| self.heading())
+    }
+
+    /// The server's own error.
+    pub(crate) fn error(&self) -> Option<&str> {
+        self.error.as_deref()
+    }
+
+    /// The anomaly and its property.
+    pub(crate) fn heading(&self) -> String {
+        match &self.anomaly {
+            Some(anomaly) => format!("{anomaly} in {}", self.property),
+            None if self.broken.contains("causal") => {
+                format!("a violation of {} (not even causal)", self.property)
+            }
+            None => format!("a violation of {}", self.property),
         }
+    }
+
+    fn incident(&self, property: &Property) -> Option<Incident> {
+        let mut incidents = Incident::all(&property.report).into_iter();
+        incidents
+            .find(|it| Some(&it.behaviour) == self.behaviour.as_ref() && it.error == self.error)
+    }
+
+    /// The violated property of a run, reduced to this violation.
+    pub(crate) fn evidence(&self, results: &Results) -> Option<Property> {
+        let mut property = results.properties.iter().find(|it| self.is_of(it))?.clone();
+        let explanation = if let Some(incident) = self.incident(&property) {
+            incident.explanation
+        } else if [INVARIANTS, ASSERTIONS].contains(&self.property.as_str()) {
+            let anomalies = &mut property.report.anomalies;
+            anomalies.retain(|it| Some(&it.name) == self.anomaly.as_ref());
+            anomalies
+                .iter()
+                .flat_map(|it| it.explanation.clone())
+                .collect()
+        } else {
+            Vec::new()
+        };
+        if let Some(reason) = explanation.first() {
+            (property.reason, property.report.reason) = (reason.clone(), Some(reason.clone()));
+            for anomaly in &mut property.report.anomalies {
+                anomaly.explanation.clone_from(&explanation);
+            }
+            property.report.explanation = explanation;
+        }
+        Some(property)
     }
 
     pub(crate) fn property(&self) -> &str {
@@ -57,12 +133,16 @@ impl Failure {
         property.verdict == Verdict::Invalid
             && property.name == self.property
             && self.anomaly.as_ref().is_none_or(has)
+            && (self.behaviour.is_none() || self.incident(property).is_some())
             && broken_levels(&property.report).is_superset(&self.broken)
     }
 
     /// The time from the start of a run until its history proved the failure.
     pub fn proven_after(&self, results: &Results) -> Option<Duration> {
         let property = results.properties.iter().find(|it| self.is_of(it))?;
+        if let Some(incident) = self.incident(property) {
+            return incident.time_ns.map(Duration::from_nanos);
+        }
         let findings = property.findings();
         let mut findings = findings.iter();
         let end = match &self.anomaly {
@@ -75,12 +155,10 @@ impl Failure {
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.anomaly {
-            Some(anomaly) => write!(f, "{anomaly} in {}", self.property),
-            None if self.broken.contains("causal") => {
-                write!(f, "a violation of {} (not even causal)", self.property)
-            }
-            None => write!(f, "a violation of {}", self.property),
+        match (&self.behaviour, &self.error) {
+            (Some(behaviour), Some(error)) => write!(f, "{behaviour}: {error}"),
+            (Some(behaviour), None) => f.write_str(behaviour),
+            (None, _) => f.write_str(&self.heading()),
         }
     }
 }

@@ -14,6 +14,7 @@ pub mod failure;
 mod faults;
 mod findings;
 mod raft_rules;
+mod server_error;
 
 use std::collections::BTreeMap;
 
@@ -27,9 +28,10 @@ use serde_json::{Value, json};
 
 pub use assertions::{AssertionKind, AssertionRecord, AssertionResult, Evaluation};
 pub use commands::CommandRecord;
-pub(crate) use details::{Ground, Sighting};
+pub(crate) use details::{Ground, Incident, Sighting};
 pub use faults::{Behaviour, Excuse, FaultRecord, Leadership, Settled, TurnOutcome};
 pub(crate) use raft_rules::RaftRule;
+pub use server_error::ServerError;
 
 /// Why the results of a run that is in progress are incomplete.
 pub const STILL_RUNNING: &str = "the run is still in progress";
@@ -181,6 +183,8 @@ pub struct DaemonExit {
     pub code: u8,
     /// The last lines of its log.
     pub log: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<ServerError>,
 }
 
 /// A coverage goal: something that must happen during a run for its verdict to mean anything.

@@ -295,6 +295,19 @@ impl Daemon {
         }))
     }
 
+    /// The last 256 KiB that the process behind an [exit](Self::exit) has logged. In a container, that can
+    /// include its other processes.
+    pub async fn output(&self, session: &Session, exit: usize) -> Result<String, ControlError> {
+        let script = r#"log=$1
+            set -- $(grep -s "^$3 " "$2.spans" | tail -n 1)
+            [ $# = 3 ] && [ "$2" -le "$3" ] || exec tail -c 262144 -- "$log"
+            from=$(($3 - $2 > 262144 ? $3 - 262144 : $2))
+            tail -c "+$((from + 1))" -- "$log" | head -c "$(($3 - from))""#;
+        let exit = exit.to_string();
+        let call = Call::script(script, [&*self.log, &self.pidfile, &exit]);
+        Ok(session.run_with(call).await?.stdout)
+    }
+
     /// The sum over all its roles.
     pub async fn activity(&self, session: &Session) -> Result<Activity, ControlError> {
         let mut sum = Activity::default();

@@ -4,6 +4,7 @@
 # The daemon's parent is a shell that waits for it. If the daemon exits and no command of this
 # script stopped it, the shell adds a line with its exit code to PIDFILE.exits. PIDFILE.told names the
 # process that a command is stopping, and the only exit code that the command explains, if it has one.
+# PIDFILE.spans has the index of each exit, and the size of the log at the start and at the end of its process.
 # If PIDFILE.roles exists, the daemon stands for those whose pidfiles it lists.
 #
 # On the host of a container, ORDEAL_CONTAINER is set, and the daemon is the container's first process. The
@@ -173,15 +174,19 @@ start) # LOG CWD ARGV...
     rm -f -- "$pidfile"
     setsid sh -c '
         pidfile=$1
-        run=$2
-        shift 2
+        log=$2
+        run=$3
+        shift 3
+        from=$(wc -c <"$log")
         setsid sh -c "$run" ordeal "$pidfile" "$@" &
         read -r stat </proc/$!/stat
         born=$(set -- ${stat##*) }; echo "${20}")
         wait $!
         code=$?
-        grep -qsx -e "$! $born" -e "$! $born $code" "$pidfile.told" || echo "$code" >>"$pidfile.exits"
-    ' ordeal "$pidfile" '
+        grep -qsx -e "$! $born" -e "$! $born $code" "$pidfile.told" && exit
+        echo $(cat "$pidfile.exits" 2>/dev/null | wc -l) $from $(wc -c <"$log") >>"$pidfile.spans"
+        echo "$code" >>"$pidfile.exits"
+    ' ordeal "$pidfile" "$log" '
         pidfile=$1
         shift
         read -r stat </proc/$$/stat

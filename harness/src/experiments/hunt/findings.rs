@@ -2,7 +2,7 @@
 //!
 //! One bug often breaks several properties. A failure counts as a symptom of another if they have occurred together,
 //! and it has never occurred in a run in which the other's property was checked without that failure. A symptom is
-//! still listed and still fails the hunt, but is not shrunk.
+//! still listed and still fails the hunt, but is not shrunk. Two different errors of the server are never one finding.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,7 +50,10 @@ impl Findings {
         property: Option<&Property>,
         known: bool,
     ) -> &mut Finding {
-        let cause = property.map(cause).unwrap_or_default();
+        let cause = property
+            .filter(|_| failure.error().is_none())
+            .map(cause)
+            .unwrap_or_default();
         // By its heading, because one bug breaks more levels in some runs than in others.
         let key = (failure.to_string(), &cause, known);
         let is_same = |it: &Finding| (it.failure.to_string(), &it.cause, it.known) == key;
@@ -101,7 +104,11 @@ impl Findings {
                 .get(run)
                 .is_none_or(|it| it.contains(cause.failure.property()))
         };
-        cause.known == symptom.known && !together.is_empty() && !apart.into_iter().any(was_checked)
+        let errors = cause.failure.error().zip(symptom.failure.error());
+        errors.is_none_or(|(one, other)| one == other)
+            && cause.known == symptom.known
+            && !together.is_empty()
+            && !apart.into_iter().any(was_checked)
     }
 
     /// The findings that are not symptoms, each with its index.

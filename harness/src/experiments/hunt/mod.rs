@@ -245,9 +245,10 @@ impl Hunter {
     fn add(&mut self, track: usize, folder: &RunFolder, record: Record) -> usize {
         let results = folder.read_json::<Results>("results.json").ok();
         for failure in &record.attempt.failures {
-            let mut properties = results.iter().flat_map(|it| &it.properties);
-            let property = properties.find(|it| failure.is_of(it));
-            let finding = self.summary.finding(failure, property, &self.options.known);
+            let property = results.as_ref().and_then(|it| failure.evidence(it));
+            let finding = self
+                .summary
+                .finding(failure, property.as_ref(), &self.options.known);
             finding.runs.push(folder.name());
             if let Some((_, shrunk)) = record.shrunk.iter().find(|it| it.0 == *failure) {
                 finding.smallest = Some(shrunk.clone());

@@ -132,10 +132,10 @@ impl Summary {
 }
 
 fn is_known(failure: &Failure, property: Option<&Property>, pattern: &str) -> bool {
-    let heading = failure.to_string();
+    let headings = [failure.to_string(), failure.heading()];
     let details = property.into_iter();
     let details = details.flat_map(|it| it.report.explanation.iter().chain([&it.reason]));
-    let mut texts = details.chain([&heading]);
+    let mut texts = details.chain(&headings);
     let matches = |it: regex_lite::Regex| texts.any(|text| it.is_match(text));
     property.is_some_and(|it| it.has_symptom(pattern))
         || regex_lite::Regex::new(pattern).is_ok_and(matches)

@@ -400,7 +400,7 @@ impl fmt::Display for Summary {
             if let Some(line) = finding
                 .explanation
                 .iter()
-                .rfind(|it| it.starts_with("log: "))
+                .find(|it| it.starts_with("log: "))
             {
                 writeln!(f, "  {line}")?;
             }

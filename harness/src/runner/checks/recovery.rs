@@ -7,7 +7,7 @@ use ordeal_nemesis::Strain;
 use super::crashes::{self, Evidence};
 use crate::playbook::Tolerance;
 use crate::runner::tally::Unread;
-use crate::verdict::{Behaviour, FaultRecord, Property, RECOVERY, Violation, excuses};
+use crate::verdict::{Behaviour, FaultRecord, Incident, Property, RECOVERY, Violation, excuses};
 
 const NOT_RECOVERED: &str = "not-recovered";
 const LOST: &str = "lost-data";
@@ -36,8 +36,18 @@ pub(crate) struct Problem {
     /// Why it may not be the system's fault.
     pub(crate) doubt: Option<String>,
     pub(crate) time_ns: u64,
-    /// True if no node can read some acknowledged data.
-    pub(crate) is_loss: bool,
+    pub(crate) ailment: Ailment,
+}
+
+/// The kind of a [`Problem`].
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Ailment {
+    Exits,
+    #[default]
+    Unready,
+    Unserved,
+    /// No node can read some acknowledged data.
+    Loss,
 }
 
 impl Problem {
@@ -59,7 +69,11 @@ impl Problem {
                 unread.error
             ),
             time_ns: unread.last_ns,
-            is_loss: unread.node.is_none(),
+            ailment: if unread.node.is_none() {
+                Ailment::Loss
+            } else {
+                Ailment::Unserved
+            },
             ..Problem::default()
         }
     }
@@ -87,13 +101,27 @@ pub(crate) fn judge(
     let verdict = verdicts
         .filter(|_| !is_waived)
         .fold(Verdict::Valid, Verdict::and);
-    judged.sort_by_key(|(_, (own, _))| *own != verdict);
+    judged.sort_by_key(|(problem, (own, _))| (*own != verdict, problem.ailment != Ailment::Exits));
+    // If some nodes do not start, the others may only lack their quorum.
+    let violations = judged
+        .iter()
+        .filter(|(_, (own, _))| *own == Verdict::Invalid);
+    let causes = violations
+        .enumerate()
+        .filter(|(at, it)| *at == 0 || it.0.ailment == Ailment::Exits);
+    let incidents = causes
+        .map(|(_, (problem, (_, text)))| case.incident(problem, text))
+        .collect();
     judged.truncate(PROBLEMS_SHOWN);
     let first = judged.first().filter(|_| verdict != Verdict::Valid);
     let mut property = match first {
         Some((problem, (Verdict::Invalid, text))) => {
             let violation = Violation {
-                name: if problem.is_loss { LOST } else { NOT_RECOVERED },
+                name: if problem.ailment == Ailment::Loss {
+                    LOST
+                } else {
+                    NOT_RECOVERED
+                },
                 description: text.clone(),
                 time_ns: problem.time_ns,
             };
@@ -103,9 +131,11 @@ pub(crate) fn judge(
     };
     let report = &mut property.report;
     for (problem, (_, text)) in &judged {
-        report.explanation.push(text.clone());
-        report.explanation.extend(crashes::quote(&problem.log));
+        report
+            .explanation
+            .extend(case.incident(problem, text).explanation);
     }
+    Incident::note_in(incidents, report);
     if let Some(anomaly) = report.anomalies.first_mut() {
         anomaly.explanation.clone_from(&report.explanation);
     }
@@ -123,6 +153,36 @@ struct Case<'a> {
 }
 
 impl Case<'_> {
+    fn incident(&self, problem: &Problem, text: &str) -> Incident {
+        let exits = self
+            .crashes
+            .exits
+            .iter()
+            .filter(|it| problem.node.as_ref() == Some(&it.node));
+        let exit = exits
+            .max_by_key(|it| it.time_ns)
+            .filter(|_| problem.ailment == Ailment::Exits);
+        let error = exit.and_then(|it| it.error.as_ref());
+        let behaviour = match problem.ailment {
+            Ailment::Exits => "does not start",
+            Ailment::Unready => "does not become ready",
+            Ailment::Unserved => "does not serve",
+            Ailment::Loss => "cannot read acknowledged data",
+        };
+        Incident {
+            behaviour: behaviour.into(),
+            error: error
+                .map(|it| it.title.clone())
+                .or(exit.map(|it| crashes::describe(it.code))),
+            time_ns: Some(problem.time_ns),
+            explanation: [
+                vec![text.to_owned()],
+                crashes::quote_error(error, &problem.log),
+            ]
+            .concat(),
+        }
+    }
+
     fn excuse(&self, node: &str) -> Option<(&FaultRecord, Verdict)> {
         let ended_ns = self.observed.ended_ns;
         excuses::find(self.faults, Behaviour::StayDown, node, (ended_ns, ended_ns))
@@ -130,7 +190,10 @@ impl Case<'_> {
 
     /// The verdict on a problem, and its description with the reason for that verdict.
     fn judge(&self, problem: &Problem) -> (Verdict, String) {
-        let text = &problem.description;
+        let text = &match self.incident(problem, "").error {
+            Some(error) => format!("{}; its error: {error}", problem.description),
+            None => problem.description.clone(),
+        };
         match problem.node.as_deref().and_then(|node| self.excuse(node)) {
             Some((fault, Verdict::Valid)) => (
                 Verdict::Valid,

@@ -64,6 +64,7 @@ fn cells(fault: &str, outcome: TurnOutcome, node: &str) -> Vec<String> {
         let exits = vec![DaemonExit {
             node,
             role: None,
+            error: None,
             time_ns: second * SECOND_NS,
             code,
             log,

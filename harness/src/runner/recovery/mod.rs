@@ -15,7 +15,7 @@ use futures::future::join_all;
 use ordeal_system::{Configuration, Members, Node};
 
 use super::checks::crashes::LOG_LINES_SHOWN;
-use super::checks::recovery::{Observed, Problem};
+use super::checks::recovery::{Ailment, Observed, Problem};
 use super::recorder::Recorder;
 use super::tally::{Access, Unserved};
 use super::{Deployed, RunContext};
@@ -503,7 +503,13 @@ impl<'a> Recovery<'a> {
             }
         };
         let (node, time_ns) = (Some(name.clone()), self.recorder.now_ns());
+        let exits = member.keeps_exiting() || matches!(member.state, None | Some(State::Exited));
         Some(Problem {
+            ailment: if exits {
+                Ailment::Exits
+            } else {
+                Ailment::Unready
+            },
             node,
             description,
             time_ns,
@@ -536,6 +542,7 @@ impl<'a> Recovery<'a> {
                 "{subject} {access} {seconds:.0} s after the faults: all {failures} of the workload \
                  {workload} failed, the last with {error:?}"
             ),
+            ailment: Ailment::Unserved,
             doubt: self.doubt_about(unserved),
             time_ns: self.recorder.now_ns(),
             ..Problem::default()

@@ -56,6 +56,17 @@ impl Deployment {
         Ok(found)
     }
 
+    /// What the process behind an exit of a node's daemon has logged.
+    pub async fn output(
+        &self,
+        node: &str,
+        part: &ordeal_control::daemon::Daemon,
+        exit: usize,
+    ) -> Result<String> {
+        let output = part.output(self.session(node), exit).await?;
+        Ok(ordeal_control::secrets::mask(&output).into_owned())
+    }
+
     /// The last lines of each log of a node.
     pub async fn log_tail(&self, node: &Node, lines: usize) -> Result<Vec<String>> {
         let (mut all, lines) = (Vec::new(), lines.to_string());

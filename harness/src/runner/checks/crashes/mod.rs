@@ -16,14 +16,14 @@ pub(crate) use signs::{describe, patterns, reports_shortage};
 pub(crate) use watching::{LogSearch, watch_exits, watch_logs};
 
 use crate::playbook::Tolerance;
-use crate::verdict::{Behaviour, CRASHES, DaemonExit, FaultRecord, Ground, Property, excuses};
+use crate::verdict::{
+    Behaviour, CRASHES, DaemonExit, FaultRecord, Ground, Incident, Property, ServerError, excuses,
+};
 
 /// The length of the log tail that is shown with an exit.
 pub(crate) const LOG_LINES_SHOWN: usize = 5;
+const ERROR_LINES_SHOWN: usize = 10;
 const LOG_LINE_CHARS_MAX: usize = 300;
-
-/// An error and an exit of one daemon within this time are one event.
-const DYING_NS: u64 = 3_000_000_000;
 
 /// Signs of crashes, collected during and after a run.
 #[derive(Debug, Default)]
@@ -43,6 +43,9 @@ struct Finding<'a> {
     log: &'a str,
     /// The exit of the daemon, if it exited.
     exit: Option<&'a DaemonExit>,
+    error: Option<ServerError>,
+    /// The latest time at which it can have happened.
+    time_ns: u64,
 }
 
 impl<'a> Finding<'a> {
@@ -70,27 +73,46 @@ impl<'a> Finding<'a> {
             text,
             log,
             exit,
+            error: None,
+            time_ns: between_ns.1,
+        }
+    }
+
+    fn explanation(&self) -> Vec<String> {
+        [
+            vec![self.text.clone()],
+            quote_error(self.error.as_ref(), self.log),
+        ]
+        .concat()
+    }
+
+    fn incident(&self) -> Incident {
+        let title = self.error.as_ref().map(|it| it.title.clone());
+        Incident {
+            behaviour: "crashes".into(),
+            error: title.or_else(|| self.exit.map(|it| describe(it.code))),
+            time_ns: Some(self.time_ns).filter(|it| *it < u64::MAX),
+            explanation: self.explanation(),
         }
     }
 }
 
-/// The times between which an error was logged. If the daemon exited with it, that time is more exact than the
-/// searches of its log.
-fn narrowed(searched_ns: (u64, u64), node: &str, error: &str, exits: &[DaemonExit]) -> (u64, u64) {
-    let first_line = error.lines().next().unwrap_or_default();
-    let exits = exits
+/// The exit of a process that has logged an error after a time.
+fn exit_with<'a>(
+    error: &str,
+    node: &str,
+    from_ns: u64,
+    exits: &'a [DaemonExit],
+) -> Option<&'a DaemonExit> {
+    let first_line = error.lines().next()?;
+    let mut exits = exits
         .iter()
-        .filter(|it| it.node == node && it.time_ns >= searched_ns.0);
-    let Some(exit) = exits.min_by_key(|it| it.time_ns) else {
-        return searched_ns;
-    };
-    // The tail of a long stack trace lacks its first line.
-    let is_close = exit.time_ns - searched_ns.0 <= DYING_NS;
-    if is_close || (exit.time_ns <= searched_ns.1 && exit.log.contains(first_line)) {
-        let time_ns = exit.time_ns.min(searched_ns.1);
-        return (time_ns, time_ns);
-    }
-    searched_ns
+        .filter(|it| it.node == node && it.time_ns >= from_ns);
+    exits.find(|exit| {
+        exit.error
+            .as_ref()
+            .is_some_and(|it| it.excerpt.contains(first_line))
+    })
 }
 
 fn findings<'a>(seen: &'a Evidence, faults: &[FaultRecord]) -> Vec<Finding<'a>> {
@@ -107,6 +129,7 @@ fn findings<'a>(seen: &'a Evidence, faults: &[FaultRecord]) -> Vec<Finding<'a>> 
         );
         found.push(Finding {
             exit: Some(exit),
+            error: exit.error.clone(),
             ..Finding::new(what, text, &exit.log, faults)
         });
     }
@@ -121,10 +144,18 @@ fn findings<'a>(seen: &'a Evidence, faults: &[FaultRecord]) -> Vec<Finding<'a>> 
         let (node, all) = (Daemon::node_of_log(log), logged.join("\n"));
         for (index, error) in logged.iter().enumerate() {
             let between_ns = watching::logged_between(&seen.searches, log, index);
-            let between_ns = narrowed(between_ns, node, error, &seen.exits);
+            let fatal = exit_with(error, node, between_ns.0, &seen.exits);
+            // The time of an exit is more exact than the searches of the log.
+            let exit_ns = fatal.map(|it| it.time_ns.min(between_ns.1));
+            let between_ns = exit_ns.map_or(between_ns, |it| (it, it));
+            let own = fatal
+                .and_then(|it| it.error.clone())
+                .or_else(|| ServerError::at_start(error));
             let behaviour = signs::of_logged(error);
-            let text = format!("{log} reported an error in the program");
+            let title = own.as_ref().map_or("", |it| &it.title);
+            let text = format!("{log} reported an error in the program: {title}");
             let mut finding = Finding::new((node, behaviour, between_ns), text, error, faults);
+            finding.error = own;
             // One shortage can cause several errors, of which only the first names it.
             if finding.verdict == Verdict::Invalid && reports_shortage(&all, behaviour) {
                 finding.verdict = Verdict::Unknown;
@@ -153,11 +184,23 @@ pub(crate) fn judge(tolerance: Tolerance, seen: &Evidence, faults: &[FaultRecord
         let exit_ns = first.exit.map(|exit| exit.time_ns);
         Ground::Crash { exit_ns }.note_in(&mut report);
     }
-    for Finding { text, log, .. } in &found {
-        report.explanation.push(text.clone());
-        report.explanation.extend(quote(log));
-    }
+    report.explanation = found.iter().flat_map(Finding::explanation).collect();
+    let violations = found.iter().filter(|it| it.verdict == Verdict::Invalid);
+    Incident::note_in(violations.map(Finding::incident).collect(), &mut report);
     Property::from_report(CRASHES, report)
+}
+
+/// The first lines of an error, or else the last lines of the log.
+pub(crate) fn quote_error(error: Option<&ServerError>, log: &str) -> Vec<String> {
+    let Some(error) = error else {
+        return quote(log);
+    };
+    error
+        .excerpt
+        .lines()
+        .take(ERROR_LINES_SHOWN)
+        .flat_map(quote)
+        .collect()
 }
 
 /// The last lines of a log, as steps of an explanation.

@@ -8,6 +8,7 @@ const ABORTED: u8 = 134;
 
 fn exit(code: u8, second: u64, log: &str) -> DaemonExit {
     DaemonExit {
+        error: ServerError::of_exit(log, code),
         role: None,
         node: "n2".into(),
         time_ns: second * SECOND_NS,
@@ -86,6 +87,26 @@ fn a_crash_of_a_joining_node_is_not_excused_by_its_removal() {
         let of_panic = |second| verdict(&[exit(2, second, "panic: x")], &["panic: x"], &faults);
         assert_eq!([20, 31].map(of_panic), [Verdict::Valid, Verdict::Invalid]);
     }
+}
+
+#[test]
+fn each_different_error_is_one_incident() {
+    let errors = [
+        "panic: page 7 is torn",
+        "panic: page 9 is torn",
+        "panic: no leader",
+    ];
+    let exits = [
+        exit(ABORTED, 1, errors[0]),
+        exit(2, 2, errors[1]),
+        exit(139, 3, ""),
+    ];
+    let report = judged(&evidence(&exits, &errors), &[], &[]).report;
+    let titles: Vec<_> = Incident::all(&report)
+        .into_iter()
+        .filter_map(|it| it.error)
+        .collect();
+    assert_eq!(titles, ["page N is torn", "killed by SIGSEGV", "no leader"]);
 }
 
 #[test]

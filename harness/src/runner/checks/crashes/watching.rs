@@ -10,12 +10,13 @@ use ordeal_nemesis::Strain;
 use ordeal_system::Deployment;
 use serde_json::json;
 use tokio::sync::watch;
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
 use super::signs::patterns;
 use crate::playbook::FaultEntry;
 use crate::runner::recorder::Recorder;
-use crate::verdict::DaemonExit;
+use crate::verdict::{DaemonExit, ServerError};
 
 /// How long to wait on a host for a daemon to exit, before polling again. The command on the host
 /// may outlive the run by this time.
@@ -66,10 +67,16 @@ async fn watch_daemon(
         match exit {
             Ok(Some(exit)) => {
                 let value = json!({"node": node, "exit_code": exit.code, "log": exit.log});
+                let time_ns = recorder.map_or(0, |it| it.nemesis("daemon-ended", &value));
+                let output = deployment.output(node, daemon, exits.len()).await;
+                let (output, code) = (output.unwrap_or_else(|_| exit.log.clone()), exit.code);
+                // Reading a long log must not hold up the clients.
+                let error = spawn_blocking(move || ServerError::of_exit(&output, code)).await;
                 exits.push(DaemonExit {
                     node: node.to_owned(),
                     role: role.map(str::to_owned),
-                    time_ns: recorder.map_or(0, |it| it.nemesis("daemon-ended", &value)),
+                    time_ns,
+                    error: error.ok().flatten(),
                     code: exit.code,
                     log: exit.log,
                 });
