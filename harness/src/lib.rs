@@ -18,6 +18,7 @@ mod consent;
 pub mod doctor;
 mod exit;
 mod experiments;
+mod findings;
 pub mod operator;
 pub mod playbook;
 pub mod report;

@@ -15,9 +15,12 @@ use tracing_subscriber::{fmt, prelude::*};
 
 use super::{Exit, UsageError};
 use crate::experiments::Place;
+use crate::findings::known::Known;
+use crate::findings::{self, Finding};
 use crate::runtime::runtime;
 use crate::stderr::{labelled_note, printable};
 use crate::store::RunFolder;
+use crate::verdict::failure::Failure;
 
 /// The only control sequences that reach a terminal: our colours.
 const STYLES: [&str; 5] = [
@@ -77,9 +80,43 @@ pub struct Context {
 }
 
 impl Context {
-    /// Opens a run in the store.
+    /// Opens a run in the store. The ID of a finding stands for its smallest run.
     pub(super) fn open_run(&self, run: &str) -> anyhow::Result<RunFolder> {
+        let finding = findings::is_id(run)
+            .then(|| self.open_finding(run))
+            .transpose()?;
+        let run = finding.as_ref().map_or(run, |it| &it.example.run);
         RunFolder::open(&self.store, run).map_err(UsageError::wrap)
+    }
+
+    pub(super) fn open_finding(&self, id: &str) -> anyhow::Result<Finding> {
+        let known = Known::read(&Known::file()).map_err(UsageError::wrap)?;
+        let (all, _) = findings::of_store(&self.store, &known)?;
+        all.into_iter().find(|it| it.id == id).ok_or_else(|| {
+            let store = self.store.display();
+            UsageError(format!(
+                "no run in {store} has the finding {id}; run `ordeal findings` for a list"
+            ))
+            .into()
+        })
+    }
+
+    /// The violation of a finding, or the first one of a run, for a verb that needs one.
+    pub(super) fn open_failure(
+        &self,
+        verb: &str,
+        name: &str,
+    ) -> anyhow::Result<(RunFolder, Failure)> {
+        if findings::is_id(name) {
+            let example = self.open_finding(name)?.example;
+            return Ok((self.open_run(&example.run)?, example.failure));
+        }
+        let run = self.open_run(name)?;
+        let failure = Failure::of(&run.read_json("results.json")?);
+        let failure = failure.ok_or_else(|| {
+            UsageError(format!("cannot {verb} {}: it is not invalid", run.name()))
+        })?;
+        Ok((run, failure))
     }
 
     /// Evaluates the options and sets up logging. Call it only once.

@@ -16,7 +16,8 @@ const GROUPS: [(&str, &[&str]); 4] = [
     (
         "Review results",
         &[
-            "report", "runs", "serve", "diff", "explain", "shrink", "recheck", "check", "history",
+            "findings", "report", "runs", "serve", "diff", "explain", "shrink", "recheck", "check",
+            "history",
         ],
     ),
     (

@@ -8,14 +8,12 @@ use ordeal_checker::Verdict;
 use ordeal_control::cluster;
 use serde::Serialize;
 
+use super::failure_rate::{CONFIDENCE, FailureRate};
 use super::launcher::{Launcher, Place};
 use crate::report::many;
 use crate::runner::{Plan, Progress};
 use crate::verdict::Results;
 use crate::verdict::failure::Failure;
-
-/// The probability of naming the right commit that the search aims for.
-const CONFIDENCE: f64 = 0.95;
 
 #[derive(Debug, Serialize)]
 pub(crate) struct Finding {
@@ -280,24 +278,6 @@ fn first_bad(
     Ok(&commits[good + 1..=bad])
 }
 
-#[derive(Clone, Copy)]
-struct FailureRate {
-    failed: u32,
-    runs: u32,
-}
-
-impl FailureRate {
-    /// A lower bound of the probability that none of several bad commits passes this many runs in a
-    /// row. The rate is only an estimate, which Laplace's rule of succession accounts for.
-    fn confidence(self, passes: u32, commits: u32) -> f64 {
-        let next_passes = |passed| {
-            f64::from(self.runs - self.failed + passed + 1) / f64::from(self.runs + passed + 2)
-        };
-        let all_pass: f64 = (0..passes).map(next_passes).product();
-        (1.0 - f64::from(commits) * all_pass).max(0.0)
-    }
-}
-
 fn git(arguments: &[&str]) -> anyhow::Result<String> {
     let output = Command::new("git")
         .args(arguments)
@@ -313,13 +293,6 @@ fn git(arguments: &[&str]) -> anyhow::Result<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_rare_failure_gives_little_confidence() {
-        let confidence = |failed, runs, passes| FailureRate { failed, runs }.confidence(passes, 1);
-        assert!((confidence(3, 3, 3) - 34.0 / 35.0).abs() < 1e-9);
-        assert!(confidence(1, 20, 20) < 0.75);
-    }
 
     /// Each letter is a commit: good, bad or skipped.
     fn search(history: &str) -> Option<String> {

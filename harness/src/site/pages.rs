@@ -9,6 +9,7 @@ use minijinja::value::{Serde, Value};
 use super::campaign::Campaign;
 use super::comparison::compare;
 use super::summary::RunSummary;
+use crate::findings::{self, known::Known};
 use crate::report::{Linear, Report, STYLE, content_security_policy, short, template_engine};
 use crate::store::RunFolder;
 
@@ -35,7 +36,7 @@ fn render(name: &str, title: &str, values: Value) -> Result<String> {
     page.with_context(|| format!("cannot render {name}"))
 }
 
-/// The list of runs. `query` can select a `playbook`, a `system` and a `verdict`. A static page has no
+/// The findings and the runs. `query` can select a `finding`, a `playbook`, a `system` and a `verdict`. A static page has no
 /// forms.
 pub(super) fn index(all: &[RunSummary], query: &Query, is_static: bool) -> Result<String> {
     let mut links: BTreeMap<&str, BTreeMap<String, &str>> = BTreeMap::new();
@@ -62,7 +63,23 @@ pub(super) fn index(all: &[RunSummary], query: &Query, is_static: bool) -> Resul
     };
     let mut runs = Vec::from_iter(all);
     runs.retain(|run| properties(run).into_iter().all(fits));
+    let mut findings = findings::group(
+        all.iter().flat_map(|it| &it.occurrences),
+        &Known::read(&Known::file())?,
+    );
+    if let Some(id) = filter.get("finding") {
+        findings.retain(|it| it.id == *id);
+        runs.retain(|run| findings.iter().any(|it| it.runs.contains(&run.run)));
+    }
+    let shown: BTreeSet<&String> = runs.iter().map(|it| &it.run).collect();
+    findings.retain(|it| it.runs.iter().any(|run| shown.contains(run)));
+    let title = if findings.is_empty() {
+        "Runs"
+    } else {
+        "Findings"
+    };
     let values = context! {
+        findings => Serde(findings),
         overviews => Serde(links),
         runs => Serde(runs),
         total => all.len(),
@@ -70,7 +87,7 @@ pub(super) fn index(all: &[RunSummary], query: &Query, is_static: bool) -> Resul
         filter => Serde(filter),
         is_static,
     };
-    render("index.html", "Runs", values)
+    render("index.html", title, values)
 }
 
 /// The properties by which runs can be filtered.

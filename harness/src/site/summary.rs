@@ -9,6 +9,7 @@ use ordeal_checker::Verdict;
 use ordeal_checker::history::segments;
 use serde::Serialize;
 
+use crate::findings::Occurrence;
 use crate::report::{Report, text};
 use crate::store::record::{Mark, RunRecord};
 use crate::store::{self, RunFolder};
@@ -21,6 +22,8 @@ pub(super) struct RunSummary {
     pub(super) folder: RunFolder,
     #[serde(skip)]
     pub(super) mark: Option<Mark>,
+    #[serde(skip)]
+    pub(super) occurrences: Vec<Occurrence>,
     pub(super) run: String,
     pub(super) playbook: String,
     pub(super) system: String,
@@ -74,6 +77,10 @@ impl RunSummary {
             None => "unfinished",
         };
         Some(RunSummary {
+            occurrences: results
+                .iter()
+                .flat_map(|it| Occurrence::all(name, folder, &record, it))
+                .collect(),
             folder: folder.clone(),
             mark: record.mark.clone(),
             run: name.to_owned(),

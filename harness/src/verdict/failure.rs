@@ -74,6 +74,12 @@ impl Failure {
         self.error.as_deref()
     }
 
+    /// False if many bugs can have its signature, because it has no words of the server.
+    pub(crate) fn is_specific(&self) -> bool {
+        self.error()
+            .is_some_and(|it| !it.starts_with("killed by ") && !it.starts_with("exit code "))
+    }
+
     /// The anomaly and its property.
     pub(crate) fn heading(&self) -> String {
         match &self.anomaly {

@@ -3,10 +3,9 @@
 use clap::Args;
 
 use crate::cli::table::table;
-use crate::cli::{Context, Exit, UsageError};
+use crate::cli::{Context, Exit};
 use crate::experiments::explain::{self, Experiment, Explanation, list};
 use crate::runner::Progress;
-use crate::verdict::failure::Failure;
 
 /// Repeat an invalid run with fewer faults, to find the cause of the violation
 #[derive(Debug, Args)]
@@ -17,7 +16,7 @@ use crate::verdict::failure::Failure;
     are examined by kind. The exit code is 2 if no cause was found. If the runs are too few to tell, the \
     result says how many are needed.")]
 pub(super) struct Explain {
-    /// Name of the run, which must be invalid
+    /// Name of an invalid run, or ID of a finding
     #[arg(default_value = "latest")]
     run: String,
 
@@ -28,11 +27,7 @@ pub(super) struct Explain {
 
 impl Explain {
     pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
-        let recorded = context.open_run(&self.run)?;
-        let (name, results) = (recorded.name(), recorded.read_json("results.json")?);
-        let Some(failure) = Failure::of(&results) else {
-            return Err(UsageError(format!("cannot explain {name}: it is not invalid")).into());
-        };
+        let (recorded, failure) = context.open_failure("explain", &self.run)?;
         let (place, progress) = (context.place(), Progress::brief(context.json));
         let explanation = explain::explain(&place, &recorded, &failure, self.times, progress)?;
         context.print(&explanation, text(&explanation))?;

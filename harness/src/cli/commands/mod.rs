@@ -14,6 +14,7 @@ mod diff;
 mod doctor;
 mod explain;
 mod fault;
+mod findings;
 mod gallery;
 mod heal;
 mod history;
@@ -70,6 +71,7 @@ enum Command {
     Check(Box<check::Check>),
     History(history::HistoryCommand),
     Playbook(playbook::Playbook),
+    Findings(findings::Findings),
     Runs(runs::Runs),
     Serve(serve::Serve),
     Diff(diff::Diff),
@@ -113,6 +115,7 @@ impl Cli {
             Command::New(command) => command.run(context),
             Command::Try(command) => command.run(context),
             Command::Playbook(command) => command.run(context),
+            Command::Findings(command) => command.run(context),
             Command::Runs(command) => command.run(context),
             Command::Serve(command) => command.run(context),
             Command::Diff(command) => command.run(context),

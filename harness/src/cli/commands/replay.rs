@@ -11,7 +11,7 @@ use crate::runner::{Plan, Progress};
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  ordeal replay latest\n  ordeal replay latest --times 5")]
 pub(super) struct Replay {
-    /// Name of the run
+    /// Name of the run, or ID of a finding
     #[arg(default_value = "latest")]
     run: String,
 

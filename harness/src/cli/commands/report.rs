@@ -21,7 +21,7 @@ use crate::stderr::note;
     ordeal report RUN --format junit --output junit.xml\n  \
     ordeal report --format markdown >> \"$GITHUB_STEP_SUMMARY\"")]
 pub(super) struct ReportCommand {
-    /// Name or folder of the run
+    /// Name or folder of the run, or ID of a finding
     #[arg(default_value = "latest")]
     run: PathBuf,
 

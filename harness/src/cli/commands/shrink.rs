@@ -3,12 +3,11 @@
 use clap::Args;
 
 use super::playbook::timetable;
-use crate::cli::{Context, Exit, UsageError};
+use crate::cli::{Context, Exit};
 use crate::experiments::Launcher;
 use crate::experiments::shrink::{SearchLimits, shrink, size};
 use crate::runner::{Plan, Progress};
 use crate::verdict::Results;
-use crate::verdict::failure::Failure;
 
 /// Reduce an invalid run to a smaller plan that fails in the same way
 #[derive(Debug, Args)]
@@ -16,7 +15,7 @@ use crate::verdict::failure::Failure;
     after_help = "Examples:\n  ordeal shrink latest\n  ordeal shrink latest --tries 3 --runs 60"
 )]
 pub(super) struct Shrink {
-    /// Name of the run, which must be invalid
+    /// Name of an invalid run, or ID of a finding
     #[arg(default_value = "latest")]
     run: String,
 
@@ -35,12 +34,8 @@ pub(super) struct Shrink {
 
 impl Shrink {
     pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
-        let recorded = context.open_run(&self.run)?;
+        let (recorded, failure) = context.open_failure("shrink", &self.run)?;
         let results: Results = recorded.read_json("results.json")?;
-        let Some(failure) = Failure::of(&results) else {
-            let message = format!("cannot shrink {}: it is not invalid", recorded.name());
-            return Err(UsageError(message).into());
-        };
         let progress = Progress::brief(context.json);
         let plan = Plan::replay(&recorded)?;
         let before = size(&plan, &results);

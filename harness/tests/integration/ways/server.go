@@ -49,6 +49,9 @@ func main() {
 	file := must(os.OpenFile("counter", os.O_RDWR|os.O_CREATE, 0o600))
 	must(0, must(os.Open(".")).Sync())
 	count, _ := strconv.Atoi(string(must(os.ReadFile("counter"))))
+	if flaw == "two-panics" && count > 0 {
+		fmt.Printf([]string{"panic: page %d is torn\n", "panic: segment %d is missing\n"}[id%2], count)
+	}
 	voters := map[string]bool{"n1": true, "n2": true, "n3": true}
 	var lock sync.Mutex
 

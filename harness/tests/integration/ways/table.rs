@@ -79,7 +79,7 @@ fn sweep(site: &Site) -> String {
 }
 
 /// The commands in a text or a page.
-fn advice(text: &str) -> Vec<String> {
+pub(super) fn advice(text: &str) -> Vec<String> {
     let pattern = Regex::new(r"(?m)(?:`|<code>|^\s*[\w ]+:? +)(ordeal [a-z][^`<\n]*)").unwrap();
     let commands = pattern.captures_iter(text);
     commands
@@ -222,7 +222,7 @@ impl<'a> Way<'a> {
             page
         });
         kill(&mut server);
-        assert_contains(&list, &[&link, "unique-ids: "]);
+        assert_contains(&list, &[&link, "1 finding, 1 new"]);
         assert_contains(&page, &["200 OK", SYMPTOM, "power-cut"]);
     }
 }

@@ -1,0 +1,185 @@
+//! `ordeal findings`: lists the distinct bugs of a store, and keeps track of their states.
+
+use std::fmt::Write as _;
+use std::time::SystemTime;
+
+use clap::{Args, Subcommand};
+
+use crate::cli::arguments::Set;
+use crate::cli::{Context, Exit, UsageError};
+use crate::experiments::retest::{Retest, retest};
+use crate::findings::known::{Fix, Known, Link, Timestamp};
+use crate::findings::{self, Finding, Occurrence, State};
+use crate::playbook::system_parameters;
+use crate::report::{clip, many};
+use crate::runner::Progress;
+use crate::stderr::note;
+
+/// List the distinct bugs of all runs, and mark them as known or fixed
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:\n  \
+    ordeal findings\n  \
+    ordeal findings --check\n  \
+    ordeal findings known F0123abcd --link https://example.org/issues/7\n  \
+    ordeal findings retest F0123abcd --set version=3.5.16\n\n\
+    Known findings are kept in ./ordeal-findings.yaml, or in the file that ORDEAL_FINDINGS names.")]
+pub(super) struct Findings {
+    #[command(subcommand)]
+    action: Option<Action>,
+
+    /// Exit with 1 if a finding is new or back, and with 2 if there is no run or one cannot be read
+    #[arg(long)]
+    check: bool,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Add a finding to the list of known ones
+    Known {
+        /// ID of the finding
+        id: String,
+        /// Its address in your issue tracker
+        #[arg(long, value_name = "URL", value_parser = |text: &str| Link::try_from(text.to_owned()))]
+        link: Option<Link>,
+    },
+    /// Repeat a finding on the current build, and mark it as fixed if it is gone with 95% confidence
+    Retest {
+        /// ID of the finding
+        id: String,
+        #[command(flatten)]
+        set: Set,
+        /// Maximum number of runs
+        #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1_000))]
+        runs: u32,
+    },
+}
+
+impl Findings {
+    pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
+        let file = Known::file();
+        let read = || Known::read(&file).map_err(UsageError::wrap);
+        match self.action {
+            None => list(context, &read()?, self.check),
+            Some(Action::Known { id, link }) => {
+                let mut known = read()?;
+                let entry = context.open_finding(&id)?.note_in(&mut known);
+                (entry.link, entry.fixed) = (link.or(entry.link.take()), None);
+                known.write(&file)?;
+                context.print(
+                    &context.open_finding(&id)?,
+                    format!("added {id} to {}; commit that file", file.display()),
+                )?;
+                Ok(Exit::Valid)
+            }
+            Some(Action::Retest { id, set, runs }) => {
+                let (finding, with) =
+                    (context.open_finding(&id)?, system_parameters(&set.values()));
+                let result = retest(
+                    &context.place(),
+                    &finding,
+                    with,
+                    runs,
+                    Progress::brief(context.json),
+                )?;
+                if result.is_fixed {
+                    let (build, at, mut known) =
+                        (result.build.clone(), Timestamp(SystemTime::now()), read()?);
+                    finding.note_in(&mut known).fixed = Some(Fix { build, at });
+                    known.write(&file)?;
+                }
+                let (exit, text) = conclusion(&id, &result);
+                context.print(&result, text)?;
+                Ok(exit)
+            }
+        }
+    }
+}
+
+fn list(context: &Context, known: &Known, checks: bool) -> anyhow::Result<Exit> {
+    let (all, errors) = findings::of_store(&context.store, known)?;
+    for error in &errors {
+        note(format_args!("warning: {error:#}"));
+    }
+    let runs = crate::store::sweeps::all_runs(&context.store)?.len();
+    let mut text: String = all.iter().map(describe).collect();
+    let urgent = all.iter().filter(|it| it.state <= State::New).count();
+    let _ = write!(
+        text,
+        "{} in {}",
+        many(all.len(), "finding"),
+        many(runs, "run")
+    );
+    if let Some(first) = all.first() {
+        let report = context.place().command_to_read("report", &first.id);
+        let _ = write!(text, ", {urgent} new or back; `{report}` shows the first");
+    }
+    context.print(&all, text)?;
+    Ok(match urgent {
+        1.. if checks => Exit::Invalid,
+        _ if checks && (runs == 0 || !errors.is_empty()) => Exit::Unknown,
+        _ => Exit::Valid,
+    })
+}
+
+fn describe(finding: &Finding) -> String {
+    let Finding {
+        id,
+        system,
+        title,
+        example,
+        ..
+    } = finding;
+    let when = |it: &Occurrence| format!("{:.10} on build {}", it.started, it.build);
+    let mut seen = when(&finding.first);
+    if when(&finding.last) != seen {
+        seen = format!("first {seen}, last {}", when(&finding.last));
+    }
+    let faults = if example.faults.is_empty() {
+        "no fault".into()
+    } else {
+        example.faults.join(", ")
+    };
+    let link = finding
+        .link
+        .as_ref()
+        .map(|it| format!("  link:     {it}\n"));
+    format!(
+        "{id} ({}) {system}: {title}\n  seen:     in {}, {seen}\n  smallest: {} after {}\n            {}\n{}\n",
+        <&str>::from(finding.state),
+        many(finding.runs.len(), "run"),
+        example.run,
+        clip(&faults, 80),
+        clip(&example.reason, 200),
+        link.unwrap_or_default()
+    )
+}
+
+fn conclusion(id: &str, result: &Retest) -> (Exit, String) {
+    let (build, before) = (&result.build, result.before);
+    let evidence = format!(
+        "{} passed with all faults, and {} of {} repetitions failed before; confidence: {}%",
+        many(result.passed as usize, "run"),
+        before.failed,
+        before.runs,
+        (100.0 * result.confidence).floor()
+    );
+    let (exit, last) = match &result.failed_in {
+        Some(run) => (
+            Exit::Invalid,
+            format!("{id} is not fixed in build {build}: it occurred in {run}"),
+        ),
+        None if result.is_fixed => (
+            Exit::Valid,
+            format!("{id} is fixed in build {build}: {evidence}"),
+        ),
+        None => (
+            Exit::Unknown,
+            format!("cannot tell if {id} is fixed in build {build}: {evidence}; allow more --runs"),
+        ),
+    };
+    let others = result
+        .inconclusive
+        .iter()
+        .map(|it| format!("not counted: {it}\n"));
+    (exit, others.chain([last]).collect())
+}

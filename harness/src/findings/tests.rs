@@ -1,0 +1,115 @@
+use serde_json::json;
+
+use super::known::{Fix, Timestamp};
+use super::*;
+
+fn time(day: u8) -> String {
+    format!("2026-03-{day:02}T10:00:00Z")
+}
+
+/// A crash with an error, or else a lost write.
+fn seen(day: u8, error: Option<&str>, faults: &[&str]) -> Occurrence {
+    let failure = match error {
+        Some(error) => {
+            json!({"property": "crashes", "broken": [], "behaviour": "crashes", "error": error})
+        }
+        None => json!({"property": "set", "broken": [], "anomaly": "lost"}),
+    };
+    Occurrence {
+        run: format!("day-{day}"),
+        started: time(day),
+        build: format!("1.{day}"),
+        faults: faults.iter().map(ToString::to_string).collect(),
+        reason: String::new(),
+        failure: serde_json::from_value(failure).unwrap(),
+        system: "db".into(),
+        ops: 0,
+    }
+}
+
+#[test]
+fn runs_with_one_error_are_one_finding_with_the_smallest_as_its_example() {
+    let all = [
+        seen(3, Some("torn page"), &["pause", "kill"]),
+        seen(1, Some("torn page"), &["kill", "kill"]),
+        seen(2, Some("torn page"), &["kill"]),
+        seen(2, Some("no leader"), &["kill"]),
+    ];
+    let [torn, other] = &group(&all, &Known::default())[..] else {
+        panic!()
+    };
+    assert_eq!(
+        [&torn.title, &other.title],
+        ["crashes: torn page", "crashes: no leader"]
+    );
+    assert_eq!(
+        [&torn.first.build, &torn.example.build, &torn.last.build],
+        ["1.1", "1.2", "1.3"]
+    );
+    // Teams keep IDs in their repositories.
+    assert_eq!(torn.id, "F1e95521e");
+}
+
+#[test]
+fn a_finding_is_new_then_known_then_fixed_then_back() {
+    let (all, mut known) = (
+        [1, 3].map(|day| seen(day, Some("torn page"), &[])),
+        Known::default(),
+    );
+    let finding = group(&all[..1], &known).remove(0);
+    assert_eq!(finding.state, State::New);
+    finding.note_in(&mut known);
+    assert_eq!(group(&all, &known)[0].state, State::Known);
+    let (build, at) = ("1.2".into(), Timestamp::try_from(time(2)).unwrap());
+    finding.note_in(&mut known).fixed = Some(Fix { build, at });
+    assert_eq!(group(&all[..1], &known)[0].state, State::Fixed);
+    let back = group(&all, &known).remove(0);
+    assert_eq!((back.state, &*back.example.run), (State::Back, "day-3"));
+}
+
+#[test]
+fn a_known_anomaly_or_signal_is_new_after_other_faults() {
+    for (error, expected) in [
+        (None, State::New),
+        (Some("killed by SIGSEGV"), State::New),
+        (Some("torn page"), State::Known),
+    ] {
+        let all = [
+            seen(1, error, &["power-cut"]),
+            seen(2, error, &["pause", "power-cut"]),
+            seen(3, error, &["partition"]),
+        ];
+        let mut known = Known::default();
+        group(&all[..1], &known)[0].note_in(&mut known);
+        assert_eq!(group(&all[..2], &known)[0].state, State::Known);
+        assert_eq!(group(&all, &known)[0].state, expected);
+    }
+}
+
+#[test]
+fn the_list_keeps_its_comments_and_shows_a_mistake_at_its_line() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("known.yaml");
+    let read = |more: &str| {
+        let text = format!("# ours\nfindings:\n- id: F0123abcd\n  title: 'page #7' # rare\n{more}");
+        std::fs::write(&file, text).unwrap();
+        Known::read(&file)
+    };
+    read("").unwrap().write(&file).unwrap();
+    let text = std::fs::read_to_string(&file).unwrap();
+    assert!(
+        text.starts_with("# ours\n# rare\nformat: 1\n") && text.contains("page #7"),
+        "{text}"
+    );
+    for mistake in [
+        "- id: F0123abcd",
+        "- id: torn",
+        "  link: javascript:x",
+        "  lnik: x",
+        "  fixed: {build: a, at: soon}",
+        "format: 2",
+    ] {
+        let error = read(mistake).unwrap_err().to_string();
+        assert!(error.contains("known.yaml:5:"), "{error}");
+    }
+}

@@ -1,0 +1,59 @@
+//! From a hunt to a fixed bug.
+
+use serde_json::Value;
+
+use super::site::Site;
+use super::table::advice;
+use crate::support::{Run, assert_contains};
+
+const PLAYBOOK: &str = "
+name: panics
+system: {use: ./ids.yaml, with: {flaw: two-panics}}
+nodes: 2
+time: {before: 1s, during: 0s, after: 300ms}
+workloads: [{kind: unique-ids, clients: 2, rate: 40/s}]
+faults: [{kill: all, from: recovery, for: 100ms}]
+";
+
+#[test]
+fn two_panics_are_two_findings_that_become_known_fixed_and_back() {
+    let Some(site) = Site::lab_of(2) else { return };
+    site.folder().write("test.yaml", PLAYBOOK);
+    let hunt = site
+        .ordeal("hunt test.yaml --for 1s --labs 1 --fail-fast --known torn")
+        .exits(1);
+    assert_contains(
+        &hunt.stdout,
+        &[
+            "crashes: page N is torn (known)",
+            "crashes: segment N is missing\n",
+        ],
+    );
+    let field = |name: &str, code| {
+        let all = site.ordeal("findings --check --json").exits(code).json();
+        let mut all: Vec<Value> = serde_json::from_value(all).unwrap();
+        all.sort_by_key(|it| it["title"].to_string());
+        all.iter()
+            .map(|it| it[name].as_str().unwrap().to_owned())
+            .collect::<Vec<_>>()
+    };
+    let ids = field("id", 1);
+    site.ordeal(&format!(
+        "findings known {} --link https://example.org/7",
+        ids[0]
+    ))
+    .exits(0);
+    assert_eq!(field("state", 1), ["known", "new"]);
+
+    let retest = |more: &str| site.ordeal(&format!("findings retest {} {more}", ids[1]));
+    site.shell(&advice(&retest("").exits(64).stderr)[0])
+        .exits(1);
+    retest("--set flaw=none --runs 1").exits(2);
+    assert_contains(
+        &retest("--set flaw=none").exits(0).stdout,
+        &["is fixed", "3 runs passed", "97%"],
+    );
+    assert_eq!(field("state", 0), ["known", "fixed"]);
+    assert_contains(&retest("").exits(1).stdout, &["is not fixed"]);
+    assert_eq!(field("state", 1), ["known", "back"]);
+}
