@@ -7,9 +7,10 @@ use std::process::Command;
 use crate::support::{Folder, Run, repository};
 
 /// The commits that made the fixtures, oldest first.
-pub(super) const COMMITS: [&str; 3] = ["1f8c1fa", RELEASE, LATEST];
+pub(super) const COMMITS: [&str; 4] = ["1f8c1fa", RELEASE, SECOND, LATEST];
 pub(super) const RELEASE: &str = "879a4dc2";
-pub(super) const LATEST: &str = "02189193";
+pub(super) const SECOND: &str = "02189193";
+pub(super) const LATEST: &str = "fa31b004";
 
 /// Copies the fixtures of a commit into a folder, whose store then has their runs.
 pub(super) fn copy(commit: &str, to: &Folder) {

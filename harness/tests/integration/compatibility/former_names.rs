@@ -1,4 +1,4 @@
-//! The names and paths that the files of `playbooks/` had in the last release.
+//! The names and paths that the files of `playbooks/` had in the second release.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -11,12 +11,12 @@ use ordeal::store::RunFolder;
 use ordeal_system::{find, former};
 use ordeal_yaml::source::{Document, Source};
 
-use super::fixtures::{self, LATEST};
+use super::fixtures::{self, SECOND};
 use crate::support::{Folder, Run, assert_contains, read, read_json, repository};
 
 /// The fixtures with the release's `playbooks/`, and the paths of the files in that.
 fn released() -> (Folder, Vec<String>) {
-    let folder = fixtures::folder(LATEST);
+    let folder = fixtures::folder(SECOND);
     let mut tar = Command::new("tar");
     tar.args(["-xvzf", "playbooks.tar.gz"]);
     let listed = tar.current_dir(folder.path()).exits(0).stdout;
@@ -122,7 +122,7 @@ commands: [{name: c, folder: old/canary, run: [python3, ../workloads/read-your-w
 
 #[test]
 fn a_run_that_was_made_in_a_checkout_is_replayed_with_the_present_system_file() {
-    let folder = fixtures::folder(LATEST);
+    let folder = fixtures::folder(SECOND);
     let run = folder.join(&fixtures::run(&folder, "valid"));
     let mut record = read_json(&run.join("run.json"));
     record["system"]["file"] = serde_json::json!(repository("playbooks/systems/raft-node.yaml"));

@@ -4,4 +4,5 @@ mod fixtures;
 mod former_names;
 mod interface;
 mod node_data;
+mod searches;
 mod stored_runs;

@@ -6,7 +6,7 @@ use std::process::Command;
 use ordeal_control::journal;
 use serde_json::{Value, json};
 
-use super::fixtures::{self, COMMITS, LATEST, RELEASE};
+use super::fixtures::{self, COMMITS, LATEST, RELEASE, SECOND};
 use crate::support::{Folder, Lab, Run, assert_contains, install, read, read_json};
 
 /// The ops of a JSONL history.
@@ -87,6 +87,8 @@ fn histories_are_read_whole() {
         (COMMITS[0], "history.jsonl"),
         (RELEASE, "history.jsonl"),
         (RELEASE, "history.blocks"),
+        (SECOND, "history.jsonl"),
+        (SECOND, "history.blocks"),
         (LATEST, "history.jsonl"),
         (LATEST, "history.blocks"),
     ] {
@@ -149,7 +151,7 @@ fn playbooks_system_files_and_client_programs_work() {
         return;
     };
     install("python3", "python3");
-    for commit in [RELEASE, LATEST] {
+    for commit in [RELEASE, SECOND, LATEST] {
         fixtures::copy(commit, &lab.folder);
         lab.ordeal("playbook lint own/own-test.yaml").exits(0);
         lab.ordeal("try own/own.yaml").exits(0);

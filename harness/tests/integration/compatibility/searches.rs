@@ -1,0 +1,83 @@
+//! The hunt, the sweep and the run on Compose of an earlier version.
+
+use std::process::Command;
+
+use serde_json::Value;
+
+use super::fixtures::{self, LATEST};
+use crate::support::{Lab, Run, assert_contains, read_json};
+use crate::ways::Site;
+
+/// A lab with the searches in its store, and the summary that one of them gave.
+fn lab(summary: &str) -> Option<(Lab, Value)> {
+    let lab = Lab::up("search-old", 1)?;
+    let fixtures = fixtures::folder(LATEST);
+    let mut tar = Command::new("tar");
+    tar.arg("-xzf")
+        .arg(fixtures.join("searches.tar.gz"))
+        .current_dir(lab.folder.path())
+        .exits(0);
+    let summary = read_json(&lab.folder.join(summary));
+    Some((lab, summary))
+}
+
+#[test]
+fn a_hunt_keeps_its_findings_and_goes_on() {
+    let Some((lab, stored)) = lab("hunt.json") else {
+        return;
+    };
+    let hunt = |time| {
+        lab.ordeal(&format!(
+            "hunt hunted.yaml --labs 1 --confirm 0 --json --for {time}"
+        ))
+        .exits(1)
+        .json()
+    };
+    assert_eq!(hunt("0s"), stored);
+    assert!(hunt("1s")["runs"].as_u64() > stored["runs"].as_u64());
+}
+
+#[test]
+fn a_sweep_keeps_its_findings_and_goes_on() {
+    let Some((lab, stored)) = lab("sweep.json") else {
+        return;
+    };
+    let sweep = |more| {
+        lab.ordeal(&format!(
+            "sweep hunted.yaml --models kill,ext4 --labs 1 --json {more}"
+        ))
+        .exits(1)
+        .json()
+    };
+    let opened = sweep("--for 0s");
+    for pointer in [
+        "/total",
+        "/page",
+        "/findings/0/fault",
+        "/findings/0/reason",
+        "/findings/0/states",
+    ] {
+        assert_eq!(
+            opened.pointer(pointer),
+            Some(stored.pointer(pointer).unwrap()),
+            "{pointer}"
+        );
+    }
+    let tried = |summary: &Value| summary["total"]["states_tried"].as_u64();
+    assert!(tried(&sweep("--for 1s")) > tried(&stored));
+}
+
+#[test]
+fn a_run_on_compose_is_reported_and_replayed() {
+    let Some(site) = Site::compose() else { return };
+    fixtures::copy(&format!("{LATEST}/services"), site.folder());
+    for (verb, code) in [
+        ("report", 0),
+        ("report --upstream", 0),
+        ("recheck", 1),
+        ("replay", 1),
+    ] {
+        let output = site.ordeal(&format!("{verb} services")).exits(code);
+        assert_contains(&output.stdout, &["given out twice"]);
+    }
+}
