@@ -218,7 +218,7 @@ impl Search<'_> {
             return None;
         }
         changed(plan, |playbook| {
-            playbook.faults.keep(|at| faults.contains(&at))
+            playbook.faults.keep(|at| faults.contains(&at));
         })
     }
 
@@ -230,7 +230,7 @@ impl Search<'_> {
             return None;
         }
         changed(plan, |playbook| {
-            playbook.faults.keep(|at| kept.contains(&at))
+            playbook.faults.keep(|at| kept.contains(&at));
         })
     }
 

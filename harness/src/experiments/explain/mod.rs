@@ -42,7 +42,7 @@ pub(crate) fn explain(
     let try_with = |launcher: &Launcher, numbers: &[usize]| {
         let is_kept = suspects.iter().map(|it| numbers.contains(&it.number));
         let variant = changed(&plan, |playbook| {
-            keep(playbook, turns.iter().copied().zip(is_kept))
+            keep(playbook, turns.iter().copied().zip(is_kept));
         });
         let mut variant =
             variant.with_context(|| format!("cannot plan faults {}", list(numbers)))?;

@@ -170,7 +170,7 @@ impl<'a> LifeCycle<'a> {
         if event.is_none() {
             let why = format!("condition never met: {after}");
             self.shared.record(self.at, |it, recorder| {
-                effects::record_skipped(it, &why, recorder)
+                effects::record_skipped(it, &why, recorder);
             });
         }
         event.map(|it| it.map(Some))
@@ -225,7 +225,7 @@ impl<'a> LifeCycle<'a> {
             None => Vec::new(),
         };
         shared.record(at, |it, recorder| {
-            effects::record_start(it, &installed, &survivors, recorder)
+            effects::record_start(it, &installed, &survivors, recorder);
         });
         Some((installed, until))
     }

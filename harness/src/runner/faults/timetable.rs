@@ -98,7 +98,7 @@ impl<'a> Timetable<'a> {
             let (entry, turn) = (&self.entries[due.entry], self.turn(&due));
             if let Fault::Manual(instruction) = &entry.fault {
                 let step = async |record: &mut _| {
-                    manual_steps.step(&instruction.0, &entry.when, record).await
+                    manual_steps.step(&instruction.0, &entry.when, record).await;
                 };
                 self.turns.take_by_hand(turn, step).await;
             } else {

@@ -156,7 +156,7 @@ impl Turns {
     pub(super) fn skip(&self, turn: Turn, reason: &str) {
         let at = self.add(turn);
         self.shared.record(at, |it, recorder| {
-            effects::record_skipped(it, reason, recorder)
+            effects::record_skipped(it, reason, recorder);
         });
         self.shared.enter(at, Stage::Over);
     }

@@ -37,7 +37,7 @@ fn rust(trace: &str) -> Option<Parts> {
 
 fn python(message: &str, trace: &str) -> Option<Parts> {
     let (_, frames) = trace.split_once(TRACEBACK)?;
-    let found = pattern!(r#", in (\S+)\n(?:    .*\n)*(([\w.]+).*)"#).captures(frames)?;
+    let found = pattern!(r", in (\S+)\n(?:    .*\n)*(([\w.]+).*)").captures(frames)?;
     Some(
         if message.starts_with(TRACEBACK) || message.starts_with("Exception in thread") {
             (found[2].to_owned(), Some(found[1].to_owned()))
@@ -78,7 +78,7 @@ fn go(message: &str, trace: &str) -> Parts {
 
 /// Replaces the paths in a text by `PATH`, and its numbers, addresses and IDs by `N`.
 fn generalise(text: &str) -> String {
-    let path = pattern!(r#"(?:\w+://|\B\.*/|[\w.-]+/[\w-]*[./])[\w.$@%=+/-]*\w(?::\d+)*"#);
+    let path = pattern!(r"(?:\w+://|\B\.*/|[\w.-]+/[\w-]*[./])[\w.$@%=+/-]*\w(?::\d+)*");
     let text = path.replace_all(text, "PATH");
     let text = pattern!(r"[a-zA-Z0-9]+").replace_all(&text, |found: &Captures| {
         let word = &found[0];

@@ -5,3 +5,5 @@ mod members;
 mod searches;
 mod site;
 mod table;
+
+pub(crate) use site::Site;

@@ -32,26 +32,26 @@ services:
 volumes: {data: {}}
 "#;
 
-pub(super) enum Site {
+pub(crate) enum Site {
     Lab(Lab),
     Ssh(Hosts),
     Compose(Engine),
 }
 
 impl Site {
-    pub(super) fn lab() -> Option<Site> {
+    pub(crate) fn lab() -> Option<Site> {
         Site::lab_of(1)
     }
 
-    pub(super) fn lab_of(nodes: u16) -> Option<Site> {
+    pub(crate) fn lab_of(nodes: u16) -> Option<Site> {
         Some(Site::Lab(Lab::up("ways", nodes)?).with_server(DAEMON))
     }
 
-    pub(super) fn ssh() -> Option<Site> {
+    pub(crate) fn ssh() -> Option<Site> {
         Some(Site::Ssh(Hosts::up_with(1, &[])?).with_server(DAEMON))
     }
 
-    pub(super) fn compose() -> Option<Site> {
+    pub(crate) fn compose() -> Option<Site> {
         // Before the engine takes this thread's network away.
         has_root().then(install_go)?;
         let packages = [
@@ -88,12 +88,12 @@ impl Site {
     }
 
     /// Writes `own.yaml`, which is the server's system file with more keys.
-    pub(super) fn extend(&self, keys: &str) {
+    pub(crate) fn extend(&self, keys: &str) {
         self.folder()
             .write("own.yaml", format!("extends: ./ids.yaml\n{keys}"));
     }
 
-    pub(super) fn folder(&self) -> &Folder {
+    pub(crate) fn folder(&self) -> &Folder {
         match self {
             Site::Lab(lab) => &lab.folder,
             Site::Ssh(hosts) => &hosts.folder,
@@ -101,7 +101,7 @@ impl Site {
         }
     }
 
-    pub(super) fn selector(&self) -> String {
+    pub(crate) fn selector(&self) -> String {
         match self {
             Site::Lab(lab) => lab.selector(),
             Site::Ssh(_) => "hosts.yaml".into(),
@@ -110,7 +110,7 @@ impl Site {
     }
 
     /// A line as a user would paste it into a shell.
-    pub(super) fn shell(&self, line: &str) -> Command {
+    pub(crate) fn shell(&self, line: &str) -> Command {
         let mut command = Command::new("env");
         match self {
             Site::Lab(lab) => _ = command.current_dir(lab.folder.path()),
@@ -126,11 +126,11 @@ impl Site {
     }
 
     /// A command for `ordeal` on this site's cluster.
-    pub(super) fn ordeal(&self, line: &str) -> Command {
+    pub(crate) fn ordeal(&self, line: &str) -> Command {
         self.shell(&format!("exec ordeal {line} --on {}", self.selector()))
     }
 
-    pub(super) fn latest(&self, file: &str) -> Value {
+    pub(crate) fn latest(&self, file: &str) -> Value {
         read_json(&self.folder().join("store/latest").join(file))
     }
 }
