@@ -10,7 +10,7 @@ pub fn note(text: impl Display) {
 
 /// Like [`note`], after a label of ours that may have colours.
 pub(crate) fn labelled_note(label: &str, text: impl Display) {
-    let text = printable(&text.to_string(), &[]);
+    let text = printable(&ordeal_control::secrets::mask(&text.to_string()), &[]);
     // This error cannot be reported anywhere.
     let _ = writeln!(std::io::stderr(), "{label}{text}");
 }

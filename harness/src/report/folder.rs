@@ -7,12 +7,13 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail};
 use ordeal_checker::history::segments;
+use ordeal_control::cluster::compose::Inputs;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::NotARun;
-use super::text::text;
+use super::text::{shell_word, text};
 use crate::store::record::{RunRecord, Setup};
 use crate::store::{self, read_json};
 use crate::verdict::Results;
@@ -50,6 +51,20 @@ impl Folder {
             results: masked(results),
             playbook: std::fs::read_to_string(path.join("playbook.yaml")).unwrap_or_default(),
         }
+    }
+
+    pub(crate) fn compose(&self) -> Option<&Inputs> {
+        self.setup.as_ref()?.compose.as_ref()
+    }
+
+    /// ` --on CLUSTER`, for a command that repeats the run. Empty for a lab, because any lab will do.
+    pub(crate) fn cluster_option(&self) -> String {
+        let selector = self.run.cluster["selector"]
+            .as_str()
+            .filter(|it| it.split(':').next() != Some("lab"));
+        selector
+            .map(|it| format!(" --on {}", shell_word(it)))
+            .unwrap_or_default()
     }
 
     pub(crate) fn absolute(&self) -> PathBuf {

@@ -95,7 +95,6 @@ pub(crate) struct Deployed {
 /// Returns an error only if nothing was started yet. Later errors are part of the results.
 pub async fn run(context: RunContext<'_>) -> Result<(RunRecord, Results)> {
     let RunContext { plan, folder, .. } = &context;
-    plan.save(folder)?;
     setup::record_plan(plan, folder)?;
     let mut record = plan.record(context.cluster);
     folder.write_json("run.json", &record)?;
@@ -111,6 +110,7 @@ pub async fn run(context: RunContext<'_>) -> Result<(RunRecord, Results)> {
     ))
     .await;
     seen.collect(result);
+    seen.collect(folder.seal());
     let (seconds, counts) = (record.phases.working_seconds(), tally.counts());
     seen.settle(plan, &counts);
     let (mut interrupted, mut is_only_suspected) = (None, true);

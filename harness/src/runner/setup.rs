@@ -1,9 +1,12 @@
-//! Writes `setup.json`: the settings of a run, and the versions that its servers report.
+//! Stores what a run tests: its resolved files, and `setup.json` with its settings and the versions of its servers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::PathBuf;
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use futures::future::join_all;
+use ordeal_control::secrets::mask_yaml;
 use ordeal_nemesis::Fault;
 use ordeal_system::Probes;
 use ordeal_system::workload::Load;
@@ -11,10 +14,29 @@ use serde_json::{Value, json};
 
 use super::plan::Plan;
 use crate::playbook::TestCommand;
+use crate::playbook::bundle::Bundle;
 use crate::store::RunFolder;
-use crate::store::record::{ServerVersions, Setup};
+use crate::store::record::{ServerVersions, Setup, StoredSystem};
 
-/// Records the settings, before the system is deployed.
+/// Copies the playbook with everything that it needs. Returns the path of the system file in the copy.
+fn copy_files(plan: &Plan, folder: &RunFolder) -> Result<PathBuf> {
+    let bundle = Bundle::new(&plan.loaded, &plan.system)?;
+    folder.write("playbook.yaml", &mask_yaml(&bundle.playbook))?;
+    if let Some(recipe) = &plan.recipe {
+        folder.write(Setup::COMPOSE_FILE, &recipe.text())?;
+    }
+    for (name, original) in bundle.files.iter().chain(&bundle.programs) {
+        folder.keep(name, original)?;
+    }
+    let (name, text) = bundle.system;
+    let file = folder.path().join(&name);
+    fs::create_dir_all(file.parent().unwrap_or(folder.path()))?;
+    fs::write(file, mask_yaml(&text))
+        .with_context(|| format!("cannot write {}", name.display()))?;
+    Ok(name)
+}
+
+/// Records the files and the settings, before the system is deployed.
 pub(super) fn record_plan(plan: &Plan, folder: &RunFolder) -> Result<()> {
     let playbook = &plan.loaded.playbook;
     let has_version = plan.system.definition.version.is_some();
@@ -28,6 +50,17 @@ pub(super) fn record_plan(plan: &Plan, folder: &RunFolder) -> Result<()> {
             .collect(),
         faults: playbook.faults.iter().map(|it| json!(it)).collect(),
         servers: has_version.then(ServerVersions::default),
+        about: playbook.about.clone(),
+        system: Some(StoredSystem {
+            file: copy_files(plan, folder)?,
+            nodes: plan.system.nodes.clone(),
+        }),
+        compose: plan.recipe.as_ref().map(|it| it.inputs.clone()),
+        repeats: plan
+            .repeats
+            .as_ref()
+            .and_then(|it| Some(it.file_name()?.display().to_string())),
+        unmasked: BTreeSet::new(),
     };
     folder.write_json(Setup::FILE, &setup)
 }

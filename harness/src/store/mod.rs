@@ -1,6 +1,7 @@
 //! The store keeps a folder for each run: `store/<YYYYMMDDTHHMMSS>-<playbook>`.
 
 pub mod record;
+mod secrecy;
 pub mod version;
 
 use std::collections::HashMap;
@@ -205,6 +206,11 @@ pub(crate) fn read_json<T: DeserializeOwned>(file: &Path) -> Result<T> {
     let text = fs::read(file).with_context(|| format!("cannot read {}", file.display()))?;
     version::check_text(file, &text)?;
     serde_json::from_slice(&text).with_context(|| format!("cannot parse {}", file.display()))
+}
+
+/// True if a secret was taken out of a stored file.
+pub(crate) fn is_masked(file: &Path) -> bool {
+    fs::read_to_string(file).is_ok_and(|it| it.contains(MASK))
 }
 
 /// True if a run has no results yet, and the process that records it is alive.

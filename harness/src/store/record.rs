@@ -6,8 +6,10 @@ use std::path::{Path, PathBuf};
 use ordeal_checker::history::Process;
 use ordeal_checker::transactions::NamedLevel;
 use ordeal_checker::{Model, Verdict};
+use ordeal_control::cluster::compose::Inputs;
 use ordeal_control::names;
 pub(crate) use ordeal_control::secrets::mask;
+use ordeal_system::Node;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -102,10 +104,40 @@ pub struct Setup {
     pub faults: Vec<Value>,
     /// None if the system file has no `version`.
     pub servers: Option<ServerVersions>,
+    /// The playbook's `about`.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub about: String,
+    /// None for a run that did not record it.
+    pub system: Option<StoredSystem>,
+    /// Set if the nodes are services. The run then has their resolved file, too.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub compose: Option<Inputs>,
+    /// The name of the run that this one repeats unchanged.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub repeats: Option<String>,
+    /// The files of the run that contain a secret, because a mask would break them.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub unmasked: BTreeSet<PathBuf>,
+}
+
+/// With the parameters in [`RunRecord::system`], all that the system was compiled from.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct StoredSystem {
+    /// The copy of its file, relative to the run's folder.
+    pub file: PathBuf,
+    pub nodes: Vec<Node>,
 }
 
 impl Setup {
     pub(crate) const FILE: &str = "setup.json";
+    pub(crate) const COMPOSE_FILE: &str = "compose.yaml";
+
+    /// True if the run's copy of the system file lacks a secret, so that it cannot be run.
+    pub(crate) fn is_system_masked(&self, run: &Path) -> bool {
+        self.system
+            .as_ref()
+            .is_some_and(|it| super::is_masked(&run.join(&it.file)))
+    }
 
     /// None for a run that did not record it.
     pub(crate) fn read(run: &Path) -> Option<Setup> {

@@ -4,35 +4,33 @@
 //! addresses of the nodes local ones, so that the commands work on one machine.
 
 mod archive;
+mod recurrence;
 mod requests;
 mod steps;
+mod stored;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
-use anyhow::{Context as _, Result, anyhow};
+use anyhow::{Context as _, Result};
 use ordeal_checker::Verdict;
+use ordeal_checker::transactions::NamedLevel;
 use ordeal_system::workload::Kind;
-use ordeal_system::{Node, System};
-use ordeal_yaml::source::Source;
-use serde_json::Value;
+use ordeal_system::{Services, System};
 
-use crate::report::{Report, Room, escape, many, notable_logs, paragraphs, plain, text};
-use crate::store;
-use crate::verdict::failure::Failure;
-use crate::verdict::{
-    AVAILABILITY, CRASHES, INVARIANTS, Property, RECOVERY, REPLICAS, RaftRule, Results,
-};
+use self::archive::Archive;
+use crate::report::{Report, Room, escape, many, notable_logs, paragraphs, plain};
+use crate::store::record::Setup;
+use crate::verdict::{AVAILABILITY, CRASHES, INVARIANTS, Property, RECOVERY, REPLICAS, RaftRule};
 
 /// Begins the steps of a proof that quote a log.
 const LOGGED: &str = "log: ";
 
 struct Issue<'a> {
     report: &'a Report,
-    playbook: Value,
+    setup: Setup,
     system: Arc<System>,
     property: &'a Property,
     text: String,
@@ -44,19 +42,27 @@ fn is_url(text: &str) -> bool {
         && !text.contains(|it: char| it.is_whitespace() || "<>".contains(it))
 }
 
+/// Replaces a folder where a path begins with it.
+fn without_folder(text: &str, folder: &str, short: &str) -> String {
+    let is_of_name = |it: char| it.is_alphanumeric() || "._-".contains(it);
+    let (mut result, mut done) = (String::new(), 0);
+    for (at, _) in text.match_indices(folder) {
+        if !text[..at].ends_with(is_of_name) && !text[at + folder.len()..].starts_with(is_of_name) {
+            result.extend([&text[done..at], short]);
+            done = at + folder.len();
+        }
+    }
+    result + &text[done..]
+}
+
 /// Returns the issue in Markdown, and writes its archive into the run's folder.
-pub(crate) fn issue(report: &Report) -> Result<(String, PathBuf)> {
+pub(crate) fn issue(report: &Report) -> Result<(String, Archive)> {
     let property = report.results().first(Verdict::Invalid);
     let property = property.context("this run is not invalid, so there is nothing to report")?;
-    let playbook: Value = Source {
-        file: report.folder.path.join("playbook.yaml"),
-        text: report.folder.playbook.clone(),
-    }
-    .parse()?;
-    let system = system(report, &playbook).context("cannot read the run's system file")?;
+    let (setup, system) = stored::read(report).context("cannot read the run's system file")?;
     let mut issue = Issue {
         report,
-        playbook,
+        setup,
         property,
         system: Arc::new(system),
         text: String::new(),
@@ -71,40 +77,32 @@ pub(crate) fn issue(report: &Report) -> Result<(String, PathBuf)> {
     Ok((issue.public(&issue.text), archive))
 }
 
-/// The system as it was deployed.
-fn system(report: &Report, playbook: &Value) -> Result<System> {
-    let folder = &report.folder;
-    let name = playbook["system"]["use"].as_str().unwrap_or_default();
-    let source = ordeal_system::find(name, &folder.path).map_err(|why| anyhow!(why))?;
-    let with = playbook["system"]["with"].as_object().cloned();
-    let hosts = folder.run.cluster["hosts"].as_array().into_iter().flatten();
-    let nodes = playbook["nodes"].as_u64().unwrap_or(1);
-    let founders = playbook["founders"].as_u64().unwrap_or(nodes);
-    let nodes = (1..=nodes).zip(hosts).map(|(id, host)| {
-        Node::new(
-            text(&host["name"]),
-            id,
-            text(&host["address"]),
-            id > founders,
-        )
-    });
-    let with: BTreeMap<_, _> = with.into_iter().flatten().collect();
-    Ok(ordeal_system::compile(&source, &with, nodes.collect())?)
-}
-
 impl Issue<'_> {
     /// A text without secrets, and without the paths of this machine.
     fn public(&self, text: &str) -> String {
-        let folder = self.report.folder.absolute();
-        let own = folder
-            .ancestors()
-            .map(Path::to_owned)
-            .take(2)
-            .chain(std::env::home_dir());
-        let own = own.filter(|it| it.components().count() > 1);
-        own.fold(self.system.portable(text), |text, path| {
-            text.replace(&format!("{}/", path.display()), "…/")
-        })
+        let (run, home) = (self.report.folder.absolute(), std::env::home_dir());
+        let compose = self
+            .setup
+            .compose
+            .as_ref()
+            .and_then(|it| it.files.first()?.parent());
+        let system = self.report.folder.run.system["file"]
+            .as_str()
+            .and_then(|it| Path::new(it).parent());
+        let own = [
+            (Some(&*run), "…"),
+            (run.parent(), "…"),
+            (compose, "."),
+            (system, "…"),
+            (home.as_deref(), "…"),
+        ];
+        own.into_iter()
+            .fold(self.system.portable(text), |text, (path, short)| match path
+                .filter(|it| it.parent().is_some())
+            {
+                Some(path) => without_folder(&text, &path.to_string_lossy(), short),
+                None => text,
+            })
     }
 
     fn paragraph(&mut self, text: &str) {
@@ -154,18 +152,10 @@ impl Issue<'_> {
             REPLICAS => "replicas have different data",
             _ => finding.split(": ").next().unwrap_or_default(),
         };
-        let workload = self
-            .report
-            .folder
-            .run
-            .parts
-            .iter()
-            .find(|it| property.name.starts_with(&it.kind));
-        let promise = match workload.and_then(|it| Kind::named(&it.kind)) {
-            Some(kind) => format!(
-                "{} What was acknowledged must outlast the faults below.",
-                kind.about()
-            ),
+        let promise = match promise_of_workload(&property.name, &property.report.model) {
+            Some(promise) => {
+                format!("{promise} What was acknowledged must outlast the faults below.")
+            }
             None => self
                 .broken_rules()
                 .fold(promise_of(&property.name), |text, rule| {
@@ -183,7 +173,7 @@ impl Issue<'_> {
             "## Observed\n\n{}",
             escape(&self.public(&property.reason))
         ));
-        if let Some(about) = self.playbook["about"].as_str().filter(|it| !it.is_empty()) {
+        if let Some(about) = Some(&self.setup.about).filter(|it| !it.is_empty()) {
             self.paragraph(&format!("About the test: {}", escape(&self.public(about))));
         }
     }
@@ -194,19 +184,30 @@ impl Issue<'_> {
         let kernel = kernel
             .map(|it| format!(" on Linux {}", escape(it)))
             .unwrap_or_default();
-        let servers = many(system.nodes.len(), "server");
-        self.paragraph(&format!(
-            "## Setup\n\n{servers}{kernel}. Start each one in an empty folder of its own."
-        ));
         let mut commands = String::new();
-        for node in &system.nodes {
-            let script = system.portable_script(node)?;
-            commands += &script.concat();
-            self.paragraph(&format!("**{}**", escape(&node.name)));
-            self.block(script);
+        if system.services == Services::None {
+            let servers = many(system.nodes.len(), "server");
+            self.paragraph(&format!(
+                "## Setup\n\n{servers}{kernel}. Start each one in an empty folder of its own."
+            ));
+            for node in &system.nodes {
+                let script = system.portable_script(node)?;
+                commands += &script.concat();
+                self.paragraph(&format!("**{}**", escape(&node.name)));
+                self.block(script);
+            }
+        } else {
+            self.services(&kernel);
         }
-        if commands.contains("./server") {
-            self.paragraph("`./server` stands for the unpacked release.");
+        for (folder, release) in system
+            .portable_sources()
+            .iter()
+            .filter(|it| commands.contains(&it.0))
+        {
+            self.paragraph(&format!(
+                "`{folder}` stands for the unpacked release of {}.",
+                escape(release)
+            ));
         }
         let (ready, setup) = (system.portable_ready(), system.portable_setup());
         commands.extend(ready.iter().chain(&setup).map(String::as_str));
@@ -222,6 +223,22 @@ impl Issue<'_> {
             self.block(setup);
         }
         Ok(())
+    }
+
+    fn services(&mut self, kernel: &str) {
+        let containers = many(self.system.nodes.len(), "container");
+        let file = match self.setup.compose {
+            Some(_) => "`compose.yaml` of the attachment",
+            None => "a Compose file. **Before you send this, attach it**",
+        };
+        self.paragraph(&format!(
+            "## Setup\n\n{containers}{kernel}, from {file}. Start them with empty volumes:"
+        ));
+        self.block(["docker compose up --detach".to_owned()]);
+        self.paragraph(
+            "The requests below name services, so send them from a container on their network. `docker compose` has \
+             `kill`, `stop`, `start`, `pause` and `unpause` for a service.",
+        );
     }
 
     fn proof(&mut self) {
@@ -307,41 +324,29 @@ impl Issue<'_> {
             self.block(lines);
         }
     }
+}
 
-    /// Counts the runs in the same store that had the same playbook.
-    fn recurrence(&mut self) {
-        let folder = &self.report.folder;
-        let plan = |text: &str| {
-            text.lines()
-                .filter(|it| !it.starts_with("seed:"))
-                .map(str::to_owned)
-                .collect::<Vec<_>>()
-        };
-        // A sweep has a store of its own, two levels below the one that gets the repetitions.
-        let own = folder.absolute();
-        let stores = own.ancestors().skip(1).step_by(2).take(2);
-        let mut runs: Vec<_> = stores.flat_map(store::list).flatten().collect();
-        runs.retain(|it| {
-            fs::read_to_string(it.file("playbook.yaml"))
-                .is_ok_and(|it| plan(&it) == plan(&folder.playbook))
-        });
-        let results: Vec<Results> = runs
-            .iter()
-            .filter_map(|it| it.read_json("results.json").ok())
-            .collect();
-        let failure = Failure::of(self.report.results());
-        let failed = results
-            .iter()
-            .filter(|results| failure.as_ref().is_some_and(|it| it.is_in(results)));
-        let text = match results.len() {
-            0 | 1 => "These steps were tried once.".to_owned(),
-            all => format!(
-                "It occurred in {} of {all} runs with these steps.",
-                failed.count()
-            ),
-        };
-        self.paragraph(&format!("## How often\n\n{text}"));
-    }
+/// What the clients of a workload do, without what it demands by default.
+fn activity(kind: Kind) -> &'static str {
+    kind.about()
+        .split_inclusive(". ")
+        .next()
+        .unwrap_or_default()
+        .trim_end()
+}
+
+/// What the property of a built-in workload demands, at the level and with the model that were checked.
+fn promise_of_workload(property: &str, model: &str) -> Option<String> {
+    let (kind, check) = property.split_once(": ").unwrap_or((property, model));
+    let kind = Kind::named(kind)?;
+    Some(match check.parse::<NamedLevel>() {
+        _ if check == kind.model() => kind.about().to_owned(),
+        Ok(level) => format!("{} They must satisfy the level {level}.", activity(kind)),
+        Err(_) => format!(
+            "{} The history must pass the check \"{check}\".",
+            activity(kind)
+        ),
+    })
 }
 
 /// What a property demands, unless it is that of a built-in workload.
@@ -363,6 +368,26 @@ fn promise_of(property: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_workload_promises_only_what_was_checked() {
+        let promise = |property, model| promise_of_workload(property, model).unwrap();
+        assert!(
+            promise("append: serializable", "list-append")
+                .ends_with("them. They must satisfy the level serializable.")
+        );
+        assert!(promise("register", "register").contains("linearizable"));
+        assert!(!promise("register: mine.py", "mine.py").contains("linearizable"));
+        assert_eq!(promise_of_workload("settlement", "mine.py"), None);
+    }
+
+    #[test]
+    fn a_folder_is_replaced_only_at_the_start_of_a_path() {
+        assert_eq!(
+            without_folder("/app /app/x /apple my/app", "/app", "."),
+            ". ./x /apple my/app"
+        );
+    }
 
     #[test]
     fn only_crashes_and_recovery_promise_that_no_server_crashes() {

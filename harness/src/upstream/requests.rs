@@ -29,6 +29,13 @@ fn time(op: &Op) -> String {
 impl Issue<'_> {
     /// Shows one successful call of each operation. If only few calls precede the first fault, each may matter.
     pub(super) fn examples(&mut self, first_fault_ns: u64) {
+        if self
+            .setup
+            .unmasked
+            .contains(std::path::Path::new(segments::FILE))
+        {
+            return;
+        }
         let history = File::open(self.report.folder.path.join(segments::FILE)).into_iter();
         let lines = history.flat_map(|it| BufReader::new(it.take(START_BYTES)).lines());
         // The first line is a header.

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use ordeal_nemesis::Fault;
 use ordeal_system::workload::Kind;
 
-use super::Issue;
+use super::{Issue, activity};
 use crate::report::{clip, escape, many, seconds};
-use crate::verdict::{FaultRecord, INVARIANTS};
+use crate::verdict::{CRASHES, FaultRecord, INVARIANTS};
 
 const STEPS_MAX: usize = 40;
 
@@ -89,11 +89,28 @@ fn waited_for_call(fault: &FaultRecord) -> bool {
 }
 
 impl<'a> Issue<'a> {
+    /// When the failure was certain. None if it only showed at the end.
+    pub(super) fn proven_ns(&self) -> Option<u64> {
+        let property = self.property;
+        if property.name == CRASHES {
+            return Some(
+                property
+                    .cited_exit(&self.report.results().figures.daemon_exits)?
+                    .time_ns,
+            );
+        }
+        let has_moment =
+            !property.is_observed() || property.is_reported() || property.name == INVARIANTS;
+        property
+            .violations()
+            .first()?
+            .time_ns
+            .filter(|_| has_moment)
+    }
+
     /// The faults up to the failure, in their order.
     fn faults(&self) -> Vec<&'a FaultRecord> {
-        let proven_ns = self.property.violations().first().and_then(|it| it.time_ns);
-        let proven_ns =
-            proven_ns.filter(|_| !self.property.is_observed() || self.property.name == INVARIANTS);
+        let proven_ns = self.proven_ns();
         let mut faults: Vec<&FaultRecord> = self.report.results().faults.iter().collect();
         // A chore that a fault has interrupted is often the trigger.
         let has_begun =
@@ -148,10 +165,11 @@ impl<'a> Issue<'a> {
             if let Some(Fault::Command(own)) = fault.fault()
                 && let Some(node) = fault.targets.first()
                 && let Ok([install, _, heal]) = own.commands(Some(&self.system), node).as_deref()
+                && let Some(host) = self.system.node(node)
                 && shown.insert(install.clone())
             {
                 let [install, heal] =
-                    [install, heal].map(|it| self.system.portable_words(it.clone()));
+                    [install, heal].map(|it| self.system.portable_on(host, it.clone()));
                 let (step, node) = (escape(&fault.description), escape(node));
                 self.paragraph(&format!(
                     "The step *{step}* begins with this, in the folder of {node}:"
@@ -176,7 +194,7 @@ impl<'a> Issue<'a> {
             return Vec::new();
         }
         let workloads = self.report.folder.run.parts.iter().map(|part| {
-            let about = Kind::named(&part.kind).map_or("", Kind::about);
+            let about = Kind::named(&part.kind).map_or("", activity);
             let clients = many(part.clients, "client");
             format!(
                 "Keep {clients} working on the workload {}. {about}",
@@ -205,7 +223,7 @@ impl<'a> Issue<'a> {
         };
         let text = format!("{when}: {}", clip(&what, 1500).replace('`', "\""));
         let mut lines: Vec<String> = text.split("; ").map(|it| format!("{it}.")).collect();
-        let entry = fault.entry.map(|at| &self.playbook["faults"][at]);
+        let entry = fault.entry.and_then(|at| self.setup.faults.get(at));
         let options = entry.map(|it| &it[&fault.kind]);
         if options.is_some_and(|it| it == "leader" || it["on"] == "leader") {
             lines.push("Aim this at the server that leads at that time.".into());

@@ -3,18 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
+use std::path::{Component, Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
 use minijinja::value::{Serde, Value};
+use ordeal_control::cluster::compose::CONTAINER;
 use ordeal_control::{Call, Session, secrets};
 
 use crate::client::exec::request_line;
 use crate::definition::{Argument, MembersDefinition, Probe, Query, Request};
 use crate::generator::Invocation;
-use crate::{Node, System};
+use crate::sources::Chosen;
+use crate::{Node, Services, System};
 
 /// The folder of an archive that has the scripts of a test.
 const PROGRAMS: &str = "./programs";
@@ -22,13 +24,38 @@ const PROGRAMS: &str = "./programs";
 /// A client in Python that imports this works with a socket and without one.
 const CLIENT_MODULE: &str = "ordeal_client";
 
-fn portable_program(file: &Path) -> String {
-    let name = file.file_name().unwrap_or_default();
-    format!("{PROGRAMS}/{}", name.display())
-}
-
 impl System {
-    /// Replaces the paths of a node by relative ones, and the addresses by local ones.
+    /// The place in an archive of a file whose path is relative to the system file.
+    pub fn portable_program(file: &Path) -> String {
+        let names = file.components().filter_map(|part| match part {
+            Component::Normal(name) => Some(name),
+            Component::ParentDir => Some("_".as_ref()),
+            _ => None,
+        });
+        format!("{PROGRAMS}/{}", names.collect::<PathBuf>().display())
+    }
+
+    fn portable_folder(&self, source: &Chosen) -> String {
+        match self.sources.len() {
+            1 => "./server".to_owned(),
+            _ => format!("./servers/{}", source.name),
+        }
+    }
+
+    /// The folder that stands for each source, with the package and its version, or else the source's name.
+    pub fn portable_sources(&self) -> Vec<(String, String)> {
+        let release = |it: &Chosen| {
+            it.version()
+                .map_or(it.name.clone(), |(name, it)| format!("{name} {it}"))
+        };
+        self.sources
+            .iter()
+            .map(|it| (self.portable_folder(it), release(it)))
+            .collect()
+    }
+
+    /// Replaces the paths of a node by relative ones, and the addresses by local ones or by the names of services.
+    /// Masks secrets and private keys.
     pub fn portable(&self, text: &str) -> String {
         let definition = &self.definition;
         let own = definition.data.iter().chain(definition.files.keys());
@@ -41,17 +68,20 @@ impl System {
         pairs.extend(
             self.sources
                 .iter()
-                .map(|it| (it.folder(), "./server".to_owned())),
+                .map(|it| (it.folder(), self.portable_folder(it))),
         );
-        let scripts = self.uploaded_scripts().into_iter();
-        pairs.extend(scripts.map(|(to, file)| (to, portable_program(&file))));
+        let scripts = self.uploaded_programs().into_iter();
+        pairs.extend(scripts.map(|(to, file)| (to, Self::portable_program(&file))));
         for node in &self.nodes {
-            let local = format!("127.0.0.{}", node.id);
+            let local = match node.roles.first() {
+                Some(service) if self.services == Services::Known => service.clone(),
+                _ => format!("127.0.0.{}", node.id),
+            };
             pairs.extend(node.addresses().map(|it| (it.clone(), local.clone())));
         }
         // The longest match wins, and nothing is replaced twice.
         pairs.sort_by_key(|(old, _)| std::cmp::Reverse(old.len()));
-        let (masked, mut result) = (secrets::mask(text), String::new());
+        let (masked, mut result) = (secrets::mask_keys(&secrets::mask(text)), String::new());
         let mut rest = &*masked;
         while let Some(first) = rest.chars().next() {
             let pair = pairs.iter().find(|(old, _)| rest.starts_with(old));
@@ -73,7 +103,12 @@ impl System {
                 variables.map(|(name, it)| format!("{name}={it}")).collect();
             words.splice(..0, (!words.is_empty()).then(|| "env".to_owned()));
             let (program, arguments) = part.argv.split_first().context("an empty command")?;
-            let is_own = self.uploaded_scripts().contains_key(program);
+            let is_own = self.uploaded_programs().contains_key(program)
+                || self.sources.len() > 1
+                    && self
+                        .sources
+                        .iter()
+                        .any(|it| program.starts_with(&it.folder()));
             let name = program.rsplit('/').next().filter(|_| !is_own);
             words.push(name.unwrap_or(program).to_owned());
             words.extend_from_slice(arguments);
@@ -162,7 +197,26 @@ impl System {
     fn portable_line(&self, command: &[Argument], node: &Node) -> String {
         let context =
             minijinja::context! { leader => Value::from(Serde(node)), ..self.node_context(node) };
-        self.portable_words(self.engine.command(command, &context).unwrap_or_default())
+        self.portable_on(
+            node,
+            self.engine.command(command, &context).unwrap_or_default(),
+        )
+    }
+
+    /// A command of a node as a line for a shell. Empty if it only controls Ordeal's copy of the services.
+    pub fn portable_on(&self, node: &Node, mut words: Vec<String>) -> String {
+        if let ([program, verb, ..], Some(service)) = (&words[..], node.roles.first())
+            && program == CONTAINER
+        {
+            if verb != "exec" {
+                return String::new();
+            }
+            words.splice(
+                ..2,
+                ["docker", "compose", "exec", "-T", service].map(str::to_owned),
+            );
+        }
+        self.portable_words(words)
     }
 
     /// The steps of a chore on the first node. Templates that need an answer are left as they are.
@@ -191,7 +245,7 @@ impl System {
                     .engine
                     .command(command, &context)
                     .ok()
-                    .map(|it| self.portable_words(it)),
+                    .map(|it| self.portable_on(node, it)),
                 Query::Http(request) => self
                     .curl(request, node, Some(&context))
                     .or_else(|| self.curl(request, node, None)),
@@ -230,7 +284,7 @@ impl System {
             let file = self.local(&*word);
             if file.is_file() {
                 reads_input |= fs::read_to_string(&file).is_ok_and(|it| it.contains(CLIENT_MODULE));
-                *word = portable_program(&file);
+                *word = Self::portable_program(Path::new(word));
             }
         }
         let (line, client) = (self.portable_words([line]), self.portable_words(argv));
@@ -265,10 +319,16 @@ impl System {
 
     /// Puts the scripts that nodes get where the portable commands expect them, if these run in `folder`.
     fn copy_scripts(&self, folder: &Path) -> Result<()> {
-        for file in self.uploaded_scripts().values() {
-            let (text, copy) = (fs::read(file)?, folder.join(portable_program(file)));
-            fs::create_dir_all(folder.join(PROGRAMS))?;
-            fs::write(&copy, self.portable(&String::from_utf8_lossy(&text)))?;
+        for file in self.uploaded_programs().values() {
+            let (bytes, copy) = (
+                fs::read(self.local(file))?,
+                folder.join(Self::portable_program(file)),
+            );
+            fs::create_dir_all(copy.parent().unwrap_or(folder))?;
+            match str::from_utf8(&bytes) {
+                Ok(text) => fs::write(&copy, self.portable(text))?,
+                Err(_) => fs::write(&copy, bytes)?,
+            }
             fs::set_permissions(copy, fs::Permissions::from_mode(0o755))?;
         }
         Ok(())
@@ -289,7 +349,13 @@ impl System {
             .download(Call::new(pack.into_iter().chain(data)), &packed)
             .await?;
         fs::create_dir(&top)?;
-        tar("-xf", &packed, &top, &["--no-same-owner"])?;
+        let keys: Vec<String> = self
+            .certificate_files()
+            .iter()
+            .map(|it| format!("--exclude=.{it}"))
+            .collect();
+        let options = keys.iter().map(String::as_str).chain(["--no-same-owner"]);
+        tar("-xf", &packed, &top, &options.collect::<Vec<_>>())?;
         for (path, text) in self.portable_files(node)? {
             // The server may have rewritten a file among its data.
             let path = top.join(path.trim_start_matches('/'));

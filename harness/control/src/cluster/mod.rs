@@ -13,7 +13,7 @@ mod ssh_config;
 mod vagrant;
 
 use std::net::IpAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
@@ -121,17 +121,20 @@ pub struct Ssh {
 /// `kubernetes:NAMESPACE/LABELS`, the path of an inventory or of a Compose file, `INVENTORY:GROUP`, or
 /// `compose:FILE` for the project that a run has brought up.
 pub fn open(selector: &str) -> Result<Cluster, ClusterError> {
+    if let Some(files) = compose::files_of(selector) {
+        return if selector.starts_with(compose::PREFIX) {
+            compose::Project::open(files[0])
+        } else {
+            compose::running::open(files[0])
+        };
+    }
     match selector.split_once(':') {
         None if selector == "lab" => lab::open(lab::DEFAULT_NAME),
         None if selector == "vagrant" => vagrant::open(),
         Some(("lab", name)) => lab::open(name),
         Some(("ssh", names)) => inventory::open_ssh(names),
         Some((engine @ ("podman" | "docker"), names)) => containers::open_named(engine, names),
-        Some(("compose", file)) => compose::Project::open(Path::new(file)),
         Some(("kubernetes", pods)) => containers::open_pods(pods),
-        _ if compose::is_compose_file(Path::new(selector)) => {
-            compose::running::open(Path::new(selector))
-        }
         _ => match inventory::split(selector) {
             Some((path, groups)) => inventory::open(selector, path, groups),
             None => Err(ClusterError::UnknownSelector(selector.to_owned())),

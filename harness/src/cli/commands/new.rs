@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use ordeal_control::cluster::compose::Stack;
+use ordeal_control::cluster::compose::{Stack, files_of};
 use ordeal_system::shipped;
 
 use crate::cli::{Context, Exit};
@@ -67,8 +67,11 @@ impl New {
                 folder,
                 ..
             } => {
-                let files =
-                    service_files(name.as_deref().unwrap_or("services"), &Stack::read(&file)?)?;
+                let files = file.to_str().and_then(files_of).unwrap_or(vec![&file]);
+                let files = service_files(
+                    name.as_deref().unwrap_or("services"),
+                    &Stack::read(&files, [].into())?,
+                )?;
                 let names = write_all(&folder, files)?;
                 let (system, test, on) = (&names[0], &names[1], file.display());
                 let advice = format!(

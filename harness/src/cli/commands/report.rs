@@ -81,13 +81,13 @@ impl ReportCommand {
             let (issue, archive) = crate::upstream::issue(&report)
                 .map_err(|error| UsageError(format!("{error:#}")))?;
             note(format_args!(
-                "attach {}, and read both before you send them",
-                archive.display()
+                "attach {}, and read both before you send them. {archive}",
+                archive.path.display()
             ));
             match self.output.filter(|path| path.as_os_str() != "-") {
                 Some(path) => write(&path, &issue, context)?,
                 None => context.print(
-                    &json!({"issue": issue, "archive": archive}),
+                    &json!({"issue": issue, "archive": archive.path, "files": archive.files, "left_out": archive.left_out}),
                     issue.trim_end(),
                 )?,
             }

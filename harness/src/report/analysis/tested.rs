@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ordeal_control::cluster::compose::Inputs;
 use ordeal_control::names::join;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -9,8 +10,8 @@ use serde_json::Value;
 
 use crate::report::folder::Folder;
 use crate::report::text::{clip, many, shell_word, text};
-use crate::store::MASK;
 use crate::store::record::Setup;
+use crate::store::{MASK, is_masked};
 use crate::verdict::FaultRecord;
 
 const LINE_BYTES_MAX: usize = 1_000;
@@ -89,6 +90,10 @@ impl Tested {
         let facts = [
             ("System", vec![system]),
             ("Parameters", vec![parameters.join(", ")]),
+            (
+                "Compose",
+                folder.compose().map(Inputs::describe).unwrap_or_default(),
+            ),
             ("Playbook", vec![playbook.join(", ")]),
             ("Workloads", self.workloads.clone()),
             (
@@ -212,7 +217,11 @@ fn flow(value: &Value) -> String {
 fn command(folder: &Folder) -> String {
     let run = &folder.run;
     let mut words = vec!["ordeal".to_owned(), "run".to_owned()];
-    if folder.playbook.is_empty() || folder.playbook.contains(MASK) {
+    let lacks_system = folder
+        .setup
+        .as_ref()
+        .is_some_and(|it| it.is_system_masked(&folder.path));
+    if folder.playbook.is_empty() || folder.playbook.contains(MASK) || lacks_system {
         // The copy of the playbook lacks its secrets.
         words.push(run.playbook.clone());
         for (name, value) in &run.parameters {
@@ -228,9 +237,28 @@ fn command(folder: &Folder) -> String {
         words.push(copy.to_string_lossy().into_owned());
     }
     words.extend(["--seed".to_owned(), run.seed.to_string()]);
-    if let Some(selector) = run.cluster["selector"].as_str().filter(|it| *it != "lab") {
+    if let Some(inputs) = folder.compose() {
+        add_services(folder, inputs, &mut words);
+    } else if let Some(selector) = run.cluster["selector"].as_str().filter(|it| *it != "lab") {
         words.extend(["--on".to_owned(), selector.to_owned()]);
     }
     let words: Vec<String> = words.iter().map(|word| shell_word(word)).collect();
     words.join(" ")
+}
+
+/// Makes a command use the run's copy of the Compose file. If that lacks secrets, it uses the originals.
+fn add_services(folder: &Folder, inputs: &Inputs, words: &mut Vec<String>) {
+    let copy = folder.absolute().join(Setup::COMPOSE_FILE);
+    if !is_masked(&copy) {
+        return words.extend(["--on".to_owned(), copy.display().to_string()]);
+    }
+    words.extend(["--on".to_owned(), inputs.selector()]);
+    let variables = inputs.plain_variables();
+    let start = (!variables.is_empty())
+        .then(|| "env".to_owned())
+        .into_iter();
+    words.splice(
+        ..0,
+        start.chain(variables.iter().map(|(name, it)| format!("{name}={it}"))),
+    );
 }

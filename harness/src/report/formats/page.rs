@@ -124,6 +124,7 @@ impl Report {
             playbook => clip(&folder.playbook, PLAYBOOK_BYTES_MAX),
             metadata => Serde(rows(&metadata, &["name", "seed", "phases", "playbook"])),
             folder => shell_word(&folder.absolute().to_string_lossy()),
+            on => folder.cluster_option(),
             ..Serde(Summary::new(self))
         };
         render_template(include_str!("templates/page.html"), values)

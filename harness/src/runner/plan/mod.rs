@@ -6,12 +6,13 @@ mod deadline;
 mod stored_system;
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::bail;
 use ordeal_checker::models::fenced_lock;
+use ordeal_control::cluster::compose::Recipe;
 use ordeal_control::cluster::{Cluster, Kind};
 use ordeal_control::digest::sha256;
 use ordeal_control::secrets;
@@ -24,7 +25,6 @@ use ordeal_yaml::source::{Source, YamlError};
 use ordeal_yaml::units::{JitteredSpan, Span};
 use serde_json::{Value, json};
 
-use crate::playbook::bundle::Bundle;
 use crate::playbook::matrix::Cell;
 use crate::playbook::{self, FAULTS_MAX, FaultEntry, Faults, Loaded, Time, Until, When};
 use crate::store::RunFolder;
@@ -57,6 +57,10 @@ pub struct Plan {
     pub deadline: Option<Deadline>,
     /// Ask the nodes less often for what only the report shows, to leave the processors to other labs.
     pub polls_less: bool,
+    /// The folder of the run that this plan repeats.
+    pub repeats: Option<PathBuf>,
+    /// The Compose files whose services are the nodes, once these are up.
+    pub recipe: Option<Recipe>,
 }
 
 /// A workload and its slots. Each client of a run has a slot.
@@ -133,6 +137,8 @@ impl Plan {
             records_calls: false,
             deadline: None,
             polls_less: false,
+            repeats: None,
+            recipe: None,
         })
     }
 
@@ -206,7 +212,7 @@ impl Plan {
         let kinds: Vec<&str> = entries.map(|entry| entry.fault.kind()).collect();
         let expected = &mut loaded.playbook.expect.faults;
         expected.retain(|kind, _| kinds.contains(&kind.as_str()));
-        Ok(Plan::of(loaded.written_again()?, record.seed)?)
+        Plan::of(loaded.written_again()?, record.seed)?.repeating(folder)
     }
 
     /// The entry that repeats a fault. None if it was skipped, or was the step of an operator.
@@ -219,20 +225,6 @@ impl Plan {
             is_of_group: false,
         };
         (!matches!(entry.fault, Fault::Manual(_))).then_some(entry)
-    }
-
-    /// Writes the playbook with everything that it needs into the run's folder.
-    pub(super) fn save(&self, folder: &RunFolder) -> anyhow::Result<()> {
-        let bundle = Bundle::new(&self.loaded, &self.system)?;
-        folder.write("playbook.yaml", &bundle.playbook)?;
-        for (name, original) in bundle.files.iter().chain(&bundle.programs) {
-            folder.keep(name, original)?;
-        }
-        let (name, text) = bundle.system;
-        let file = folder.path().join(&name);
-        std::fs::create_dir_all(file.parent().unwrap_or(folder.path()))?;
-        std::fs::write(file, secrets::mask(&text).as_bytes())
-            .with_context(|| format!("cannot write {}", name.display()))
     }
 
     /// The system as it is deployed, and as each upgrade changes it.

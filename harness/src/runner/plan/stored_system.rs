@@ -4,8 +4,10 @@ use std::path::{Path, PathBuf};
 
 use ordeal_system::{find, former, is_complete, shipped};
 
+use super::Plan;
 use crate::playbook::Loaded;
 use crate::store::record::RunRecord;
+use crate::store::{MASK, RunFolder};
 
 /// The current file of a run's system. None if it or a file that it extends is gone, so that the
 /// run's own copy has to serve.
@@ -28,4 +30,17 @@ pub(super) fn current_system(record: &RunRecord, loaded: &Loaded) -> Option<Path
         return Some(shipped::folder().ok()?.join("raft-node/raft-node.yaml"));
     }
     std::path::absolute(source.file).ok()
+}
+
+impl Plan {
+    /// Marks the plan as the repetition of a run.
+    pub(super) fn repeating(mut self, run: &RunFolder) -> anyhow::Result<Plan> {
+        let source = &self.system.source;
+        anyhow::ensure!(
+            !source.file.starts_with(run.path()) || !source.text.contains(MASK),
+            "the run's system file is gone, and its copy lacks the secrets; restore the file"
+        );
+        self.repeats = Some(run.path().to_owned());
+        Ok(self)
+    }
 }

@@ -8,7 +8,7 @@ use crate::{Node, System};
 
 impl System {
     /// The paths of a node's certificate, its key and its authority. Empty if Ordeal issues none.
-    pub(super) fn certificate_files(&self) -> Vec<String> {
+    pub(crate) fn certificate_files(&self) -> Vec<String> {
         let tls = self.definition.tls.iter().filter(|_| self.tls.is_some());
         let folders = tls.flat_map(|tls| &tls.folder);
         let files =

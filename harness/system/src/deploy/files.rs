@@ -18,6 +18,11 @@ use crate::{Node, System};
 /// Extensions that identify an argument of the client's command as a script file.
 const SCRIPTS: [&str; 9] = ["py", "sh", "rb", "js", "mjs", "pl", "lua", "php", "jar"];
 
+/// Further extensions of programs and their source code.
+const OTHER_CODE: [&str; 10] = [
+    "c", "cjs", "class", "clj", "cpp", "exs", "go", "java", "rs", "ts",
+];
+
 /// A file or a folder to copy to one node.
 #[derive(Debug)]
 pub struct NodeUpload {
@@ -188,13 +193,49 @@ impl System {
         Ok(files)
     }
 
-    /// The scripts beside the system file that nodes get, by their paths on the nodes.
-    pub(crate) fn uploaded_scripts(&self) -> BTreeMap<String, PathBuf> {
+    /// The scripts and jars that nodes get, relative to the system file, by their paths on the nodes. A file that
+    /// only its owner may read, and nobody may run, is taken for private settings.
+    pub(crate) fn uploaded_programs(&self) -> BTreeMap<String, PathBuf> {
         let uploads = self.nodes.iter().flat_map(|it| self.uploads(it)).flatten();
-        let own = uploads.filter(|it| it.package.is_none() && it.from.contains('/'));
-        let own = own.filter(|it| Path::new(&it.from).is_relative());
-        let own = own.map(|it| (it.to, self.local(&it.from)));
-        own.filter(|(_, file)| is_script(file)).collect()
+        let own = uploads
+            .filter(|it| it.package.is_none() && it.from.contains('/') && it.mode & 0o177 != 0);
+        let mut all = BTreeMap::new();
+        for NodeUpload {
+            from, to, folder, ..
+        } in own.filter(|it| Path::new(&it.from).is_relative())
+        {
+            for file in folder.iter().flat_map(|it| folders::files(it)).flatten() {
+                all.insert(
+                    Path::new(&to).join(&file).display().to_string(),
+                    Path::new(&from).join(file),
+                );
+            }
+            all.insert(to, from.into());
+        }
+        all.retain(|_, file| is_program(&self.local(file)));
+        all
+    }
+
+    /// Those of the [relative files](Self::relative_files) that are scripts, jars or source code of the test.
+    pub fn own_programs(&self) -> BTreeSet<PathBuf> {
+        let words = self
+            .nodes
+            .iter()
+            .flat_map(|it| self.client_command(it))
+            .flatten();
+        let of_client = words.filter(|it| is_program(&self.local(it)));
+        let built = self
+            .sources
+            .iter()
+            .flat_map(Chosen::code)
+            .map(str::to_owned);
+        let named = of_client
+            .chain(built)
+            .map(PathBuf::from)
+            .filter(|it| it.is_relative());
+        named
+            .chain(self.uploaded_programs().into_values())
+            .collect()
     }
 
     /// The command that starts the client program. Empty if the client is not a program.
@@ -207,11 +248,14 @@ impl System {
     }
 }
 
-fn is_script(file: &Path) -> bool {
+fn is_program(file: &Path) -> bool {
+    if !file.is_file() {
+        return false;
+    }
     let mut start = [0; 2];
     let read = File::open(file).and_then(|mut it| it.read_exact(&mut start));
-    let has_extension = |it: &&str| *it != "jar" && file.extension() == Some(OsStr::new(it));
-    read.is_ok() && (start == *b"#!" || SCRIPTS.iter().any(has_extension))
+    let has_extension = |it: &&str| file.extension() == Some(OsStr::new(it));
+    read.is_ok() && (start == *b"#!" || SCRIPTS.iter().chain(&OTHER_CODE).any(has_extension))
 }
 
 fn existing(file: PathBuf) -> Result<PathBuf> {

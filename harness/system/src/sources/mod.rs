@@ -36,7 +36,7 @@ type Parameters = BTreeMap<String, serde_json::Value>;
 /// A source, with the origin that the parameters select.
 #[derive(Debug)]
 pub(crate) struct Chosen {
-    name: String,
+    pub(crate) name: String,
     from: Location,
     /// A source file to build with the packages, relative to the system file.
     main: Option<String>,
@@ -219,9 +219,12 @@ impl Chosen {
             Location::Path(path, _) => Some(path.as_str()),
             _ => None,
         };
-        path.into_iter()
-            .chain(self.main())
-            .chain(self.lock.as_deref())
+        path.into_iter().chain(self.code())
+    }
+
+    /// The files from which the server is built.
+    pub(crate) fn code(&self) -> impl Iterator<Item = &str> {
+        self.main().into_iter().chain(self.lock.as_deref())
     }
 }
 

@@ -47,6 +47,11 @@ fn runs_are_reported_and_rechecked_with_their_verdicts() {
             }
             assert_eq!(read_json(&results)["format"], 2);
         }
+        let invalid = fixtures::run(&folder, "invalid");
+        let issue = folder
+            .ordeal(&format!("report {invalid} --upstream"))
+            .exits(0);
+        assert_contains(&issue.stdout, &["3 servers", "history.jsonl"]);
         let killed = fixtures::run(&folder, "killed");
         folder.ordeal(&format!("report {killed}")).exits(0);
     }

@@ -1,4 +1,4 @@
-//! Reads a Compose file: its services, in the order of their start.
+//! The services of a resolved Compose file, in the order of their start.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -6,10 +6,9 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::mounts::{self, Mount};
-use super::options::{Keys, Options, Surroundings, entries, items, text};
-use super::variables::Variables;
+use super::options::{Keys, Options, assignments, entries, items, text};
+use super::recipe::Recipe;
 use crate::cluster::ClusterError;
-use ordeal_yaml::source::Source;
 
 /// The keys of `deploy` in the Compose specification. Most only concern a swarm.
 const DEPLOY_KEYS: [&str; 9] = [
@@ -30,8 +29,7 @@ const CONTAINERS_MAX: usize = 100;
 /// The services of a Compose file.
 #[derive(Clone, Debug)]
 pub struct Stack {
-    /// An absolute path.
-    pub(super) file: PathBuf,
+    pub recipe: Recipe,
     /// Each comes after those that it depends on.
     pub services: Vec<Service>,
     /// The options that create each network.
@@ -90,63 +88,40 @@ pub(super) struct Attachment {
 }
 
 impl Stack {
-    pub fn read(file: &Path) -> Result<Self, ClusterError> {
-        let known = std::env::vars_os().filter_map(|(name, value)| {
+    /// Reads files of which each overrides those before it. Variables come from the environment, then from
+    /// `defaults`, then from `.env`.
+    pub fn read(
+        files: &[&Path],
+        mut defaults: BTreeMap<String, String>,
+    ) -> Result<Self, ClusterError> {
+        defaults.extend(std::env::vars_os().filter_map(|(name, value)| {
             Some((name.into_string().ok()?, value.into_string().ok()?))
-        });
-        Self::read_with(file, Variables(known.collect()))
+        }));
+        Self::of(Recipe::read(files, defaults)?)
     }
 
-    pub(super) fn read_with(file: &Path, variables: Variables) -> Result<Self, ClusterError> {
-        let document: ordeal_yaml::Value = Source::read(file)?.parse()?;
-        let path = file
-            .canonicalize()
-            .map_err(ClusterError::path("read", file))?;
-        Self::of(path, document, variables).map_err(|what| ClusterError::Inventory {
-            path: file.to_owned(),
-            what,
-        })
+    pub(super) fn of(recipe: Recipe) -> Result<Self, ClusterError> {
+        let path = recipe.inputs.selector().into();
+        Self::parse(recipe).map_err(|what| ClusterError::Inventory { path, what })
     }
 
-    fn of(
-        file: PathBuf,
-        mut document: ordeal_yaml::Value,
-        mut variables: Variables,
-    ) -> Result<Self, String> {
-        let folder = file.parent().unwrap_or(&file).to_owned();
-        if let Ok(text) = std::fs::read_to_string(folder.join(".env")) {
-            let own = variables
-                .read(&text)
-                .map_err(|why| format!(".env: {why}"))?;
-            variables.0 = own.into_iter().chain(variables.0).collect();
-        }
-        document.apply_merge().map_err(|error| error.to_string())?;
-        let names = document["services"].as_mapping().into_iter().flatten();
-        let names: Vec<String> = names
-            .filter_map(|(name, _)| Some(name.as_str()?.to_owned()))
-            .collect();
-        let mut top = serde_json::to_value(&document).map_err(|error| error.to_string())?;
-        substitute(&mut top, &variables)?;
+    /// The first of its files, as an absolute path.
+    pub(super) fn file(&self) -> &Path {
+        &self.recipe.inputs.files[0]
+    }
+
+    fn parse(recipe: Recipe) -> Result<Self, String> {
+        let top = &recipe.document;
         let known = [
             "configs", "name", "networks", "secrets", "services", "version", "volumes",
         ];
         Keys::of(top.clone())?.finish(&known)?;
-
-        let around = Surroundings { folder, variables };
         let (mut services, mut links) = (Vec::new(), Vec::new());
-        for name in names {
-            let read = Keys::of(top["services"][&name].clone()).and_then(|mut keys| {
-                if !is_enabled(&keys.texts("profiles"), &around.variables) {
-                    return Ok(None);
-                }
-                links.extend(
-                    items(top["services"][&name]["links"].clone())
-                        .iter()
-                        .map(text),
-                );
-                Service::of(&name, keys, &top, &around).map(Some)
-            });
-            services.extend(read.map_err(|why| format!("service `{name}`: {why}"))?);
+        for name in &recipe.order {
+            let keys = &top["services"][name];
+            links.extend(items(keys["links"].clone()).iter().map(text));
+            let read = Keys::of(keys.clone()).and_then(|keys| Service::of(name, keys, top));
+            services.push(read.map_err(|why| format!("service `{name}`: {why}"))?);
         }
         services.retain(|service| service.replicas > 0);
         for (name, alias) in links.iter().filter_map(|link| link.split_once(':')) {
@@ -162,31 +137,9 @@ impl Stack {
         Ok(Self {
             networks: networks.collect(),
             services: in_order(services)?,
-            file,
+            recipe,
         })
     }
-}
-
-fn substitute(value: &mut Value, variables: &Variables) -> Result<(), String> {
-    match value {
-        Value::String(text) => *text = variables.substitute(text)?,
-        Value::Array(items) => items
-            .iter_mut()
-            .try_for_each(|it| substitute(it, variables))?,
-        Value::Object(map) => map
-            .values_mut()
-            .try_for_each(|it| substitute(it, variables))?,
-        _ => {}
-    }
-    Ok(())
-}
-
-fn is_enabled(profiles: &[String], variables: &Variables) -> bool {
-    let mut enabled = variables
-        .get("COMPOSE_PROFILES")
-        .unwrap_or_default()
-        .split(',');
-    profiles.is_empty() || enabled.any(|it| it == "*" || profiles.iter().any(|own| own == it))
 }
 
 /// Every network is a new bridge, whatever its name and its driver.
@@ -278,7 +231,7 @@ fn is_name(name: &str) -> bool {
 }
 
 impl Service {
-    fn of(name: &str, mut keys: Keys, top: &Value, around: &Surroundings) -> Result<Self, String> {
+    fn of(name: &str, mut keys: Keys, top: &Value) -> Result<Self, String> {
         if !is_name(name) {
             return Err("expected a name of up to 40 letters, digits, `.`, `_` and `-`".into());
         }
@@ -347,9 +300,9 @@ impl Service {
             health,
             aliases: Vec::from_iter(keys.text("container_name")),
             networks: attachments(keys.take("networks"))?,
-            mounts: mounts::take(&mut keys, top, around)?,
-            image: Image::take(&mut keys, around)?,
-            options: Options::of(keys, around)?,
+            mounts: mounts::take(&mut keys, top)?,
+            image: Image::take(&mut keys)?,
+            options: Options::of(keys)?,
         })
     }
 
@@ -389,7 +342,7 @@ fn attachments(networks: Value) -> Result<Vec<Attachment>, String> {
 }
 
 impl Image {
-    fn take(keys: &mut Keys, around: &Surroundings) -> Result<Self, String> {
+    fn take(keys: &mut Keys) -> Result<Self, String> {
         let (name, policy) = (keys.text("image"), keys.text("pull_policy"));
         let mut build = match (keys.take("build"), name) {
             (Value::Null, Some(name)) if name.starts_with('-') => {
@@ -398,17 +351,10 @@ impl Image {
             (Value::Null, Some(name)) => {
                 return Ok(Self::Named(name, policy.as_deref() != Some("never")));
             }
-            // The key says why the image is missing.
-            (Value::Null, None) if keys.0.contains_key("extends") => {
-                return Ok(Self::Built(Vec::new()));
-            }
             (Value::Null, None) => return Err("needs `image` or `build`".into()),
-            (context @ Value::String(_), _) => {
-                Keys([("context".to_owned(), context)].into_iter().collect())
-            }
             (build, _) => Keys::of(build)?,
         };
-        let context = around.path(&build.text("context").unwrap_or_default());
+        let context = PathBuf::from(build.text("context").unwrap_or_default());
         let file = build
             .text("dockerfile")
             .map(|it| format!("--file={}", context.join(it).display()));
@@ -416,7 +362,7 @@ impl Image {
         for key in ["target", "network"] {
             arguments.extend(build.text(key).map(|it| format!("--{key}={it}")));
         }
-        let values = around.assignments(build.take("args"));
+        let values = assignments(build.take("args"));
         arguments.extend(values.iter().map(|it| format!("--build-arg={it}")));
         arguments.push(context.display().to_string());
         let finished = build.finish(&["cache_from", "cache_to", "labels", "tags"]);

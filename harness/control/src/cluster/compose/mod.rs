@@ -18,18 +18,19 @@ mod layout;
 mod mounts;
 mod options;
 mod project;
+mod recipe;
 pub(super) mod running;
 #[cfg(test)]
 mod tests;
-mod variables;
 
 use std::fs;
 use std::path::Path;
 
 pub use file::{Part, Service, Stack};
 pub use project::Project;
+pub use recipe::{Inputs, Recipe};
 
-/// The beginning of the selector of a [`Project`]. The path of its Compose file follows.
+/// The beginning of the selector of a [`Project`]. The paths of its Compose files follow.
 pub const PREFIX: &str = "compose:";
 
 /// The folder with the files and the mounts of all projects.
@@ -41,13 +42,21 @@ pub const CONTAINER: &str = "/var/lib/ordeal/container";
 /// On the host of a service: the folder with the volumes that only its container uses.
 pub const VOLUMES: &str = "/var/lib/ordeal/volumes";
 
-pub(super) fn is_compose_file(path: &Path) -> bool {
-    let has_services = |text: String| text.lines().any(|line| line.starts_with("services:"));
-    path.is_file() && fs::read_to_string(path).is_ok_and(has_services)
+fn is_compose_file(path: &Path) -> bool {
+    let is_key = |line: &str| {
+        ["services:", "include:"]
+            .iter()
+            .any(|it| line.trim_start_matches('\u{feff}').starts_with(it))
+    };
+    path.is_file() && fs::read_to_string(path).is_ok_and(|text| text.lines().any(is_key))
 }
 
-/// The Compose file that a selector names.
-pub fn file_of(selector: &str) -> Option<&Path> {
-    let path = Path::new(selector.strip_prefix(PREFIX).unwrap_or(selector));
-    is_compose_file(path).then_some(path)
+/// The Compose files that a selector names, with commas between them.
+pub fn files_of(selector: &str) -> Option<Vec<&Path>> {
+    let list = selector.strip_prefix(PREFIX).unwrap_or(selector);
+    let readings = [
+        vec![Path::new(list)],
+        list.split(',').map(Path::new).collect(),
+    ];
+    readings.into_iter().find(|files| is_compose_file(files[0]))
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use serde_json::Value;
 
-use super::options::{Keys, Surroundings, items, text};
+use super::options::{Keys, items, text};
 
 /// Where the content of a mount comes from.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,34 +36,11 @@ impl Mount {
         }
     }
 
-    /// Reads `[SOURCE:]TARGET[:FLAGS]`.
-    fn of_line(line: &str, around: &Surroundings) -> Result<Self, String> {
-        let parts: Vec<&str> = line.split(':').collect();
-        let (source, target, flags) = match parts[..] {
-            [target] => ("", target, ""),
-            [source, target] if target.starts_with('/') => (source, target, ""),
-            [target, flags] => ("", target, flags),
-            [source, target, flags] => (source, target, flags),
-            _ => return Err(format!("invalid volume `{line}`")),
-        };
-        let content = match source {
-            "" => Content::Anonymous,
-            path if path.starts_with(['.', '/', '~']) => Content::Path(around.path(path)),
-            name => Content::Volume(name.to_owned()),
-        };
-        let has = |flag| flags.split(',').any(|it| it == flag);
-        Ok(Self {
-            is_read_only: has("ro"),
-            stays_empty: has("nocopy"),
-            ..Self::new(content, target)
-        })
-    }
-
-    fn of_keys(mut keys: Keys, around: &Surroundings) -> Result<Self, String> {
+    fn of_keys(mut keys: Keys) -> Result<Self, String> {
         let content = match (keys.text("type").as_deref(), keys.text("source")) {
             (Some("volume"), None) => Content::Anonymous,
             (Some("volume"), Some(name)) => Content::Volume(name),
-            (Some("bind"), Some(path)) => Content::Path(around.path(&path)),
+            (Some("bind"), Some(path)) => Content::Path(path.into()),
             _ => return Err("expected the type `volume`, `bind` with a source, or `tmpfs`".into()),
         };
         let mut volume = keys.map("volume")?;
@@ -97,15 +74,10 @@ impl Mount {
 }
 
 /// Takes the mounts of a service from its keys. Those in memory move to the key `tmpfs`. `top` is the whole file.
-pub(super) fn take(
-    keys: &mut Keys,
-    top: &Value,
-    around: &Surroundings,
-) -> Result<Vec<Mount>, String> {
+pub(super) fn take(keys: &mut Keys, top: &Value) -> Result<Vec<Mount>, String> {
     let (mut mounts, mut in_memory) = (Vec::new(), items(keys.take("tmpfs")));
     for item in items(keys.take("volumes")) {
         let mount = match item {
-            Value::String(line) => Mount::of_line(&line, around),
             item if item["type"] == "tmpfs" => {
                 let size = item["tmpfs"]
                     .get("size")
@@ -113,7 +85,7 @@ pub(super) fn take(
                 in_memory.push((text(&item["target"]) + &size.unwrap_or_default()).into());
                 continue;
             }
-            item => Keys::of(item).and_then(|keys| Mount::of_keys(keys, around)),
+            item => Keys::of(item).and_then(Mount::of_keys),
         };
         mounts.push(
             mount
@@ -133,7 +105,7 @@ pub(super) fn take(
             };
             let mount = Mount {
                 is_read_only: true,
-                ..Mount::new(Content::Path(around.path(&file)), &target)
+                ..Mount::new(Content::Path(file.into()), &target)
             };
             mounts.push(mount.check().map_err(|why| format!("{key}: {why}"))?);
         }

@@ -1,10 +1,6 @@
 //! The keys of a service that become options of `docker create` or `podman create`.
 
-use std::path::{Path, PathBuf};
-
 use serde_json::{Map, Value};
-
-use super::variables::Variables;
 
 /// Keys with a value or a list of values, and their options.
 const VALUES: [(&str, &str); 23] = [
@@ -60,13 +56,6 @@ const LEFT_OUT: [&str; 10] = [
 #[derive(Debug)]
 pub(super) struct Keys(pub(super) Map<String, Value>);
 
-/// What the paths and the variables of a Compose file refer to.
-#[derive(Debug)]
-pub(super) struct Surroundings {
-    pub(super) folder: PathBuf,
-    pub(super) variables: Variables,
-}
-
 /// How to create the container of a service, apart from its mounts and networks.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Options {
@@ -107,6 +96,23 @@ pub(super) fn entries(value: Value) -> Vec<(String, Value)> {
     items(value).iter().map(text).map(entry).collect()
 }
 
+/// `NAME=VALUE` for each entry that has a value.
+pub(super) fn assignments(value: Value) -> Vec<String> {
+    let set = entries(value).into_iter().filter(|it| !it.1.is_null());
+    set.map(|(name, it)| format!("{name}={}", text(&it)))
+        .collect()
+}
+
+/// Visits all strings but the keys.
+pub(super) fn change_texts(value: &mut Value, change: &mut impl FnMut(&mut String)) {
+    match value {
+        Value::String(text) => change(text),
+        Value::Array(items) => items.iter_mut().for_each(|it| change_texts(it, change)),
+        Value::Object(map) => map.values_mut().for_each(|it| change_texts(it, change)),
+        _ => {}
+    }
+}
+
 impl Keys {
     pub(super) fn of(value: Value) -> Result<Self, String> {
         match value {
@@ -137,9 +143,6 @@ impl Keys {
         let mut keys = self.0.keys().map(String::as_str);
         match keys.find(|key| !key.starts_with("x-") && !left_out.contains(key)) {
             None => Ok(()),
-            Some(key @ ("extends" | "include")) => Err(format!(
-                "`{key}` is not supported; write one file with `docker compose config >whole.yaml`, and use that"
-            )),
             Some(key) => Err(format!(
                 "`{key}` is not supported in Ordeal's copy of the services; use a Compose file without it"
             )),
@@ -158,48 +161,9 @@ impl Keys {
     }
 }
 
-impl Surroundings {
-    pub(super) fn path(&self, path: &str) -> PathBuf {
-        match (path.strip_prefix('~'), self.variables.get("HOME")) {
-            (Some(rest), Some(home)) => Path::new(home).join(rest.trim_start_matches('/')),
-            _ => self.folder.join(path).components().collect(),
-        }
-    }
-
-    /// `NAME=VALUE` for each entry. One without a value has that of the variable, or is left out.
-    pub(super) fn assignments(&self, value: Value) -> Vec<String> {
-        let assignment = |(name, value): (String, Value)| match value {
-            Value::Null => Some(format!("{name}={}", self.variables.get(&name)?)),
-            value => Some(format!("{name}={}", text(&value))),
-        };
-        entries(value).into_iter().filter_map(assignment).collect()
-    }
-
-    fn environment(&self, keys: &mut Keys) -> Result<Vec<String>, String> {
-        let mut all = Vec::new();
-        for file in items(keys.take("env_file")) {
-            let path = self.path(&text(file.get("path").unwrap_or(&file)));
-            let read = match std::fs::read_to_string(&path) {
-                Err(_) if file["required"] == false && !path.exists() => continue,
-                read => read.map_err(|error| error.to_string()),
-            };
-            let read = read.and_then(|text| self.variables.read(&text));
-            let read = read.map_err(|why| format!("env_file: {}: {why}", path.display()))?;
-            all.extend(read.iter().map(|(name, value)| format!("{name}={value}")));
-        }
-        all.extend(self.assignments(keys.take("environment")));
-        // The last one of a name wins.
-        let mut names = std::collections::BTreeSet::new();
-        all.reverse();
-        all.retain(|it| names.insert(it.split('=').next().map(str::to_owned)));
-        all.reverse();
-        Ok(all)
-    }
-}
-
 impl Options {
     /// Uses up the keys of a service.
-    pub(super) fn of(mut keys: Keys, around: &Surroundings) -> Result<Self, String> {
+    pub(super) fn of(mut keys: Keys) -> Result<Self, String> {
         let mut options = Self::default();
         for (table, list) in [
             (&VALUES[..], &mut options.own),
@@ -213,7 +177,7 @@ impl Options {
                 );
             }
         }
-        let environment = around.environment(&mut keys)?;
+        let environment = assignments(keys.take("environment"));
         options
             .own
             .extend(environment.iter().map(|it| format!("--env={it}")));

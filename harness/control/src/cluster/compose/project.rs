@@ -40,7 +40,7 @@ impl Stack {
     }
 
     fn cluster(&self, addresses: Vec<IpAddr>) -> Cluster {
-        let layout = Layout::of(&self.file);
+        let layout = Layout::of(self.file());
         let script = layout.script().display().to_string();
         let nodes = self.nodes().into_iter().zip(addresses).zip(1..);
         let hosts = nodes.map(|(((name, service), address), id)| {
@@ -50,7 +50,7 @@ impl Stack {
                 ..Host::new(name, id, address, Access::Exec(enter.into()))
             }
         });
-        let selector = format!("{PREFIX}{}", self.file.display());
+        let selector = format!("{PREFIX}{}", self.recipe.inputs.selector());
         Cluster::new(Kind::Services, &layout.name, &selector, hosts.collect())
     }
 }
@@ -65,10 +65,10 @@ impl Project {
         {
             return Err(ClusterError::MissingTool(tool));
         }
-        let project = Self::take(Layout::of(&stack.file))?.ok_or_else(|| {
+        let project = Self::take(Layout::of(stack.file()))?.ok_or_else(|| {
             let why =
                 "another command is testing it; wait until that ends, or use a copy of the file";
-            ClusterError::failed(format!("cannot run {}", stack.file.display()), why)
+            ClusterError::failed(format!("cannot run {}", stack.file().display()), why)
         })?;
         project.clear()?;
         let mut containers = Vec::new();

@@ -4,15 +4,15 @@ use std::fs;
 
 use super::file::{Part, Stack};
 use super::layout::{Container, Layout};
-use super::variables::Variables;
+use super::recipe::Recipe;
 
 fn read(files: &[(&str, &str)]) -> (tempfile::TempDir, Result<Stack, String>) {
     let folder = tempfile::tempdir().unwrap();
     for (name, text) in files {
         fs::write(folder.path().join(name), text).unwrap();
     }
-    let variables = Variables([("MODE".to_owned(), "given".to_owned())].into());
-    let stack = Stack::read_with(&folder.path().join("compose.yaml"), variables);
+    let variables = [("MODE".to_owned(), "given".to_owned())].into();
+    let stack = Recipe::read(&[&folder.path().join("compose.yaml")], variables).and_then(Stack::of);
     (folder, stack.map_err(|error| error.to_string()))
 }
 
@@ -89,7 +89,7 @@ services:
         (".env", "MODE=file\nLEVEL=2"),
         ("app.env", "MODE=old\nMORE=1"),
     ];
-    let expected = r"'--env=MORE=1' '--env=MODE=given' '--env=LEVEL=2; rm x' '--entrypoint=run' 'image' '--as' 'it'\''s me' 'a b' '$HOME'";
+    let expected = r"'--env=LEVEL=2; rm x' '--env=MODE=given' '--env=MORE=1' '--entrypoint=run' 'image' '--as' 'it'\''s me' 'a b' '$HOME'";
     let script = creation(&files);
     assert!(script.contains(expected), "{script}");
 }
@@ -138,7 +138,7 @@ fn what_cannot_be_carried_over_is_refused() {
             "{image: a, volumes: ['/dev/null:/x:ro']}",
             "a socket or a device",
         ),
-        ("{extends: b}", "docker compose config"),
+        ("{extends: b}", "no service `b`"),
         ("{image: a, depends_on: [a]}", "circle"),
         ("{image: a, depends_on: [b]}", "which is no service"),
         (

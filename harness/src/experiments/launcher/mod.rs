@@ -1,5 +1,7 @@
 //! The [`Launcher`], through which every command starts its runs.
 
+mod services;
+
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -8,7 +10,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, LazyLock};
 
 use anyhow::Context as _;
-use ordeal_control::cluster::compose::{self, Project, Stack};
+use ordeal_control::cluster::compose::Stack;
 use ordeal_control::cluster::{self, Cluster, Kind, lab};
 use ordeal_control::digest::sha256;
 use ordeal_control::lock::{ClusterLock, LockError, Use};
@@ -17,6 +19,7 @@ use ordeal_system::{Services, System};
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
+use self::services::RunningServices;
 use crate::doctor;
 use crate::exit::{Exit, UsageError};
 use crate::playbook::{FaultEntry, Playbook};
@@ -107,7 +110,7 @@ impl Place {
     /// Checks if the plan can run on the cluster, without starting anything.
     pub(crate) fn check(&self, plan: &Plan) -> anyhow::Result<()> {
         plan.check_files(self.kind()).map_err(UsageError::wrap)?;
-        if let Some(stack) = self.stack(&plan.system)? {
+        if let Some(stack) = services::stack(self, &plan.system, plan.repeats.as_deref())? {
             plan.clone()
                 .on(&stack.preview())
                 .map_err(UsageError::wrap)?;
@@ -119,17 +122,7 @@ impl Place {
 
     /// The services that are the nodes of a system, if it has no daemon.
     pub(crate) fn stack(&self, system: &System) -> anyhow::Result<Option<Stack>> {
-        if system.services == Services::None {
-            return Ok(None);
-        }
-        let file = compose::file_of(&self.selector).ok_or_else(|| {
-            UsageError(format!(
-                "the system `{}` has no `daemon`, so its nodes are the services of a Compose file, and `{}` is \
-                 not such a file; add `--on compose.yaml`, or give the system a `daemon`",
-                system.definition.name, self.selector
-            ))
-        })?;
-        Ok(Some(Stack::read(file)?))
+        services::stack(self, system, None)
     }
 }
 
@@ -143,7 +136,7 @@ pub(crate) struct Launcher {
     started_lab: Option<String>,
     lock: ClusterLock,
     /// The copy of the user's services that was brought up for the runs.
-    project: Option<Project>,
+    services: Option<RunningServices>,
     /// The data folders of the systems that have run so far.
     used_folders: RefCell<BTreeSet<String>>,
     /// The signal that interrupted the runs.
@@ -251,25 +244,10 @@ impl Launcher {
         plans: &[&Plan],
         progress: Progress,
     ) -> anyhow::Result<Self> {
-        let stack = place
-            .stack(&first.system)?
-            .expect("its system has no daemon");
-        for plan in plans {
-            let mixed = "systems with and without a `daemon` cannot be tested by one command";
-            anyhow::ensure!(
-                plan.system.services != Services::None,
-                UsageError(mixed.into())
-            );
-            (*plan)
-                .clone()
-                .on(&stack.preview())
-                .map_err(UsageError::wrap)?;
-        }
-        progress.phase("services up");
-        let (project, cluster) = Project::up(&stack, &|text| progress.log(text))?;
+        let (services, cluster) = RunningServices::up(place, first, plans, &progress)?;
         let nodes = cluster.hosts.len();
         Ok(Self {
-            project: Some(project),
+            services: Some(services),
             ..Self::open(place, cluster, plans, nodes, progress)?
         })
     }
@@ -302,7 +280,7 @@ impl Launcher {
             progress,
             cluster,
             started_lab: None,
-            project: None,
+            services: None,
             lock,
             used_folders: RefCell::default(),
             interrupted: INTERRUPT.subscribe(),
@@ -312,7 +290,10 @@ impl Launcher {
 
     /// Runs a plan, and writes its results and report to the store.
     pub(crate) fn run(&self, plan: Plan) -> anyhow::Result<FinishedRun> {
-        let plan = plan.on(&self.cluster).map_err(UsageError::wrap)?;
+        let mut plan = plan.on(&self.cluster).map_err(UsageError::wrap)?;
+        if let Some(services) = &self.services {
+            services.begin(&mut plan);
+        }
         let folder = RunFolder::create(&self.place.store, &plan.loaded.playbook.name)?;
         if plan.purpose.is_none() {
             folder.make_latest()?;
@@ -384,9 +365,9 @@ impl Launcher {
     /// Stops the lab or the services that `prepare` has started.
     fn release(self) -> anyhow::Result<()> {
         drop(self.lock);
-        if let Some(project) = self.project {
+        if let Some(services) = self.services {
             self.progress.phase("services down");
-            project.down()?;
+            services.down()?;
         }
         if let Some(name) = self.started_lab {
             self.progress.phase("lab down");

@@ -1,12 +1,18 @@
 //! The variables of a Compose file: `${NAME:-default}`, and files such as `.env`.
 
-use std::collections::BTreeMap;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 /// The deepest nesting of defaults, as in `${A:-${B:-x}}`.
 const DEPTH_MAX: usize = 16;
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Variables(pub(super) BTreeMap<String, String>);
+pub(super) struct Variables {
+    values: BTreeMap<String, String>,
+    /// The names that were looked up, also in clones.
+    asked: Rc<RefCell<BTreeSet<String>>>,
+}
 
 fn is_of_name(letter: char) -> bool {
     letter.is_ascii_alphanumeric() || letter == '_'
@@ -35,8 +41,24 @@ fn closing_brace(text: &str) -> Option<usize> {
 }
 
 impl Variables {
+    /// Adds the variables that are not set yet.
+    pub(super) fn or(&self, defaults: impl IntoIterator<Item = (String, String)>) -> Self {
+        Self {
+            values: defaults.into_iter().chain(self.values.clone()).collect(),
+            asked: Rc::clone(&self.asked),
+        }
+    }
+
     pub(super) fn get(&self, name: &str) -> Option<&str> {
-        self.0.get(name).map(String::as_str)
+        self.asked.borrow_mut().insert(name.to_owned());
+        self.values.get(name).map(String::as_str)
+    }
+
+    /// The variables that are set and were looked up.
+    pub(super) fn used(&self) -> BTreeMap<String, String> {
+        let mut used = self.values.clone();
+        used.retain(|name, _| self.asked.borrow().contains(name));
+        used
     }
 
     /// Replaces the variables in a text. One that is not set is empty.
@@ -107,7 +129,10 @@ impl Variables {
             let (_, after) = rest.split_once('=').expect("the line has one");
             let value = known.value(after.trim_start_matches([' ', '\t']));
             let (value, after) = value.map_err(|why| format!("{name}: {why}"))?;
-            known.0.entry(name.clone()).or_insert_with(|| value.clone());
+            known
+                .values
+                .entry(name.clone())
+                .or_insert_with(|| value.clone());
             assigned.push((name, value));
             rest = after.split_once('\n').unwrap_or_default().1;
         }
@@ -154,11 +179,7 @@ mod tests {
     use super::*;
 
     fn variables() -> Variables {
-        Variables(
-            [("A", "a"), ("EMPTY", "")]
-                .map(|(k, v)| (k.into(), v.into()))
-                .into(),
-        )
+        Variables::default().or([("A", "a"), ("EMPTY", "")].map(|(k, v)| (k.into(), v.into())))
     }
 
     #[test]
