@@ -2,6 +2,7 @@
 name: my-services
 roles:                          # the services that clients call
   api: {}
+outside: []                     # what the services may reach outside their copy, such as example.org:443
 ready: {http: {path: /ready}, answer: status == 200}
 client:
   http: {address: "http://{{ node.address }}:8080"}    # the port inside the container

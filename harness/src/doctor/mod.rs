@@ -13,6 +13,7 @@ mod needs;
 mod ports;
 mod program;
 mod requirements;
+mod services;
 
 use serde::Serialize;
 
@@ -20,6 +21,7 @@ pub(crate) use hosts::admit_system;
 pub use hosts::{admit, examine_hosts};
 pub use machine::{examine_machine, fix_machine};
 pub use needs::Needs;
+pub(crate) use services::examine_services;
 
 /// The result of one check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -84,7 +84,18 @@ impl Healing<'_> {
 
     /// Heals all faults on a cluster, whoever installed them.
     fn heal_cluster(&self, selector: &str) -> anyhow::Result<Healed> {
-        let cluster = cluster::open(selector).context("cannot open the cluster")?;
+        let removed = Project::remove_abandoned_of(selector)?;
+        let cluster = match cluster::open(selector) {
+            Err(error) if removed || matches!(error, cluster::ClusterError::Occupied { .. }) => {
+                note(error);
+                let undone = Vec::from_iter(removed.then(|| "the copy of the services".to_owned()));
+                return Ok(Healed {
+                    undone,
+                    ..Healed::new(format!("cluster {selector}"))
+                });
+            }
+            cluster => cluster.context("cannot open the cluster")?,
+        };
         cluster.enter()?;
         runtime()?.block_on(async {
             let (control, unreachable) = Control::connect_reachable(&cluster).await?;

@@ -86,6 +86,7 @@ pub(super) async fn execute(
     // A system that never became ready may only be configured wrongly.
     if is_up {
         search_for_crashes(&deployment, started, seen).await;
+        super::jobs::add_late_exits(&deployment, seen).await;
     }
     seen.collect(deployment.fetch_logs(&folder.file("logs")).await);
     seen.collect(messages.finish(context, &deployment, record).await);

@@ -13,6 +13,7 @@ mod deployment;
 mod ending;
 mod faults;
 mod first_start;
+mod jobs;
 #[cfg(test)]
 mod misbehaviours;
 mod monitors;

@@ -112,6 +112,9 @@ pub struct Setup {
     /// Set if the nodes are services. The run then has their resolved file, too.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub compose: Option<Inputs>,
+    /// What the copy of the services has reached outside, and how it has differed from the user's stack.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub compose_remarks: Vec<String>,
     /// The name of the run that this one repeats unchanged.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repeats: Option<String>,

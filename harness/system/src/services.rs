@@ -3,7 +3,7 @@
 //! Each service becomes a role, whose daemon is the service's container. From there on, the system is
 //! deployed and tested like any other.
 
-use ordeal_control::cluster::compose::{CONTAINER, VOLUMES};
+use ordeal_control::cluster::compose::{CONTAINER, Destination, VOLUMES};
 use ordeal_yaml::cursor::Cursor;
 use ordeal_yaml::source::YamlError;
 
@@ -18,7 +18,17 @@ pub(crate) fn adopt(
     root: &Cursor,
 ) -> Result<Services, YamlError> {
     if definition.daemons().next().is_some() {
+        if definition.outside.is_some() {
+            return Err(root
+                .join("outside")
+                .error("only the services of a Compose file take `outside`"));
+        }
         return Ok(Services::None);
+    }
+    for (index, text) in definition.outside.iter().flatten().enumerate() {
+        root.join("outside")
+            .join(index)
+            .check(text.parse::<Destination>())?;
     }
     check_keys(definition, root)?;
     let mut named = std::mem::take(&mut definition.roles.0);
@@ -55,7 +65,14 @@ pub(crate) fn adopt(
     });
     definition.roles = Roles(roles.collect());
     definition.data = vec![VOLUMES.into()];
-    definition.once.prepare.insert(0, command("renew"));
+    // A wait ends in time to say what it has waited for.
+    let seconds = definition.setup_timeout().as_secs() - 3;
+    let wait = |verb| [command(verb), vec![Argument::One(seconds.to_string())]].concat();
+    definition
+        .once
+        .prepare
+        .splice(..0, [command("renew"), wait("precede")]);
+    definition.once.settle.insert(0, wait("settle"));
     Ok(if is_known {
         Services::Known
     } else {
@@ -111,6 +128,11 @@ fn command(verb: &str) -> Vec<Argument> {
 
 /// `own` is what the system file says about the service.
 fn role_of(service: &str, own: Option<RoleDefinition>, serves_by_default: bool) -> RoleDefinition {
+    let verb = if own.is_some() || serves_by_default {
+        "serve"
+    } else {
+        "run"
+    };
     let mut role = own.unwrap_or(RoleDefinition {
         on: None,
         clients: serves_by_default,
@@ -120,7 +142,7 @@ fn role_of(service: &str, own: Option<RoleDefinition>, serves_by_default: bool) 
     });
     role.init.push(command("follow"));
     role.daemon = Some(DaemonDefinition {
-        argv: command("run"),
+        argv: command(verb),
         env: [].into(),
         log: format!("/var/lib/ordeal/{service}.log"),
         crash_log: Vec::new(),

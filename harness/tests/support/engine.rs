@@ -42,6 +42,8 @@ impl Engine {
         Command::new("mount")
             .args(["--make-rprivate", "/"])
             .exits(0);
+        // As under systemd, but without a peer outside.
+        Command::new("mount").args(["--make-rshared", "/"]).exits(0);
         Command::new("ip")
             .args(["link", "set", "lo", "up"])
             .exits(0);

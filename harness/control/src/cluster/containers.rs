@@ -18,6 +18,9 @@ use super::{Access, Cluster, ClusterError, Host, Kind, inventory};
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Container {
     id: String,
+    #[serde(default)]
+    path: String,
+    args: Option<Vec<String>>,
     state: Value,
     config: Value,
     network_settings: NetworkSettings,
@@ -29,7 +32,48 @@ struct NetworkSettings {
     networks: Option<BTreeMap<String, Value>>,
 }
 
+/// True for a command that only keeps a container running, or makes it a machine without an application.
+fn is_idle(words: &[&str]) -> bool {
+    let Some((program, arguments)) = words.split_first() else {
+        return true;
+    };
+    match (program.rsplit('/').next().unwrap_or(program), arguments) {
+        (
+            "sleep" | "pause" | "init" | "systemd" | "sshd" | "wait" | "trap" | "true" | ":"
+            | "done",
+            _,
+        )
+        | ("sh" | "bash" | "ash" | "dash" | "cat", [])
+        | ("tail", [.., "/dev/null"]) => true,
+        ("sh" | "bash" | "ash" | "dash", ["-c" | "-ec", script]) => script
+            .split([';', '&', '|', '\n'])
+            .all(|it| is_idle(&it.split_whitespace().collect::<Vec<_>>())),
+        (
+            "exec" | "while" | "do" | "--" | "busybox" | "tini" | "dumb-init" | "docker-init"
+            | "podman-init",
+            [_, ..],
+        ) => is_idle(arguments),
+        (wrapper, [_, ..]) => wrapper.contains("entrypoint") && is_idle(arguments),
+        _ => false,
+    }
+}
+
 impl Container {
+    /// Refuses a container that runs an application, unless the user has agreed.
+    fn check_consent(&self, name: &str) -> Result<(), ClusterError> {
+        let words = [&self.path].into_iter().chain(self.args.iter().flatten());
+        let mut words: Vec<&str> = words.map(String::as_str).collect();
+        // Podman repeats a program that has no arguments.
+        words.dedup();
+        if is_idle(&words) || std::env::var_os("ORDEAL_YES").is_some_and(|it| !it.is_empty()) {
+            return Ok(());
+        }
+        Err(ClusterError::Occupied {
+            container: name.to_owned(),
+            program: self.path.clone(),
+        })
+    }
+
     pub(super) fn label(&self, name: &str) -> &str {
         self.config["Labels"][name].as_str().unwrap_or_default()
     }
@@ -40,6 +84,7 @@ impl Container {
         if self.state["Running"] != true {
             return Err(unusable("it is not running; start it first"));
         }
+        self.check_consent(name)?;
         let networks = self.network_settings.networks.iter().flatten();
         let addresses: Vec<IpAddr> = networks
             .filter_map(|(_, network)| network["IPAddress"].as_str()?.parse().ok())
@@ -165,7 +210,10 @@ pub(super) fn output(program: &str, arguments: &[&str]) -> Result<String, Cluste
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-fn json_output<T: DeserializeOwned>(program: &str, arguments: &[&str]) -> Result<T, ClusterError> {
+pub(super) fn json_output<T: DeserializeOwned>(
+    program: &str,
+    arguments: &[&str],
+) -> Result<T, ClusterError> {
     serde_json::from_str(&output(program, arguments)?).map_err(|error| {
         ClusterError::failed(format!("unexpected output of {program}"), error.to_string())
     })
@@ -178,9 +226,30 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_container_is_idle_only_if_all_of_its_command_is() {
+        for (command, expected) in [
+            ("/bin/sleep infinity", true),
+            ("bash", true),
+            ("docker-entrypoint.sh tail -f /dev/null", true),
+            ("sh -c 'while :; do sleep 9 & wait; done'", true),
+            ("docker-entrypoint.sh postgres", false),
+            ("/entrypoint.sh", false),
+            ("sh -c 'server & sleep infinity'", false),
+            ("sh start.sh", false),
+        ] {
+            let words = shlex::split(command).unwrap();
+            assert_eq!(
+                is_idle(&words.iter().map(String::as_str).collect::<Vec<_>>()),
+                expected,
+                "{command}"
+            );
+        }
+    }
+
+    #[test]
     fn hosts_that_cannot_be_partitioned_safely_are_refused() {
         let error = |networks: Value| {
-            let container = json!({"Id": "c", "State": {"Running": true}, "Config": {},
+            let container = json!({"Id": "c", "Path": "sleep", "State": {"Running": true}, "Config": {},
                                    "NetworkSettings": {"Networks": networks}});
             let container: Container = serde_json::from_value(container).unwrap();
             container.host("docker", "n1", 1).unwrap_err().to_string()

@@ -41,6 +41,12 @@ pub enum ClusterError {
     NotUp(String),
     #[error("lab {lab} has no running node {node}; run `ordeal lab status` to list its nodes")]
     NoNode { lab: String, node: String },
+    #[error(
+        "the container {container} runs an application of its own (`{program}`), so it is left alone; to test a copy \
+         of a Compose file, run a playbook whose system has no `daemon`; to let Ordeal change and disturb the \
+         running containers, set ORDEAL_YES=1"
+    )]
+    Occupied { container: String, program: String },
     #[error("{what}: {detail}")]
     Failed { what: String, detail: String },
     #[error("{what}")]
@@ -58,6 +64,7 @@ impl ClusterError {
                 | Self::BadName(_)
                 | Self::BadSize { .. }
                 | Self::BadDisk
+                | Self::Occupied { .. }
         )
     }
 

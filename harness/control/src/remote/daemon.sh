@@ -8,7 +8,8 @@
 #
 # On the host of a container, ORDEAL_CONTAINER is set, and the daemon is the container's first process. The
 # engine starts that, so the command is a runner, which takes the place of the parent: it writes the pidfile,
-# PIDFILE.exits and PIDFILE.signal, and may start the container again until PIDFILE.halt exists.
+# PIDFILE.exits and PIDFILE.signal, and may start the container again until PIDFILE.halt exists. It writes
+# PIDFILE.fine if the last exit was no failure, such as that of a job.
 # Usage: COMMAND PIDFILE [...]; each command prints one line.
 set -u
 verb=$1
@@ -102,7 +103,7 @@ awake_or_ended() { awake || ! find_daemon; }
 # Succeeds if the shell that waits for the daemon is still there.
 is_watched() { grep -qsF -- "$pidfile" "/proc/$parent/cmdline"; }
 
-runs_or_ended() { find_daemon || ! lives "$parent"; }
+runs_or_ended() { find_daemon || [ -e "$pidfile.fine" ] || ! lives "$parent"; }
 runs_or_is_left() { find_daemon || ! { read -r parent <"$pidfile.runner" && is_watched; }; }
 
 # Waits while a runner is about to start its container, or to notice its end.
@@ -151,14 +152,14 @@ start) # LOG CWD ARGV...
     # Arguments and logs may contain secrets.
     (umask 077 && printf '%s\0' "$log" "$cwd" "$@" >"$pidfile.start" && : >>"$log") || exit 1
     if [ "${ORDEAL_CONTAINER-}" ] && [ "${pidfile%/*}" = /run/ordeal/daemons ]; then
-        rm -f -- "$pidfile" "$pidfile.halt"
+        rm -f -- "$pidfile" "$pidfile.halt" "$pidfile.fine"
         setsid "$@" "$pidfile" >>"$log" 2>&1 </dev/null &
         echo $! >"$pidfile.runner"
         parent=$!
         # Not by its command line, which is empty for a moment whenever it replaces its program.
         wait_for 2500 runs_or_ended || fail "the container engine does not respond"
-        find_daemon || fail "the container did not start; last lines of its log: $(tail -n 3 -- "$log")"
-        echo "started $pid"
+        lives "$parent" || [ -e "$pidfile.fine" ] || fail "the container did not start; last lines of its log: $(tail -n 3 -- "$log")"
+        echo "started ${pid:-0}"
         exit 0
     fi
     # The injector leaves this link if the daemon is to run on its virtual clock.

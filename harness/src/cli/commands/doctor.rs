@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use anyhow::Context as _;
 use clap::Args;
+use ordeal_control::cluster::compose::{Stack, files_of};
 use ordeal_control::cluster::{self, Cluster};
 use ordeal_control::packages;
 
@@ -12,9 +13,11 @@ use crate::cli::Context;
 use crate::cli::arguments::Set;
 use crate::cli::context::block_on;
 use crate::cli::operate::{system_of, system_on};
-use crate::doctor::{Finding, Grade, Needs, examine_hosts, examine_machine, fix_machine};
+use crate::doctor::{
+    Finding, Grade, Needs, examine_hosts, examine_machine, examine_services, fix_machine,
+};
 use crate::exit::{Exit, UsageError};
-use crate::runner::Plan;
+use crate::runner::{Plan, placeholders};
 use crate::stderr::note;
 
 /// Check this machine and the hosts of a cluster for problems, and suggest fixes
@@ -65,6 +68,9 @@ impl Doctor {
                 note(format_args!("installed: {}", installed.join(" ")));
             }
         }
+        if let Some(stack) = self.stack(context)? {
+            return self.conclude(context, &[examine_services(&stack)]);
+        }
         let mut cluster = context.named_selector().map(cluster::open).transpose()?;
         let is_specific = self.playbook.is_some() || self.system.is_some();
         if is_specific && cluster.is_none() {
@@ -76,8 +82,31 @@ impl Doctor {
             cluster.enter()?;
             findings.extend(block_on(examine_hosts(&cluster, &needs))?);
         }
+        self.conclude(context, &findings)
+    }
+
+    /// The services of which a run of the playbook or the system would test a copy.
+    fn stack(&self, context: &Context) -> anyhow::Result<Option<Stack>> {
+        let place = context.place();
+        match (files_of(&place.selector), &self.playbook, &self.system) {
+            (Some(_), Some(playbook), _) => {
+                let plan =
+                    Plan::read(playbook, &self.set.values(), None).map_err(UsageError::wrap)?;
+                place.check(&plan)?;
+                place.stack(&plan.system)
+            }
+            (Some(_), _, Some(name)) => {
+                let source = ordeal_system::find(name, ".".as_ref()).map_err(UsageError)?;
+                let system = ordeal_system::compile(&source, &BTreeMap::new(), placeholders(1, 1));
+                system.map_or(Ok(None), |it| place.stack(&it))
+            }
+            _ => Ok(None),
+        }
+    }
+
+    fn conclude(&self, context: &Context, findings: &[Finding]) -> anyhow::Result<Exit> {
         let worst = findings.iter().map(|finding| finding.grade).max();
-        context.print(&findings, self.text(&findings))?;
+        context.print(&findings, self.text(findings))?;
         Ok(if worst == Some(Grade::Bad) {
             Exit::Harness
         } else {

@@ -292,7 +292,7 @@ impl Launcher {
     pub(crate) fn run(&self, plan: Plan) -> anyhow::Result<FinishedRun> {
         let mut plan = plan.on(&self.cluster).map_err(UsageError::wrap)?;
         if let Some(services) = &self.services {
-            services.begin(&mut plan);
+            services.begin(&mut plan)?;
         }
         let folder = RunFolder::create(&self.place.store, &plan.loaded.playbook.name)?;
         if plan.purpose.is_none() {
@@ -318,10 +318,11 @@ impl Launcher {
             }
         })?;
         self.progress.phase("report");
+        let remarked = self.services.iter().try_for_each(|it| it.end(&folder));
         let mut report = Report::new(folder.path(), record, results)?;
         // The report has added the response times.
         let stored = folder.write_json("results.json", report.results());
-        if let Err(error) = stored.and(report.write()) {
+        if let Err(error) = stored.and(remarked).and(report.write()) {
             report = report.with_error(format!("{error:#}"));
         }
         folder.hand_over();

@@ -1,5 +1,7 @@
 //! The copy of the services of Compose files, for the runs of one command.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::{Result, ensure};
@@ -11,6 +13,7 @@ use super::Place;
 use crate::exit::UsageError;
 use crate::runner::{Plan, Progress};
 use crate::stderr::note;
+use crate::store::RunFolder;
 use crate::store::record::Setup;
 
 /// The services that are the nodes of a system, if it has no daemon. The repetition of a run has the run's
@@ -47,7 +50,9 @@ pub(super) fn stack(
 
 #[derive(Debug)]
 pub(super) struct RunningServices {
-    project: Project,
+    project: RefCell<Project>,
+    /// The remarks that the user has seen.
+    told: RefCell<BTreeSet<String>>,
     recipe: Recipe,
 }
 
@@ -80,22 +85,51 @@ impl RunningServices {
         }
         progress.phase("services up");
         let (project, cluster) = Project::up(&stack, &|text| progress.log(text))?;
-        Ok((
-            Self {
-                project,
-                recipe: stack.recipe,
-            },
-            cluster,
-        ))
+        let services = Self {
+            project: project.into(),
+            told: RefCell::default(),
+            recipe: stack.recipe,
+        };
+        services.enclose(&first.system)?;
+        Ok((services, cluster))
+    }
+
+    fn enclose(&self, system: &System) -> Result<()> {
+        let listed = system.definition.outside.as_ref();
+        let parse = |text: &String| text.parse().expect("checked when compiled");
+        let allowed: Option<Vec<_>> = listed.map(|all| all.iter().map(parse).collect());
+        Ok(self.project.borrow_mut().enclose(allowed.as_deref())?)
     }
 
     /// Prepares a run.
-    pub(super) fn begin(&self, plan: &mut Plan) {
+    pub(super) fn begin(&self, plan: &mut Plan) -> Result<()> {
         plan.recipe = Some(self.recipe.clone());
+        self.enclose(&plan.system)
+    }
+
+    /// Stores the remarks on a run.
+    pub(super) fn end(&self, run: &RunFolder) -> Result<()> {
+        let setup = Setup {
+            compose_remarks: self.tell(),
+            ..run.read_json(Setup::FILE)?
+        };
+        run.write_json(Setup::FILE, &setup)
+    }
+
+    /// Returns the remarks, and prints the new ones.
+    fn tell(&self) -> Vec<String> {
+        let remarks = self.project.borrow().remarks();
+        for remark in &remarks {
+            if self.told.borrow_mut().insert(remark.clone()) {
+                note(format_args!("Compose: {remark}"));
+            }
+        }
+        remarks
     }
 
     pub(super) fn down(self) -> Result<()> {
-        Ok(self.project.down()?)
+        self.tell();
+        Ok(self.project.into_inner().down()?)
     }
 }
 

@@ -94,6 +94,14 @@ impl Tested {
                 "Compose",
                 folder.compose().map(Inputs::describe).unwrap_or_default(),
             ),
+            (
+                "Services",
+                folder
+                    .setup
+                    .iter()
+                    .flat_map(|it| it.compose_remarks.clone())
+                    .collect(),
+            ),
             ("Playbook", vec![playbook.join(", ")]),
             ("Workloads", self.workloads.clone()),
             (

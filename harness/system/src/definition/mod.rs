@@ -61,6 +61,9 @@ pub struct Definition {
     /// order.
     #[serde(default)]
     pub roles: roles::Roles,
+    /// The names, addresses and subnets that the services of a Compose file may reach outside their copy, each with or
+    /// without `:PORT`. Without this key, they may reach all. They never reach this machine or its other containers.
+    pub outside: Option<Vec<String>>,
     /// The certificates for `https` addresses.
     pub tls: Option<tls::TlsDefinition>,
     /// Checks if a node is ready for clients.

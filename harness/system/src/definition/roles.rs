@@ -79,10 +79,10 @@ fn check_name(name: &str, earlier: &[(String, RoleDefinition)]) -> Result<(), St
     let is_of_name = |it: char| it.is_ascii_alphanumeric() || "_-.".contains(it);
     if !name.starts_with(|it: char| it.is_ascii_alphabetic())
         || !name.chars().all(is_of_name)
-        || name.len() > 40
+        || name.len() > 100
     {
         return Err(format!(
-            "invalid role `{name}`; expected up to 40 letters, digits, `_`, `-` and `.`, beginning with a letter"
+            "invalid role `{name}`; expected up to 100 letters, digits, `_`, `-` and `.`, beginning with a letter"
         ));
     }
     if earlier.iter().any(|(other, _)| other == name) {

@@ -1,14 +1,16 @@
 //! The state of the daemons and their hosts, as far as it shows whether a node is coming back.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use anyhow::Result;
 use futures::future::join_all;
+use ordeal_control::cluster::compose::CONTAINER;
 use ordeal_control::daemon::{Activity, State};
 use ordeal_control::{Call, ControlError};
 
 use super::Deployment;
-use crate::Node;
+use crate::{Node, Services};
 
 /// Prints what changes when a host reboots, and when a container is restarted or replaced: the ID of the
 /// kernel's boot, the start time of the first process, and the inode of a folder that is kept in memory.
@@ -23,11 +25,25 @@ impl Deployment {
         for (_, part) in self.daemons[&node.name].parts() {
             if part.exit(session, 0, 0).await?.is_some()
                 && part.status(session).await? == State::Stopped
+                && self.completed(node).await?.is_none()
             {
                 return Ok(true);
             }
         }
         Ok(false)
+    }
+
+    /// The time since the container of a node has ended as a job, if it has.
+    pub async fn completed(&self, node: &Node) -> Result<Option<Duration>, ControlError> {
+        if self.system.services == Services::None {
+            return Ok(None);
+        }
+        let age = self
+            .session(&node.name)
+            .run([CONTAINER, "age"])
+            .await?
+            .stdout;
+        Ok(age.trim().parse().ok().map(Duration::from_secs_f64))
     }
 
     /// Starts the daemons of a node that do not run. A daemon that exits at once is no error.

@@ -26,7 +26,12 @@ impl Deployment {
     /// Finds the first lines in each log that match one of these extended regular expressions, each
     /// joined with the line after it.
     pub async fn search_logs(&self, patterns: &[String]) -> Result<BTreeMap<String, Vec<String>>> {
-        let script = "[ ! -e \"$2\" ] || LC_ALL=C grep -anE -m 50 -A 1 --no-group-separator -e \"$1\" -- \"$2\"";
+        // LOG.from has the number of bytes that a container logged before its start succeeded.
+        let script = "if [ -s \"$2.from\" ]; then
+                tail -c \"+$(($(cat \"$2.from\") + 1))\" \"$2\" >\"$2.rest\" || exit 2
+                set -- \"$1\" \"$2.rest\"
+            fi
+            [ ! -e \"$2\" ] || LC_ALL=C grep -anE -m 50 -A 1 --no-group-separator -e \"$1\" -- \"$2\"";
         let patterns = patterns.join("\n");
         let mut found = BTreeMap::new();
         let logs = self.logs();

@@ -55,8 +55,10 @@ pub struct Service {
     pub port: Option<u16>,
     pub(super) image: Image,
     pub(super) replicas: usize,
-    /// `always`, `on-failure` or `no`.
-    pub(super) restart: &'static str,
+    /// `always`, `on-failure`, `on-failure:TIMES` or `no`.
+    pub(super) restart: String,
+    /// True if nothing in the file says that it keeps running.
+    pub(super) may_be_job: bool,
     /// The services that it depends on, each with the condition.
     needs: Vec<(String, String)>,
     /// True if another service waits until this one is healthy.
@@ -76,6 +78,18 @@ pub(super) enum Image {
     Named(String, bool),
     /// The arguments of `build`.
     Built(Vec<String>),
+}
+
+/// A container to create.
+#[derive(Debug)]
+pub(super) struct Container<'s> {
+    pub(super) name: String,
+    pub(super) service: &'s Service,
+    pub(super) image: String,
+    /// Those of the service, and the volumes that its image declares.
+    pub(super) mounts: Vec<Mount>,
+    /// The command that succeeds once it is healthy, if another service waits for that.
+    pub(super) health: Vec<String>,
 }
 
 /// A service's place on a network.
@@ -108,6 +122,20 @@ impl Stack {
     /// The first of its files, as an absolute path.
     pub(super) fn file(&self) -> &Path {
         &self.recipe.inputs.files[0]
+    }
+
+    /// Searches the folders that are mounted without being copied. That can take seconds.
+    pub(super) fn check_folders(&self) -> Result<(), ClusterError> {
+        let all = self.services.iter().flat_map(|it| &it.mounts);
+        let folders: BTreeSet<&Path> = all
+            .filter(|it| !it.changes_source())
+            .filter_map(Mount::path)
+            .collect();
+        let path = self.file().to_owned();
+        folders
+            .into_iter()
+            .try_for_each(mounts::check_folder)
+            .map_err(|what| ClusterError::Inventory { path, what })
     }
 
     fn parse(recipe: Recipe) -> Result<Self, String> {
@@ -175,6 +203,7 @@ fn assign_parts(services: &mut [Service], nodes: Option<&Value>) -> Result<(), S
         let is_needed =
             |condition: &str| needs.contains(&(service.name.clone(), condition.to_owned()));
         service.is_awaited = is_needed("service_healthy");
+        service.may_be_job &= nodes.is_none() && !service.is_awaited;
         if is_needed("service_completed_successfully") {
             service.part = Part::Job;
         } else if nodes.as_ref().is_some_and(|it| !it.contains(&service.name)) {
@@ -225,7 +254,7 @@ fn in_order(mut waiting: Vec<Service>) -> Result<Vec<Service>, String> {
 /// The name becomes a part of the names of files and of containers.
 fn is_name(name: &str) -> bool {
     let is_allowed = |it: char| it.is_ascii_alphanumeric() || "._-".contains(it);
-    name.len() <= 40
+    name.len() <= 100
         && name.starts_with(|it: char| it.is_ascii_alphanumeric())
         && name.chars().all(is_allowed)
 }
@@ -233,7 +262,7 @@ fn is_name(name: &str) -> bool {
 impl Service {
     fn of(name: &str, mut keys: Keys, top: &Value) -> Result<Self, String> {
         if !is_name(name) {
-            return Err("expected a name of up to 40 letters, digits, `.`, `_` and `-`".into());
+            return Err("expected a name of up to 100 letters, digits, `.`, `_` and `-`".into());
         }
         let deploy = keys.take("deploy");
         let known = Keys::of(deploy.clone()).and_then(|it| it.finish(&DEPLOY_KEYS));
@@ -254,9 +283,7 @@ impl Service {
                     .map(|it| (key.to_owned(), it.clone())),
             );
         }
-        let restart = keys
-            .text("restart")
-            .or(deploy["restart_policy"].get("condition").map(text));
+        let restart = restart_policy(keys.text("restart"), &deploy["restart_policy"])?;
         let mut needs = Vec::new();
         for (other, how) in entries(keys.take("depends_on")) {
             if top["services"].get(&other).is_none() {
@@ -290,11 +317,10 @@ impl Service {
                 .iter()
                 .find_map(|it| it.rsplit(':').next()?.split('/').next()?.parse().ok()),
             replicas: replicas?,
-            restart: match restart.as_deref() {
-                Some("always" | "unless-stopped" | "any") => "always",
-                Some(policy) if policy.starts_with("on-failure") => "on-failure",
-                _ => "no",
-            },
+            may_be_job: restart != "always"
+                && ports.is_empty()
+                && health.iter().all(|it| it == "NONE"),
+            restart,
             needs,
             is_awaited: false,
             health,
@@ -314,6 +340,30 @@ impl Service {
         (1..=self.replicas)
             .map(|number| format!("{}-{number}", self.name))
             .collect()
+    }
+}
+
+fn restart_policy(own: Option<String>, deploy: &Value) -> Result<String, String> {
+    let policy =
+        own.unwrap_or_else(
+            || match (text(&deploy["condition"]), deploy.get("max_attempts")) {
+                (condition, Some(times)) if condition == "on-failure" => {
+                    format!("{condition}:{}", text(times))
+                }
+                (condition, _) => condition,
+            },
+        );
+    match (
+        policy.as_str(),
+        policy.strip_prefix("on-failure:").map(str::parse::<u32>),
+    ) {
+        ("always" | "unless-stopped" | "any", _) => Ok("always".into()),
+        ("" | "no" | "none" | "false" | "never", _) => Ok("no".into()),
+        ("on-failure", _) | (_, Some(Ok(0))) => Ok("on-failure".into()),
+        (_, Some(Ok(times))) => Ok(format!("on-failure:{times}")),
+        _ => Err(format!(
+            "restart: unknown policy `{policy}`; expected no, always, unless-stopped or on-failure[:TIMES]"
+        )),
     }
 }
 

@@ -7,16 +7,16 @@
 //!   shared/                           the volumes of several nodes, or of none
 //!   nodes/NODE/                       is /var/lib/ordeal on the node's host
 //!     container                       the script `container.sh`, after the node's settings
+//!     life/                         how its container has fared in this run
 //!     volumes/                        the injector can cover these
 //! ```
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use super::FOLDER;
-use super::file::{Part, Service, Stack};
-use super::mounts::{Content, Mount};
+use super::file::{Container, Part, Service, Stack};
+use super::volumes::Volumes;
 use crate::digest::sha256;
 
 /// The label of everything that belongs to a project. Its value is the project's name.
@@ -27,18 +27,6 @@ pub(super) const LABEL: &str = "io.ordeal.project";
 pub(super) struct Layout {
     pub(super) name: String,
     pub(super) folder: PathBuf,
-}
-
-/// A container to create.
-#[derive(Debug)]
-pub(super) struct Container<'s> {
-    pub(super) name: String,
-    pub(super) service: &'s Service,
-    pub(super) image: String,
-    /// Those of the service, and the volumes that its image declares.
-    pub(super) mounts: Vec<Mount>,
-    /// The command that succeeds once it is healthy, if another service waits for that.
-    pub(super) health: Vec<String>,
 }
 
 /// A line of a shell script.
@@ -56,38 +44,6 @@ fn function(name: &str, lines: &[String]) -> String {
         let _ = writeln!(text, "    {line} || exit");
     }
     text + "    :\n}\n"
-}
-
-/// The value of `--mount`, which is a line of CSV.
-fn mount_option(kind: &str, source: &str, mount: &Mount) -> String {
-    let quoted = |key: &str, value: &str| {
-        if value.contains([',', '"']) {
-            format!("\"{key}={}\"", value.replace('"', "\"\""))
-        } else {
-            format!("{key}={value}")
-        }
-    };
-    let (source, target) = (quoted("source", source), quoted("target", &mount.target));
-    let read_only = if mount.is_read_only { ",readonly" } else { "" };
-    format!("--mount=type={kind},{source},{target}{read_only}")
-}
-
-/// The name of a folder that tells what a volume is, and that no other volume has.
-fn folder_name(mount: &Mount, taken: &BTreeSet<String>) -> String {
-    let words = match &mount.content {
-        Content::Volume(name) => name,
-        Content::Anonymous | Content::Path(_) => &mount.target,
-    };
-    let words = words.split(|it: char| !it.is_ascii_alphanumeric() && !"_-".contains(it));
-    let stem = words
-        .filter(|it| !it.is_empty())
-        .collect::<Vec<_>>()
-        .join("-");
-    let numbered = (2..).map(|number| format!("{stem}-{number}"));
-    let mut names = [stem.clone()].into_iter().chain(numbered);
-    names
-        .find(|it| !it.is_empty() && !taken.contains(it))
-        .expect("there is no last number")
 }
 
 impl Layout {
@@ -135,20 +91,16 @@ impl Layout {
         is_podman: bool,
         containers: &[Container],
     ) -> String {
-        let mut creating = self.creation(containers, is_podman);
-        creating.extend(
-            self.starts(
-                containers
-                    .iter()
-                    .take_while(|it| it.service.part != Part::Node),
-            ),
-        );
+        let first = containers
+            .iter()
+            .take_while(|it| it.service.part != Part::Node);
         format!(
-            "project={}\nfolder={}\nengine() {{ {} \"$@\"; }}\n{}{}",
+            "project={}\nfolder={}\nengine() {{ {} \"$@\"; }}\n{}{}{}",
             line([&self.name]),
             line([self.folder.to_string_lossy()]),
             line(engine),
-            function("create", &creating),
+            function("create", &self.creation(containers, is_podman)),
+            function("precede", &self.starts(first)),
             include_str!("project.sh"),
         )
     }
@@ -165,9 +117,10 @@ impl Layout {
         let mut following: Vec<String> = own.filter_map(|it| self.health_check(it)).collect();
         following.extend(self.starts(later.take_while(|it| it.service.part != Part::Node)));
         format!(
-            "#!/bin/sh\nname={}\nrestart={}\nproject={}\n{}{}",
+            "#!/bin/sh\nname={}\nrestart={}\nmay_be_job={}\nproject={}\n{}{}",
             line([self.own(name)]),
             service.restart,
+            service.may_be_job,
             line([self.script().to_string_lossy()]),
             function("follow", &following),
             include_str!("container.sh"),
@@ -192,11 +145,11 @@ impl Layout {
             let verb = if container.service.part == Part::Job {
                 "complete"
             } else {
-                "engine start"
+                "begin"
             };
             lines.push(format!(
                 "project {verb} {}",
-                line([self.own(&container.name)])
+                line([&self.own(&container.name), &container.service.restart])
             ));
             lines.extend(self.health_check(container));
         }
@@ -205,8 +158,10 @@ impl Layout {
 
     /// The commands that create the volumes and the containers.
     fn creation(&self, containers: &[Container], is_podman: bool) -> Vec<String> {
-        let (mut lines, mut names) = (Vec::new(), BTreeSet::new());
-        let mut made: BTreeMap<&Content, String> = BTreeMap::new();
+        let (mut lines, mut volumes) = (
+            Vec::new(),
+            Volumes::new(containers, &self.name, &self.folder),
+        );
         for container in containers {
             let Container { name, service, .. } = container;
             let mut words = vec![format!("--name={}", self.own(name)), self.label()];
@@ -221,63 +176,16 @@ impl Layout {
                 .iter()
                 .filter(|it| is_podman && it.starts_with("--hostname="));
             words.extend(host_name.chain(&service.options.own).cloned());
-            for mount in &container.mounts {
-                let users = || {
-                    containers
-                        .iter()
-                        .filter(|it| it.mounts.iter().any(|other| other.content == mount.content))
-                };
-                let is_written = |it: &Container| {
-                    it.mounts
-                        .iter()
-                        .any(|other| other.content == mount.content && !other.is_read_only)
-                };
-                if let Content::Path(path) = &mount.content
-                    && !users().any(is_written)
-                {
-                    words.push(mount_option("bind", &path.to_string_lossy(), mount));
-                    continue;
-                }
-                let known = made
-                    .get(&mount.content)
-                    .filter(|_| mount.content != Content::Anonymous)
-                    .cloned();
-                let source = known.unwrap_or_else(|| {
-                    let is_user =
-                        |it: &&Container| mount.content != Content::Anonymous || it.name == *name;
-                    let nodes: Vec<&Container> = users()
-                        .filter(is_user)
-                        .filter(|it| it.service.part == Part::Node)
-                        .collect();
-                    let parent = match nodes[..] {
-                        [only] => self.node(&only.name).join("volumes"),
-                        _ => self.folder.join("shared"),
-                    };
-                    let own = folder_name(mount, &names);
-                    names.insert(own.clone());
-                    let place = parent.join(&own).to_string_lossy().into_owned();
-                    if let Content::Path(path) = &mount.content {
-                        lines.push(format!("copy {}", line([&*path.to_string_lossy(), &place])));
-                        return place;
-                    }
-                    lines.push(format!("volume {}", line([&self.own(&own), &place])));
-                    if mount.stays_empty {
-                        place
-                    } else {
-                        self.own(&own)
-                    }
-                });
-                words.push(mount_option(
-                    if source.starts_with('/') {
-                        "bind"
-                    } else {
-                        "volume"
-                    },
-                    &source,
-                    mount,
-                ));
-                made.insert(&mount.content, source);
+            if service.part == Part::Bystander {
+                words.push(format!("--restart={}", service.restart));
             }
+            words.extend(volumes.options(container));
+            lines.extend(
+                volumes
+                    .commands
+                    .drain(..)
+                    .map(|(verb, words)| format!("{verb} {}", line(words))),
+            );
             words.push(container.image.clone());
             words.extend(service.options.command.iter().cloned());
             lines.push(format!("engine create {} >/dev/null", line(words)));

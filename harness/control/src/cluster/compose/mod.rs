@@ -13,19 +13,24 @@
 //! ignore keys in silence. [`mod@file`] refuses every key that it does not carry over.
 
 mod engine;
+mod fence;
 mod file;
+mod images;
 mod layout;
 mod mounts;
 mod options;
 mod project;
 mod recipe;
 pub(super) mod running;
+mod subnets;
 #[cfg(test)]
 mod tests;
+mod volumes;
 
 use std::fs;
 use std::path::Path;
 
+pub use fence::Destination;
 pub use file::{Part, Service, Stack};
 pub use project::Project;
 pub use recipe::{Inputs, Recipe};

@@ -19,12 +19,12 @@ const VALUES: [(&str, &str); 23] = [
     ("oom_score_adj", "oom-score-adj"),
     ("pids_limit", "pids-limit"),
     ("platform", "platform"),
-    ("privileged", "privileged"),
     ("read_only", "read-only"),
     ("security_opt", "security-opt"),
     ("shm_size", "shm-size"),
     ("stop_signal", "stop-signal"),
     ("tmpfs", "tmpfs"),
+    ("tty", "tty"),
     ("user", "user"),
     ("working_dir", "workdir"),
 ];
@@ -39,7 +39,7 @@ const NETWORK_VALUES: [(&str, &str); 5] = [
 ];
 
 /// Keys that a copy of a service does without. With ports or labels, it would take traffic from the user's stack.
-const LEFT_OUT: [&str; 10] = [
+const LEFT_OUT: [&str; 9] = [
     "annotations",
     "attach",
     "develop",
@@ -49,8 +49,10 @@ const LEFT_OUT: [&str; 10] = [
     "ports",
     "stdin_open",
     "stop_grace_period",
-    "tty",
 ];
+
+/// Capabilities with which a container changes the machine itself.
+const BEYOND: [&str; 5] = ["ALL", "SYS_ADMIN", "SYS_MODULE", "SYS_RAWIO", "SYS_TIME"];
 
 /// The keys of a map that have not been used yet.
 #[derive(Debug)]
@@ -161,9 +163,27 @@ impl Keys {
     }
 }
 
+fn check_privileges(keys: &mut Keys) -> Result<(), String> {
+    let privileged = keys
+        .text("privileged")
+        .filter(|it| ordeal_yaml::scalar::boolean(it) != Some(false));
+    let added = items(keys.0.get("cap_add").cloned().unwrap_or_default());
+    let added = added
+        .iter()
+        .map(text)
+        .find(|it| BEYOND.contains(&it.to_uppercase().trim_start_matches("CAP_")));
+    match privileged.map(|_| "privileged".to_owned()).or(added) {
+        Some(what) => Err(format!(
+            "with `{what}`, the test could reach beyond its containers; use a Compose file without it"
+        )),
+        None => Ok(()),
+    }
+}
+
 impl Options {
     /// Uses up the keys of a service.
     pub(super) fn of(mut keys: Keys) -> Result<Self, String> {
+        check_privileges(&mut keys)?;
         let mut options = Self::default();
         for (table, list) in [
             (&VALUES[..], &mut options.own),

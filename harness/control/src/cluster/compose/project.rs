@@ -10,13 +10,13 @@ use std::path::Path;
 use std::process::Command;
 
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
-use serde_json::Value;
 
 use super::engine::Engine;
-use super::file::{Image, Part, Service, Stack};
-use super::layout::{Container, Layout};
-use super::mounts::{Content, Mount};
-use super::options::{items, text};
+use super::fence::{Destination, Fence, Holder};
+use super::file::{Container, Part, Stack};
+use super::layout::Layout;
+use super::options::text;
+use super::subnets::Neighbours;
 use super::{FOLDER, PREFIX};
 use crate::cluster::{Access, Cluster, ClusterError, Host, Kind};
 use crate::programs;
@@ -28,6 +28,18 @@ const HOLDER_FOLDERS: [&str; 4] = ["/usr", "/bin", "/lib", "/lib64"];
 /// A running copy of the services of a Compose file. Dropping it removes the copy.
 #[derive(Debug)]
 pub struct Project {
+    site: Site,
+    engine: Engine,
+    holders: Vec<Holder>,
+    /// The rules of the current run.
+    fence: Option<Fence>,
+    /// How the copy differs from the user's stack.
+    changes: Vec<String>,
+}
+
+/// The folder of a project, locked. Dropping it removes all that belongs to the project.
+#[derive(Debug)]
+struct Site {
     layout: Layout,
     _lock: fs::File,
 }
@@ -56,39 +68,92 @@ impl Stack {
 }
 
 impl Project {
-    /// Creates the networks and the hosts. The containers are created when the system is deployed.
-    pub fn up(stack: &Stack, progress: &dyn Fn(&str)) -> Result<(Self, Cluster), ClusterError> {
+    /// Checks that this machine can run a copy of the services, without starting anything.
+    pub fn check(stack: &Stack) -> Result<(), ClusterError> {
+        Self::engine_for(stack).map(drop)
+    }
+
+    fn engine_for(stack: &Stack) -> Result<Engine, ClusterError> {
+        stack.check_folders()?;
         let engine = Engine::find(stack)?;
-        if let Some(tool) = ["nsenter", "unshare", "findmnt", "iptables"]
-            .into_iter()
+        let mut tools = ["nsenter", "unshare", "findmnt", "ip", "iptables"].into_iter();
+        tools
             .find(|it| programs::find(it).is_none())
-        {
-            return Err(ClusterError::MissingTool(tool));
-        }
-        let project = Self::take(Layout::of(stack.file()))?.ok_or_else(|| {
+            .map_or(Ok(engine), |it| Err(ClusterError::MissingTool(it)))
+    }
+
+    /// Creates the networks and the hosts. The containers are created when the system is deployed, which must follow
+    /// [`enclose`](Self::enclose).
+    pub fn up(stack: &Stack, progress: &dyn Fn(&str)) -> Result<(Self, Cluster), ClusterError> {
+        let engine = Self::engine_for(stack)?;
+        let site = Site::take(Layout::of(stack.file()))?.ok_or_else(|| {
             let why =
                 "another command is testing it; wait until that ends, or use a copy of the file";
             ClusterError::failed(format!("cannot run {}", stack.file().display()), why)
         })?;
-        project.clear()?;
-        let mut containers = Vec::new();
-        for service in &stack.services {
-            containers.extend(project.containers_of(service, &engine, progress)?);
-        }
-        project.write_scripts(&engine, &containers)?;
-        project.create_networks(stack, &engine)?;
-        let mut addresses = Vec::new();
+        site.clear()?;
+        let (stack, mut changes) = stack.with_free_subnets(&engine, &site.layout.name)?;
+        let containers = stack.containers(&site.layout.name, &engine, progress)?;
+        changes.extend(super::volumes::remarks(&containers));
+        site.write_scripts(&engine, &containers)?;
+        site.create_networks(&stack, &engine)?;
+        let (mut addresses, mut holders) = (Vec::new(), Vec::new());
         for container in &containers {
-            let (pid, address) = project.start_holder(container, stack, &engine)?;
+            let (pid, address) = site.start_holder(container, &stack, &engine)?;
             if container.service.part == Part::Node {
-                project.run(&["host", &container.name, &pid.to_string()])?;
+                site.run(&["host", &container.name, &pid.to_string()])?;
                 addresses.push(address);
             }
+            let options = container.service.options.network.iter();
+            let name_servers = options
+                .filter_map(|it| it.strip_prefix("--dns=")?.parse().ok())
+                .collect();
+            holders.push(Holder {
+                container: container.name.clone(),
+                pid,
+                name_servers,
+            });
         }
         let cluster = stack.cluster(addresses);
         let text = serde_json::to_string(&cluster).expect("a cluster is plain data");
-        write(&project.layout.folder.join("cluster.json"), &text)?;
-        Ok((project, cluster))
+        write(&site.layout.folder.join("cluster.json"), &text)?;
+        Ok((
+            Self {
+                site,
+                engine,
+                holders,
+                fence: None,
+                changes,
+            },
+            cluster,
+        ))
+    }
+
+    /// Cuts the services off from this machine and its other containers. With `allowed`, also from all that it lacks.
+    pub fn enclose(&mut self, allowed: Option<&[Destination]>) -> Result<(), ClusterError> {
+        let neighbours = Neighbours::find(&self.engine, &self.site.layout.name)?;
+        self.fence = Some(Fence::raise(&self.holders, neighbours, allowed)?);
+        Ok(())
+    }
+
+    /// What the user must know about the copy, and about what it has done since it was enclosed.
+    pub fn remarks(&self) -> Vec<String> {
+        let mut remarks: Vec<String> = self
+            .fence
+            .iter()
+            .flat_map(|it| it.remarks(&self.holders))
+            .collect();
+        for Holder { container, .. } in &self.holders {
+            let life = self.site.layout.node(container).join("life");
+            if life.join("restarted").exists() {
+                remarks.push(format!("{container} was restarted by its policy while the services started, which is no crash"));
+            }
+            if life.join("completed").exists() {
+                remarks.push(format!("{container} ended with code 0, and was not started again; if it is a job, leave it out of `x-ordeal-nodes`"));
+            }
+        }
+        remarks.extend_from_slice(&self.changes);
+        remarks
     }
 
     /// Opens the project that another command has brought up for a Compose file.
@@ -105,14 +170,27 @@ impl Project {
 
     /// Removes what a killed command has left of the project of a cluster, unless another command uses it now.
     pub fn remove_abandoned(cluster: &Cluster) -> Result<(), ClusterError> {
-        Self::take(Layout::named(&cluster.name))?.map_or(Ok(()), Self::down)
+        Site::take(Layout::named(&cluster.name))?.map_or(Ok(()), |it| it.clear())
+    }
+
+    /// The same for the Compose files of a selector. Returns true if there was such a project.
+    pub fn remove_abandoned_of(selector: &str) -> Result<bool, ClusterError> {
+        let file = super::files_of(selector).and_then(|it| it[0].canonicalize().ok());
+        let layout = file
+            .map(|it| Layout::of(&it))
+            .filter(|it| it.folder.exists());
+        layout
+            .map_or(Ok(None), Site::take)?
+            .map_or(Ok(false), |it| it.clear().map(|()| true))
     }
 
     /// Removes the containers, the volumes and the networks.
     pub fn down(self) -> Result<(), ClusterError> {
-        self.clear()
+        self.site.clear()
     }
+}
 
+impl Site {
     /// None if another command has the project.
     fn take(layout: Layout) -> Result<Option<Self>, ClusterError> {
         let folder = Path::new(FOLDER);
@@ -156,83 +234,14 @@ impl Project {
         )
     }
 
-    /// Builds or pulls the image of a service, and describes its containers.
-    fn containers_of<'s>(
-        &self,
-        service: &'s Service,
-        engine: &Engine,
-        progress: &dyn Fn(&str),
-    ) -> Result<Vec<Container<'s>>, ClusterError> {
-        let failed = |why: String| ClusterError::failed(format!("service `{}`", service.name), why);
-        let image = match &service.image {
-            Image::Named(name, may_pull) => {
-                if *may_pull && engine.image(name).is_err() {
-                    progress(&format!("pull {name}"));
-                    engine
-                        .run(["pull", name])
-                        .map_err(|error| failed(error.to_string()))?;
-                }
-                name.clone()
-            }
-            // Under a name of its own, so that the user's image stays as it is.
-            Image::Built(arguments) => {
-                let name = format!("localhost/{}:{}", self.layout.name, service.name);
-                progress(&format!("build {}", service.name));
-                let start = ["build".to_owned(), format!("--tag={name}")];
-                engine
-                    .run(start.iter().chain(arguments))
-                    .map_err(|error| failed(error.to_string()))?;
-                name
-            }
-        };
-        let described = engine
-            .image(&image)
-            .map_err(|error| failed(error.to_string()))?;
-        let mut mounts = service.mounts.clone();
-        let in_memory: Vec<&str> = service
-            .options
-            .own
-            .iter()
-            .filter_map(|it| it.strip_prefix("--tmpfs=")?.split(':').next())
-            .collect();
-        for target in described["Config"]["Volumes"]
-            .as_object()
-            .into_iter()
-            .flat_map(|it| it.keys())
-        {
-            let mut taken = mounts
-                .iter()
-                .map(|it| it.target.as_str())
-                .chain(in_memory.iter().copied());
-            if !taken.any(|it| Path::new(it) == Path::new(target)) {
-                mounts.push(Mount::new(Content::Anonymous, target));
-            }
-        }
-        let health = if service.is_awaited {
-            health_command(service, &described).ok_or_else(|| {
-                failed(
-                    "another service waits until it is healthy, but it has no `healthcheck`".into(),
-                )
-            })?
-        } else {
-            Vec::new()
-        };
-        let container = |name| Container {
-            name,
-            service,
-            image: image.clone(),
-            mounts: mounts.clone(),
-            health: health.clone(),
-        };
-        Ok(service.containers().into_iter().map(container).collect())
-    }
-
     fn write_scripts(&self, engine: &Engine, containers: &[Container]) -> Result<(), ClusterError> {
         let Layout { folder, .. } = &self.layout;
         fs::create_dir_all(folder).map_err(ClusterError::path("create", folder))?;
         let share = |source, flags| mount(source, folder, None::<&str>, flags, None::<&str>);
-        // A peer group of its own, in which the hosts' mounts reach the engine.
+        // A peer group of its own, in which the hosts' mounts reach the engine. In the group of a shared `/`,
+        // each of them would appear twice.
         share(Some(folder), MsFlags::MS_BIND)
+            .and_then(|()| share(None, MsFlags::MS_PRIVATE))
             .and_then(|()| share(None, MsFlags::MS_SHARED))
             .map_err(ClusterError::path("mount", folder))?;
         let script = self
@@ -254,7 +263,10 @@ impl Project {
     }
 
     fn create_networks(&self, stack: &Stack, engine: &Engine) -> Result<(), ClusterError> {
-        for (name, options) in &stack.networks {
+        // The engine must not give a fixed subnet to another network first.
+        let mut networks = Vec::from_iter(&stack.networks);
+        networks.sort_by_key(|(_, options)| !options.iter().any(|it| it.starts_with("--subnet")));
+        for (name, options) in networks {
             let name = self.layout.own(name);
             let start = [
                 "network".to_owned(),
@@ -366,7 +378,7 @@ impl Project {
     }
 }
 
-impl Drop for Project {
+impl Drop for Site {
     fn drop(&mut self) {
         if let Err(error) = self.clear() {
             tracing::warn!("{error}; the next run of this Compose file tries again");
@@ -379,30 +391,4 @@ fn write(path: &Path, text: &str) -> Result<(), ClusterError> {
         .and_then(|()| fs::write(path, text))
         .and_then(|()| fs::set_permissions(path, Permissions::from_mode(0o700)))
         .map_err(ClusterError::path("write", path))
-}
-
-/// The health check of a service, or else of its image.
-fn health_command(service: &Service, image: &Value) -> Option<Vec<String>> {
-    let mut test = service.health.clone();
-    if test.is_empty() {
-        let checks = [
-            &image["Config"]["Healthcheck"],
-            &image["Healthcheck"],
-            &image["HealthCheck"],
-        ];
-        test = checks
-            .iter()
-            .find_map(|it| it.get("Test"))
-            .map(|it| items(it.clone()))?
-            .iter()
-            .map(text)
-            .collect();
-    }
-    match test.split_first()? {
-        (form, words) if form == "CMD" => Some(words.to_vec()),
-        (form, words) if form == "CMD-SHELL" => {
-            Some(vec!["/bin/sh".into(), "-c".into(), words.join(" ")])
-        }
-        _ => None,
-    }
 }

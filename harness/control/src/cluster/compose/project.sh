@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154  # layout.rs puts `project`, `folder`, `engine` and `create` in front
+# shellcheck shell=sh disable=SC2154  # layout.rs puts `project`, `folder`, `engine`, `create` and `precede` in front
 # Acts on a project as a whole. It runs in the namespaces of the engine. Usage: COMMAND [ARGUMENT...]
 set -u
 label=io.ordeal.project=$project
@@ -24,6 +24,30 @@ copy() { # PATH PLACE: a container may write to its copy of the user's file or f
         fail "$1 has more than $copy_mb_max MB, and a test works on a copy of it; mount it read-only, or use a volume"
     cp -aHxT --reflink=auto -- "$1" "$2"
 }
+
+provide() { [ -e "$1" ] || (umask 022 && mkdir -p -- "$1"); } # PLACE, inside a copy
+
+now() { cut -d . -f 1 /proc/uptime; }
+
+# Repeats a command until it succeeds. Only its last errors are shown.
+repeat() { # SECONDS COMMAND...
+    end=$(($(now) + $1))
+    shift
+    until said=$("$@" 2>&1); do
+        [ "$(now)" -lt "$end" ] || { echo "$said" >&2 && return 1; }
+        sleep 0.25
+    done
+}
+
+# Succeeds if all containers with a restart policy have stayed up; see `container.sh`.
+are_steady() {
+    for file in "$folder"/nodes/*/life/starting; do
+        [ -e "$file" ] || continue
+        read -r pid steady <"$file" && [ -e "/proc/$pid" ] && [ "$(now)" -ge "$steady" ] || return
+    done
+}
+
+state() { engine container inspect --format '{{.State.Status}} {{.State.ExitCode}}' "$1"; }
 
 # Kills before it removes, because the engine would wait for a clean stop.
 remove_containers() { # PREFIX
@@ -51,14 +75,31 @@ case $verb in
 engine) engine "$@" ;;
 renew) # replaces the containers and the volumes by new ones
     remove_containers "$project-" && remove_all volume || exit
-    rm -rf --one-file-system -- "$folder/shared" && create
+    rm -rf --one-file-system -- "$folder/shared" "$folder/tries" "$folder"/nodes/*/life "$folder"/nodes/*/*.log.from && create
+    ;;
+precede) # SECONDS: starts the jobs and bystanders that come before the first node
+    repeat "$1" precede || fail "waited $1 s; if that is too short, increase ready.within in the system file"
+    ;;
+settle) # SECONDS: ends the first start. From then on, each exit counts.
+    repeat "$1" are_steady
+    for life in "$folder"/nodes/*/life; do : >"$life/settled" && rm -f -- "$life/starting" || exit; done
+    ;;
+begin) # CONTAINER: starts a bystander once. The engine applies its restart policy.
+    case $(state "$1") in created* | configured*) engine start "$1" >/dev/null ;; esac
     ;;
 healthy) # CONTAINER COMMAND...
     engine exec "$@" || fail "${1#"$project"-} is not healthy"
     ;;
-complete) # CONTAINER: runs a job, unless it has succeeded before
-    [ "$(engine container inspect --format '{{.State.Status}} {{.State.ExitCode}}' "$1")" = "exited 0" ] ||
-        engine start --attach "$1" >&2 || fail "the job ${1#"$project"-} has failed"
+complete) # CONTAINER POLICY: runs a job, unless it has succeeded before or may not be tried again
+    [ "$(state "$1")" != "exited 0" ] || exit 0
+    echo "$1" >>"$folder/tries"
+    case $2 in no) retries=0 ;; *:*) retries=${2#*:} ;; *) retries= ;; esac
+    if [ "$retries" ] && [ "$(grep -cxF -- "$1" "$folder/tries")" -gt $((retries + 1)) ]; then
+        engine logs --tail 20 "$1" >&2
+    else
+        engine start --attach "$1" >&2 && exit
+    fi
+    fail "the job ${1#"$project"-} has failed"
     ;;
 host) # NODE PID: starts the keeper of a node's host, in the network of a process
     # The keeper holds the namespaces of the engine open, for the way back.

@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use super::file::{Part, Stack};
-use super::layout::{Container, Layout};
+use super::file::{Container, Part, Stack};
+use super::layout::Layout;
 use super::recipe::Recipe;
 
 fn read(files: &[(&str, &str)]) -> (tempfile::TempDir, Result<Stack, String>) {
@@ -150,10 +150,59 @@ fn what_cannot_be_carried_over_is_refused() {
             "TAG is required: choose one",
         ),
         ("{image: --privileged}", "invalid image"),
+        ("{image: a, privileged: true}", "with `privileged`"),
+        (
+            "{image: a, cap_add: [cap_sys_admin]}",
+            "with `cap_sys_admin`",
+        ),
+        ("{image: a, restart: 'on-failure:x'}", "unknown policy"),
+        (
+            "{image: a, volumes: ['./none/../../x:/x']}",
+            "does not exist",
+        ),
         ("{}", "needs `image` or `build`"),
     ] {
         let text = format!("services:\n  a: {service}");
         let found = read(&[("compose.yaml", &text)]).1.unwrap_err();
         assert!(found.contains(error), "{service}: {found}");
     }
+}
+
+#[test]
+fn nested_folders_share_one_copy_and_only_copies_are_relabelled() {
+    let text = "
+services:
+  a: {image: a, volumes: ['./data/sub:/sub:ro', './data:/data', './conf:/conf:ro,Z']}
+  b: {image: a, volumes: ['.:/all:ro']}
+";
+    let script = creation(&[("compose.yaml", text), ("conf", "")]);
+    for line in [
+        "copy 'USER/data' 'OURS/nodes/a/volumes/sub'",
+        "source=OURS/nodes/a/volumes/sub/sub,target=/sub,readonly",
+        "source=OURS/nodes/a/volumes/sub,target=/data'",
+        "--volume=OURS/nodes/a/volumes/conf:/conf:ro,Z",
+        "source=USER,target=/all,readonly",
+        "source=OURS/nodes/a/volumes/conf,target=/all/conf,readonly",
+    ] {
+        assert!(script.contains(line), "{line} in {script}");
+    }
+}
+
+#[test]
+fn a_socket_deep_in_a_read_only_folder_is_refused() {
+    let (folder, stack) = read(&[(
+        "compose.yaml",
+        "services: {a: {image: a, volumes: ['.:/x:ro']}}",
+    )]);
+    let stack = stack.unwrap();
+    fs::create_dir(folder.path().join("run")).unwrap();
+    stack.check_folders().unwrap();
+    std::os::unix::net::UnixListener::bind(folder.path().join("run/own.sock")).unwrap();
+    assert!(
+        stack
+            .check_folders()
+            .unwrap_err()
+            .to_string()
+            .contains("own.sock is a socket")
+    );
 }

@@ -1,5 +1,8 @@
 //! Runs on the unchanged services of a Compose file, in a real engine. Their image has no shell and no root user.
 
+mod ordinary;
+mod outside;
+
 use std::fs;
 use std::process::Command;
 
@@ -59,7 +62,7 @@ fn stack() -> Option<Engine> {
     engine.folder.write("compose.yaml", COMPOSE);
     engine
         .folder
-        .write("main.go", include_str!("../fixtures/services/main.go"));
+        .write("main.go", include_str!("../../fixtures/services/main.go"));
     let mut build = Command::new("go");
     build
         .args(["build", "-o", "image/jobs", "main.go"])
@@ -81,6 +84,7 @@ fn command(engine: &Engine, faults: &[&str], more: &str) -> Command {
         .map(|it| format!("  - {{{it}, from: recovery, for: 1s}}\n"));
     let playbook = "name: test\nsystem: jobs.yaml\ntime: {before: 1s, during: 1s, after: 1s}\n\
                     workloads: [{kind: queue, clients: 2, keys: 1, rate: 60/s, mix: {enqueue: 3, dequeue: 1}}]\nfaults:\n";
+    let playbook = playbook.trim_end_matches(if faults.is_empty() { "faults:\n" } else { "" });
     engine.folder.write(
         "test.yaml",
         format!("{playbook}{}{more}", entries.collect::<String>()),
@@ -158,6 +162,30 @@ fn a_job_that_is_done_twice_and_a_missing_sync_are_caught() {
         .env("SYNC", "no")
         .exits(1);
     assert_contains(&output.text(), &["lost"]);
+
+    // Later commands know the file and its variables.
+    engine
+        .folder
+        .write("compose.yaml", COMPOSE.replace("8080:8080", "80:8080"));
+    let replayed = engine.run(&mut ordeal("replay")).exits(1);
+    assert_contains(
+        &replayed.text(),
+        &[
+            "lost",
+            "with SYNC=no",
+            "recorded run in services.store.ports\n",
+        ],
+    );
+    let issue = engine.run(&mut ordeal("report --upstream")).exits(0).stdout;
+    assert_contains(
+        &issue,
+        &[
+            "docker compose up",
+            "http://store:8080/jobs/",
+            "    compose.yaml: ",
+        ],
+    );
+    assert!(!issue.contains("/var/lib/ordeal"), "{issue}");
 }
 
 #[test]
