@@ -1,10 +1,10 @@
 //! The volumes, folders, secrets and configuration files of a service.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use super::options::{Keys, Surroundings, items, text};
+use super::options::{Keys, items, text};
 
 /// Where the content of a mount comes from.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,6 +24,40 @@ pub(super) struct Mount {
     pub(super) is_read_only: bool,
     /// True if an empty volume does not get the image's files.
     pub(super) stays_empty: bool,
+    /// `z` or `Z`, if the engine gives the source a label for `SELinux`.
+    pub(super) label: Option<String>,
+}
+
+/// Resolves links and `..`, as far as a path exists.
+fn real(path: &Path) -> PathBuf {
+    path.canonicalize()
+        .unwrap_or_else(|_| match path.parent().zip(path.file_name()) {
+            Some((parent, name)) => real(parent).join(name),
+            None => path.to_owned(),
+        })
+}
+
+/// Even through a read-only mount, a socket such as the engine's can change anything.
+fn way_out(path: &Path) -> String {
+    format!(
+        "{} is a socket or a device, through which the test could reach beyond its containers; use a Compose file \
+         that does not mount it",
+        path.display()
+    )
+}
+
+/// Fails if there is a socket, a pipe or a device anywhere in a folder.
+pub(super) fn check_folder(folder: &Path) -> Result<(), String> {
+    folder
+        .read_dir()
+        .into_iter()
+        .flatten()
+        .flatten()
+        .try_for_each(|entry| match entry.file_type() {
+            Ok(kind) if kind.is_dir() => check_folder(&entry.path()),
+            Ok(kind) if !kind.is_file() && !kind.is_symlink() => Err(way_out(&entry.path())),
+            _ => Ok(()),
+        })
 }
 
 impl Mount {
@@ -33,79 +67,70 @@ impl Mount {
             target: target.to_owned(),
             is_read_only: false,
             stays_empty: false,
+            label: None,
         }
     }
 
-    /// Reads `[SOURCE:]TARGET[:FLAGS]`.
-    fn of_line(line: &str, around: &Surroundings) -> Result<Self, String> {
-        let parts: Vec<&str> = line.split(':').collect();
-        let (source, target, flags) = match parts[..] {
-            [target] => ("", target, ""),
-            [source, target] if target.starts_with('/') => (source, target, ""),
-            [target, flags] => ("", target, flags),
-            [source, target, flags] => (source, target, flags),
-            _ => return Err(format!("invalid volume `{line}`")),
-        };
-        let content = match source {
-            "" => Content::Anonymous,
-            path if path.starts_with(['.', '/', '~']) => Content::Path(around.path(path)),
-            name => Content::Volume(name.to_owned()),
-        };
-        let has = |flag| flags.split(',').any(|it| it == flag);
-        Ok(Self {
-            is_read_only: has("ro"),
-            stays_empty: has("nocopy"),
-            ..Self::new(content, target)
-        })
+    pub(super) fn path(&self) -> Option<&Path> {
+        match &self.content {
+            Content::Path(path) => Some(path),
+            _ => None,
+        }
     }
 
-    fn of_keys(mut keys: Keys, around: &Surroundings) -> Result<Self, String> {
+    /// A new label is a change, too: it can lock the user's own containers out.
+    pub(super) fn changes_source(&self) -> bool {
+        !self.is_read_only || self.label.is_some()
+    }
+
+    fn of_keys(mut keys: Keys) -> Result<Self, String> {
         let content = match (keys.text("type").as_deref(), keys.text("source")) {
             (Some("volume"), None) => Content::Anonymous,
             (Some("volume"), Some(name)) => Content::Volume(name),
-            (Some("bind"), Some(path)) => Content::Path(around.path(&path)),
+            (Some("bind"), Some(path)) => Content::Path(real(path.as_ref())),
             _ => return Err("expected the type `volume`, `bind` with a source, or `tmpfs`".into()),
         };
         let mut volume = keys.map("volume")?;
         let mount = Self {
             is_read_only: keys.text("read_only").as_deref() == Some("true"),
+            label: keys.map("bind")?.text("selinux"),
             stays_empty: volume.text("nocopy").as_deref() == Some("true"),
             ..Self::new(content, &keys.text("target").unwrap_or_default())
         };
         volume.finish(&["labels"])?;
-        keys.finish(&["bind", "consistency"]).map(|()| mount)
+        keys.finish(&["consistency"]).map(|()| mount)
     }
 
     fn check(self) -> Result<Self, String> {
         if !self.target.starts_with('/') {
             return Err(format!("the target `{}` is no absolute path", self.target));
         }
-        // Even through a read-only mount, a socket such as the engine's can change anything.
-        if let Content::Path(path) = &self.content
-            && path
-                .metadata()
-                .is_ok_and(|it| !it.is_file() && !it.is_dir())
-        {
-            return Err(format!(
-                "{} is a socket or a device, through which the test could reach beyond its containers; \
-                 use a Compose file without it",
-                path.display()
-            ));
+        if let Some(path) = self.path() {
+            match path.metadata() {
+                Ok(found) if !found.is_file() && !found.is_dir() => return Err(way_out(path)),
+                // In a copy of the folder around it, it could lead anywhere.
+                Err(_)
+                    if path
+                        .ancestors()
+                        .any(|it| it.is_symlink() || it.ends_with("..")) =>
+                {
+                    return Err(format!(
+                        "{} leads through a link or a folder that does not exist",
+                        path.display()
+                    ));
+                }
+                _ => {}
+            }
         }
         Ok(self)
     }
 }
 
 /// Takes the mounts of a service from its keys. Those in memory move to the key `tmpfs`. `top` is the whole file.
-pub(super) fn take(
-    keys: &mut Keys,
-    top: &Value,
-    around: &Surroundings,
-) -> Result<Vec<Mount>, String> {
+pub(super) fn take(keys: &mut Keys, top: &Value) -> Result<Vec<Mount>, String> {
     let (mut mounts, mut in_memory) = (Vec::new(), items(keys.take("tmpfs")));
     for item in items(keys.take("volumes")) {
         let mount = match item {
-            Value::String(line) => Mount::of_line(&line, around),
             item if item["type"] == "tmpfs" => {
                 let size = item["tmpfs"]
                     .get("size")
@@ -113,7 +138,7 @@ pub(super) fn take(
                 in_memory.push((text(&item["target"]) + &size.unwrap_or_default()).into());
                 continue;
             }
-            item => Keys::of(item).and_then(|keys| Mount::of_keys(keys, around)),
+            item => Keys::of(item).and_then(Mount::of_keys),
         };
         mounts.push(
             mount
@@ -133,7 +158,7 @@ pub(super) fn take(
             };
             let mount = Mount {
                 is_read_only: true,
-                ..Mount::new(Content::Path(around.path(&file)), &target)
+                ..Mount::new(Content::Path(real(file.as_ref())), &target)
             };
             mounts.push(mount.check().map_err(|why| format!("{key}: {why}"))?);
         }
