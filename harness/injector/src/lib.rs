@@ -16,6 +16,7 @@ mod relay;
 mod rules;
 mod server;
 mod triggers;
+mod xattrs;
 
 use std::net::IpAddr;
 use std::time::Duration;

@@ -23,6 +23,11 @@ pub(crate) fn is_killed(thread: i32) -> bool {
     is_pending(thread, "SigPnd:", libc::SIGKILL)
 }
 
+/// True if a thread's process has received SIGKILL, also while it exits.
+pub(crate) fn was_killed(thread: i32) -> bool {
+    is_pending(thread, "ShdPnd:", libc::SIGKILL)
+}
+
 /// True if a thread's process has received SIGSTOP, but no thread has acted on it.
 pub(crate) fn is_stop_pending(thread: i32) -> bool {
     is_pending(thread, "ShdPnd:", libc::SIGSTOP)

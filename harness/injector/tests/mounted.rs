@@ -224,3 +224,19 @@ fn a_write_that_has_failed_cannot_be_read() {
         assert!(is_gone, "{length} at {offset}");
     }
 }
+
+#[test]
+fn groups_and_special_bits_are_those_of_the_folder_below() {
+    let Some(disk) = Injector::start() else {
+        return;
+    };
+    let script = "mkdir shared plain; chgrp 77 shared; chmod 2777 shared; chmod 777 plain
+        setpriv --reuid 55 --regid 66 --clear-groups sh -ec '
+            mkdir shared/folder; touch shared/file plain/written plain/emptied; ln -s file shared/link
+            chmod 6755 plain/*; echo >>plain/written; : >plain/emptied'
+        chown -h 44 shared/link; stat -c '%n %a %u %g' */*";
+    let [ours, real] =
+        ["data", "real"].map(|it| disk.run(&format!("mkdir -p {it}; cd {it}; umask 22; {script}")));
+    assert!(real.contains("shared/folder 2755 55 77"), "{real}");
+    assert_eq!(ours, real);
+}

@@ -149,3 +149,49 @@ fn a_strict_power_cut_keeps_only_the_names_in_synced_folders() {
     let read = disk.run("cd data; test ! -e folder; ls; cat removed replaced");
     assert_eq!(read, "removed\nreplaced\n1\n2");
 }
+
+#[test]
+fn a_move_is_durable_once_either_folder_is_synced() {
+    for (synced, expected) in [("from", "new"), ("to", "new"), (".", "old")] {
+        let Some(disk) = Injector::start() else {
+            return;
+        };
+        disk.run(&format!(
+            "cd data; mkdir from to; echo old >to/file; sync . to to/file
+            echo new >from/file; sync from/file; mv from/file to; sync {synced}; rm to/file"
+        ));
+        disk.ask(&["cut-power", "lost", "1", "posix"]);
+        assert_eq!(disk.run("ls data/from; cat data/to/file"), expected);
+    }
+}
+
+#[test]
+fn a_sync_of_another_file_keeps_the_size_of_a_log_but_not_its_data() {
+    let Some(disk) = Injector::start() else {
+        return;
+    };
+    let write = "cd data; for name in allocated resized emptied synced; do echo old >$name; done; sync *
+        python3 -c 'from os import *
+allocated, resized, emptied, synced = files = [open(it, O_RDWR) for it in \"allocated resized emptied synced\".split()]
+posix_fallocate(allocated, 0, 8); ftruncate(resized, 8); ftruncate(emptied, 0); posix_fallocate(synced, 0, 8)
+for file in files: pwrite(file, b\"new!\", 4)
+fsync(synced); kill(getpid(), 9)' || :";
+    disk.run(write);
+    disk.ask(&["cut-power", "lost", "1", "keep-names"]);
+    let read = ["allocated", "resized", "emptied", "synced"]
+        .map(|it| fs::read_to_string(disk.path(it)).unwrap());
+    assert_eq!(read, ["old\n\0\0\0\0", "old\n\0\0\0\0", "", "old\nnew!"]);
+}
+
+#[test]
+fn writes_to_allocated_space_can_be_torn() {
+    let Some(disk) = Injector::start() else {
+        return;
+    };
+    disk.run("fallocate -l 1M data/log; yes | head -c 1M | dd of=data/log bs=64k conv=notrunc");
+    disk.ask(&["cut-power", "torn", "1", "keep-names"]);
+    let log = fs::read(disk.path("log")).unwrap();
+    let kept = log.iter().position(|it| *it == 0).expect("a part is lost");
+    assert!(kept > 0 && kept % 512 == 0, "{kept}");
+    assert!(log[kept..] == vec![0; (1 << 20) - kept]);
+}

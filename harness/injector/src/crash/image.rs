@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs::{self, File, Metadata, Permissions};
 use std::io::{self, BufRead, BufReader};
+use std::ops::Range;
 use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, PermissionsExt, lchown, symlink};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
@@ -14,6 +15,7 @@ use anyhow::{Context, Result};
 use rustix::fs::FallocateFlags;
 
 use super::{Access, Effect, Id, Kind, Recording, State, first_page};
+use crate::xattrs::{self, Xattrs};
 
 /// Writes that follow each other are joined up to this size.
 const JOINED_BYTES_MAX: usize = 1 << 20;
@@ -25,7 +27,7 @@ pub(super) struct Images {
     written: HashMap<PathBuf, (Contents, Stamp)>,
 }
 
-/// The writes and resizes of a file, by their positions in the recording, and whether the last one is cut short.
+/// The writes, resizes and allocations of a file, by their positions in the recording, and whether the last one is cut short.
 type Contents = (Vec<usize>, bool);
 
 /// What changes when a daemon changes a file. Its time of modification is one from the recording.
@@ -50,6 +52,7 @@ struct Tree<'a> {
     names: BTreeMap<Id, BTreeMap<&'a str, Id>>,
     files: HashMap<Id, (&'a Kind, Access)>,
     contents: HashMap<Id, Contents>,
+    xattrs: HashMap<Id, &'a Xattrs>,
 }
 
 impl<'a> Tree<'a> {
@@ -94,7 +97,9 @@ impl<'a> Tree<'a> {
                 self.link(from, replaced.filter(|_| *is_exchange));
                 self.link(to, Some(*file));
             }
-            Effect::Write { file, .. } | Effect::Resize { file, .. } => {
+            Effect::Write { file, .. }
+            | Effect::Resize { file, .. }
+            | Effect::Allocate { file, .. } => {
                 let contents = self.contents.entry(*file).or_default();
                 contents.0.push(at);
                 contents.1 = is_cut_short;
@@ -102,7 +107,15 @@ impl<'a> Tree<'a> {
             Effect::Access { file, access } => {
                 self.files.entry(*file).and_modify(|it| it.1 = *access);
             }
-            Effect::Sync { .. } | Effect::SyncAll | Effect::Nothing => {}
+            Effect::CreateUnnamed { file, access } => {
+                _ = self.files.insert(*file, (&Kind::File, *access))
+            }
+            Effect::Xattrs { file, all } => _ = self.xattrs.insert(*file, all),
+            Effect::Touch { .. }
+            | Effect::Close { .. }
+            | Effect::Sync { .. }
+            | Effect::SyncAll
+            | Effect::Nothing => {}
         }
     }
 }
@@ -145,6 +158,13 @@ impl Images {
 
     fn write(&self, path: &Path, (changes, is_cut_short): &Contents) -> io::Result<File> {
         let file = File::create_new(path)?;
+        let clear = |bytes: Range<u64>, length: u64| {
+            let hole = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+            match bytes.end.min(length).saturating_sub(bytes.start) {
+                0 => Ok(()),
+                count => rustix::fs::fallocate(&file, hole, bytes.start, count),
+            }
+        };
         // Data that has yet to be written, and its offset.
         let (mut joined, mut start, mut length) = (Vec::new(), 0, 0);
         for at in changes {
@@ -168,10 +188,11 @@ impl Images {
                     file.set_len(*new)?;
                     length = *new;
                 }
-                Effect::Write { is_zeros: true, .. } if bytes.start < length.min(bytes.end) => {
-                    let hole = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
-                    rustix::fs::fallocate(&file, hole, bytes.start, bytes.end - bytes.start)?;
+                Effect::Allocate { allocation, .. } => {
+                    clear(allocation.cleared(), length)?;
+                    length = length.max(allocation.length_min);
                 }
+                Effect::Write { is_zeros: true, .. } => clear(bytes.clone(), length)?,
                 Effect::Write {
                     is_zeros: false, ..
                 } => {
@@ -191,7 +212,19 @@ impl Images {
 }
 
 impl Pass<'_> {
+    fn set_xattrs(&self, file: Id, path: &Path) -> io::Result<()> {
+        xattrs::replace(
+            path,
+            self.tree
+                .xattrs
+                .get(&file)
+                .copied()
+                .unwrap_or(&Xattrs::new()),
+        )
+    }
+
     fn folder(&mut self, id: Id, path: &Path) -> io::Result<()> {
+        self.set_xattrs(id, path)?;
         let (tree, mut present) = (self.tree, BTreeSet::new());
         let (no_names, no_contents) = (BTreeMap::new(), Contents::default());
         let names = tree.names.get(&id).unwrap_or(&no_names);
@@ -242,6 +275,7 @@ impl Pass<'_> {
             if **kind == Kind::Folder {
                 self.folder(*file, &path)?;
             } else if **kind == Kind::File {
+                self.set_xattrs(*file, &path)?;
                 let stamp = stamp(&fs::metadata(&path)?);
                 self.written.insert(path, (contents(file).clone(), stamp));
             }

@@ -5,9 +5,12 @@
 //! daemon on the result.
 
 mod image;
+mod journal;
+mod ranges;
 mod rebuilder;
 mod survival;
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use anyhow::{Context, Result};
@@ -15,6 +18,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::Call;
 pub(crate) use image::compare;
+pub(crate) use journal::{Event, Journal, Named, Pending, Slot};
+pub(crate) use ranges::Ranges;
 pub(crate) use rebuilder::serve;
 pub use rebuilder::{Launch, Request, Status};
 pub use survival::{Cut, Survival};
@@ -60,6 +65,11 @@ pub enum Effect {
         kind: Kind,
         access: Access,
     },
+    /// A new file without a name, from `O_TMPFILE`.
+    CreateUnnamed {
+        file: Id,
+        access: Access,
+    },
     Link {
         name: Name,
         file: Id,
@@ -86,16 +96,67 @@ pub enum Effect {
         file: Id,
         length: u64,
     },
+    Allocate {
+        file: Id,
+        allocation: Allocation,
+    },
     Access {
         file: Id,
         access: Access,
     },
+    /// The extended attributes that a file has now.
+    Xattrs {
+        file: Id,
+        all: BTreeMap<String, Vec<u8>>,
+    },
+    /// A file's times were set. They are not rebuilt.
+    Touch {
+        file: Id,
+    },
+    /// A file is closed after it was emptied.
+    Close {
+        file: Id,
+    },
     Sync {
         file: Id,
+        /// True for `fdatasync`.
+        #[serde(default)]
+        is_data_only: bool,
     },
     SyncAll,
     /// The call has failed, or had nothing to do.
     Nothing,
+}
+
+/// A call of `fallocate`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Allocation {
+    pub bytes: Range<u64>,
+    pub space: Space,
+    /// The file has at least this length on the disk afterwards.
+    pub length_min: u64,
+}
+
+/// What an [`Allocation`] makes of its bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Space {
+    /// They keep their contents.
+    Reserved,
+    Zeroed,
+    /// They become a hole.
+    Freed,
+}
+
+impl Allocation {
+    /// The bytes that become zeros.
+    pub(crate) fn cleared(&self) -> Range<u64> {
+        if self.space == Space::Reserved {
+            0..0
+        } else {
+            self.bytes.clone()
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -151,15 +212,6 @@ impl Effect {
         }
     }
 
-    pub(crate) fn zeros(file: Id, bytes: &Range<u64>) -> Effect {
-        Effect::Write {
-            file,
-            bytes: bytes.clone(),
-            is_zeros: true,
-            is_mapped: false,
-        }
-    }
-
     /// The size of the data that follows it in a recording.
     pub(crate) fn stored_bytes(&self) -> usize {
         match self {
@@ -174,10 +226,18 @@ impl Effect {
 
     /// True if the folders look different afterwards.
     pub fn is_visible(&self) -> bool {
-        !matches!(
-            self,
-            Effect::Sync { .. } | Effect::SyncAll | Effect::Nothing
-        )
+        match self {
+            Effect::Allocate { allocation, .. } => {
+                allocation.length_min > 0 || allocation.space != Space::Reserved
+            }
+            Effect::CreateUnnamed { .. }
+            | Effect::Touch { .. }
+            | Effect::Close { .. }
+            | Effect::Sync { .. }
+            | Effect::SyncAll
+            | Effect::Nothing => false,
+            _ => true,
+        }
     }
 
     /// True for a write that a kill can cut short.

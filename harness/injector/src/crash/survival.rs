@@ -1,17 +1,16 @@
-//! Which changes outlast a crash. The ledgers of the file system follow the same rules, and a test
-//! compares both with a real ext4.
+//! Which changes of a recording outlast a crash, by the rules of the [`Journal`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Effect, Id, Kind, Recording};
+use super::journal::{Event, Journal, Named, Pending, Slot};
+use super::{Effect, Id, Kind, Name, Recording};
 
 /// What a power cut loses.
 ///
 /// On ext4, a file loses the data that was written since its last sync. Changes of names and sizes go
-/// through the journal in order, and any sync commits the journal. A file that was resized, or renamed over
-/// another, takes its data along.
+/// through the journal in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Cut {
     /// Only what POSIX promises: a sync keeps the data of its file, or the names in its folder.
@@ -36,48 +35,126 @@ impl Survival {
     }
 }
 
-/// The changes that are not durable yet.
+/// The changes so far, by their positions in the recording.
 #[derive(Default)]
-struct Pending {
+struct Positions {
     since: Vec<usize>,
-    /// Each with the folders that it is in, or that it removes.
-    names: Vec<(usize, [Id; 2])>,
-    data: BTreeMap<Id, Vec<usize>>,
-    /// The files whose data goes with the next commit.
-    flushed: BTreeSet<Id>,
+    /// For each file, the changes that wait for its sync.
+    cached: BTreeMap<Id, Vec<usize>>,
+    /// For each file, the changes that a commit keeps.
+    journaled: BTreeMap<Id, Vec<usize>>,
 }
 
-impl Pending {
-    fn keep(&mut self, changes: impl IntoIterator<Item = usize>) {
-        let now = self.since.len();
-        for change in changes {
-            self.since[change] = now;
+impl Positions {
+    fn keep(&mut self, change: usize) {
+        self.since[change] = self.since.len();
+    }
+}
+
+impl Pending for Positions {
+    type File = Id;
+    type Name = usize;
+
+    fn keep_name(&mut self, change: usize) {
+        self.keep(change);
+    }
+
+    fn keep_file(&mut self, file: Id) {
+        self.flush(file);
+        self.commit(file);
+    }
+
+    fn flush(&mut self, file: Id) {
+        let writes = self.cached.remove(&file).unwrap_or_default();
+        self.journaled.entry(file).or_default().extend(writes);
+    }
+
+    fn commit(&mut self, file: Id) {
+        for change in self.journaled.remove(&file).unwrap_or_default() {
+            self.keep(change);
         }
     }
+}
 
-    fn keep_data(&mut self, file: Id) {
-        let changes = self.data.remove(&file);
-        self.keep(changes.into_iter().flatten());
-    }
+/// Tells a journal the changes of a recording.
+struct Playback<'a> {
+    journal: Journal<Positions>,
+    names: BTreeMap<&'a Name, Id>,
+    folders: BTreeSet<Id>,
+}
 
-    fn commit(&mut self) {
-        let names = std::mem::take(&mut self.names);
-        self.keep(names.into_iter().map(|(change, _)| change));
-        for file in self.flushed.clone() {
-            self.keep_data(file);
-        }
-    }
-
-    /// A move between two folders is atomic, so the earlier changes in the other folder go with it.
-    fn keep_folder(&mut self, folder: Id) {
-        let mut synced = BTreeSet::from([folder]);
-        for at in (0..self.names.len()).rev() {
-            if self.names[at].1.iter().any(|it| synced.contains(it)) {
-                let (change, folders) = self.names.remove(at);
-                synced.extend(folders);
-                self.keep([change]);
+impl<'a> Playback<'a> {
+    fn apply(&mut self, at: usize, effect: &'a Effect) {
+        self.journal.pending.since.push(usize::MAX);
+        let (file, event) = match effect {
+            Effect::Create {
+                name, file, kind, ..
+            } => {
+                self.folders
+                    .extend((*kind == Kind::Folder).then_some(*file));
+                self.journal.change_file(*file, Event::Create);
+                return self.link(at, [(name, Some(*file))]);
             }
+            Effect::Link { name, file } => return self.link(at, [(name, Some(*file))]),
+            Effect::Remove { name } => return self.link(at, [(name, None)]),
+            Effect::Rename {
+                from,
+                to,
+                file,
+                replaced,
+                is_exchange,
+            } => {
+                let left = replaced.filter(|_| *is_exchange);
+                return self.link(at, [(from, left), (to, Some(*file))]);
+            }
+            Effect::SyncAll => return self.journal.sync_all(),
+            Effect::Nothing => return self.journal.pending.keep(at),
+            Effect::CreateUnnamed { file, .. } => (*file, Event::Create),
+            Effect::Write { file, bytes, .. } => (*file, Event::Write(bytes)),
+            Effect::Resize { file, length } => (*file, Event::Resize(*length)),
+            Effect::Allocate { file, allocation } => (*file, Event::Allocate(allocation)),
+            Effect::Access { file, .. } | Effect::Xattrs { file, .. } | Effect::Touch { file } => {
+                (*file, Event::Touch)
+            }
+            Effect::Close { file } => (*file, Event::Close),
+            &Effect::Sync { file, is_data_only } => {
+                let is_folder = self.folders.contains(&file);
+                (
+                    file,
+                    Event::Sync {
+                        is_folder,
+                        is_data_only,
+                    },
+                )
+            }
+        };
+        let pending = &mut self.journal.pending;
+        match event {
+            Event::Write(_) => pending.cached.entry(file).or_default().push(at),
+            Event::Resize(_) | Event::Allocate(_) => {
+                pending.journaled.entry(file).or_default().push(at)
+            }
+            _ => pending.keep(at),
         }
+        self.journal.change_file(file, event);
+    }
+
+    /// Lets names lead to other files, or to none.
+    fn link<const N: usize>(&mut self, at: usize, names: [(&'a Name, Option<Id>); N]) {
+        let named = |file| Named {
+            file,
+            is_folder: self.folders.contains(&file),
+        };
+        let slots = names.map(|(name, new)| {
+            let old = self.names.remove(name);
+            self.names.extend(new.map(|file| (name, file)));
+            Slot {
+                folder: name.0,
+                old: old.map(named),
+                new: new.map(named),
+            }
+        });
+        self.journal.change_names(at, &slots);
     }
 }
 
@@ -87,62 +164,24 @@ impl Recording {
         let Some(cut) = cut else {
             return Survival((1..=self.changes.len()).collect());
         };
-        let (mut pending, mut folders) = (Pending::default(), BTreeMap::new());
+        let mut playback = Playback {
+            journal: Journal::new(Positions::default(), cut.is_strict),
+            names: BTreeMap::new(),
+            folders: (0..self.folders.len()).collect(),
+        };
+        let mounted = self
+            .changes
+            .iter()
+            .position(|it| it.effect == Effect::SyncAll);
         for (at, change) in self.changes.iter().enumerate() {
-            pending.since.push(usize::MAX);
-            let (mut flushed, mut commits) = (None, false);
-            match &change.effect {
-                Effect::Create {
-                    name, file, kind, ..
-                } => {
-                    folders.extend((*kind == Kind::Folder).then_some((name, *file)));
-                    pending.names.push((at, [name.0; 2]));
-                }
-                Effect::Link { name, .. } => pending.names.push((at, [name.0; 2])),
-                Effect::Remove { name } => {
-                    let removed = folders.remove(name).unwrap_or(name.0);
-                    pending.names.push((at, [name.0, removed]));
-                }
-                Effect::Rename {
-                    from,
-                    to,
-                    file,
-                    replaced,
-                    is_exchange,
-                } => {
-                    let (moved, removed) = (folders.remove(from), folders.remove(to));
-                    folders.extend(moved.map(|it| (to, it)));
-                    folders.extend(removed.filter(|_| *is_exchange).map(|it| (from, it)));
-                    pending.names.push((at, [from.0, removed.unwrap_or(to.0)]));
-                    flushed = replaced.and(Some(*file));
-                    // Moves of folders that are kept out of order could form a loop.
-                    let may_loop = cut.is_strict && from.0 != to.0 && moved.is_some();
-                    commits = *is_exchange || may_loop;
-                }
-                Effect::Write { file, .. } => pending.data.entry(*file).or_default().push(at),
-                Effect::Resize { file, .. } => {
-                    pending.data.entry(*file).or_default().push(at);
-                    flushed = Some(*file);
-                }
-                Effect::Sync { file } => {
-                    pending.keep_data(*file);
-                    pending.keep_folder(*file);
-                    commits = !cut.is_strict;
-                }
-                Effect::SyncAll => {
-                    pending.flushed.extend(pending.data.keys());
-                    commits = true;
-                }
-                Effect::Access { .. } | Effect::Nothing => pending.keep([at]),
-            }
-            pending.flushed.extend(flushed.filter(|_| !cut.is_strict));
-            if commits || cut.keeps_names {
-                pending.commit();
-            }
-            if commits {
-                pending.flushed.clear();
+            playback.apply(at, &change.effect);
+            if Some(at) == mounted {
+                // The changes so far only describe the first contents, whose layout is unknown.
+                playback.journal = Journal::new(playback.journal.pending, cut.is_strict);
+            } else if cut.keeps_names {
+                playback.journal.commit();
             }
         }
-        Survival(pending.since)
+        Survival(playback.journal.pending.since)
     }
 }

@@ -6,15 +6,16 @@ use std::os::fd::OwnedFd;
 use std::os::unix::fs::{FileExt, MetadataExt};
 
 use fuser::{FileAttr, INodeNo, Owner};
-use rustix::fs::{AtFlags, CWD, FallocateFlags, RenameFlags};
+use rustix::fs::{AtFlags, CWD, FallocateFlags, Mode, OFlags, RenameFlags};
 
-use super::files::{Disk, Result, ids};
+use super::attributes::hand_over;
+use super::files::{Disk, Result, errno};
 use super::ledger::Ledgers;
 use super::names::{Change, Entry};
 use super::recorder::{Recorder, access};
-use super::{name, path};
-use crate::Call;
-use crate::crash::{Effect, is_rest};
+use super::{Emptied, name, path};
+use crate::crash::{Allocation, Effect, Event, Space, is_rest};
+use crate::{Call, processes};
 
 /// How a write has reached the file system.
 #[derive(Clone, Copy)]
@@ -28,7 +29,7 @@ pub(super) struct Writing {
 
 impl Disk {
     /// Applies a change. One that fails is recorded too, because triggers count it.
-    fn change<T>(
+    pub(super) fn change<T>(
         &self,
         (call, data): (Option<Call>, &[u8]),
         paths: impl FnOnce() -> Vec<String>,
@@ -55,15 +56,14 @@ impl Disk {
         owner: Owner,
         make: impl FnOnce(&OwnedFd) -> rustix::io::Result<T>,
     ) -> Result<(FileAttr, T)> {
-        let (uid, gid) = ids(Some(owner.uid), Some(owner.gid));
         let created = self.change(
             (Some(Call::Create), &[]),
             || vec![entry.full_name()],
             |ledgers| {
-                let describe = |_| Change::Created(entry.clone());
-                let result = ledgers.change_names(describe, None, || make(&entry.folder))?;
-                let flags = AtFlags::SYMLINK_NOFOLLOW;
-                rustix::fs::chownat(&*entry.folder, &entry.name, uid, gid, flags)?;
+                let change = Change::Created(entry.clone());
+                let result = ledgers.change_names(&change, || make(&entry.folder))?;
+                ledgers.create((entry.parent.0, entry.metadata()?.ino()));
+                hand_over(&*entry.open()?, &entry.folder, owner)?;
                 Ok(result)
             },
             |it| {
@@ -77,13 +77,44 @@ impl Disk {
         Ok((self.find(INodeNo(entry.parent.1), &entry.name)?, created))
     }
 
+    /// Creates a file without a name, and adds a reference.
+    pub(super) fn create_unnamed(
+        &self,
+        parent: INodeNo,
+        owner: Owner,
+        flags: OFlags,
+        mode: Mode,
+    ) -> Result<(FileAttr, OwnedFd)> {
+        let folder = self.file(parent)?;
+        let file =
+            rustix::fs::openat(&*folder, ".", flags | OFlags::TMPFILE, mode).map_err(errno)?;
+        hand_over(&file, &folder, owner)?;
+        let metadata = std::fs::metadata(path(&file))?;
+        let inode = self.inode(INodeNo(metadata.ino()));
+        self.change(
+            (None, &[]),
+            Vec::new,
+            |ledgers| {
+                ledgers.create(inode);
+                Ok(())
+            },
+            |it| {
+                Ok(Effect::CreateUnnamed {
+                    file: it.new_id(inode),
+                    access: access(&metadata),
+                })
+            },
+        )?;
+        Ok((self.refer_to(file.try_clone()?)?, file))
+    }
+
     pub(super) fn add_link(&self, number: INodeNo, entry: &Entry) -> Result<FileAttr> {
         let (file, follow) = (self.file(number)?, AtFlags::SYMLINK_FOLLOW);
         let link = || rustix::fs::linkat(CWD, path(&file), &*entry.folder, &entry.name, follow);
         self.change(
             (Some(Call::Create), &[]),
             || vec![entry.full_name()],
-            |ledgers| ledgers.change_names(|_| Change::Created(entry.clone()), None, link),
+            |ledgers| ledgers.change_names(&Change::Created(entry.clone()), link),
             |it| {
                 let (name, file) = (
                     it.name(entry.parent, &entry.name),
@@ -100,7 +131,7 @@ impl Disk {
         self.change(
             (Some(Call::Remove), &[]),
             || vec![entry.full_name()],
-            |ledgers| ledgers.change_names(|_| Change::removal(entry.clone()), None, remove),
+            |ledgers| ledgers.change_names(&Change::Removed(entry.clone(), entry.open()?), remove),
             |it| {
                 let name = it.name(entry.parent, &entry.name);
                 Ok(Effect::Remove { name })
@@ -111,19 +142,14 @@ impl Disk {
     pub(super) fn move_entry(&self, from: &Entry, to: &Entry, flags: RenameFlags) -> Result<()> {
         let inode = |entry: &Entry| Ok::<_, io::Error>((entry.parent.0, entry.metadata()?.ino()));
         let (moved, replaced) = (inode(from)?, inode(to).ok());
-        let describe = |is_in_order| {
-            if (flags - RenameFlags::NOREPLACE).is_empty() {
-                Change::rename(from.clone(), to.clone(), is_in_order)
-            } else {
-                Change::Irreversible
-            }
-        };
         let rename =
             || rustix::fs::renameat_with(&*from.folder, &from.name, &*to.folder, &to.name, flags);
         self.change(
             (Some(Call::Rename), &[]),
             || vec![from.full_name(), to.full_name()],
-            |ledgers| ledgers.change_names(describe, replaced.and(Some(moved)), rename),
+            |ledgers| {
+                ledgers.change_names(&Change::rename(from.clone(), to.clone(), flags)?, rename)
+            },
             |it| {
                 Ok(Effect::Rename {
                     from: it.name(from.parent, &from.name),
@@ -148,14 +174,16 @@ impl Disk {
             (Some(Call::Write), data),
             || vec![name(file)],
             |ledgers| {
-                ledgers.write(inode, file, &(offset..offset + data.len() as u64))?;
-                file.write_all_at(data, offset)
+                let bytes = offset..offset + data.len() as u64;
+                ledgers.change_contents(inode, file, Event::Write(&bytes), || {
+                    file.write_all_at(data, offset)
+                })
             },
             |it| Ok(Effect::write(it.id(inode), offset, data, how.is_mapped)),
         )?;
         self.books.lock().last_write = Some((inode, offset..offset + data.len() as u64));
         if how.is_durable {
-            self.keep(None, number, file)?;
+            self.keep(None, number, file, false)?;
         }
         Ok(())
     }
@@ -167,14 +195,19 @@ impl Disk {
             .is_some_and(|(inode, bytes)| *inode == self.inode(number) && is_rest(bytes, offset))
     }
 
-    pub(super) fn truncate(&self, number: INodeNo, file: &File, length: u64) -> Result<()> {
+    pub(super) fn truncate(
+        &self,
+        thread: i32,
+        number: INodeNo,
+        file: &File,
+        length: u64,
+    ) -> Result<()> {
         let inode = self.inode(number);
         self.change(
             (Some(Call::Truncate), &[]),
             || vec![name(file)],
             |ledgers| {
-                ledgers.resize(inode, file, length)?;
-                file.set_len(length)
+                ledgers.change_contents(inode, file, Event::Resize(length), || file.set_len(length))
             },
             |it| {
                 Ok(Effect::Resize {
@@ -182,7 +215,38 @@ impl Disk {
                     length,
                 })
             },
-        )
+        )?;
+        if length == 0 {
+            let emptied = Emptied {
+                process: processes::process_of(thread),
+                is_closed: false,
+            };
+            self.books.lock().emptied.insert(inode, emptied);
+        }
+        Ok(())
+    }
+
+    /// Notes that a file is opened. See [`Emptied`].
+    pub(super) fn opened(&self, number: INodeNo) {
+        let (inode, emptied) = (self.inode(number), &mut self.books.lock().emptied);
+        if emptied.get(&inode).is_some_and(|it| it.is_closed) {
+            emptied.remove(&inode);
+        }
+    }
+
+    /// Notes that a thread closes a file. The kill with which a power cut begins must not save any data.
+    pub(super) fn closed(&self, thread: i32, number: INodeNo) {
+        let (inode, books) = (self.inode(number), &mut *self.books.lock());
+        if let Some(emptied) = books.emptied.get_mut(&inode)
+            && emptied.process == processes::process_of(thread)
+            && !processes::was_killed(thread)
+        {
+            emptied.is_closed = true;
+            books.ledgers.note(inode, Event::Close);
+            if let Some(it) = &mut books.recorder {
+                it.record(None, Vec::new(), Effect::Close { file: it.id(inode) }, &[]);
+            }
+        }
     }
 
     pub(super) fn allocate(
@@ -192,66 +256,69 @@ impl Disk {
         mode: FallocateFlags,
         bytes: std::ops::Range<u64>,
     ) -> Result<()> {
-        let (inode, before) = (self.inode(number), file.metadata()?.len());
-        let keeps_size = mode.contains(FallocateFlags::KEEP_SIZE);
-        let length = if keeps_size {
-            before
+        let (inode, offset, length) = (self.inode(number), bytes.start, bytes.end - bytes.start);
+        // The kernel passes no other modes to FUSE.
+        let space = if mode.contains(FallocateFlags::PUNCH_HOLE) {
+            Space::Freed
+        } else if mode.contains(FallocateFlags::ZERO_RANGE) {
+            Space::Zeroed
         } else {
-            before.max(bytes.end)
+            Space::Reserved
         };
-        let clears = mode.intersects(FallocateFlags::PUNCH_HOLE | FallocateFlags::ZERO_RANGE);
-        let zeroed = bytes.start.min(length)..bytes.end.min(length);
+        let size = file.metadata()?.len();
+        let length_min = if !mode.contains(FallocateFlags::KEEP_SIZE) {
+            bytes.end
+        } else if space != Space::Reserved && offset < size {
+            // The unsynced writes that it drops can no longer extend the file, so ext4 does that now.
+            bytes.end.min(size)
+        } else {
+            0
+        };
+        let allocation = Allocation {
+            bytes,
+            space,
+            length_min,
+        };
+        let allocate = || Ok(rustix::fs::fallocate(file, mode, offset, length)?);
         self.change(
             (Some(Call::Write), &[]),
             || vec![name(file)],
-            |ledgers| {
-                if clears {
-                    ledgers.write(inode, file, &zeroed)?;
-                } else if length > before {
-                    ledgers.resize(inode, file, length)?;
-                }
-                Ok(rustix::fs::fallocate(
-                    file,
-                    mode,
-                    bytes.start,
-                    bytes.end - bytes.start,
-                )?)
-            },
+            |ledgers| ledgers.change_contents(inode, file, Event::Allocate(&allocation), allocate),
             |it| {
-                Ok(match it.id(inode) {
-                    file if clears => Effect::zeros(file, &zeroed),
-                    file if length > before => Effect::Resize { file, length },
-                    _ => Effect::Nothing,
+                Ok(Effect::Allocate {
+                    file: it.id(inode),
+                    allocation: allocation.clone(),
                 })
             },
         )
     }
 
     /// Makes a file or a folder durable.
-    pub(super) fn keep(&self, call: Option<Call>, number: INodeNo, file: &File) -> Result<()> {
-        let inode = self.inode(number);
+    pub(super) fn keep(
+        &self,
+        call: Option<Call>,
+        number: INodeNo,
+        file: &File,
+        is_data_only: bool,
+    ) -> Result<()> {
+        let (inode, is_folder) = (self.inode(number), file.metadata()?.is_dir());
         self.change(
             (call, &[]),
             || vec![name(file)],
             |ledgers| {
-                ledgers.sync(inode);
+                ledgers.note(
+                    inode,
+                    Event::Sync {
+                        is_folder,
+                        is_data_only,
+                    },
+                );
                 Ok(())
             },
-            |it| Ok(Effect::Sync { file: it.id(inode) }),
-        )
-    }
-
-    /// Records a file's new mode or owner. No power cut undoes them.
-    pub(super) fn note_access(&self, number: INodeNo, file: &OwnedFd) -> Result<()> {
-        self.change(
-            (None, &[]),
-            Vec::new,
-            |_| Ok(()),
             |it| {
-                let access = access(&std::fs::metadata(path(file))?);
-                Ok(Effect::Access {
-                    file: it.id(self.inode(number)),
-                    access,
+                Ok(Effect::Sync {
+                    file: it.id(inode),
+                    is_data_only,
                 })
             },
         )

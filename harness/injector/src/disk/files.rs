@@ -152,7 +152,11 @@ impl Disk {
     pub(super) fn find(&self, parent: INodeNo, name: &OsStr) -> Result<FileAttr> {
         let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let found = rustix::fs::openat(&*self.file(parent)?, name, flags, Mode::empty());
-        let found = found.map_err(errno)?;
+        self.refer_to(found.map_err(errno)?)
+    }
+
+    /// Adds a reference to a file.
+    pub(super) fn refer_to(&self, found: OwnedFd) -> Result<FileAttr> {
         let attributes = self.attributes(&found)?;
         let mut open = self.open();
         let known = open.files.entry(attributes.ino.0).or_insert_with(|| Known {

@@ -6,42 +6,32 @@ use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::SystemTime;
 
 use crate::crash::first_page;
 use crate::{Call, Source};
 use fuser::{
-    BsdFileFlags, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation,
-    INodeNo, LockOwner, OpenFlags, Owner, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory,
-    ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, Request, TimeOrNow, WriteFlags,
+    BsdFileFlags, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, INodeNo,
+    InitFlags, KernelConfig, LockOwner, OpenFlags, Owner, ReplyAttr, ReplyCreate, ReplyData,
+    ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr,
+    Request, TimeOrNow, WriteFlags,
 };
-use rustix::fs::{
-    AtFlags, CWD, Dir, FallocateFlags, Mode, OFlags, RenameFlags, Timespec, Timestamps, UTIME_NOW,
-    UTIME_OMIT,
-};
+use rustix::fs::{AtFlags, Dir, FallocateFlags, Mode, OFlags, RenameFlags};
 
+use super::attributes::answer_xattr;
 use super::changes::Writing;
-use super::files::{Disk, Handle, Result, backing_flags, errno, ids, kind};
+use super::files::{Disk, Handle, Result, backing_flags, errno, kind};
 use super::gate::{Caller, Execute};
-use super::passage::{CACHE_TIMEOUT, answer, answer_attributes, answer_entry};
-use super::{ROOT, name, path};
-
-fn timespec(time: Option<TimeOrNow>) -> Timespec {
-    let (seconds, nanos) = match time {
-        None => (0, UTIME_OMIT),
-        Some(TimeOrNow::Now) => (0, UTIME_NOW),
-        Some(TimeOrNow::SpecificTime(time)) => {
-            let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
-            (since.as_secs().cast_signed(), since.subsec_nanos().into())
-        }
-    };
-    Timespec {
-        tv_sec: seconds,
-        tv_nsec: nanos,
-    }
-}
+use super::passage::{answer, answer_attributes, answer_entry};
+use super::{ROOT, name};
 
 impl Filesystem for Disk {
+    fn init(&mut self, _: &Request, config: &mut KernelConfig) -> std::io::Result<()> {
+        // Without this, as before Linux 5.11, each write first asks for an extended attribute.
+        let _ = config.add_capabilities(InitFlags::FUSE_HANDLE_KILLPRIV_V2);
+        Ok(())
+    }
+
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
         answer_entry(reply, self.find(parent, name));
     }
@@ -55,6 +45,7 @@ impl Filesystem for Disk {
                 if rustix::fs::fstat(&*known.file).is_ok_and(|stat| stat.st_nlink == 0) {
                     self.books.lock().ledgers.forget(self.inode(number));
                 }
+                self.books.lock().emptied.remove(&self.inode(number));
                 open.files.remove(&number.0);
             }
         }
@@ -80,32 +71,22 @@ impl Filesystem for Disk {
         _: Option<SystemTime>,
         _: Option<SystemTime>,
         _: Option<BsdFileFlags>,
-        _: bool,
+        drops_privileges: bool,
         reply: ReplyAttr,
     ) {
         let change = move |disk: &Disk| -> Result<FileAttr> {
-            let file = disk.file(number)?;
-            if let Some(mode) = mode {
-                rustix::fs::chmod(path(&file), Mode::from_raw_mode(mode)).map_err(errno)?;
-            }
-            if uid.is_some() || gid.is_some() {
-                let (uid, gid) = ids(uid, gid);
-                let flags = AtFlags::EMPTY_PATH;
-                rustix::fs::chownat(&*file, "", uid, gid, flags).map_err(errno)?;
+            if drops_privileges {
+                disk.drop_privileges(number)?;
             }
             if mode.is_some() || uid.is_some() || gid.is_some() {
-                disk.note_access(number, &file)?;
+                disk.set_access(number, mode, uid, gid)?;
             }
             if atime.is_some() || mtime.is_some() {
-                let times = Timestamps {
-                    last_access: timespec(atime),
-                    last_modification: timespec(mtime),
-                };
-                let flags = AtFlags::empty();
-                rustix::fs::utimensat(CWD, path(&file), &times, flags).map_err(errno)?;
+                disk.set_times(number, atime, mtime)?;
             }
-            disk.attributes(&file)
+            disk.attributes(&*disk.file(number)?)
         };
+        let thread = request.pid().cast_signed();
         let Some(size) = size else {
             return answer_attributes(reply, change(self));
         };
@@ -114,10 +95,36 @@ impl Filesystem for Disk {
             (request, Call::Truncate),
             file.map(Arc::new),
             move |disk, passed| {
-                let truncated = passed.and_then(|(file, _)| disk.truncate(number, file, size));
+                let truncated =
+                    passed.and_then(|(file, _)| disk.truncate(thread, number, file, size));
                 answer_attributes(reply, truncated.and_then(|()| change(disk)));
             },
         );
+    }
+
+    fn getxattr(&self, _: &Request, number: INodeNo, name: &OsStr, size: u32, reply: ReplyXattr) {
+        answer_xattr(reply, size, self.xattr(number, name));
+    }
+
+    fn listxattr(&self, _: &Request, number: INodeNo, size: u32, reply: ReplyXattr) {
+        answer_xattr(reply, size, self.xattr_names(number));
+    }
+
+    fn setxattr(
+        &self,
+        _: &Request,
+        number: INodeNo,
+        name: &OsStr,
+        value: &[u8],
+        flags: i32,
+        _: u32,
+        reply: ReplyEmpty,
+    ) {
+        answer(reply, self.set_xattr(number, name, Some((value, flags))));
+    }
+
+    fn removexattr(&self, _: &Request, number: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        answer(reply, self.set_xattr(number, name, None));
     }
 
     fn readlink(&self, _: &Request, number: INodeNo, reply: ReplyData) {
@@ -232,7 +239,13 @@ impl Filesystem for Disk {
         match self.open_content(number, flags.0) {
             Ok(file) => {
                 let handle = self.add(Handle::File(Arc::new(file)));
-                reply.opened(handle, FopenFlags::FOPEN_KEEP_CACHE);
+                self.opened(number);
+                let mut how = FopenFlags::FOPEN_KEEP_CACHE;
+                how.set(
+                    FopenFlags::FOPEN_NOFLUSH,
+                    flags.0 & libc::O_ACCMODE == libc::O_RDONLY,
+                );
+                reply.opened(handle, how);
             }
             Err(error) => reply.error(error),
         }
@@ -263,16 +276,24 @@ impl Filesystem for Disk {
                         |folder: &OwnedFd| rustix::fs::openat(folder, &it[0].name, flags, mode);
                     disk.create_with(&it[0], owner, open)
                 });
-                match created {
-                    Ok((attributes, file)) => {
-                        let handle = disk.add(Handle::File(Arc::new(file.into())));
-                        let flags = FopenFlags::FOPEN_KEEP_CACHE;
-                        reply.created(&CACHE_TIMEOUT, &attributes, Generation(0), handle, flags);
-                    }
-                    Err(error) => reply.error(error),
-                }
+                disk.answer_created(reply, created);
             },
         );
+    }
+
+    fn tmpfile(
+        &self,
+        _: &Request,
+        parent: INodeNo,
+        mode: u32,
+        _: u32,
+        flags: i32,
+        _: bool,
+        owner: Owner,
+        reply: ReplyCreate,
+    ) {
+        let (flags, mode) = (backing_flags(flags), Mode::from_raw_mode(mode));
+        self.answer_created(reply, self.create_unnamed(parent, owner, flags, mode));
     }
 
     fn read(
@@ -327,6 +348,11 @@ impl Filesystem for Disk {
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
+        if write_flags.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID)
+            && let Err(error) = self.drop_privileges(number)
+        {
+            return reply.error(error);
+        }
         let (file, content) = (self.content(handle), content.to_vec());
         let how = Writing {
             offset,
@@ -365,9 +391,16 @@ impl Filesystem for Disk {
         });
     }
 
-    fn flush(&self, _: &Request, _: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {
-        // The kernel then stops sending this request on each close.
-        reply.error(Errno::ENOSYS);
+    fn flush(
+        &self,
+        request: &Request,
+        number: INodeNo,
+        _: FileHandle,
+        _: LockOwner,
+        reply: ReplyEmpty,
+    ) {
+        self.closed(request.pid().cast_signed(), number);
+        reply.ok();
     }
 
     fn release(

@@ -1,17 +1,10 @@
-//! The changes that a power cut would undo, by the rules of [`Cut`].
+//! The changes that a power cut would undo, by the rules of the [`Journal`].
 //!
-//! As on ext4, creating, renaming, deleting and resizing become durable with the next sync of any file, or
-//! after 5 s. A file that was resized or renamed over another then takes its data along. Other writes
-//! become durable after 30 s.
-//!
-//! By the rules of POSIX, a change of a name needs a sync of its folder. All pending changes of names
-//! become durable when there are more than 1,024, when a folder moves to another parent, and when two
-//! names are exchanged.
+//! Time and size also make changes durable, as in Linux: the journal is committed after 5 s or 1,024 changes of
+//! names, and writes reach the disk after 30 s or when the [`UndoLog`] is full.
 
-use std::collections::BTreeSet;
 use std::fs::File;
 use std::io;
-use std::ops::Range;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -19,10 +12,10 @@ use anyhow::{Context, Result};
 use rand::Rng;
 
 use super::Inode;
-use super::names::{Change, NameLog, Undone};
+use super::names::{self, Change, Undone};
 use super::undo::UndoLog;
 use crate::Unsynced;
-use crate::crash::Cut;
+use crate::crash::{Cut, Event, Journal, Slot};
 
 /// ext4 commits its journal after this time.
 const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
@@ -36,38 +29,40 @@ type Losses = Vec<(u64, PathBuf)>;
 /// The ledger of ext4, and that of strict POSIX if a run needs it.
 pub(super) struct Ledgers(Vec<Ledger>);
 
-#[derive(Default)]
 struct Ledger {
-    is_strict: bool,
-    data: UndoLog,
-    names: NameLog,
-    /// The files whose data reaches the disk with the next commit of the journal.
-    flushed: BTreeSet<Inode>,
-    /// The oldest change that waits for that commit.
+    journal: Journal<UndoLog>,
+    /// The time of the oldest change that waits for a commit.
     since: Option<Instant>,
+    /// Deleted files that a power cut may still bring back.
+    orphans: Vec<Inode>,
 }
 
 impl Ledger {
     fn new(is_strict: bool) -> Ledger {
         Ledger {
-            is_strict,
-            ..Ledger::default()
+            journal: Journal::new(UndoLog::default(), is_strict),
+            since: None,
+            orphans: Vec::new(),
         }
     }
 
-    fn commit(&mut self) {
-        self.names.keep_all();
-        for inode in std::mem::take(&mut self.flushed) {
-            self.data.keep(inode);
+    /// Keeps what time or size has made durable. Must be called before and after each change.
+    fn settle(&mut self) {
+        let journal = &mut self.journal;
+        let is_due = self.since.is_some_and(|it| it.elapsed() > COMMIT_INTERVAL);
+        if journal.pending.is_full() {
+            journal.sync_all();
+        } else if (is_due && !journal.is_strict) || journal.unsynced_names() >= NAMES_MAX {
+            journal.commit();
         }
-        self.since = None;
-    }
-
-    fn flush_with_commit(&mut self, inode: Inode) {
-        if !self.is_strict {
-            self.flushed.insert(inode);
-            self.since.get_or_insert_with(Instant::now);
+        if journal.unsynced_names() == 0 {
+            for inode in self.orphans.drain(..) {
+                journal.forget(inode);
+            }
         }
+        self.since = journal
+            .awaits_commit()
+            .then(|| self.since.unwrap_or_else(Instant::now));
     }
 }
 
@@ -77,97 +72,81 @@ impl Ledgers {
         Ledgers(kinds.map(Ledger::new).collect())
     }
 
-    /// The ledgers, without what time or their size has made durable.
-    fn each(&mut self) -> impl Iterator<Item = &mut Ledger> {
-        self.0.iter_mut().map(|ledger| {
-            let is_due = ledger
-                .since
-                .is_some_and(|it| it.elapsed() > COMMIT_INTERVAL);
-            if ledger.data.is_full() {
-                *ledger = Ledger::new(ledger.is_strict);
-            } else if (is_due && !ledger.is_strict) || ledger.names.len() >= NAMES_MAX {
-                ledger.commit();
-            }
-            ledger
-        })
+    fn each(&mut self, change: impl Fn(&mut Ledger)) {
+        for ledger in &mut self.0 {
+            ledger.settle();
+            change(ledger);
+            ledger.settle();
+        }
     }
 
-    /// Must be called before bytes are overwritten.
-    pub(super) fn write(
+    /// Applies a write, a resize or an allocation, after saving the bytes that it destroys.
+    pub(super) fn change_contents(
         &mut self,
         inode: Inode,
         file: &File,
-        bytes: &Range<u64>,
+        event: Event,
+        apply: impl FnOnce() -> io::Result<()>,
     ) -> io::Result<()> {
-        for ledger in self.each() {
-            if !ledger.data.save(inode, file, bytes.clone())? {
-                *ledger = Ledger::new(ledger.is_strict);
+        for ledger in &mut self.0 {
+            ledger.settle();
+            ledger.journal.change_file(inode, Event::Touch);
+            if !ledger.journal.pending.save(inode, file, event)? {
+                ledger.journal.sync_all();
             }
+        }
+        apply()?;
+        for ledger in &mut self.0 {
+            ledger.journal.pending.applied(inode, event);
+            ledger.journal.change_file(inode, event);
+            ledger.settle();
         }
         Ok(())
     }
 
-    /// Must be called before the size of a file is set.
-    pub(super) fn resize(&mut self, inode: Inode, file: &File, length: u64) -> io::Result<()> {
-        for ledger in self.each() {
-            ledger.flush_with_commit(inode);
-            if !ledger.data.resize(inode, file, length)? {
-                *ledger = Ledger::new(ledger.is_strict);
-            }
-        }
-        Ok(())
+    /// Notes a call that leaves the contents of a file as they are.
+    pub(super) fn note(&mut self, inode: Inode, event: Event) {
+        self.each(|it| it.journal.change_file(inode, event));
     }
 
-    /// Applies a change of names, and logs it if it succeeds. `describe` is told if names are kept in order.
-    /// `replacing` is a file that is renamed over another.
+    /// Applies a change of names, and logs it if it succeeds.
     pub(super) fn change_names<T>(
         &mut self,
-        describe: impl Fn(bool) -> Change,
-        replacing: Option<Inode>,
+        change: &Change,
         apply: impl FnOnce() -> rustix::io::Result<T>,
     ) -> io::Result<T> {
-        let changes: Vec<Change> = self.0.iter().map(|it| describe(!it.is_strict)).collect();
+        let entries = change.entries();
+        let before: Vec<_> = entries.iter().map(|entry| entry.target()).collect();
         let applied = apply()?;
-        for (ledger, change) in self.each().zip(changes) {
-            if let Some(inode) = replacing {
-                ledger.flush_with_commit(inode);
-            }
-            if matches!(change, Change::Irreversible) {
-                ledger.commit();
-            } else {
-                ledger.names.record(change);
-                ledger.since.get_or_insert_with(Instant::now);
-            }
-        }
+        let slots = entries.iter().zip(before).map(|(entry, old)| Slot {
+            folder: entry.parent,
+            old,
+            new: entry.target(),
+        });
+        let slots: Vec<_> = slots.collect();
+        self.each(|it| it.journal.change_names(change.clone(), &slots));
         Ok(applied)
-    }
-
-    pub(super) fn sync(&mut self, inode: Inode) {
-        for ledger in self.each() {
-            ledger.data.keep(inode);
-            if ledger.is_strict {
-                ledger.names.keep(inode);
-            } else {
-                ledger.commit();
-            }
-        }
     }
 
     /// Lets go of a file that has no name left, unless a power cut can still bring it back.
     pub(super) fn forget(&mut self, inode: Inode) {
-        for ledger in self.each() {
-            // The next new file may get the number of one that the undo log does not keep open.
-            if ledger.names.len() == 0 || !ledger.data.has(inode) {
-                ledger.data.keep(inode);
-                ledger.flushed.remove(&inode);
+        self.each(|it| {
+            if it.journal.pending.has(inode) {
+                it.orphans.push(inode);
             } else {
-                ledger.flushed.insert(inode);
+                it.journal.forget(inode);
             }
-        }
+        });
+    }
+
+    /// Notes a new file. It may have the number of a deleted one.
+    pub(super) fn create(&mut self, inode: Inode) {
+        self.each(|it| it.orphans.retain(|orphan| *orphan != inode));
+        self.note(inode, Event::Create);
     }
 
     pub(super) fn keep_all(&mut self) {
-        *self = Ledgers::new(self.0.len() > 1);
+        self.each(|it| it.journal.sync_all());
     }
 
     /// Undoes the changes. Also returns what has become of the names.
@@ -177,15 +156,20 @@ impl Ledgers {
         unsynced: Unsynced,
         rng: &mut impl Rng,
     ) -> Result<(Losses, Undone)> {
-        let ledger = self.each().find(|it| it.is_strict == cut.is_strict);
-        let ledger =
-            ledger.context("unsupported: `strict` must be set in the playbook of the run")?;
+        let at = self
+            .0
+            .iter()
+            .position(|it| it.journal.is_strict == cut.is_strict);
+        let at = at.context("unsupported: `strict` must be set in the playbook of the run")?;
+        let empty = Ledgers::new(self.0.len() > 1);
+        let mut ledger = std::mem::replace(self, empty).0.swap_remove(at);
+        ledger.settle();
         if cut.keeps_names {
-            ledger.commit();
+            ledger.journal.commit();
         }
-        let lost = ledger.data.cut_power(unsynced, rng)?;
-        let names = ledger.names.undo().context("cannot undo unsynced names")?;
-        self.keep_all();
-        Ok((lost, names))
+        let (data, changes) = ledger.journal.into_lost();
+        let lost = data.cut_power(unsynced, rng)?;
+        let undone = names::undo(changes).context("cannot undo unsynced names")?;
+        Ok((lost, undone))
     }
 }

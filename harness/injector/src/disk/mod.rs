@@ -4,6 +4,7 @@
 //! ([`gate`]). Changes can be undone until they are synced ([`ledger`]). The kernel's page cache is used
 //! with write-through, so that shared memory maps work.
 
+mod attributes;
 mod changes;
 mod files;
 mod filesystem;
@@ -14,6 +15,7 @@ mod passage;
 mod recorder;
 mod undo;
 
+use std::collections::HashMap;
 use std::io::ErrorKind;
 use std::ops::Range;
 use std::os::fd::AsRawFd;
@@ -48,6 +50,16 @@ struct Books {
     recorder: Option<Recorder>,
     /// The last change, if it was a write.
     last_write: Option<(Inode, Range<u64>)>,
+    emptied: HashMap<Inode, Emptied>,
+}
+
+/// A file that was truncated to nothing. ext4 flushes it when it is closed.
+///
+/// FUSE reports the last close too late to order it. So each close by the same process counts, also that of a
+/// duplicate, until the file is opened again.
+struct Emptied {
+    process: Option<i32>,
+    is_closed: bool,
 }
 
 /// What a power cut has cost.
@@ -86,6 +98,7 @@ impl Disks {
             ledgers: Ledgers::new(setup.is_strict),
             recorder: recorder.transpose()?,
             last_write: None,
+            emptied: HashMap::new(),
         }));
         let mut config = Config::default();
         config.mount_options = vec![

@@ -1,17 +1,21 @@
 //! The undo log of names: the files and folders that were created, renamed or removed.
 //!
-//! A removed file is held open, and restored as a copy. Keeping a change is always allowed.
+//! A removed file is held open, and linked again. If it has no other name left, it is restored as a copy.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::{self, File, Metadata};
 use std::io::{self, ErrorKind, Result};
 use std::os::fd::OwnedFd;
-use std::os::unix::fs::{MetadataExt, fchown};
+use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use rustix::fs::{AtFlags, CWD, FileType, Mode, OFlags, RenameFlags};
+
 use super::{Inode, name, path};
+use crate::crash::Named;
+use crate::xattrs;
 
 /// A name in a folder. It stays valid when the folder is renamed.
 #[derive(Clone)]
@@ -40,31 +44,60 @@ impl Entry {
         self.metadata().is_ok_and(|found| found.is_dir())
     }
 
-    /// Opens a regular file or a folder. Other kinds cannot be restored.
-    fn open(&self) -> Result<File> {
-        if self.metadata()?.is_file() || self.is_folder() {
-            File::open(self.path())
-        } else {
-            Err(ErrorKind::Unsupported.into())
-        }
+    /// The file or folder that it leads to now.
+    pub(super) fn target(&self) -> Option<Named<Inode>> {
+        let metadata = self.metadata().ok()?;
+        Some(Named {
+            file: (self.parent.0, metadata.ino()),
+            is_folder: metadata.is_dir(),
+        })
     }
 
-    fn restore(&self, mut removed: File, restored: &mut Restored) -> Result<()> {
-        let metadata = removed.metadata()?;
-        let copy = if metadata.is_dir() {
-            fs::create_dir(self.path())?;
-            let folder = File::open(self.path())?;
-            let shared = Arc::new(folder.try_clone()?.into());
-            restored.insert((self.parent.0, metadata.ino()), shared);
-            folder
-        } else {
-            let mut copy = File::create_new(self.path())?;
-            io::copy(&mut removed, &mut copy)?;
-            copy
-        };
-        fchown(&copy, Some(metadata.uid()), Some(metadata.gid()))?;
-        copy.set_permissions(metadata.permissions())?;
-        copy.set_modified(metadata.modified()?)
+    /// Opens a file of any kind, without access to its content.
+    pub(super) fn open(&self) -> Result<Arc<OwnedFd>> {
+        let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+        Ok(Arc::new(rustix::fs::openat(
+            &*self.folder,
+            &self.name,
+            flags,
+            Mode::empty(),
+        )?))
+    }
+
+    fn restore(&self, removed: &Arc<OwnedFd>, restored: &mut Restored) -> Result<()> {
+        let (from, to) = (PathBuf::from(path(removed)), self.path());
+        let metadata = from.metadata()?;
+        let inode = (self.parent.0, metadata.ino());
+        let latest = path(restored.get(&inode).unwrap_or(removed));
+        if !metadata.is_dir() && fs::metadata(&latest)?.nlink() > 0 {
+            return Ok(rustix::fs::linkat(
+                CWD,
+                latest,
+                CWD,
+                &to,
+                AtFlags::SYMLINK_FOLLOW,
+            )?);
+        }
+        match FileType::from_raw_mode(metadata.mode()) {
+            FileType::Directory => fs::create_dir(&to)?,
+            FileType::RegularFile => {
+                _ = io::copy(&mut File::open(&from)?, &mut File::create_new(&to)?)?
+            }
+            FileType::Symlink => {
+                rustix::fs::symlink(rustix::fs::readlinkat(removed, "", Vec::new())?, &to)?
+            }
+            kind => rustix::fs::mknodat(CWD, &to, kind, Mode::empty(), metadata.rdev())?,
+        }
+        restored.insert(inode, self.open()?);
+        lchown(&to, Some(metadata.uid()), Some(metadata.gid()))?;
+        if !metadata.is_symlink() {
+            fs::set_permissions(&to, metadata.permissions())?;
+        }
+        if metadata.is_file() || metadata.is_dir() {
+            xattrs::replace(&to, &xattrs::read(&from)?)?;
+            File::open(&to)?.set_modified(metadata.modified()?)?;
+        }
+        Ok(())
     }
 
     /// The same name, in the new folder if its own was removed and restored.
@@ -76,73 +109,52 @@ impl Entry {
     }
 }
 
-/// The new folders that stand for removed ones.
+/// The new files and folders that stand for removed ones.
 type Restored = BTreeMap<Inode, Arc<OwnedFd>>;
 
+#[derive(Clone)]
 pub(super) enum Change {
     Created(Entry),
-    Removed(Entry, File),
+    Removed(Entry, Arc<OwnedFd>),
     /// The old name, the new name, and the replaced file.
-    Renamed(Entry, Entry, Option<File>),
-    /// Durable at once, together with all earlier changes.
-    Irreversible,
+    Renamed(Entry, Entry, Option<Arc<OwnedFd>>),
+    Exchanged(Entry, Entry),
 }
 
 impl Change {
-    /// Must be called before the file is removed.
-    pub(super) fn removal(entry: Entry) -> Change {
-        match entry.open() {
-            Ok(file) => Change::Removed(entry, file),
-            Err(_) => Change::Irreversible,
-        }
-    }
-
-    /// Must be called before the file is renamed. If changes are kept out of order, moves of folders could
-    /// form a loop.
-    pub(super) fn rename(from: Entry, to: Entry, is_in_order: bool) -> Change {
-        if !is_in_order && from.parent != to.parent && from.is_folder() {
-            return Change::Irreversible;
+    /// Must be called before the file is renamed.
+    pub(super) fn rename(from: Entry, to: Entry, flags: RenameFlags) -> Result<Change> {
+        if flags.contains(RenameFlags::WHITEOUT) {
+            return Err(rustix::io::Errno::INVAL.into());
         }
         match to.open() {
-            Ok(replaced) => Change::Renamed(from, to, Some(replaced)),
-            Err(error) if error.kind() == ErrorKind::NotFound => Change::Renamed(from, to, None),
-            Err(_) => Change::Irreversible,
+            _ if flags.contains(RenameFlags::EXCHANGE) => Ok(Change::Exchanged(from, to)),
+            Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
+            replaced => Ok(Change::Renamed(from, to, replaced.ok())),
         }
     }
 
-    fn entries(&self) -> Vec<&Entry> {
+    pub(super) fn entries(&self) -> Vec<&Entry> {
         match self {
             Change::Created(entry) | Change::Removed(entry, _) => vec![entry],
-            Change::Renamed(from, to, _) => vec![from, to],
-            Change::Irreversible => Vec::new(),
+            Change::Renamed(from, to, _) | Change::Exchanged(from, to) => vec![from, to],
         }
-    }
-
-    /// The folders that it changes. One that it removes had to be emptied first, so that counts too.
-    fn folders(&self) -> BTreeSet<Inode> {
-        let removed = match self {
-            Change::Removed(entry, file) | Change::Renamed(_, entry, Some(file)) => {
-                let folder = file.metadata().ok().filter(Metadata::is_dir);
-                folder.map(|it| (entry.parent.0, it.ino()))
-            }
-            _ => None,
-        };
-        let parents = self.entries().into_iter().map(|entry| entry.parent);
-        parents.chain(removed).collect()
     }
 
     /// Its paths are right once all later changes are undone.
-    fn describe(&self, restored: &Restored) -> Option<String> {
+    fn describe(&self, restored: &Restored) -> String {
         let name = |entry: &Entry| entry.clone().among(restored).full_name();
-        Some(match self {
+        match self {
             Change::Created(entry) => format!("the creation of {}", name(entry)),
             Change::Removed(entry, _) => format!("the removal of {}", name(entry)),
             Change::Renamed(from, to, _) if from.parent == to.parent => {
                 format!("the rename of {} to {}", name(from), to.name.display())
             }
             Change::Renamed(from, to, _) => format!("the move of {} to {}", name(from), name(to)),
-            Change::Irreversible => return None,
-        })
+            Change::Exchanged(from, to) => {
+                format!("the exchange of {} and {}", name(from), name(to))
+            }
+        }
     }
 
     fn undo(self, restored: &mut Restored) -> Result<()> {
@@ -151,13 +163,22 @@ impl Change {
                 entry if entry.is_folder() => fs::remove_dir_all(entry.path()),
                 entry => fs::remove_file(entry.path()),
             },
-            Change::Removed(entry, file) => entry.among(restored).restore(file, restored),
+            Change::Removed(entry, file) => entry.among(restored).restore(&file, restored),
             Change::Renamed(from, to, replaced) => {
                 let to = to.among(restored);
                 fs::rename(to.path(), from.among(restored).path())?;
-                replaced.map_or(Ok(()), |file| to.restore(file, restored))
+                replaced.map_or(Ok(()), |file| to.restore(&file, restored))
             }
-            Change::Irreversible => Ok(()),
+            Change::Exchanged(from, to) => {
+                let (from, to) = (from.among(restored), to.among(restored));
+                Ok(rustix::fs::renameat_with(
+                    CWD,
+                    from.path(),
+                    CWD,
+                    to.path(),
+                    RenameFlags::EXCHANGE,
+                )?)
+            }
         }
     }
 }
@@ -170,75 +191,14 @@ pub(super) struct Undone {
     pub(super) changes: Vec<String>,
 }
 
-/// The unsynced changes, oldest first.
-#[derive(Default)]
-pub(super) struct NameLog(Vec<Change>);
-
-impl NameLog {
-    pub(super) fn record(&mut self, change: Change) {
-        self.0.push(change);
+/// Undoes changes, which are given oldest first.
+pub(super) fn undo(changes: Vec<Change>) -> Result<Undone> {
+    let (mut undone, mut restored) = (Undone::default(), Restored::new());
+    for change in changes.into_iter().rev() {
+        undone.entries.extend(change.entries().into_iter().cloned());
+        undone.changes.push(change.describe(&restored));
+        change.undo(&mut restored)?;
     }
-
-    pub(super) fn len(&self) -> usize {
-        self.0.len()
-    }
-
-    /// Makes the changes in a folder durable. A move between two folders is atomic, so the earlier
-    /// changes in the other folder become durable with it.
-    pub(super) fn keep(&mut self, folder: Inode) {
-        let mut synced = BTreeSet::from([folder]);
-        for index in (0..self.0.len()).rev() {
-            let folders = self.0[index].folders();
-            if !synced.is_disjoint(&folders) {
-                synced.extend(folders);
-                self.0.remove(index);
-            }
-        }
-    }
-
-    pub(super) fn keep_all(&mut self) {
-        self.0.clear();
-    }
-
-    /// Undoes all changes.
-    pub(super) fn undo(&mut self) -> Result<Undone> {
-        let (mut undone, mut restored) = (Undone::default(), Restored::new());
-        while let Some(change) = self.0.pop() {
-            undone.entries.extend(change.entries().into_iter().cloned());
-            undone.changes.extend(change.describe(&restored));
-            change.undo(&mut restored)?;
-        }
-        undone.changes.reverse();
-        Ok(undone)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_move_is_durable_once_either_folder_is_synced() {
-        for (synced, expected) in [(0, "new"), (1, "new"), (2, "old")] {
-            let folders = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
-            let [from, to] = [0_usize, 1].map(|index| Entry {
-                parent: (0, index as u64),
-                folder: Arc::new(OwnedFd::from(File::open(folders[index].path()).unwrap())),
-                name: "file".into(),
-            });
-            let mut log = NameLog::default();
-            fs::write(to.path(), "old").unwrap();
-            fs::write(from.path(), "new").unwrap();
-            log.record(Change::Created(from.clone()));
-            log.record(Change::rename(from.clone(), to.clone(), false));
-            fs::rename(from.path(), to.path()).unwrap();
-            log.keep((0, synced));
-            log.record(Change::removal(to.clone()));
-            fs::remove_file(to.path()).unwrap();
-
-            log.undo().unwrap();
-            assert_eq!(fs::read_to_string(to.path()).unwrap(), expected);
-            assert!(!from.path().exists());
-        }
-    }
+    undone.changes.reverse();
+    Ok(undone)
 }

@@ -6,17 +6,20 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::Duration;
 
-use fuser::{FileAttr, Generation, INodeNo, Owner, ReplyAttr, ReplyEmpty, ReplyEntry, Request};
+use fuser::{
+    FileAttr, FopenFlags, Generation, INodeNo, Owner, ReplyAttr, ReplyCreate, ReplyEmpty,
+    ReplyEntry, Request,
+};
 use rustix::fs::AtFlags;
 
-use super::files::{Disk, Result};
+use super::files::{Disk, Handle, Result};
 use super::gate::{Caller, Execute};
 use super::name;
 use super::names::Entry;
 use crate::Call;
 
 /// How long the kernel may cache names and attributes. Only power cuts bypass it.
-pub(super) const CACHE_TIMEOUT: Duration = Duration::from_secs(3600);
+const CACHE_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// How long the answer to a failed write waits until its pages are dropped.
 const UNCACHE_WAIT: Duration = Duration::from_millis(20);
@@ -43,6 +46,17 @@ pub(super) fn answer_attributes(reply: ReplyAttr, found: Result<FileAttr>) {
 }
 
 impl Disk {
+    pub(super) fn answer_created(&self, reply: ReplyCreate, created: Result<(FileAttr, OwnedFd)>) {
+        match created {
+            Ok((attributes, file)) => {
+                let handle = self.add(Handle::File(Arc::new(file.into())));
+                let flags = FopenFlags::FOPEN_KEEP_CACHE;
+                reply.created(&CACHE_TIMEOUT, &attributes, Generation(0), handle, flags);
+            }
+            Err(error) => reply.error(error),
+        }
+    }
+
     /// Takes a call on an open file through the gate.
     pub(super) fn on_file(
         &self,
@@ -147,7 +161,7 @@ impl Disk {
                 } else {
                     file.sync_all()?;
                 }
-                disk.keep(Some(Call::Fsync), number, file)
+                disk.keep(Some(Call::Fsync), number, file, only_data)
             };
             answer(reply, sync());
         });

@@ -10,8 +10,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use anyhow::{Context, Result, bail};
 
 use super::{Inode, ROOT};
-use crate::Call;
 use crate::crash::{Access, Change, Effect, Id, Kind, Name};
+use crate::{Call, xattrs};
 
 const CHANGES_MAX: usize = 100_000;
 const MEBIBYTES_MAX: usize = 256;
@@ -67,6 +67,7 @@ impl Recorder {
     }
 
     fn copy(&mut self, folder: Inode, path: &Path) -> io::Result<()> {
+        self.copy_xattrs(folder, path)?;
         for entry in fs::read_dir(path)? {
             let (entry, mount) = (entry?, folder.0);
             let (path, metadata) = (entry.path(), entry.metadata()?);
@@ -84,6 +85,7 @@ impl Recorder {
             if metadata.is_dir() {
                 self.copy(inode, &path)?;
             } else if metadata.is_file() {
+                self.copy_xattrs(inode, &path)?;
                 let (content, length) = (File::open(&path)?, metadata.len());
                 for offset in (0..length).step_by(PIECE_BYTES as usize) {
                     let mut piece = vec![0; PIECE_BYTES.min(length - offset) as usize];
@@ -92,6 +94,14 @@ impl Recorder {
                     self.record(None, Vec::new(), written, &piece);
                 }
             }
+        }
+        Ok(())
+    }
+
+    fn copy_xattrs(&mut self, inode: Inode, path: &Path) -> io::Result<()> {
+        let (file, all) = (self.id(inode), xattrs::read(path)?);
+        if !all.is_empty() {
+            self.record(None, Vec::new(), Effect::Xattrs { file, all }, &[]);
         }
         Ok(())
     }
@@ -106,6 +116,12 @@ impl Recorder {
     }
 
     /// Gives a new file its ID.
+    pub(super) fn new_id(&mut self, inode: Inode) -> Id {
+        self.ids.insert(inode, self.next_id);
+        self.next_id += 1;
+        self.next_id - 1
+    }
+
     pub(super) fn created(&mut self, name: Name, mount: usize, path: &Path) -> io::Result<Effect> {
         let metadata = fs::symlink_metadata(path)?;
         let kind = match metadata.file_type() {
@@ -114,11 +130,9 @@ impl Recorder {
             it if it.is_symlink() => Kind::Link(fs::read_link(path)?.to_string_lossy().into()),
             _ => Kind::Special,
         };
-        self.ids.insert((mount, metadata.ino()), self.next_id);
-        self.next_id += 1;
         Ok(Effect::Create {
             name,
-            file: self.next_id - 1,
+            file: self.new_id((mount, metadata.ino())),
             kind,
             access: access(&metadata),
         })

@@ -1,11 +1,11 @@
-//! The undo log: the synced contents of all sectors that were overwritten since a file's last fsync.
+//! The undo log: how the files on the disk differ from those that the daemon sees.
 //!
 //! A power cut must only produce states that ext4 and xfs can produce, or it would invent bugs. So
 //! sectors are atomic, and appended data never has holes. Keeping a write is always allowed,
 //! because a kernel may write back at any time.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::Result;
 use std::ops::Range;
@@ -16,7 +16,9 @@ use std::time::{Duration, Instant};
 use crate::Unsynced;
 use rand::{Rng, RngExt};
 
+use super::names::Change;
 use super::{Inode, path};
+use crate::crash::{Allocation, Event, Pending, Ranges};
 
 const SECTOR: u64 = 512;
 /// Linux writes dirty pages back after this time.
@@ -31,15 +33,32 @@ pub(super) struct UndoLog {
     sectors: usize,
 }
 
-/// A file with unsynced writes.
+/// A file with changes that are not durable.
 struct Dirty {
     file: File,
+    /// What a power cut leaves.
+    durable: Version,
+    /// The file when it was flushed. The next commit makes that durable.
+    flushed: Option<Version>,
+    /// The next commit then applies these.
+    journaled: Vec<Reshape>,
+}
+
+enum Reshape {
+    Resize(u64),
+    Allocate(Allocation),
+}
+
+/// A version of a file, as its differences from the current one.
+struct Version {
     since: Instant,
-    synced_length: u64,
-    /// True if its size was set. It then returns to its synced contents as a whole.
-    is_resized: bool,
-    /// The synced contents by offset.
+    length: u64,
+    /// It has only zeros from here on.
+    data_end: u64,
+    /// Its sectors before `data_end` that have changed, by offset.
     sectors: BTreeMap<u64, Vec<u8>>,
+    /// The bytes that were written since.
+    written: Ranges,
 }
 
 impl UndoLog {
@@ -51,49 +70,44 @@ impl UndoLog {
         self.files.contains_key(&inode)
     }
 
-    fn dirty(&mut self, inode: Inode, file: &File) -> Result<&mut Dirty> {
+    /// Changes a file's entry, if it has one, and keeps count of the sectors.
+    fn update<T>(&mut self, inode: Inode, change: impl FnOnce(&mut Dirty) -> T) -> Option<T> {
+        let dirty = self.files.get_mut(&inode)?;
+        self.sectors -= dirty.sectors();
+        let result = change(dirty);
+        self.sectors += dirty.sectors();
+        Some(result)
+    }
+
+    /// Saves the bytes that a call is about to destroy. Returns false if they are too many.
+    pub(super) fn save(&mut self, inode: Inode, file: &File, event: Event) -> Result<bool> {
         if self.files.get(&inode).is_some_and(Dirty::is_written_back) {
-            self.keep(inode);
+            self.keep_file(inode);
         }
-        Ok(match self.files.entry(inode) {
-            Entry::Occupied(entry) => entry.into_mut(),
-            Entry::Vacant(entry) => entry.insert(Dirty::open(file)?),
-        })
-    }
-
-    /// Saves the bytes that are about to be overwritten. Returns false if they are too many.
-    pub(super) fn save(&mut self, inode: Inode, file: &File, bytes: Range<u64>) -> Result<bool> {
-        let dirty = self.dirty(inode, file)?;
-        let end = bytes.end.min(dirty.synced_length);
-        if end.saturating_sub(bytes.start) / SECTOR > SECTORS_MAX as u64 {
-            return Ok(false);
+        if let Entry::Vacant(entry) = self.files.entry(inode) {
+            entry.insert(Dirty::open(file)?);
         }
-        self.sectors += dirty.save(bytes.start, end)?;
-        Ok(true)
+        self.update(inode, |dirty| dirty.save(event))
+            .expect("the file has an entry")
     }
 
-    /// Like [`save`](Self::save), for a file whose size is about to be set.
-    pub(super) fn resize(&mut self, inode: Inode, file: &File, length: u64) -> Result<bool> {
-        self.dirty(inode, file)?.is_resized = true;
-        self.save(inode, file, length..u64::MAX)
-    }
-
-    /// Makes the writes to a file durable.
-    pub(super) fn keep(&mut self, inode: Inode) {
-        self.sectors -= self
-            .files
-            .remove(&inode)
-            .map_or(0, |dirty| dirty.sectors.len());
+    /// Notes that the call has succeeded.
+    pub(super) fn applied(&mut self, inode: Inode, event: Event) {
+        self.update(inode, |dirty| match event {
+            Event::Resize(length) => dirty.journaled.push(Reshape::Resize(length)),
+            Event::Allocate(it) => dirty.journaled.push(Reshape::Allocate(it.clone())),
+            _ => {}
+        });
     }
 
     /// Returns the number of lost bytes and the path of each file that has lost any.
     pub(super) fn cut_power(
-        &mut self,
+        self,
         unsynced: Unsynced,
         rng: &mut impl Rng,
     ) -> Result<Vec<(u64, PathBuf)>> {
         let mut losses = Vec::new();
-        for dirty in std::mem::take(self).files.into_values() {
+        for dirty in self.files.into_values() {
             if !dirty.is_written_back() {
                 let name = std::fs::read_link(path(&dirty.file))?;
                 losses.push((dirty.undo(unsynced, rng)?, name));
@@ -104,52 +118,100 @@ impl UndoLog {
     }
 }
 
+impl Pending for UndoLog {
+    type File = Inode;
+    type Name = Change;
+
+    fn keep_name(&mut self, _: Change) {}
+
+    fn keep_file(&mut self, inode: Inode) {
+        self.sectors -= self.files.remove(&inode).map_or(0, |dirty| dirty.sectors());
+    }
+
+    fn flush(&mut self, inode: Inode) {
+        if let Some(Err(_)) = self.update(inode, Dirty::flush) {
+            self.keep_file(inode);
+        }
+    }
+
+    fn commit(&mut self, inode: Inode) {
+        self.update(inode, Dirty::commit);
+        if self
+            .files
+            .get(&inode)
+            .is_some_and(|it| it.durable.written.is_empty())
+        {
+            self.keep_file(inode);
+        }
+    }
+}
+
 impl Dirty {
     fn open(file: &File) -> Result<Dirty> {
         Ok(Dirty {
             file: File::options().read(true).write(true).open(path(file))?,
-            since: Instant::now(),
-            synced_length: file.metadata()?.len(),
-            is_resized: false,
-            sectors: BTreeMap::new(),
+            durable: Version::current(file)?,
+            flushed: None,
+            journaled: Vec::new(),
         })
     }
 
+    fn sectors(&self) -> usize {
+        self.durable.sectors.len() + self.flushed.as_ref().map_or(0, |it| it.sectors.len())
+    }
+
     fn is_written_back(&self) -> bool {
-        self.since.elapsed() > AGE_MAX
+        self.durable.since.elapsed() > AGE_MAX
     }
 
-    /// Saves the synced sectors of a range, and returns the number of new ones.
-    fn save(&mut self, start: u64, end: u64) -> Result<usize> {
-        if start >= self.synced_length {
-            return Ok(0);
+    fn save(&mut self, event: Event) -> Result<bool> {
+        for version in self.flushed.iter_mut().chain([&mut self.durable]) {
+            let destroyed = match event {
+                Event::Write(bytes) => {
+                    version.written.insert(bytes);
+                    bytes.clone()
+                }
+                Event::Resize(length) => length..u64::MAX,
+                Event::Allocate(it) => it.cleared(),
+                _ => 0..0,
+            };
+            if !version.save(&self.file, destroyed)? {
+                return Ok(false);
+            }
         }
-        let start = start - start % SECTOR;
-        let end = end.next_multiple_of(SECTOR).min(self.synced_length);
-        let mut old = vec![0; (end - start) as usize];
-        // What lies beyond the end was saved when it was cut off.
-        let present = self.file.metadata()?.len().clamp(start, end) - start;
-        self.file
-            .read_exact_at(&mut old[..present as usize], start)?;
-        let before = self.sectors.len();
-        for (index, sector) in (0..).zip(old.chunks(SECTOR as usize)) {
-            self.sectors
-                .entry(start + index * SECTOR)
-                .or_insert_with(|| sector.to_vec());
-        }
-        Ok(self.sectors.len() - before)
+        Ok(true)
     }
 
+    fn flush(&mut self) -> Result<()> {
+        self.flushed = Some(Version::current(&self.file)?);
+        self.journaled.clear();
+        Ok(())
+    }
+
+    fn commit(&mut self) {
+        if let Some(flushed) = self.flushed.take() {
+            self.durable = flushed;
+        }
+        for change in self.journaled.drain(..) {
+            self.durable.reshape(&change);
+        }
+    }
+
+    /// Returns the number of lost bytes.
     fn undo(self, unsynced: Unsynced, rng: &mut impl Rng) -> Result<u64> {
-        let unsynced = if self.is_resized {
-            Unsynced::Lost
-        } else {
+        // Writes cannot reach the disk before the changes of the journal that they depend on.
+        let is_committed = self.journaled.is_empty() && self.flushed.is_none();
+        let unsynced = if is_committed {
             unsynced
+        } else {
+            Unsynced::Lost
         };
-        let length = self.file.metadata()?.len().max(self.synced_length);
-        let overwritten = self.sectors.len() as u64;
-        let first_appended = self.synced_length / SECTOR;
-        let appended = if length > self.synced_length {
+        let (file, old) = (&self.file, &self.durable);
+        let length = file.metadata()?.len().max(old.length);
+        let changed = old.changed_sectors();
+        let overwritten = changed.len() as u64;
+        let first_appended = old.length / SECTOR;
+        let appended = if length > old.length {
             length.div_ceil(SECTOR) - first_appended
         } else {
             0
@@ -160,20 +222,99 @@ impl Dirty {
             Unsynced::Torn | Unsynced::Reordered => rng.random_range(0..=overwritten + appended),
         };
         let end = (first_appended + reached.saturating_sub(overwritten)) * SECTOR;
-        let end = end.max(self.synced_length).min(length);
-        self.file.set_len(end)?;
+        let end = end.max(old.length).min(length);
+        file.set_len(end)?;
         let mut lost = length - end;
-        for (index, (offset, old)) in (0..).zip(&self.sectors) {
-            let has_appended_data = end > self.synced_length && offset / SECTOR == first_appended;
+        for (index, offset) in (0..).zip(changed) {
+            let has_appended_data = end > old.length && offset / SECTOR == first_appended;
             let is_kept = match unsynced {
                 Unsynced::Reordered => has_appended_data || rng.random_bool(0.5),
                 Unsynced::Lost | Unsynced::Torn => index < reached,
             };
             if !is_kept {
-                self.file.write_all_at(old, *offset)?;
-                lost += old.len() as u64;
+                lost += old.restore(file, offset)?;
             }
         }
         Ok(lost)
+    }
+}
+
+impl Version {
+    fn current(file: &File) -> Result<Version> {
+        let length = file.metadata()?.len();
+        Ok(Version {
+            since: Instant::now(),
+            length,
+            data_end: length,
+            sectors: BTreeMap::new(),
+            written: Ranges::default(),
+        })
+    }
+
+    /// Saves the sectors of bytes that are about to change. Returns false if they are too many.
+    fn save(&mut self, file: &File, bytes: Range<u64>) -> Result<bool> {
+        let end = bytes.end.min(self.data_end);
+        if bytes.start >= end {
+            return Ok(true);
+        }
+        if (end - bytes.start) / SECTOR > SECTORS_MAX as u64 {
+            return Ok(false);
+        }
+        let start = bytes.start - bytes.start % SECTOR;
+        let end = end.next_multiple_of(SECTOR).min(self.data_end);
+        let mut old = vec![0; (end - start) as usize];
+        // What lies beyond the end was saved when it was cut off.
+        let present = file.metadata()?.len().clamp(start, end) - start;
+        file.read_exact_at(&mut old[..present as usize], start)?;
+        for (index, sector) in (0..).zip(old.chunks(SECTOR as usize)) {
+            self.sectors
+                .entry(start + index * SECTOR)
+                .or_insert_with(|| sector.to_vec());
+        }
+        Ok(true)
+    }
+
+    fn reshape(&mut self, change: &Reshape) {
+        match change {
+            Reshape::Resize(length) => {
+                (self.length, self.data_end) = (*length, self.data_end.min(*length));
+                self.sectors.split_off(length);
+            }
+            Reshape::Allocate(allocation) => {
+                self.length = self.length.max(allocation.length_min);
+                let Range { start, end } = allocation.cleared();
+                for (offset, sector) in self.sectors.range_mut(start - start % SECTOR..end) {
+                    let [from, to] = [start, end]
+                        .map(|it| sector.len().min(it.saturating_sub(*offset) as usize));
+                    sector[from..to].fill(0);
+                }
+            }
+        }
+    }
+
+    /// The offsets of its sectors that may differ from those of the current file.
+    fn changed_sectors(&self) -> BTreeSet<u64> {
+        let in_zeros = self
+            .written
+            .iter()
+            .map(|it| it.start.max(self.data_end)..it.end.min(self.length));
+        let offsets = in_zeros
+            .filter(|it| !it.is_empty())
+            .flat_map(|it| (it.start - it.start % SECTOR..it.end).step_by(SECTOR as usize));
+        offsets.chain(self.sectors.keys().copied()).collect()
+    }
+
+    /// Writes one of its sectors to the file. Returns the sector's size, or 0 if it was the same.
+    fn restore(&self, file: &File, offset: u64) -> Result<u64> {
+        let mut current = vec![0; SECTOR.min(self.length - offset) as usize];
+        file.read_exact_at(&mut current, offset)?;
+        let mut old = self.sectors.get(&offset).unwrap_or(&current).clone();
+        old.truncate(self.data_end.saturating_sub(offset) as usize);
+        old.resize(current.len(), 0);
+        if old == current {
+            return Ok(0);
+        }
+        file.write_all_at(&old, offset)?;
+        Ok(old.len() as u64)
     }
 }

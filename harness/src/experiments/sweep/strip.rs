@@ -91,6 +91,7 @@ pub(super) fn around(timeline: &Timeline, point: &Point) -> Vec<Cell> {
             Effect::Write { bytes, .. } => {
                 format!(", {} bytes at {}", bytes.end - bytes.start, bytes.start)
             }
+            Effect::Allocate { allocation, .. } => format!(", fallocate of {:?}", allocation.bytes),
             Effect::Resize { length, .. } => format!(", to a size of {length}"),
             _ => String::new(),
         };

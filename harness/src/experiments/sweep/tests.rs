@@ -42,7 +42,13 @@ fn timeline(writes: usize) -> Timeline {
                     is_mapped: false,
                 },
             ),
-            (Call::Fsync, Effect::Sync { file: id }),
+            (
+                Call::Fsync,
+                Effect::Sync {
+                    file: id,
+                    is_data_only: false,
+                },
+            ),
             (
                 Call::Rename,
                 Effect::Rename {
