@@ -1,4 +1,4 @@
-//! Servers from the user's own files and URLs, and the rows of published bugs. No registry is asked.
+//! Servers from the user's own files and URLs, and the rows of published bugs. Only Debian's mirror is asked.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
@@ -151,4 +151,27 @@ fn a_number_or_a_version_selects_a_published_bug_with_its_control() {
         assert!(rows[0]["symptom"].is_string());
     }
     ordeal("gallery 1437 --list").exits(64);
+}
+
+#[test]
+fn several_debian_packages_share_one_folder() {
+    let Some(lab) = Lab::up("debians", 1) else {
+        return;
+    };
+    write_test(&lab.folder);
+    let system = SYSTEM
+        .replace(
+            "db: [",
+            "db: [{debian: hello/bookworm=2.10 tree/bookworm=2.1.0}, ",
+        )
+        .replace(
+            "/bin/db\"]",
+            "/bin/hello\"], [\"{{ sources.db }}/bin/tree\", --version]",
+        );
+    lab.folder.write("own.yaml", system);
+    // Both programs have run. The verdict is unknown because nothing is written.
+    assert_contains(
+        &lab.ordeal("run test.yaml").exits(2).stdout,
+        &["no evidence"],
+    );
 }

@@ -69,7 +69,8 @@ impl Chosen {
     fn pack(&self, cache: &Path, progress: &dyn Fn(&str)) -> Result<()> {
         let (kind, arguments): (&str, Vec<OsString>) = match &self.from {
             Location::Registry(Registry::Debian, pins) => {
-                ("debian", vec![unpack_debian(&pins[0])?.into()])
+                let folders = pins.iter().map(|pin| Ok(unpack_debian(pin)?.into()));
+                ("debian", folders.collect::<Result<_>>()?)
             }
             Location::Registry(registry, pins) => {
                 let packages = pins.iter().map(|pin| registry.spell(pin).into());
@@ -181,7 +182,11 @@ fn unpack_debian(pin: &Pin) -> Result<PathBuf> {
     let without_epoch = version.split_once(':').map_or(&*version, |(_, rest)| rest);
     let rest = without_epoch.strip_prefix(&pin.version);
     if !rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['-', '+', '~'])) {
-        bail!("Debian {} has version {version}", package.release);
+        bail!(
+            "Debian {} has version {version} of {}",
+            package.release,
+            package.name
+        );
     }
     Ok(package.folder())
 }

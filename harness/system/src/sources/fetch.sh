@@ -8,7 +8,7 @@
 #   FOLDER  where the nodes unpack the files
 #   MAIN    a source file to build with the packages, or nothing
 #   LOCK    its Cargo.lock, or nothing
-# The arguments are pinned packages; for `debian` and `path` a path; for `path` and `url` then a digest.
+# The arguments are pinned packages; for `debian` their folders; for `path` a path; for `path` and `url` then a digest.
 # shellcheck disable=SC2154
 set -euf
 kind=$1 name=$2 cache=$3 folder=$4 main=$5 cargo_lock=$6
@@ -94,8 +94,9 @@ build_crate() {
     cargo install --quiet --no-track ${cargo_lock:+--locked} --root "$files" --path .
 }
 
-fetch_debian() { # FOLDER
-    cp -a -- "$1" "$files"
+fetch_debian() { # FOLDER...
+    for package; do cp -a --remove-destination -- "$package/." "$files"; done
+    cp -- "$1/version" "$files"
     mkdir -p "$files/bin"
     (cd "$files/bin" && find ../usr/bin ../usr/sbin -maxdepth 1 ! -type d -exec ln -s {} . \; 2>/dev/null) || :
 }

@@ -57,13 +57,11 @@ impl Registry {
             })
         });
         let pins: Vec<Pin> = pins.collect::<Result<_, _>>()?;
-        let most = match self {
-            Registry::Debian => 1,
-            _ => PACKAGES_MAX,
-        };
         match pins.len() {
             0 => Err(format!("expected a package, such as `{example}`")),
-            count if count > most => Err(format!("{count} packages; the maximum is {most}")),
+            count if count > PACKAGES_MAX => {
+                Err(format!("{count} packages; the maximum is {PACKAGES_MAX}"))
+            }
             _ => Ok(pins),
         }
     }
