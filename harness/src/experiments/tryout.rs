@@ -12,6 +12,7 @@ use serde_json::json;
 use crate::exit::UsageError;
 use crate::playbook;
 use crate::runner::{Plan, placeholders};
+use crate::stderr::note;
 
 /// A playbook with every workload whose operations the system has, or else with these `programs`.
 pub(crate) fn plan(
@@ -45,7 +46,7 @@ pub(crate) fn plan(
         // No history is checked, and `stats` accepts all operations.
         loads.push(json!({"use": file.to_string_lossy(), "clients": 1, "check": "stats"}));
     }
-    let mut possible = Vec::new();
+    let (mut possible, mut incomplete) = (Vec::new(), Vec::new());
     for kind in Kind::all().filter(|_| programs.is_empty()) {
         let load = json!({"kind": kind, "clients": 1, "keys": 2});
         let mut load: Load = serde_json::from_value(load)?;
@@ -55,6 +56,8 @@ pub(crate) fn plan(
             .is_ok()
         {
             possible.push(load);
+        } else {
+            incomplete.push(load);
         }
     }
     // Workloads share names such as `add`. Those that the system promises say what a name means.
@@ -71,6 +74,23 @@ pub(crate) fn plan(
     let is_meant =
         |load: &&Load| is_promised(load) || load.kind.needs(load).any(|f| !taken.contains(&f));
     loads.extend(possible.iter().filter(is_meant).map(|load| json!(load)));
+    let tried: Vec<&str> = possible
+        .iter()
+        .flat_map(|load| load.kind.needs(load))
+        .collect();
+    for load in &incomplete {
+        let kind = load.kind.name();
+        let is_defined = |f: &&str| system.check_operations(kind, [*f].into_iter()).is_ok();
+        let (defined, missing): (Vec<&str>, Vec<&str>) =
+            load.kind.needs(load).partition(is_defined);
+        // A single shared name, such as `read`, does not show that the workload is meant.
+        if is_promised(&load) || defined.len() > 1 || defined.iter().any(|f| !tried.contains(f)) {
+            note(format_args!(
+                "note: skipped the workload `{kind}`: the system does not define {}",
+                missing.join(", ")
+            ));
+        }
+    }
     if loads.is_empty() {
         let message = format!(
             "{}: no workload can use these operations; see `ordeal playbook operations`, \

@@ -104,3 +104,19 @@ fn a_cluster_that_does_not_settle_is_redeployed_as_often_as_its_file_allows() {
         lab.ordeal("try my-db.yaml").exits(code);
     }
 }
+
+#[test]
+fn a_workload_that_lacks_an_operation_is_named() {
+    let Some(lab) = Lab::up("lacking", 1) else {
+        return;
+    };
+    let text = new_system(&lab.folder, "my-db", &[]);
+    let noted = lab.ordeal("try my-db.yaml").exits(0).stderr;
+    assert_contains(&noted, &["`register`: the system does not define cas"]);
+    assert!(!noted.contains("queue"), "{noted}");
+    let enqueue = "operations:\n  enqueue: {request: {path: /}, outcome: [{ok: status == 200}]}";
+    lab.folder
+        .write("my-db.yaml", text.replace("operations:", enqueue));
+    let warned = lab.ordeal("try my-db.yaml").exits(0).stderr;
+    assert_contains(&warned, &["skipped the workload `queue`", "dequeue"]);
+}
