@@ -213,3 +213,17 @@ fn through_a_tunnel_only_a_refused_write_fails() {
         assert!(writes("fail").any(|op| op["error"] == "refused"));
     }
 }
+
+#[test]
+fn a_variable_in_another_letter_case_is_named_once() {
+    let Some(hosts) = Hosts::up_with(2, &[]) else {
+        return;
+    };
+    let inventory = read(&hosts.folder.join("ansible.ini"));
+    hosts
+        .folder
+        .write("typed.ini", inventory + "Ansible_Port=2222\n");
+    let output = hosts.ordeal("heal --on typed.ini").exits(0).stderr;
+    let warning = "Ansible_Port is ignored, as in Ansible; write ansible_port";
+    assert_eq!(output.matches(warning).count(), 1, "{output}");
+}

@@ -17,6 +17,8 @@ mod ini;
 mod templates;
 mod tree;
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -35,6 +37,8 @@ pub(super) use self::files::is_inventory;
 pub(super) struct Ansible {
     pub(super) groups: Groups,
     templates: Arc<Templates>,
+    /// The variables that the user was warned about.
+    misspelt: RefCell<BTreeSet<String>>,
 }
 
 impl Ansible {
@@ -58,12 +62,23 @@ impl Ansible {
             }
         };
         let templates = Templates::new(&groups, files::folder_of(path));
-        Ok(Self { groups, templates })
+        Ok(Self {
+            groups,
+            templates,
+            misspelt: RefCell::default(),
+        })
     }
 
     /// How to reach a host. `None` for the machine that Ansible runs on.
     pub(super) fn entry(&self, host: &str) -> Result<Option<Entry>, String> {
-        let entry = entry::read(host, &|name| self.templates.text(host, name));
+        let entry = entry::read(host, &|name| {
+            if let Some(other) = self.templates.lookalike(host, name)
+                && self.misspelt.borrow_mut().insert(other.clone())
+            {
+                warn!("{host}: the variable {other} is ignored, as in Ansible; write {name}");
+            }
+            self.templates.text(host, name)
+        });
         entry.map_err(|why| format!("{host}: {why}"))
     }
 }

@@ -47,6 +47,13 @@ impl Templates {
         Arc::new(Self { environment, hosts })
     }
 
+    /// A variable of a host whose name differs from this one only in letter case.
+    pub(super) fn lookalike(&self, host: &str, name: &str) -> Option<&String> {
+        self.hosts[host]
+            .keys()
+            .find(|it| *it != name && it.eq_ignore_ascii_case(name))
+    }
+
     /// The value of a host's variable, if it is set.
     pub(super) fn text(self: &Arc<Self>, host: &str, name: &str) -> Result<Option<String>, String> {
         let Some(value) = self.hosts[host].get(name).filter(|it| !it.is_null()) else {
