@@ -86,6 +86,8 @@ module DefaultBox
 
           vagrant box add --name #{box_name} #{FILES[provider]}
           vagrant up
+
+        Ordeal itself runs only on Linux, and needs no Vagrant there. See "macOS and Windows" in docs/install.md.
       TEXT
 
       # Machines that start in parallel do not repeat a build that has failed or was interrupted.

@@ -149,6 +149,7 @@ fn no_unfinished_code_is_committed() {
 fn own_dependencies(folder: &str, kind: &str) -> String {
     let text = std::fs::read_to_string(root().join(folder).join("Cargo.toml"));
     let text = text.expect("every crate has a manifest");
+    let text = text.replace("target.'cfg(target_os = \"linux\")'.", "");
     let section = text
         .split("\n[")
         .find(|section| section.starts_with(&format!("{kind}]")));
