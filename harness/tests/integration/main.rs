@@ -48,3 +48,4 @@ mod support;
 mod system_extends;
 mod system_faults;
 mod system_folders;
+mod vagrant_machines;

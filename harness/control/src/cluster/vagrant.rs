@@ -12,6 +12,8 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use tracing::warn;
+
 use super::{Access, Cluster, ClusterError, Host, Kind, Reset, Ssh, inventory};
 use crate::digest::sha256;
 use crate::programs;
@@ -19,13 +21,14 @@ use crate::programs;
 /// The user created by our provisioning. Its sudo rights are limited to what faults need.
 const PROVISIONED_USER: &str = "ordeal";
 
+const NONE_RUNNING: &str = "no machine is running; run `vagrant up`";
+
 /// Opens the machines of the Vagrantfile in `VAGRANT_CWD`, `vagrant/` or the current folder.
 pub(super) fn open() -> Result<Cluster, ClusterError> {
     let folder = folder()?;
-    let listing = vagrant(&folder, &["ssh-config"])?;
-    let machines = parse(&listing);
+    let machines = parse(&logins(&folder)?);
     if machines.is_empty() {
-        return Err(failed("no machine is running; run `vagrant up`"));
+        return Err(failed(NONE_RUNNING));
     }
     let known_hosts = known_hosts(&folder, &machines)?;
     let provisioned = Some(PROVISIONED_USER);
@@ -55,22 +58,88 @@ fn failed(detail: impl Into<String>) -> ClusterError {
     ClusterError::failed("vagrant", detail)
 }
 
+/// The absolute path of the Vagrantfile's folder.
 fn folder() -> Result<PathBuf, ClusterError> {
-    let named = std::env::var_os("VAGRANT_CWD").map(PathBuf::from);
-    named
-        .into_iter()
-        .chain(["vagrant".into(), ".".into()])
-        .find(|folder| folder.join("Vagrantfile").is_file())
-        .ok_or_else(|| failed("no Vagrantfile in ./vagrant or the current folder; set VAGRANT_CWD"))
+    let has_file = |folder: &PathBuf| {
+        ["Vagrantfile", "vagrantfile"]
+            .iter()
+            .any(|it| folder.join(it).is_file())
+    };
+    let folder = match variable("VAGRANT_CWD") {
+        Some(named) if has_file(&named) => named,
+        Some(named) => {
+            let named = named.display();
+            return Err(failed(format!(
+                "VAGRANT_CWD is {named}, which has no Vagrantfile"
+            )));
+        }
+        None => ["vagrant".into(), ".".into()]
+            .into_iter()
+            .find(has_file)
+            .ok_or_else(|| {
+                failed("no Vagrantfile in ./vagrant or the current folder; set VAGRANT_CWD")
+            })?,
+    };
+    fs::canonicalize(&folder).map_err(ClusterError::path("open", &folder))
+}
+
+fn variable(name: &str) -> Option<PathBuf> {
+    std::env::var_os(name)
+        .filter(|it| !it.is_empty())
+        .map(PathBuf::from)
+}
+
+/// The logins of the running machines, in `ssh_config` format.
+fn logins(folder: &Path) -> Result<String, ClusterError> {
+    // Vagrant gives up at the first machine that is not running.
+    vagrant(folder, &["ssh-config"]).or_else(|error| {
+        let status = vagrant(folder, &["status", "--machine-readable"]).map_err(|_| error)?;
+        vagrant(folder, &[vec!["ssh-config"], running(&status)?].concat())
+    })
+}
+
+/// The running machines in the output of `vagrant status`. They must be the first ones, because a node's id
+/// is its position.
+fn running(status: &str) -> Result<Vec<&str>, ClusterError> {
+    let states = status
+        .lines()
+        .filter_map(|line| match line.split(',').collect::<Vec<_>>()[..] {
+            [_, name, "state", state] => Some((name, state)),
+            _ => None,
+        });
+    let (mut running, mut others) = (Vec::new(), Vec::new());
+    for (name, state) in states {
+        match (state, others.first()) {
+            ("running", None) => running.push(name),
+            ("running", Some(first)) => {
+                let others = others.join(" ");
+                return Err(failed(format!(
+                    "{name} is running, but {first} is not; run `vagrant up {others}`"
+                )));
+            }
+            _ => others.push(name),
+        }
+    }
+    if running.is_empty() {
+        return Err(failed(NONE_RUNNING));
+    }
+    if !others.is_empty() {
+        warn!(
+            "these machines are not running, and are left out: {}",
+            others.join(", ")
+        );
+    }
+    Ok(running)
 }
 
 fn vagrant(folder: &Path, arguments: &[&str]) -> Result<String, ClusterError> {
     let output = Command::new("vagrant")
         .args(arguments)
         .current_dir(folder)
+        .env("VAGRANT_CWD", folder)
         .output()
         .map_err(ClusterError::io("cannot run vagrant"))?;
-    if !output.status.success() && output.stdout.is_empty() {
+    if !output.status.success() {
         let stderr = String::from_utf8_lossy(&output.stderr);
         return Err(ClusterError::failed(
             format!("vagrant {}", arguments[0]),
@@ -141,7 +210,7 @@ fn is_private(address: &IpAddr) -> bool {
 
 /// The folder in which Vagrant keeps what it knows about the machines.
 fn state(folder: &Path) -> PathBuf {
-    std::env::var_os("VAGRANT_DOTFILE_PATH").map_or_else(|| folder.join(".vagrant"), PathBuf::from)
+    folder.join(variable("VAGRANT_DOTFILE_PATH").unwrap_or_else(|| ".vagrant".into()))
 }
 
 /// A machine is reset by its hypervisor, if that is a known one and its program is installed.
@@ -154,14 +223,30 @@ fn reset(folder: &Path, name: &str) -> Reset {
             .join("id");
         programs::find(program).and(fs::read_to_string(file).ok())
     };
-    let uri = std::env::var("LIBVIRT_DEFAULT_URI").unwrap_or_else(|_| "qemu:///system".into());
+    let domain = id("libvirt", "virsh").and_then(|id| Some((libvirt_uri(id.trim())?, id)));
     let command =
         |words: &[&str]| Reset::Command(words.iter().map(|it| it.trim().to_owned()).collect());
-    match (id("libvirt", "virsh"), id("virtualbox", "VBoxManage")) {
-        (Some(id), _) => command(&["virsh", "--connect", &uri, "reset", &id]),
+    match (domain, id("virtualbox", "VBoxManage")) {
+        (Some((uri, id)), _) => command(&["virsh", "--connect", &uri, "reset", &id]),
         (_, Some(id)) => command(&["VBoxManage", "controlvm", &id, "reset"]),
         _ => Reset::Kernel,
     }
+}
+
+/// The libvirt daemon that has a domain. With `qemu_use_session`, as on Fedora, it is the user's own.
+fn libvirt_uri(domain: &str) -> Option<String> {
+    let usual = ["qemu:///system", "qemu:///session"].map(String::from);
+    std::env::var("LIBVIRT_DEFAULT_URI")
+        .into_iter()
+        .chain(usual)
+        .find(|uri| {
+            // A read-only connection asks for no password.
+            let arguments = ["--readonly", "--connect", uri, "domstate", domain];
+            Command::new("virsh")
+                .args(arguments)
+                .output()
+                .is_ok_and(|it| it.status.success())
+        })
 }
 
 /// The `known_hosts` file for these machines. Recreated machines get a new file.
@@ -245,6 +330,19 @@ mod tests {
             chosen([one, two], [[one, "10.1.0.1"], [two, "10.2.0.1"]]),
             two
         );
+    }
+
+    #[test]
+    fn only_the_last_machines_may_be_down() {
+        let of = |[a, b, c]: [&str; 3]| {
+            let status = format!(
+                "1,n1,provider-name,libvirt\n1,n1,state,{a}\n1,n2,state,{b}\n1,n3,state,{c}"
+            );
+            running(&status).map_or_else(|error| error.to_string(), |names| names.join(" "))
+        };
+        assert_eq!(of(["running", "running", "not_created"]), "n1 n2");
+        assert!(of(["running", "shutoff", "running"]).ends_with("run `vagrant up n2`"));
+        assert!(of(["poweroff"; 3]).ends_with(NONE_RUNNING));
     }
 
     #[test]
