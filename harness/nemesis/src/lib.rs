@@ -54,6 +54,7 @@ pub use error::NemesisError;
 pub use faults::Fault;
 use kind::FaultKind;
 pub use kind::{Outage, Properties, Strain};
+pub use network::NetworkTrials;
 use network::{Network, netem};
 pub use notes::Loss;
 use notes::Notes;

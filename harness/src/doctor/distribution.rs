@@ -49,6 +49,15 @@ impl Distribution {
         format!("{command} {}", Vec::from_iter(packages).join(" "))
     }
 
+    /// The command that loads these kernel modules.
+    pub(super) fn load_modules(self, modules: &[&str]) -> String {
+        let install = match self {
+            Self::RedHat => "dnf install -y kernel-modules-extra-$(uname -r); ",
+            _ => "",
+        };
+        format!("{install}modprobe -a {}", modules.join(" "))
+    }
+
     pub(super) fn package(self, tool: &str) -> &str {
         match (tool, self) {
             ("ip", Self::RedHat) => "iproute",
@@ -60,8 +69,9 @@ impl Distribution {
             ("ssh" | "ssh-keygen", Self::RedHat) => "openssh-clients",
             ("ssh" | "ssh-keygen", _) => "openssh-client",
             ("sshd", _) => "openssh-server",
-            ("flock" | "setsid" | "findmnt" | "setpriv" | "nsenter", _) => "util-linux",
-            ("timeout" | "sha256sum" | "realpath", _) => "coreutils",
+            ("umount", Self::Debian) => "mount",
+            ("umount" | "flock" | "setsid" | "findmnt" | "setpriv" | "nsenter", _) => "util-linux",
+            ("timeout" | "sha256sum" | "realpath" | "date", _) => "coreutils",
             ("find" | "xargs", _) => "findutils",
             ("awk", _) => "gawk",
             _ => tool,

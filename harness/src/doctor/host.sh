@@ -1,6 +1,6 @@
 # Checks a host, running as root. Each line of output is `SUBJECT|GRADE|FOUND|FIX`. Faults are tested
-# in new namespaces where possible, so that nothing needs to be undone. The arguments are the grade if
-# partitions do not work, and `container` or `machine`.
+# in new namespaces where possible, so that nothing needs to be undone. The arguments are the script that
+# manages daemons, and `container` or `machine`.
 set -u
 
 say() { echo "$1|$2|$3|${4-}"; }
@@ -20,38 +20,17 @@ try() { # SUBJECT GRADE FIX COMMAND...
     fi
 }
 
-# Adds a rule to a chain that no packet passes, and removes it again.
-rule() { # TABLE ARGUMENT...
-    # shellcheck disable=SC2016
-    set -- sh -c 'table=$1 chain=ORDEAL-TRIAL-$$
-        shift
-        iptables -w 10 -t "$table" -N $chain || exit
-        iptables -w 10 -t "$table" -A $chain "$@"
-        code=$?
-        iptables -w 10 -t "$table" -F $chain && iptables -w 10 -t "$table" -X $chain && exit $code' ordeal "$@"
-    if [ "$can_isolate" ]; then unshare --net "$@"; else "$@"; fi
-}
-
-# Packets are delayed by the kernel's netem, or else by a program that gets them from iptables.
-delay() {
-    unshare --net tc qdisc add dev lo root netem delay 1ms 2>/dev/null ||
-        rule mangle -j NFQUEUE --queue-num 1 --queue-bypass
-}
+signals() ( # SCRIPT
+    folder=$(mktemp -d) || exit
+    trap 'rm -rf -- "$folder"' EXIT
+    printf %s "$1" >"$folder/daemon" && sh "$folder/daemon" start "$folder/pid" "$folder/log" / sleep 60 >/dev/null || exit
+    for verb in pause resume kill again stop; do sh "$folder/daemon" $verb "$folder/pid" 500 >/dev/null || exit; done
+)
 
 capabilities=$(sed -n 's/^CapEff:[^0-9a-f]*//p' /proc/self/status)
 is_capable() { [ $((0x${capabilities:-ffffffff} >> $1 & 1)) = 1 ]; }
-can_isolate=
-! unshare --net true 2>/dev/null || can_isolate=1
 
-try "kill, stop, pause" bad "" sh -c 'sleep 9 & kill -STOP $! && kill -CONT $! && kill -KILL $!'
-# Missing tools and NET_ADMIN are reported elsewhere, and say nothing about the kernel.
-if has iptables && is_capable 12; then
-    try "partition" "$1" "modprobe -a nf_tables ip_tables" rule filter -s 192.0.2.1 -j DROP
-    try "packet loss" limited "modprobe xt_statistic" rule filter -m statistic --mode random --probability 0.1 -j DROP
-    try "packet delay, reorder, duplicate, rate" limited "modprobe sch_netem" delay
-    try "message faults" limited "modprobe -a nft_chain_nat xt_REDIRECT xt_mark" \
-        rule nat -p tcp -m mark ! --mark 1 -j REDIRECT --to-ports 1
-fi
+try "kill, stop, pause" bad "install the tools that are reported as missing or unfit" signals "$1"
 if is_capable 21; then
     subject="disk faults, power cuts" remedy="modprobe fuse"
     [ "$2" = machine ] || subject="disk faults" remedy="give the container the device /dev/fuse"

@@ -7,11 +7,12 @@ use anyhow::{Result, anyhow, bail};
 use futures::future::join_all;
 use ordeal_control::cluster::{Access, Cluster, Host, Kind};
 use ordeal_control::lock::{ClusterLock, Use};
-use ordeal_control::{Call, Control, ControlError, Session, wall_clock};
+use ordeal_control::{Call, Control, ControlError, Session, daemon, wall_clock};
+use ordeal_nemesis::NetworkTrials;
 use ordeal_system::System;
 
 use super::needs::Needs;
-use super::{Finding, Grade, ports, requirements};
+use super::{Finding, Grade, network, ports, requirements};
 use crate::consent;
 use crate::runner::{Plan, Progress};
 use crate::stderr::note;
@@ -151,19 +152,47 @@ async fn examine(session: &Session, needs: &Needs) -> Result<Vec<Finding>, Contr
             "remove the login wrapper that clears the environment",
         ),
     });
-    let grade = if needs.network_faults {
-        "bad"
-    } else {
-        "limited"
-    };
     let is_container = matches!(session.host().access, Access::Exec(_));
     let call = Call::script(
         SCRIPT,
-        [grade, if is_container { "container" } else { "machine" }],
+        [
+            daemon::SCRIPT,
+            if is_container { "container" } else { "machine" },
+        ],
     )
     .limit(Duration::from_secs(60));
     let output = session.run_with(call).await?.stdout;
     findings.extend(output.lines().filter_map(|line| finding(name, line)));
+    findings.extend(network_faults(session, needs).await?);
+    Ok(findings)
+}
+
+async fn network_faults(session: &Session, needs: &Needs) -> Result<Vec<Finding>, ControlError> {
+    let host = requirements::Survey::take(session, ["find=iptables".to_owned()]).await?;
+    // That is reported with the requirements, and says nothing about the kernel.
+    if !host.can_filter_packets() {
+        return Ok(Vec::new());
+    }
+    let subjects = [
+        (
+            "partition",
+            if needs.network_faults {
+                Grade::Bad
+            } else {
+                Grade::Limited
+            },
+        ),
+        ("packet loss", Grade::Limited),
+        ("packet delay, reorder, duplicate, rate", Grade::Limited),
+        ("message faults", Grade::Limited),
+    ];
+    let survey = session.attempt(Call::new(NetworkTrials::survey())).await?;
+    let mut findings = Vec::new();
+    for (trial, subject) in network::trials(&survey.stdout).iter().zip(subjects) {
+        let output = session.attempt(Call::new(&trial.argv)).await?;
+        let errors = (output.code != Some(0)).then_some(&*output.stderr);
+        findings.push(trial.finding(session.name(), subject, errors, host.distribution()));
+    }
     Ok(findings)
 }
 

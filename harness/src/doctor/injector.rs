@@ -21,7 +21,7 @@ const PRELUDE: &str = r#"
 "#;
 
 /// The subject, a script that tries it, and a fix.
-const TRIALS: [(&str, &str, &str); 3] = [
+const TRIALS: [(&str, &str, &str); 2] = [
     (
         "disk faults",
         r#"serve '{"folders": ["/mnt/data"]}'; echo x >/mnt/data/x"#,
@@ -33,21 +33,12 @@ const TRIALS: [(&str, &str, &str); 3] = [
         shifted=$($injector exec date +%s); $injector check; test "$shifted" -gt "$(date +%s)""#,
         "they need x86-64 and ptrace; the clocks of virtual machines can jump without them",
     ),
-    (
-        "message faults",
-        "iptables -t nat -A OUTPUT -p tcp -m mark ! --mark 1 -j REDIRECT --to-ports 1",
-        "modprobe -a nft_chain_nat xt_REDIRECT xt_mark",
-    ),
 ];
 
-/// `run` executes a script in namespaces of its own, if `can_run` accepts it.
-pub(super) fn examine(
-    place: &str,
-    can_run: impl Fn(&str) -> bool,
-    run: impl Fn(&str) -> Result<(), String>,
-) -> Vec<Finding> {
+/// `run` executes a script in namespaces of its own.
+pub(super) fn examine(place: &str, run: impl Fn(&str) -> Result<(), String>) -> Vec<Finding> {
     let Ok(program) = find_program("ordeal-injector", Path::new("."), Kind::Lab) else {
-        let found = "not found; needed for faults of disks, clocks and messages";
+        let found = "not found; needed for faults of disks, clocks and messages, and of packets without netem";
         return vec![Finding::limited(
             place,
             "ordeal-injector",
@@ -56,8 +47,7 @@ pub(super) fn examine(
         )];
     };
     let program = program.to_string_lossy().replace('\'', r"'\''");
-    let trials = TRIALS.into_iter().filter(|trial| can_run(trial.1));
-    let findings = trials.map(|(subject, script, fix)| {
+    let findings = TRIALS.into_iter().map(|(subject, script, fix)| {
         match run(&format!("program='{program}'{PRELUDE}{script}")) {
             Ok(()) => Finding::good(place, subject, "work"),
             Err(error) => Finding::limited(place, subject, error, fix),

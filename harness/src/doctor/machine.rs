@@ -8,11 +8,11 @@ use std::time::Instant;
 
 use ordeal_control::cluster::{Access, Cluster, ClusterError, Kind, lab};
 use ordeal_control::{packages, programs};
-use ordeal_system::find_program;
+use ordeal_nemesis::NetworkTrials;
 use rustix::process::{Resource, getrlimit};
 
-use super::Finding;
 use super::distribution::Distribution;
+use super::{Finding, Grade, network};
 use crate::stderr::note;
 
 const HERE: &str = "this machine";
@@ -31,7 +31,7 @@ const TOOLS: [(&str, &str); 9] = [
 ];
 
 /// Scripts that test a feature in temporary namespaces, with a fix for each.
-const TRIALS: [(&str, &str, &str); 4] = [
+const TRIALS: [(&str, &str, &str); 2] = [
     (
         "namespaces",
         "true",
@@ -43,16 +43,6 @@ const TRIALS: [(&str, &str, &str); 4] = [
         "ip link add br0 type bridge && ip link add v0 type veth peer name v1 && \
          ip link set v0 master br0",
         "load the kernel modules for the lab: modprobe -a bridge veth",
-    ),
-    (
-        "partitions (iptables)",
-        "iptables -N T && iptables -A T -s 192.0.2.1 -j DROP && iptables -A INPUT -j T",
-        "load the kernel modules for partitions: modprobe -a nf_tables ip_tables",
-    ),
-    (
-        "packet loss (iptables)",
-        "iptables -A INPUT -m statistic --mode random --probability 0.1 -j DROP",
-        "load the kernel module for the fault `loss`: modprobe xt_statistic",
     ),
 ];
 
@@ -78,10 +68,10 @@ pub fn examine_machine(cluster: Option<&Cluster>) -> Vec<Finding> {
             Err(error) => Finding::bad(HERE, subject, error, fix),
         });
     }
-    if has_tool_for("tc") && has_tool_for("iptables") {
-        findings.push(packet_faults());
+    if has_tool_for("iptables") {
+        findings.extend(network_faults());
     }
-    findings.extend(super::injector::examine(HERE, has_tool_for, run_isolated));
+    findings.extend(super::injector::examine(HERE, run_isolated));
     findings.push(lab_size(|setting| {
         fs::read_to_string(Path::new("/proc/sys").join(setting.replace('.', "/"))).ok()
     }));
@@ -126,25 +116,27 @@ pub fn fix_machine() -> anyhow::Result<Vec<&'static str>> {
     Ok(missing)
 }
 
-/// Packets are delayed by the kernel's netem, or else by a program that gets them from iptables.
-fn packet_faults() -> Finding {
-    let subject = "packet faults";
-    let Err(error) = run_isolated("tc qdisc add dev lo root netem delay 1ms") else {
-        return Finding::good(HERE, subject, "work");
-    };
-    let queue = "iptables -A OUTPUT -j NFQUEUE --queue-num 1 --queue-bypass";
-    let has_engine = find_program("ordeal-injector", Path::new("."), Kind::Lab).is_ok();
-    if has_engine && run_isolated(queue).is_ok() {
-        let found = "work in user space, because the kernel has no netem";
-        return Finding::good(HERE, subject, found);
-    }
-    Finding::limited(
-        HERE,
-        subject,
-        error,
-        "the faults delay, reorder, duplicate and rate are not available in a local lab; if the kernel \
-         has the module, run `modprobe sch_netem`",
-    )
+/// Tries the faults in an empty network, like that of a lab's node.
+fn network_faults() -> Vec<Finding> {
+    let survey = output_isolated("ip link set lo up; exec \"$@\"", &NetworkTrials::survey());
+    let survey = survey.unwrap_or_default();
+    let subjects = [
+        ("partitions (iptables)", Grade::Bad),
+        ("packet loss (iptables)", Grade::Bad),
+        ("packet faults", Grade::Limited),
+        ("message faults", Grade::Limited),
+    ];
+    let trials = network::trials(&survey).into_iter().zip(subjects);
+    let findings = trials.map(|(trial, subject)| {
+        let errors = output_isolated("exec \"$@\"", &trial.argv).err();
+        trial.finding(
+            HERE,
+            subject,
+            errors.as_deref(),
+            Distribution::of_this_machine(),
+        )
+    });
+    findings.collect()
 }
 
 fn privileges() -> Finding {
@@ -200,14 +192,19 @@ fn lab_size(sysctl: impl Fn(&str) -> Option<String>) -> Finding {
 
 /// Runs a script in new namespaces, so that nothing needs to be undone.
 fn run_isolated(script: &str) -> Result<(), String> {
+    output_isolated(script, &[]).map(drop)
+}
+
+fn output_isolated(script: &str, arguments: &[String]) -> Result<String, String> {
     let output = Command::new("unshare")
         .args(["--net", "--pid", "--mount", "--uts", "--ipc"])
-        .args(["--fork", "--kill-child", "sh", "-c", script])
+        .args(["--fork", "--kill-child", "sh", "-c", script, "sh"])
+        .args(arguments)
         .env("PATH", programs::PATH)
         .output()
         .map_err(|error| format!("cannot run unshare: {error}"))?;
     if output.status.success() {
-        return Ok(());
+        return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
     }
     let error = String::from_utf8_lossy(&output.stderr);
     Err(error

@@ -10,6 +10,7 @@ mod hosts;
 mod injector;
 mod machine;
 mod needs;
+mod network;
 mod ports;
 mod program;
 mod requirements;

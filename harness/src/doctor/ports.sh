@@ -38,10 +38,14 @@ print("listener", os.getpid(), flush=True)
 os.close(1)
 time.sleep(60)  # ordeal-listener'
 
+# The two seconds begin just before the connection, because a slow host may need as long to start a shell.
+# shellcheck disable=SC2016
+in_bash='{ echo $BASHPID; exec 2>&1 3<>"/dev/tcp/$0/$1" && echo open; } |
+    { read -r pid; read -rt 2 line || kill $pid; echo "$line"; [ "$line" = open ]; }'
+
 connect() { # ADDRESS PORT
     for _ in 1 2; do
-        # shellcheck disable=SC2016
-        error=$(LC_ALL=C timeout 2 bash -c 'exec 3<>"/dev/tcp/$0/$1"' "$1" "$2" 2>&1) && return
+        error=$(LC_ALL=C bash -c "$in_bash" "$1" "$2" 2>&1) && return
     done
     case $error in *refused*) echo "refused $1 $2" ;; *) echo "blocked $1 $2" ;; esac
 }

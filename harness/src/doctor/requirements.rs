@@ -16,7 +16,8 @@ use super::{Finding, Grade};
 const SCRIPT: &str = include_str!("survey.sh");
 
 /// Every run needs these.
-const TOOLS: [&str; 9] = [
+const TOOLS: [&str; 10] = [
+    "date",
     "flock",
     "setsid",
     "sha256sum",
@@ -31,7 +32,12 @@ const TOOLS: [&str; 9] = [
 const TOOLS_FOR_NETWORK_FAULTS: [&str; 3] = ["iptables", "ip", "bash"];
 
 /// Tools that only some commands need, with their purposes.
-const OPTIONAL_TOOLS: [(&str, &str); 3] = [
+const OPTIONAL_TOOLS: [(&str, &str); 5] = [
+    (
+        "tar",
+        "servers from `sources`, reboots, rollbacks and backups",
+    ),
+    ("umount", "disk faults"),
     ("tc", "packet faults"),
     ("findmnt", "disk faults"),
     ("ps", "`cluster status`"),
@@ -52,7 +58,7 @@ struct Upload {
 }
 
 /// The output of `survey.sh`.
-struct Survey {
+pub(super) struct Survey {
     host: String,
     facts: String,
 }
@@ -109,14 +115,14 @@ async fn examine_host(
         .chain(programs.values().filter_map(|it| it.loader.as_deref()));
     let mut arguments: Vec<String> = wanted.map(|name| format!("find={name}")).collect();
     arguments.extend(uploads.iter().map(|upload| format!("place={}", upload.to)));
-    let output = session.run_with(Call::script(SCRIPT, arguments)).await?;
-    let survey = Survey {
-        host: host.to_owned(),
-        facts: output.stdout,
-    };
+    let survey = Survey::take(session, arguments).await?;
 
     let has_network_faults = needs.network_faults && !needs.client_hosts.contains(host);
-    let mut findings = survey.tools(has_network_faults);
+    let has_sources = needs
+        .nodes_on(host)
+        .iter()
+        .any(|(system, _)| system.has_sources());
+    let mut findings = survey.tools(has_network_faults, has_sources);
     findings.extend(survey.packages(&packages));
     findings.extend(survey.disk_space());
     for upload in uploads {
@@ -141,6 +147,32 @@ async fn examine_host(
 }
 
 impl Survey {
+    pub(super) async fn take(
+        session: &Session,
+        arguments: impl IntoIterator<Item = String>,
+    ) -> Result<Self, ControlError> {
+        Ok(Self {
+            host: session.name().to_owned(),
+            facts: session
+                .run_with(Call::script(SCRIPT, arguments))
+                .await?
+                .stdout,
+        })
+    }
+
+    pub(super) fn distribution(&self) -> Distribution {
+        Distribution::of(self.value("distribution"))
+    }
+
+    pub(super) fn can_filter_packets(&self) -> bool {
+        self.missing(&["iptables"]).is_empty() && !self.lacks_net_admin()
+    }
+
+    fn lacks_net_admin(&self) -> bool {
+        let bits = u64::from_str_radix(self.value("capabilities"), 16);
+        bits.is_ok_and(|bits| bits & (1 << CAP_NET_ADMIN) == 0)
+    }
+
     fn values(&self, name: &str) -> Vec<&str> {
         let facts = self.facts.lines().filter_map(|line| line.split_once(' '));
         let named = facts.filter(|(key, _)| *key == name);
@@ -157,8 +189,8 @@ impl Survey {
         names.filter(|name| missing.contains(name)).collect()
     }
 
-    fn tools(&self, has_network_faults: bool) -> Vec<Finding> {
-        let (host, distribution) = (&self.host, Distribution::of(self.value("distribution")));
+    fn tools(&self, has_network_faults: bool, has_sources: bool) -> Vec<Finding> {
+        let (host, distribution) = (&self.host, self.distribution());
         let for_network = if has_network_faults {
             Grade::Bad
         } else {
@@ -166,11 +198,18 @@ impl Survey {
         };
         let required = TOOLS.map(|tool| (tool, "every run", Grade::Bad));
         let network = TOOLS_FOR_NETWORK_FAULTS.map(|tool| (tool, "network faults", for_network));
-        let optional = OPTIONAL_TOOLS.map(|(tool, purpose)| (tool, purpose, Grade::Limited));
+        let optional = OPTIONAL_TOOLS.map(|(tool, purpose)| match tool {
+            "tar" if has_sources => (tool, purpose, Grade::Bad),
+            _ => (tool, purpose, Grade::Limited),
+        });
         let mut findings = Vec::new();
         for (tool, purpose, grade) in required.into_iter().chain(network).chain(optional) {
             if !self.missing(&[tool]).is_empty() {
-                let found = format!("not installed; needed for {purpose}");
+                let found = if self.values("unfit").contains(&tool) {
+                    format!("lacks options, as that of busybox does; they are needed for {purpose}")
+                } else {
+                    format!("not installed; needed for {purpose}")
+                };
                 let fix = distribution.install(&[tool]);
                 findings.push(Finding::bad(host, tool, found, fix).graded(grade));
             }
@@ -178,8 +217,7 @@ impl Survey {
         if findings.is_empty() {
             findings.push(Finding::good(host, "tools", "all installed"));
         }
-        let capabilities = u64::from_str_radix(self.value("capabilities"), 16);
-        if capabilities.is_ok_and(|bits| bits & (1 << CAP_NET_ADMIN) == 0) {
+        if self.lacks_net_admin() {
             let found = "root lacks NET_ADMIN, which network faults need";
             let fix = "add NET_ADMIN, NET_RAW and SYS_ADMIN to the capabilities of the container";
             findings.push(Finding::bad(host, "capabilities", found, fix).graded(for_network));
@@ -268,11 +306,11 @@ pub(super) fn missing_timeout(error: &ControlError) -> Option<Finding> {
         return None;
     };
     let is_missing = output.starts_with("env:") && output.contains("timeout");
-    (is_missing || output.contains("kill-after")).then(|| {
+    (is_missing || output.contains("kill-after") || output.contains("BusyBox")).then(|| {
         Finding::bad(
             host,
             "timeout",
-            "not installed, or not that of GNU coreutils; needed for every command",
+            "not installed, or that of busybox; needed for every command",
             "install the package coreutils, with `apk add coreutils` on Alpine",
         )
     })

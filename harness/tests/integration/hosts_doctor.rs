@@ -171,3 +171,38 @@ fn a_machine_without_iptables_lacks_only_that_and_only_for_labs() {
     assert!(!output.contains("modprobe sch_netem"), "{output}");
     assert_eq!(problems(&hosts, ""), [] as [Value; 0]);
 }
+
+#[test]
+fn each_match_that_a_partition_uses_is_tried() {
+    let Some(hosts) = up(&[]) else { return };
+    let prepare = "rm /etc/os-release; echo ID=rhel >/etc/os-release
+        unshare --mount sh -ec 'mount -t proc proc /mnt; echo 1 >/mnt/sys/net/ipv4/ip_forward'";
+    hosts.sh("n1", prepare).exits(0);
+    // Like a container without SYS_ADMIN, n2 has to try the rules in its own network.
+    hosts.sh("n2", "rm /usr/bin/unshare").exits(0);
+    let before = hosts.state();
+    assert_eq!(problems(&hosts, ""), [] as [Value; 0]);
+    hosts.state().assert_unharmed_since(&before);
+    for (library, module) in [
+        ("xt_multiport", "xt_multiport"),
+        ("xt_conntrack", "xt_conntrack"),
+        ("ip6t_icmp6", "ip6_tables"),
+    ] {
+        let rename = |from: &str, to: &str| {
+            hosts
+                .sh(
+                    "n1",
+                    &format!("cd /usr/lib/*/xtables; mv lib{from}.so lib{to}.so"),
+                )
+                .exits(0);
+        };
+        rename(library, "hidden");
+        let problems = problems(&hosts, "");
+        assert_eq!(problems.len(), 1, "{library}: {problems:?}");
+        assert_contains(
+            &problems[0].to_string(),
+            &["n1", "partition", "kernel-modules-extra", module],
+        );
+        rename("hidden", library);
+    }
+}

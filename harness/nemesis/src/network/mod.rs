@@ -10,6 +10,7 @@
 pub(crate) mod netem;
 mod ports;
 mod rules;
+mod trials;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -27,6 +28,7 @@ use crate::agent::{Agent, Exclusive, Family, Reply};
 use ports::ForeignPorts;
 pub(crate) use ports::daemon_listens;
 use rules::{Rules, Verdict};
+pub use trials::NetworkTrials;
 
 /// The network as the hosts have reported it before the first fault.
 #[derive(Debug)]
@@ -75,6 +77,34 @@ impl Survey {
     fn all(&self) -> impl Iterator<Item = &IpAddr> {
         let others = self.found.iter().filter(|it| !self.declared.contains(it));
         self.declared.iter().chain(others)
+    }
+
+    /// The agent's arguments for a fault's rules: each family that has addresses, followed by its lines.
+    fn rules(
+        &self,
+        fault: &str,
+        others: &[IpAddr],
+        verdict: Verdict,
+        foreign: &ForeignPorts,
+    ) -> Vec<String> {
+        let mut arguments = Vec::new();
+        for family in [Family::V4, Family::V6] {
+            let mut addresses = others.to_vec();
+            addresses.retain(|it| Family::of(*it) == family && self.needs_rule(*it));
+            if addresses.is_empty() {
+                continue;
+            }
+            let rules = Rules {
+                fault,
+                family,
+                addresses: &addresses,
+                verdict,
+                is_forwarding: self.forwards.contains(&family),
+                foreign,
+            };
+            arguments.extend([family.to_string(), rules.lines().join("\n")]);
+        }
+        arguments
     }
 
     /// True if this host needs a rule for another host's address. A host without `ip6tables` only fails
@@ -222,28 +252,11 @@ impl Network {
         Ok(None)
     }
 
-    /// The agent's arguments for a fault's rules: each family that has addresses, followed by its lines.
     fn rules(&self, agent: Agent<'_>, id: u64, others: &[IpAddr], verdict: Verdict) -> Vec<String> {
         let survey = &self.surveys[agent.session.name()];
         let only_ssh = ForeignPorts::of(&[]);
-        let mut arguments = Vec::new();
-        for family in [Family::V4, Family::V6] {
-            let mut addresses = others.to_vec();
-            addresses.retain(|it| Family::of(*it) == family && survey.needs_rule(*it));
-            if addresses.is_empty() {
-                continue;
-            }
-            let rules = Rules {
-                fault: &agent.fault(id),
-                family,
-                addresses: &addresses,
-                verdict,
-                is_forwarding: survey.forwards.contains(&family),
-                foreign: self.ports.get().unwrap_or(&only_ssh),
-            };
-            arguments.extend([family.to_string(), rules.lines().join("\n")]);
-        }
-        arguments
+        let foreign = self.ports.get().unwrap_or(&only_ssh);
+        survey.rules(&agent.fault(id), others, verdict, foreign)
     }
 }
 

@@ -31,6 +31,11 @@ pub struct NodeUpload {
 }
 
 impl System {
+    /// True if the nodes unpack a server.
+    pub fn has_sources(&self) -> bool {
+        !self.sources.is_empty()
+    }
+
     /// The files that a node gets.
     pub fn uploads(&self, node: &Node) -> Result<Vec<NodeUpload>> {
         let context = self.node_context(node);

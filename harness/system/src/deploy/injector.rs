@@ -24,6 +24,15 @@ const RECORDING_PATH: &str = "/var/tmp/ordeal-recording";
 
 const RELAY_PORT: u16 = 7719;
 
+const SCRIPT: &str = include_str!("injector.sh");
+
+/// A command that installs the rules of message faults, and removes them again.
+pub fn relay_trial() -> Vec<String> {
+    ["sh", "-c", SCRIPT, "ordeal", "try-redirect"]
+        .map(String::from)
+        .to_vec()
+}
+
 /// A part of the injector. A run only gets those that its faults and conditions need.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Layer {
@@ -78,9 +87,7 @@ pub(super) async fn start(
     session
         .write_file("/run/ordeal/daemon", daemon::SCRIPT, 0o755)
         .await?;
-    session
-        .write_file(SCRIPT_PATH, include_str!("injector.sh"), 0o755)
-        .await?;
+    session.write_file(SCRIPT_PATH, SCRIPT, 0o755).await?;
     let messages = definition
         .messages
         .as_ref()

@@ -3,6 +3,7 @@
 set -u
 state=/run/ordeal/injector
 program=/opt/ordeal/ordeal-injector
+chain=ORDEAL-RELAY
 verb=$1
 shift
 
@@ -15,6 +16,33 @@ daemon() { sh /run/ordeal/daemon "$@" 9>&-; }
 nat() { "ip${family#4}tables" -w 10 -t nat "$@"; }
 mounts() { findmnt -lno TARGET -S ordeal-disk; }
 
+redirect() { # PORT ADDRESS:PORT...
+    port=$1
+    shift
+    for peer; do
+        case ${peer%:*} in *:*) family=6 ;; *) family=4 ;; esac
+        if [ ! -e "$state/redirected${family#4}" ]; then
+            : >"$state/redirected${family#4}" || exit 1
+            nat -N "$chain" && nat -A "$chain" -m mark --mark 0x7a12 -j RETURN && nat -I OUTPUT 1 -j "$chain" || exit 1
+        fi
+        nat -A "$chain" -p tcp -d "${peer%:*}" --dport "${peer##*:}" -j REDIRECT --to-ports "$port" || exit 1
+    done
+}
+
+end_redirection() {
+    for family in 4 6; do
+        [ -e "$state/redirected${family#4}" ] && nat -S "$chain" >/dev/null 2>&1 || continue
+        while nat -D OUTPUT -j "$chain" 2>/dev/null; do :; done
+        nat -F "$chain" && nat -X "$chain" || exit 1
+    done
+}
+
+if [ "$verb" = try-redirect ]; then # with an address that no host has
+    chain=ORDEAL-TRIAL-$$ state=$(mktemp -d) || exit 1
+    trap 'end_redirection; rm -rf -- "$state"' EXIT
+    redirect 1 0.0.0.1:1
+    exit
+fi
 exec 9>/run/ordeal/injector.lock && flock 9 || exit 1
 case $verb in
 start) # PIDFILE SETUP
@@ -30,17 +58,7 @@ clock) # PIDFILE: the daemon starts on the virtual clock from now on
     mkdir -p -- "${1%/*}" && ln -sf "$program" "$1.launcher"
     ;;
 redirect) # PORT ADDRESS:PORT...: sends connections to the relay, whose own connections are marked
-    port=$1
-    shift
-    for peer; do
-        case ${peer%:*} in *:*) family=6 ;; *) family=4 ;; esac
-        if [ ! -e "$state/redirected${family#4}" ]; then
-            : >"$state/redirected${family#4}" || exit 1
-            nat -N ORDEAL-RELAY && nat -A ORDEAL-RELAY -m mark --mark 0x7a12 -j RETURN &&
-                nat -I OUTPUT 1 -j ORDEAL-RELAY || exit 1
-        fi
-        nat -A ORDEAL-RELAY -p tcp -d "${peer%:*}" --dport "${peer##*:}" -j REDIRECT --to-ports "$port" || exit 1
-    done
+    redirect "$@"
     ;;
 check)
     "$program" check || fail "$(tail -n 3 "$state/log" 2>/dev/null)"
@@ -51,11 +69,7 @@ stop) # a running daemon depends on the injector, so it is restarted without it
     was=$(daemon kill "$pidfile") && daemon kill "$state/pid" >/dev/null || exit 1
     mounts | tac | xargs -r -d '\n' umount --lazy --no-canonicalize
     [ -z "$(mounts)" ] || fail "cannot unmount $(mounts)"
-    for family in 4 6; do
-        [ -e "$state/redirected${family#4}" ] && nat -S ORDEAL-RELAY >/dev/null 2>&1 || continue
-        while nat -D OUTPUT -j ORDEAL-RELAY 2>/dev/null; do :; done
-        nat -F ORDEAL-RELAY && nat -X ORDEAL-RELAY || exit 1
-    done
+    end_redirection
     rm -rf -- "$pidfile.launcher" "${pidfile%.pid}"@*.launcher "$state"
     [ "$was" = stopped ] || daemon again "$pidfile" >/dev/null || :
     ;;
