@@ -156,10 +156,12 @@ uptime_ms() {
     echo "${up%.*}${up#*.}0"
 }
 
-now_ms() { date +%s%3N; }
+# The `date` of uutils has no %3N.
+now_ms() { echo $(($(date +%s%N) / 1000000)); }
 
 set_clock() { # MILLISECONDS; verified to 2 seconds
-    date -s "@$(($1 / 1000)).$(printf %03d $(($1 % 1000)))" >/dev/null || return 1
+    date -s "@$(($1 / 1000)).$(printf %03d $(($1 % 1000)))" >/dev/null 2>&1 ||
+        date -s "@$((($1 + 500) / 1000))" >/dev/null || return 1 # older uutils take only whole seconds
     off=$(($(now_ms) - $1))
     [ "${off#-}" -lt 2000 ]
 }
@@ -268,7 +270,7 @@ shift_virtual_clock() { # RULE [MILLISECONDS]; a jump is verified with a process
     inject "$1" || exit 1
     [ $# = 2 ] || return 0
     before=$(now_ms)
-    seen=$(($("$injector" exec date +%s%3N) - $2))
+    seen=$(($("$injector" exec date +%s%N) / 1000000 - $2))
     [ "$seen" -ge $((before - 1)) ] && [ "$seen" -le $(($(now_ms) + 1)) ] || fail "the clock did not change"
 }
 
@@ -291,9 +293,9 @@ shift_clock() { # RULE [MILLISECONDS]
 take_memory() { # MB
     spare=$({
         awk '$1 == "MemTotal:" {all = $2} $1 == "MemAvailable:" {print all / 1024, $2 / 1024, 64}' /proc/meminfo
-        df -Pm /dev/shm | awk 'NR == 2 {print $2, $4, 0}'
+        df -Pk /dev/shm | awk 'NR == 2 {print $2 / 1024, $4 / 1024, 0}'
         awk 'NR == 1 {all = $1} $1 == "anon" || $1 == "shmem" {used += $2}
-            END {if (all ~ /^[0-9]/) print all / 2^20, (all - used) / 2^20, 64}' \
+            END {if (all ~ /^[0-9]/) print all / 1048576, (all - used) / 1048576, 64}' \
             /sys/fs/cgroup/memory.max /sys/fs/cgroup/memory.stat 2>/dev/null
     } | awk '{keep = $1 > 10240 ? 1024 : $1 / 10; left = int($2 - (keep > $3 ? keep : $3)); print (left > 0 ? left : 0)}' |
         sort -n | head -n 1)
@@ -373,7 +375,7 @@ replace_files() { # FILES ARCHIVE
     for path in $1; do
         if [ -d "$path" ]; then find "$path" -xdev -mindepth 1 -delete; else rm -f -- "$path"; fi || return 1
     done
-    tar -xPf "$2" && find $1 -xdev \( -type f -o -type d \) -exec sync {} +
+    tar -xPf "$2" && find $1 -xdev \( -type f -o -type d \) -exec sync --data {} +
 }
 
 # Prints one of the files that match a pattern and are not empty. A number chooses by the order of names.
@@ -407,7 +409,8 @@ damage() { # PIDFILE FILES truncate|flip PER_MILLE BYTES WHICH DATA-FOLDER...
         reply note "one bit of byte $at of $size was flipped in $file"
         ;;
     esac
-    sync "$file"
+    # Without the option, uutils calls sync(), which does not reach FUSE.
+    sync --data -- "$file"
 }
 
 [ -d "$home/helpers" ] || mkdir -p "$home/undo" "$home/helpers" || exit 1
@@ -560,6 +563,7 @@ watch) # TAG SECONDS: also reports the host's addresses
     echo start >"$home/lease.$1"
     # The watchdog must not keep the login's home folder busy.
     cd / || exit 1
+    sh "$home/daemon" detach - $$ || exit 1
     setsid sh "$0" watchdog "$1" "$2" </dev/null >>"$home/watchdog.log" 2>&1 &
     survey_addresses
     ;;

@@ -9,6 +9,7 @@ mod hosts_footprint;
 mod hosts_ownership;
 mod hosts_reach;
 mod hosts_support;
+mod hosts_tools;
 mod lab_control;
 mod lab_doctor;
 mod lab_faults;

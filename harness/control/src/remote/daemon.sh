@@ -136,8 +136,26 @@ fail() {
     exit 1
 }
 
+is_detached() { # PID
+    while read -r group; do
+        case $group in */session-*.scope) return 1 ;; esac
+    done 2>/dev/null <"/proc/$1/cgroup"
+    return 0
+}
+
+# Moves a process out of its login session, if systemd would kill it and its children at the logout.
+detach() { # PID
+    [ -d /run/systemd/system ] && ! is_detached "$1" && [ "$(cat /proc/1/comm)" = systemd ] || return 0
+    [ "$(busctl get-property org.freedesktop.login1 /org/freedesktop/login1 org.freedesktop.login1.Manager \
+        KillUserProcesses 2>/dev/null)" = "b true" ] || return 0
+    busctl --quiet call org.freedesktop.systemd1 /org/freedesktop/systemd1 org.freedesktop.systemd1.Manager \
+        StartTransientUnit 'ssa(sv)a(sa(sv))' "ordeal-$(cat /proc/sys/kernel/random/uuid).scope" fail 1 PIDs au 1 "$1" 0 &&
+        wait_for 500 is_detached "$1" || fail "cannot outlast the login; set KillUserProcesses=no in /etc/systemd/logind.conf"
+}
+
 act() {
 case $verb in
+detach) detach "$1" ;; # PID: prints nothing
 start) # LOG CWD ARGV...
     log=$1
     cwd=$2
@@ -168,6 +186,7 @@ start) # LOG CWD ARGV...
         output=$(mktemp /run/ordeal/assertions/daemon.XXXXXXXXXXXXXXXX) && chmod 666 -- "$output" || exit 1
         export ANTITHESIS_SDK_LOCAL_OUTPUT="$output"
     fi
+    detach $$
     cd -- "$cwd" || exit 1
     ulimit -n "$(ulimit -Hn)" 2>/dev/null
     rm -f -- "$pidfile"
@@ -300,6 +319,6 @@ act_on_roles() {
 }
 
 case $verb in
-start | exits | activity) act "$@" ;;
+start | exits | activity | detach) act "$@" ;;
 *) if [ -s "$pidfile.roles" ]; then act_on_roles "$@"; else act "$@"; fi ;;
 esac

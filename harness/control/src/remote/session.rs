@@ -124,6 +124,19 @@ async fn read(pipe: impl AsyncRead + Unpin) -> io::Result<Vec<u8>> {
     Ok(output)
 }
 
+/// Knows the messages of sudo and of sudo-rs. Warnings may come before them.
+fn is_refusal_of_sudo(stderr: &str) -> bool {
+    let refusals = [
+        "password is required",
+        "authentication is required",
+        "I'm afraid I can't",
+    ];
+    let mut messages = stderr
+        .lines()
+        .filter(|it| it.starts_with("sudo: ") || it.starts_with("sudo-rs: "));
+    messages.any(|line| refusals.iter().any(|it| line.contains(it)))
+}
+
 impl Session {
     /// Connects to a host and checks that commands can run as root.
     pub(super) async fn connect(host: &Host, folder: &Path) -> Result<Self, ControlError> {
@@ -249,7 +262,7 @@ impl Session {
         if output.code == Some(0) {
             return Ok(output);
         }
-        if output.stderr.starts_with("sudo: ") && output.stderr.contains("password is required") {
+        if is_refusal_of_sudo(&output.stderr) {
             return Err(ControlError::Sudo {
                 host: self.host.name.clone(),
                 user: self.login.user.clone(),

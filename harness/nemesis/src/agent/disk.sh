@@ -42,7 +42,7 @@ fill() { # FOLDER MB_MAX
     ! has_disk_layer || { locked inject '{"disk": {"full": true}}'; return; }
     # Not in the data folder, where the system might trip over the file.
     set -- "$(findmnt -no TARGET -T "$(existing "$1")" | tail -n 1)" "$2"
-    free=$(df -Pm -- "$1" | awk 'NR == 2 {print $4}')
+    free=$(df -Pk -- "$1" | awk 'NR == 2 {print int($4 / 1024)}')
     [ "$free" ] && [ "$free" -le "$2" ] ||
         refuse unsupported "${free:-?} MB are free in $1, more than the limit of $2 MB; put the data on a small disk of its own (ordeal lab up --disk 256)"
     note "remove $1/.ordeal-ballast.$id"

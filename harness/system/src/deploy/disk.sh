@@ -104,6 +104,7 @@ if [ -z "$source" ] || [ ! -d "$place" ]; then answer "shared the mount of $fold
 case $type in ext4 | xfs) ;; *) answer "shared $place is $type, not ext4 or xfs" ;; esac
 [ "$(mountpoint -x "$source" 2>/dev/null)" = "$device" ] || answer "shared this host has no device for $place"
 
+find / -maxdepth 0 -printf '' 2>/dev/null || answer "shared the users of $place are unknown without GNU find"
 other=$(other_mount)
 [ -z "$other" ] || answer "shared $place $other"
 

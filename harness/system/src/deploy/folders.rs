@@ -70,7 +70,7 @@ impl System {
         self.empty_folder(session, to).await?;
         // Synced, because a power cut must not lose the system's programs.
         let script = "cd -- \"$1\" && tar --no-same-owner -xmpf - && chmod \"$2\" . &&
-            find . -type f -exec sync {} +";
+            find . -type f -exec sync --data {} +";
         let call = Call::script(script, [to, &format!("{mode:o}")]);
         session
             .run_with(call.stdin(archive.stdout).limit(TIMEOUT))

@@ -24,6 +24,9 @@ fail() {
     exit 1
 }
 
+# The errors of the search for open files are hidden, so a `find` that cannot search would report none.
+find / -maxdepth 0 -lname '' -printf '' 2>/dev/null || fail "this host's find is not GNU's; install the package findutils"
+
 mount_below() { mounts '' | while IFS= read -r place; do [ "$place" = "$1" ] || ! is_within "$place" "$1" || printf '%s\n' "$place"; done | head -n 1; }
 
 # Succeeds for a daemon's processes, which may overwrite their environment, and for the shell that waits for it.
@@ -165,7 +168,7 @@ save() {
     record saved "$1"
 }
 
-claim_time() { stat -c %.9Y -- "$claimed"; }
+claim_time() { modified "$claimed"; }
 
 # shellcheck disable=SC2174  # the parents get the usual mode
 create_folder() { mkdir -p -m 700 -- "$1" || exit 1; }
@@ -214,7 +217,7 @@ adopt() {
     # The daemon appends to it, so its proof holds from now on.
     [ "$1" != log ] || exists "$3" || { mkdir -p -- "${3%/*}" && (umask 077 && : >>"$3"); } || exit 1
     exists "$3" || return 0
-    if [ "$1" = file ]; then written=$(stat -c %.9Y -- "$3"); else written=$(birth "$3" || stat -c %.9Y -- "$3"); fi
+    if [ "$1" = file ]; then written=$(modified "$3"); else written=$(birth "$3" || modified "$3"); fi
     ! awk -v written="$written" -v claim="$(claim_time)" 'BEGIN { exit written + 0 < claim + 0 }' || prove "$1" "$3" "$since"
 }
 

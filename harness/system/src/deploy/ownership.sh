@@ -33,15 +33,19 @@ is_mounted() { mounts '' | grep -qxF -- "$1"; }
 # The injector mounts its file system only on a data folder that was just emptied.
 is_injected() { mounts ' ordeal-disk ' | grep -qxF -- "$1"; }
 
+# Turns `SECONDS DATE TIME ZONE` into seconds with nine decimals. uutils ignores or rounds those of `%.9W` and `%.9Y`.
+with_decimals() { sed 's/ .*\(\.[0-9]*\) .*/\1/'; }
+modified() { stat -c '%Y %y' -- "$1" | with_decimals; }
+
 # Fails if the file system or `stat` does not know when a file was created.
-birth() { stat -c %.9W -- "$1" 2>/dev/null | grep '^[1-9]'; }
+birth() { stat -c '%W %w' -- "$1" 2>/dev/null | with_decimals | grep '^[1-9]'; }
 
 # Prints a word that changes when a folder or a log is replaced, and when another file is changed.
 identity() { # KIND PATH
     if ! exists "$2"; then
         echo none
     elif [ "$1" = file ]; then
-        stat -c %i-%s-%.9Y -- "$2"
+        stat -c '%i-%s-%Y %y' -- "$2" | with_decimals
     else
         # The generation tells apart two files that get the same inode.
         birth "$2" || echo "$(stat -c %i -- "$2")-$(lsattr -vd -- "$2" 2>/dev/null | cut -d ' ' -f 1)"
@@ -57,8 +61,8 @@ prove() { # KIND PATH SINCE
 
 # Succeeds if something in a folder was created before a time. A hard link is not the only name of its file.
 has_older() { # FOLDER TIME
-    (cd -- "$1" && find . -xdev -mindepth 1 ! -path ./lost+found \( -type d -o -links 1 \) -exec stat -c %.9W {} +) 2>/dev/null |
-        awk -v since="$2" '$1 + 0 > 0 && $1 + 0 < since + 0 { found = 1 } END { exit !found }'
+    (cd -- "$1" && find . -xdev -mindepth 1 ! -path ./lost+found \( -type d -o -links 1 \) -exec stat -c '%W %w' {} +) 2>/dev/null |
+        with_decimals | awk -v since="$2" '$1 + 0 > 0 && $1 + 0 < since + 0 { found = 1 } END { exit !found }'
 }
 
 list_files() { (cd -- "$1" && find . -xdev -type f -printf '%p %s %T@\n') 2>/dev/null; }
