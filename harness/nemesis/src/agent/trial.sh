@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2034  # network.sh precedes this text, and uses the variables
+# shellcheck shell=sh disable=SC2034,SC2329  # network.sh precedes this text, and uses its variables and functions
 # Takes the place of agent.sh for `ordeal doctor`: installs a network fault and heals it at once.
 set -u
 newline='
