@@ -145,6 +145,14 @@ members:
     body: >-
       {"targetID":"{% for m in json.members if "http://" ~ target.peer_address | bracketed ~ ":" ~ peer_port in
       m.peerURLs %}{{ m.ID }}{% endfor %}"}
+  readdress:
+    method: POST
+    path: /v3/cluster/member/update
+    body: >-
+      {"peerURLs":["http://{{ target.peer_address }}:{{ peer_port }}"],
+      "ID":"{% for m in json.members if m.name == target.name %}{{ m.ID }}{% endfor %}"}
+  adds-only-when-healthy: true
+  learners-max: 1
   again: "'in sync' in text or 'started members' in text"
 
 chores:

@@ -155,6 +155,14 @@ members:
     path: /members
     headers: {content-type: application/json}
     body: '{"changes":[{"readmit":{{ target.id }}}]}'
+  readdress:                  # both at once, so the voters stay the same
+    method: POST
+    path: /members
+    headers: {content-type: application/json}
+    body: >-
+      {"changes":[{"remove":{{ target.id }}},
+      {"add_{{ 'voter' if target.id in json.groups[0].configuration.voters else 'learner' }}":{"id":{{ target.id }},
+      "peer":"{{ target.peer_address }}:{{ peer_port }}","http":"{{ target.address }}:{{ http_port }}"}}]}
 
 promises:
   checks: {watch: watch-latest}   # its watchers poll

@@ -23,6 +23,11 @@ const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 const BOOTED: &str = "case $(systemctl is-system-running 2>/dev/null) in initializing | starting | stopping) exit 1 ;; esac
     cat \"$1\"";
 
+/// Keeps the systemd units of operated clusters from starting their daemons at the next boot.
+const HOLD: &str = "for record in /var/lib/ordeal/clusters/*.json; do
+        [ ! -e \"$record\" ] || { : >\"${record%.json}.held\" && sync \"${record%/*}\"; }
+    done";
+
 /// A server with much memory tests it for minutes.
 const BOOT_TIMEOUT: Duration = Duration::from_secs(900);
 const RESET_TIMEOUT: Duration = Duration::from_secs(120);
@@ -147,6 +152,7 @@ impl Nemesis {
             tempfile::NamedTempFile::new().map_err(|error| failed(host, error.to_string()))?;
         let lifted = self.lift_faults(host).await?;
         agent.save_state(&logs, saved.path()).await?;
+        session.run_with(Call::script(HOLD, [""; 0])).await?;
 
         let began = Instant::now();
         match &session.host().reset {

@@ -9,10 +9,12 @@ use anyhow::Context as _;
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use ordeal_control::cluster::{self, Cluster};
-use serde_json::Value;
+use ordeal_system::Configuration;
+use serde_json::{Value, json};
 
-use super::{Context, Refused};
+use super::{Context, Exit, Refused};
 use crate::operator::job::{Confirm, Event, User};
+use crate::operator::plan::Plan;
 pub(super) use crate::operator::target::{
     Target, absolute, host, remember_system, system_of, system_on, with_record,
 };
@@ -22,14 +24,14 @@ use crate::stderr::note;
 /// The options that name the system.
 #[derive(Clone, Debug, Args)]
 pub(super) struct SystemOptions {
-    /// The system on the cluster: a name, or a YAML file. By default the one that was deployed or
-    /// chosen with `ordeal use`, or else raft-node
+    /// The system on the cluster: a name, or a YAML file. By default the one that the hosts run, or
+    /// the one chosen with `ordeal use`, or else raft-node
     #[arg(long, global = true, value_name = "SYSTEM")]
     pub(super) system: Option<String>,
-    /// The port for clients, if it is not the system's default
+    /// The port for clients, if it is not the default; the hosts remember it
     #[arg(long, value_name = "PORT")]
     http_port: Option<u16>,
-    /// The port for peers, if it is not the system's default
+    /// The port for peers, if it is not the default; the hosts remember it
     #[arg(long, value_name = "PORT")]
     peer_port: Option<u16>,
 }
@@ -51,7 +53,7 @@ impl SystemOptions {
         let parameters: BTreeMap<String, Value> = ports
             .filter_map(|(name, port)| Some((name.to_owned(), port?.into())))
             .collect();
-        Target::new(cluster, self.system.as_deref(), parameters)
+        Ok(Target::new(cluster, self.system.as_deref(), parameters))
     }
 }
 
@@ -95,6 +97,47 @@ impl User for Terminal<'_> {
     fn confirmation(&self) -> Confirm {
         confirm
     }
+}
+
+/// Prints the result of a dry run, after adding the plan to `result`. Returns the exit code of the real command.
+pub(super) fn show_plan(
+    context: &Context,
+    plan: &Plan,
+    mut result: Value,
+    force: bool,
+) -> anyhow::Result<Exit> {
+    let (mut lines, mut steps) = (Vec::new(), Vec::new());
+    for it in &plan.steps {
+        let after = it.after.as_ref();
+        let survived = after
+            .filter(|it| it.has_quorum())
+            .map(Configuration::failures_survived);
+        let mut parts = vec![it.step.to_string()];
+        for (verb, nodes) in [("deletes", &it.deletes), ("sets aside", &it.sets_aside)] {
+            parts.extend(
+                (!nodes.is_empty()).then(|| format!("{verb} the data of {}", nodes.join(", "))),
+            );
+        }
+        parts.extend(after.map(|after| format!("then {}", after.tolerance())));
+        lines.push(format!("step    {}", parts.join("; ")));
+        steps.push(json!({"step": parts[0], "failures_survived": survived,
+                          "deletes": it.deletes, "sets_aside": it.sets_aside}));
+    }
+    let (objections, label) = (plan.objections(), if force { "warning" } else { "refused" });
+    lines.extend(
+        objections
+            .iter()
+            .map(|objection| format!("{label} {objection}")),
+    );
+    lines.push("dry run: nothing was changed".into());
+    (result["plan"], result["objections"], result["dry_run"]) =
+        (steps.into(), json!(objections), true.into());
+    context.print(&result, lines.join("\n"))?;
+    Ok(if force || objections.is_empty() {
+        Exit::Valid
+    } else {
+        Exit::Invalid
+    })
 }
 
 fn new_bar(what: &str) -> ProgressBar {

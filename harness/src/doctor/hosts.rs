@@ -102,6 +102,7 @@ pub(crate) async fn admit_system(
     control: &Control,
     system: &Arc<System>,
     hosts: &[&Host],
+    needs_consent: bool,
 ) -> Result<()> {
     let systems = vec![Arc::clone(system)];
     let needs = Needs {
@@ -112,6 +113,9 @@ pub(crate) async fn admit_system(
         let mut findings = requirements::examine(control, &needs).await?;
         findings.retain(|finding| hosts.iter().any(|host| host.name == finding.place));
         require(findings)?;
+    }
+    if !needs_consent {
+        return Ok(());
     }
     consent::ask(control, &needs.systems).await
 }

@@ -12,8 +12,6 @@ pub enum Verb {
     Start,
     /// SIGTERM.
     Stop,
-    /// SIGTERM, then start. Nodes restart one at a time, each ready before the next.
-    Restart,
     /// SIGKILL.
     Kill,
     /// SIGSTOP.
@@ -28,7 +26,6 @@ impl Verb {
         match self {
             Self::Start => "start",
             Self::Stop => "stop",
-            Self::Restart => "restart",
             Self::Kill => "kill",
             Self::Pause => "pause",
             Self::Resume => "resume",
@@ -85,6 +82,18 @@ pub async fn gauges(
     let mut lines = output.stdout.lines().map(str::trim);
     let bytes = lines.next().and_then(|bytes| bytes.parse().ok());
     (bytes, lines.next().map(str::to_owned))
+}
+
+/// The folders with the data that was set aside on a host.
+pub async fn set_aside(session: &Session, data: &[String]) -> Vec<String> {
+    let script = "for folder; do
+            for kept in \"$(realpath -m -- \"$folder\")\".set-aside.[0-9]*; do [ ! -d \"$kept\" ] || echo \"$kept\"; done
+        done";
+    let found = session.attempt(Call::script(script, data)).await;
+    found
+        .iter()
+        .flat_map(|it| it.stdout.lines().map(str::to_owned))
+        .collect()
 }
 
 /// The length of a daemon's log.

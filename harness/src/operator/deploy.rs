@@ -1,171 +1,345 @@
 //! Creates a cluster, or starts nodes that join one.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
-use futures::future::{join_all, try_join_all};
-use ordeal_control::cluster::Host;
-use ordeal_control::lock::Use;
-use ordeal_system::{Deployment, Node, Probes, System};
-use serde::Serialize;
+use anyhow::{Context as _, bail, ensure};
+use futures::future::try_join_all;
+use ordeal_control::Call;
+use ordeal_system::{ClusterTrust, Deployment, Node, Probes, System};
 
 use super::Operator;
-use super::job::{Job, SetAside, command_line, names, quoted};
-use super::target::remember_system;
+use super::job::{Effects, Job};
+use super::plan::Snapshot;
+use super::raft_node::token_file;
+use super::record::{Entry, Parameters, Record};
+use super::site::Recipe;
+use super::target::{find, remember_system, setup_of};
 use crate::doctor::admit_system;
+use crate::exit::UsageError;
 
 /// How long a node that joins may take to respond.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 
-#[derive(Debug, Serialize)]
-pub(crate) struct Deployed {
-    pub(crate) system: String,
-    pub(crate) nodes: Vec<String>,
-    digests: BTreeMap<String, String>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    set_aside: Vec<SetAside>,
+const ALL_EXIST: &str = "for path; do [ -e \"$path\" ] || exit 1; done";
+const DIGESTS: &str = "for path; do [ ! -f \"$path\" ] || sha256sum -- \"$path\"; done";
+
+/// A system for some nodes, and where its programs come from.
+pub(super) struct Supply {
+    pub(super) system: Arc<System>,
+    /// The node whose programs are copied. None for those on this machine.
+    pub(super) donor: Option<String>,
+    /// The donor's own parameters.
+    pub(super) parameters: Parameters,
 }
 
 impl Job<'_> {
-    /// Installs the system on hosts and starts it, as a new cluster or as nodes that join one. The old
-    /// data of nodes that join is set aside: it may have writes that the cluster has lost.
-    pub(crate) async fn deploy(&self, nodes: &[String], join: bool) -> anyhow::Result<Deployed> {
-        let (target, operator) = (self.target, self.operator);
-        let hosts = self.hosts_or_all(nodes)?;
-        let _turn = self.turn(Use::SoleStep).await?;
-        let is_chosen = |host: &Host| hosts.iter().any(|chosen| chosen.id == host.id);
-        let mut risks = Vec::new();
-        let states = join_all(hosts.iter().map(|host| operator.state(host))).await;
-        let now = operator.configuration().await.unwrap_or_default();
-        let (mut running, mut with_data) = (Vec::new(), Vec::new());
-        for (host, state) in hosts.iter().zip(states) {
-            // A working cluster does not need the data of a former member.
-            let is_obsolete = join && now.has_quorum() && !now.contains(&host.name);
-            if state?.is_up() {
-                running.push(*host);
-            } else if !is_obsolete && operator.has_data(host).await? {
-                with_data.push(*host);
-            }
-        }
-        let fate = if join { "set aside" } else { "deleted" };
-        if !with_data.is_empty() {
-            risks.push(format!(
-                "the data on {} would be {fate} (`ordeal cluster start` keeps it in use)",
-                names(&with_data)
-            ));
-        }
-        if !running.is_empty() {
-            risks.push(format!(
-                "a daemon is running on {}, and its data would be {fate} (`ordeal cluster upgrade` \
-                 keeps the data)",
-                names(&running)
-            ));
-        }
-        let others = target.cluster.hosts.iter();
-        let others = others.filter(|host| now.contains(&host.name) && !is_chosen(host));
-        let others: Vec<&Host> = others.collect();
-        if !join && !others.is_empty() {
-            risks.push(format!(
-                "{} would become a cluster of its own, beside that of {} (use --join to add nodes to \
-                 that one)",
-                names(&hosts),
-                names(&others)
-            ));
-        }
-
-        let nodes: Vec<Node> = if join {
-            // A node joins the current members, not all hosts.
-            let known = !now.voters.is_empty();
-            let hosts = target.cluster.hosts.iter();
-            let hosts = hosts.filter(|host| is_chosen(host) || !known || now.contains(&host.name));
-            hosts.map(|host| Node::on(host, is_chosen(host))).collect()
-        } else {
-            hosts.iter().map(|host| Node::on(host, false)).collect()
+    /// The system and the record of a new cluster, from the files on this machine.
+    pub(super) fn new_cluster(&self, nodes: Vec<Node>) -> anyhow::Result<(Supply, Record)> {
+        let target = self.target;
+        let is_issuing = !self.dry_run && !self.local_system()?.certificate_files().is_empty();
+        let recipe = Recipe {
+            source: find(&target.name)?,
+            parameters: target.parameters.clone(),
+            trust: is_issuing.then(ClusterTrust::generate).transpose()?,
         };
-        let system = target.compile(nodes)?;
-        let deployment = self.prepare(&system, &hosts).await?;
-        self.authorize(&risks).await?;
+        let system = recipe.compile(nodes, &Parameters::new())?;
+        let mut record = Record::new(
+            setup_of(&system, &recipe.parameters),
+            system.nodes.iter().map(entry_of).collect(),
+        );
+        record.authority_key = recipe.trust.and_then(|trust| trust.authority_key);
+        Ok((
+            Supply {
+                system,
+                donor: None,
+                parameters: Parameters::new(),
+            },
+            record,
+        ))
+    }
 
-        let words = format!("deploy --system {}", quoted(Path::new(&target.name)));
-        let again = command_line(&(words + if join { " --join" } else { "" }), &hosts, true);
-        let step = format!("the deployment on {}", names(&hosts));
-        let left = format!("{step} is incomplete, and old data may be gone: {again} starts again");
-        self.steps.begin(step, left);
-        let mut set_aside = Vec::new();
-        for host in hosts.iter().filter(|_| join) {
-            set_aside.extend(self.set_data_aside(host).await?);
-        }
-        let started = self.launch(&deployment, &system, &hosts, join).await;
+    /// The user's own file for the cluster's system. A file from the hosts must not choose what is read or
+    /// built on this machine.
+    fn local_system(&self) -> anyhow::Result<Arc<System>> {
+        let (local, name) = (self.target.local()?, &self.operator.system.definition.name);
+        ensure!(
+            local.definition.name == *name,
+            UsageError(format!(
+                "no reachable node has the programs of `{name}`; name its system file with --system"
+            ))
+        );
+        Ok(local)
+    }
+
+    /// A new cluster numbers its nodes as the inventory does.
+    fn founders(&self, nodes: &[String]) -> anyhow::Result<(Supply, Record)> {
+        let hosts = nodes
+            .iter()
+            .filter_map(|node| self.target.cluster.host(node));
+        self.new_cluster(hosts.map(|host| Node::on(host, false)).collect())
+    }
+
+    pub(super) async fn check_founders(&self, nodes: &[String]) -> anyhow::Result<()> {
+        self.check_supply(&self.founders(nodes)?.0, nodes).await
+    }
+
+    pub(super) async fn found(
+        &self,
+        nodes: &[String],
+        effects: &mut Effects,
+    ) -> anyhow::Result<()> {
+        let (control, (supply, record)) = (&self.operator.control, self.founders(nodes)?);
+        let (system, deployment) = (&supply.system, self.deployment(&supply)?);
+        let probes =
+            Probes::new(Arc::clone(system), Arc::clone(control)).map_err(anyhow::Error::msg)?;
+        let started = async {
+            deployment.install().await?;
+            try_join_all(
+                system
+                    .nodes
+                    .iter()
+                    .map(|it| record.write(control.host(&it.name), it.id)),
+            )
+            .await?;
+            deployment.boot(&probes).await
+        };
+        let started = started.await;
         deployment.adopt_all().await;
         started?;
-        remember_system(&target.cluster.selector, Some(&target.name))?;
-        Ok(Deployed {
-            system: system.definition.name.clone(),
-            nodes: hosts.iter().map(|host| host.name.clone()).collect(),
-            digests: deployment.digests,
-            set_aside,
+        effects.nodes = nodes.to_vec();
+        effects.digests = system.digests(control.kind(), &mut BTreeMap::new())?;
+        remember_system(&self.target.cluster.selector, Some(&self.target.name))
+    }
+
+    /// The members, and some nodes that join them.
+    pub(super) fn nodes_with(&self, joining: &[String], seen: &Snapshot) -> Vec<Node> {
+        let mut nodes = self.operator.site.nodes();
+        nodes.retain_mut(|node| {
+            let host = seen.host(&node.name);
+            node.joins = joining.contains(&node.name);
+            let belongs = seen.may_be_member(&node.name) || host.is_auxiliary && host.may_be_member;
+            node.joins || belongs && node.has_known_address() && !host.is_foreign
+        });
+        nodes
+    }
+
+    /// The cluster's system among `nodes`, with the programs and parameters that a member runs now. The leader
+    /// is preferred, because an upgrade reaches it last. None if no host has programs that fit `node`.
+    pub(super) async fn supply(
+        &self,
+        nodes: Vec<Node>,
+        node: &str,
+        seen: &Snapshot,
+    ) -> anyhow::Result<Option<Supply>> {
+        let (operator, site) = (self.operator, self.operator.site);
+        let node_of = |name: &str| operator.node(operator.host(name));
+        let paths = site.system.installed_paths(node_of(node))?;
+        let mut donors = seen.nodes(|name, host| {
+            let is_alike = site.system.installs_alike(node_of(name), node_of(node));
+            seen.may_be_member(name) && host.presence.is_deployed() && !host.is_foreign && is_alike
+        });
+        donors.sort_by_key(|donor| !seen.leads(donor));
+        for donor in donors {
+            if operator
+                .control
+                .host(&donor)
+                .run_with(Call::script(ALL_EXIST, &paths))
+                .await
+                .is_ok()
+            {
+                let parameters = site.identity(&donor).entry.parameters;
+                let system = site.recipe.compile(nodes, &parameters)?;
+                return Ok(Some(Supply {
+                    system,
+                    donor: Some(donor),
+                    parameters,
+                }));
+            }
+        }
+        Ok(None)
+    }
+
+    async fn supply_for_joiner(
+        &self,
+        node: &str,
+        all: &[String],
+        seen: &Snapshot,
+    ) -> anyhow::Result<Supply> {
+        let nodes = self.nodes_with(all, seen);
+        if let Some(supply) = self.supply(nodes.clone(), node, seen).await? {
+            return Ok(supply);
+        }
+        let (local, parameters) = (self.local_system()?, Parameters::new());
+        let recipe = Recipe {
+            source: find(&self.target.name)?,
+            ..self.operator.site.recipe.clone()
+        };
+        let system = recipe.compile(nodes, &parameters)?;
+        let files =
+            |system: &System| system.digests(self.target.cluster.kind, &mut BTreeMap::new());
+        let own = files(&local)?;
+        ensure!(
+            files(&system)?.keys().all(|file| own.contains_key(file)),
+            "the cluster runs other programs than your system file names, and no reachable node has them"
+        );
+        Ok(Supply {
+            system,
+            donor: None,
+            parameters,
         })
     }
 
-    /// Checks that a system can be installed on hosts, and changes nothing there.
-    pub(super) async fn prepare(
-        &self,
-        system: &Arc<System>,
-        hosts: &[&Host],
-    ) -> anyhow::Result<Deployment> {
-        let operator = self.operator;
-        let deployment = Deployment::new(Arc::clone(system), Arc::clone(&operator.control))?;
-        let checks = hosts.iter().map(async |host| {
-            let session = operator.session(host)?;
-            let conflicts = system.conflicts(session, operator.node(host)).await?;
-            conflicts.require_none_refused(session)
-        });
-        try_join_all(checks).await.context("nothing was changed")?;
-        admit_system(&operator.control, system, hosts).await?;
-        Ok(deployment)
+    pub(super) fn check_issuer(&self) -> anyhow::Result<()> {
+        self.operator
+            .site
+            .recipe
+            .trust
+            .iter()
+            .try_for_each(ClusterTrust::check_issuer)
     }
 
-    async fn launch(
+    pub(super) async fn check_joiners(
         &self,
-        deployment: &Deployment,
-        system: &Arc<System>,
-        hosts: &[&Host],
-        join: bool,
+        nodes: &[String],
+        seen: &Snapshot,
     ) -> anyhow::Result<()> {
-        if !join {
-            let probes = Probes::new(Arc::clone(system), Arc::clone(&self.operator.control));
-            return deployment.up(&probes.map_err(anyhow::Error::msg)?).await;
+        self.check_issuer()?;
+        for node in nodes.chunks(1) {
+            self.check_supply(&self.supply_for_joiner(&node[0], nodes, seen).await?, node)
+                .await?;
         }
-        let joining: Vec<&Node> = system.nodes.iter().filter(|node| node.joins).collect();
-        deployment.launch(&joining).await?;
-        if !system.starts_when_added()
-            && let Err(why) = wait_responding(self.operator, hosts).await
-        {
-            return Err(deployment.with_logs(why, joining).await);
+        Ok(())
+    }
+
+    /// Checks that a system can be installed on hosts, and changes nothing there.
+    pub(super) async fn check_supply(
+        &self,
+        supply: &Supply,
+        nodes: &[String],
+    ) -> anyhow::Result<()> {
+        let (operator, system) = (self.operator, &supply.system);
+        if supply.donor.is_none() {
+            system.check_uploads(operator.control.kind())?;
+        }
+        let chosen = system
+            .nodes
+            .iter()
+            .filter(|node| nodes.contains(&node.name));
+        let checks = chosen.map(async |node| {
+            let (session, definition) = (operator.control.host(&node.name), &system.definition);
+            let is_written = |file: &str| {
+                !definition.prepare.is_empty()
+                    || definition
+                        .files
+                        .keys()
+                        .chain(&definition.secret)
+                        .any(|it| it == file)
+                    || system
+                        .installed_paths(node)
+                        .is_ok_and(|all| all.iter().any(|it| file.starts_with(it)))
+            };
+            if let Some(file) =
+                token_file(&system.daemon_of(node)?.argv).filter(|file| !is_written(file))
+            {
+                let found = session.run(["test", "-s", file]).await.ok();
+                found.with_context(|| {
+                    format!(
+                        "{} has no admin token in {file}; put it there first",
+                        node.name
+                    )
+                })?;
+            }
+            system
+                .conflicts(session, node)
+                .await?
+                .require_none_refused(session)
+        });
+        try_join_all(checks).await?;
+        admit_system(
+            &operator.control,
+            system,
+            &operator.hosts(nodes),
+            !self.dry_run,
+        )
+        .await
+    }
+
+    pub(super) fn deployment(&self, supply: &Supply) -> anyhow::Result<Deployment> {
+        let control = Arc::clone(&self.operator.control);
+        Deployment::operated(Arc::clone(&supply.system), control, supply.donor.clone())
+    }
+
+    /// Deploys nodes that join. Their old data is set aside: it may have writes that the cluster has lost.
+    pub(super) async fn install(
+        &self,
+        nodes: &[String],
+        now: &Snapshot,
+        effects: &mut Effects,
+    ) -> anyhow::Result<()> {
+        let (operator, site) = (self.operator, self.operator.site);
+        self.set_data_aside(nodes, effects).await?;
+        for name in nodes {
+            let supply = self.supply_for_joiner(name, nodes, now).await?;
+            let addresses = site.identity(name).addresses;
+            site.edit(name, |entry| {
+                entry.parameters.clone_from(&supply.parameters);
+                entry.is_member |= !now.system.has_members || now.host(name).is_auxiliary;
+                if !now.is_member(name) {
+                    entry.addresses = addresses;
+                }
+            });
+            site.enlist(name);
+            site.save().await?;
+            if let Some(members) = &operator.members {
+                members.admit(name);
+            }
+            let (system, deployment) = (&supply.system, self.deployment(&supply)?);
+            let node = system.node(name).expect("it was compiled for this node");
+            let launched = deployment.launch(&[node]).await;
+            deployment.adopt_all().await;
+            launched?;
+            if now.system.has_members
+                && !system.starts_when_added()
+                && let Err(why) = wait_responding(operator, name).await
+            {
+                return Err(deployment.with_logs(why, [node]).await);
+            }
+            let call = Call::script(DIGESTS, system.installed_paths(node)?);
+            let digests = operator.control.host(name).run_with(call).await?.stdout;
+            let digests = digests.lines().filter_map(|line| line.split_once("  "));
+            effects
+                .digests
+                .extend(digests.map(|(digest, path)| (path.into(), digest.into())));
+            effects.nodes.push(name.clone());
         }
         Ok(())
     }
 }
 
-/// Waits until nodes that join respond. They are only ready once they are members.
-async fn wait_responding(operator: &Operator<'_>, hosts: &[&Host]) -> anyhow::Result<()> {
+pub(super) fn entry_of(node: &Node) -> Entry {
+    let addresses = node
+        .address
+        .parse()
+        .ok()
+        .zip(node.peer_address.parse().ok());
+    Entry::member(
+        node.id,
+        node.own_name.as_ref().unwrap_or(&node.name),
+        addresses.map(Into::into),
+    )
+}
+
+/// Waits until a node that joins responds. It is only ready once it is a member.
+async fn wait_responding(operator: &Operator<'_>, node: &str) -> anyhow::Result<()> {
     let wait = async {
-        loop {
-            let responding = operator.observe().await.responding;
-            if hosts.iter().all(|host| responding.contains(&host.name)) {
-                return;
-            }
+        while !operator.observe().await.responding.contains(node) {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
     if tokio::time::timeout(RESPONSE_TIMEOUT, wait).await.is_err() {
-        bail!(
-            "{} timed out after {RESPONSE_TIMEOUT:?} without responding",
-            names(hosts)
-        );
+        bail!("{node} timed out after {RESPONSE_TIMEOUT:?} without responding");
     }
     Ok(())
 }

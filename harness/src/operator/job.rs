@@ -1,16 +1,14 @@
 //! One command of an operator: its cluster, its steps and its user.
-//!
-//! A command first checks everything that it needs, and fails if something is missing. Then it collects its
-//! risks, which only `--force` accepts. Only after both does it begin its first step.
 
+use std::collections::BTreeMap;
 use std::path::Path;
+use std::time::Duration;
 
 use ordeal_control::cluster::{Cluster, Host};
-use ordeal_control::lock::{ClusterLock, Use};
 use serde::Serialize;
 
 use super::Operator;
-use super::daemons::Verb;
+use super::backup_file::{Backup, Manifest};
 use super::steps::Steps;
 use super::target::{Target, hosts};
 use crate::exit::Refused;
@@ -75,20 +73,64 @@ pub(crate) struct Job<'a> {
     pub(crate) steps: &'a Steps,
     pub(crate) user: &'a dyn User,
     pub(crate) force: bool,
+    pub(crate) dry_run: bool,
+    /// How long a learner may take to catch up.
+    pub(crate) within: Option<Duration>,
+    /// The backup to restore.
+    pub(crate) backup: Option<&'a Backup>,
 }
 
-impl<'a> Job<'a> {
-    /// Locks the cluster for a check and the action that depends on it.
-    pub(super) async fn turn(&self, purpose: Use) -> anyhow::Result<ClusterLock> {
-        self.steps.turn(&self.operator.control, purpose).await
+/// What the steps of a command have done.
+#[derive(Debug, Default)]
+pub(crate) struct Effects {
+    pub(crate) steps: Vec<String>,
+    pub(crate) elapsed: Duration,
+    pub(crate) daemons: Vec<DaemonReport>,
+    /// The nodes that were deployed or wiped.
+    pub(crate) nodes: Vec<String>,
+    /// The digests of the programs that were installed.
+    pub(crate) digests: BTreeMap<String, String>,
+    pub(crate) set_aside: Vec<SetAside>,
+    pub(crate) backup: Option<Taken>,
+    pub(crate) founded: Founded,
+}
+
+/// A backup that was written.
+#[derive(Debug)]
+pub(crate) struct Taken {
+    pub(crate) manifest: Manifest,
+    /// The node that was copied.
+    pub(crate) node: String,
+    pub(crate) paused_s: f64,
+}
+
+/// A cluster with a single voter, after a recovery or a restore.
+#[derive(Debug, Default)]
+pub(crate) struct Founded {
+    pub(crate) voter: String,
+    /// The hosts that can join it now.
+    pub(crate) joining: Vec<String>,
+    /// The hosts that can only join it once SSH reaches them.
+    pub(crate) unreachable: Vec<String>,
+    /// The output of `ordeal-node recover`.
+    pub(crate) said: String,
+    /// The nodes whose data may have been more recent.
+    pub(crate) not_compared: Vec<String>,
+}
+
+impl Job<'_> {
+    /// The names of the nodes that the user gave by name or number.
+    pub(crate) fn names(&self, nodes: &[String]) -> anyhow::Result<Vec<String>> {
+        let hosts = hosts(self.operator.cluster, nodes)?;
+        Ok(hosts.iter().map(|host| host.name.clone()).collect())
     }
 
-    pub(super) fn hosts_or_all(&self, nodes: &[String]) -> anyhow::Result<Vec<&'a Host>> {
-        if nodes.is_empty() {
-            Ok(self.operator.cluster.hosts.iter().collect())
-        } else {
-            hosts(self.operator.cluster, nodes)
-        }
+    pub(crate) fn name(&self, node: &str) -> anyhow::Result<String> {
+        Ok(self.names(&[node.to_owned()])?.remove(0))
+    }
+
+    pub(crate) fn log(&self, label: &'static str, text: &str) {
+        self.user.tell(Event::Log(label, text));
     }
 
     /// Refuses a command with risks, unless it is forced and the user confirms.
@@ -107,37 +149,6 @@ impl<'a> Job<'a> {
         std::thread::spawn(move || sender.send(confirm(&cluster, &risks)));
         answer.await?
     }
-
-    /// Refuses an action that would lose the quorum, unless it is forced. The caller must hold its
-    /// [`turn`](Self::turn) until it has acted.
-    pub(super) async fn check_quorum(&self, verb: Verb, hosts: &[&Host]) -> anyhow::Result<()> {
-        let risks = Vec::from_iter(self.operator.objection(verb, hosts).await);
-        self.authorize(&risks).await
-    }
-
-    /// Kills a node and moves its data away. The user learns the place at once, because a later step
-    /// may fail.
-    pub(super) async fn set_data_aside(&self, host: &Host) -> anyhow::Result<Vec<SetAside>> {
-        let kept = SetAside::on(host, self.operator.set_data_aside(host).await?);
-        for kept in &kept {
-            self.user.tell(Event::Note(&kept.to_string()));
-        }
-        Ok(kept)
-    }
-}
-
-/// The names of hosts, for messages.
-pub(crate) fn names(hosts: &[&Host]) -> String {
-    let names: Vec<&str> = hosts.iter().map(|host| host.name.as_str()).collect();
-    names.join(", ")
-}
-
-/// A command line of `ordeal cluster`, for messages.
-pub(crate) fn command_line(words: &str, hosts: &[&Host], force: bool) -> String {
-    let words = ["ordeal cluster", words].into_iter();
-    let words = words.chain(hosts.iter().map(|host| host.name.as_str()));
-    let words: Vec<&str> = words.chain(force.then_some("--force")).collect();
-    format!("`{}`", words.join(" "))
 }
 
 /// A path as one word of a command line.

@@ -1,36 +1,52 @@
 //! A running cluster, as the operator's commands see and change it.
 //!
-//! [`Operator`] has the connections and the single actions. A [`job::Job`] is one command, and each verb
-//! adds its methods to it. Everything works on any system that a YAML file describes, except that
-//! [`backup`], [`recover`] and [`survivors`] need [`raft_node`].
+//! The cluster is the truth, and an inventory only says how to reach its hosts. [`observe`] asks the hosts for
+//! their [`record`] and the nodes for their members, and [`identity`] decides which node each host is. Every
+//! command that changes something is a wish, which [`plan`] turns into steps or a refusal, and [`apply`]
+//! carries out. The modules that take the steps decide nothing about their safety.
+//!
+//! Everything works on any system that a YAML file describes, except that [`backup`], [`recover`] and
+//! [`survivors`] need [`raft_node`].
 
-pub(crate) mod advice;
+pub(crate) mod apply;
 pub(crate) mod backup;
+mod backup_file;
+mod boot;
+mod connect;
 pub mod daemons;
-pub(crate) mod deploy;
+mod deploy;
 pub(crate) mod heal;
+pub(crate) mod history;
+mod identity;
 pub(crate) mod job;
-pub(crate) mod members;
+mod members;
 mod nodes;
+mod observe;
+pub(crate) mod plan;
+mod progress;
 pub mod raft_node;
-pub(crate) mod recover;
+mod rebalance;
+pub(crate) mod record;
+mod recover;
+mod renew;
+mod site;
 pub(crate) mod steps;
 mod survivors;
 pub(crate) mod target;
 pub(crate) mod uninstall;
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
-use futures::future::join_all;
 use ordeal_control::cluster::{Cluster, Host};
 use ordeal_control::daemon::{Daemon, State};
-use ordeal_control::{Call, Control, ControlError, Session};
-use ordeal_system::{Configuration, Deployment, Members, Node, Observation, Probes, System};
+use ordeal_control::{Control, Session};
+use ordeal_system::{Deployment, Members, Node, Observation, Probes, System};
 
-use daemons::{DaemonState, Verb};
+use self::daemons::{DaemonState, Verb};
+use self::identity::Standing;
+use self::site::Site;
 
 /// How long a daemon may take to stop: it may transfer leadership first.
 const STOP_GRACE: Duration = Duration::from_secs(10);
@@ -38,57 +54,55 @@ const STOP_GRACE: Duration = Duration::from_secs(10);
 /// Interval between checks whether a daemon that was just started is still running.
 const EXIT_POLL: Duration = Duration::from_millis(250);
 
-/// How long a node that responds may take to become ready, before it counts as cut off.
-const READY_GRACE: Duration = Duration::from_secs(3);
-
 /// Connections to a cluster and to the system that runs on it.
-#[derive(Debug)]
 pub struct Operator<'a> {
+    pub(crate) site: &'a Site,
     pub cluster: &'a Cluster,
     pub system: Arc<System>,
     pub control: Arc<Control>,
-    /// The errors of the hosts without an SSH connection.
-    pub unreachable: Vec<ControlError>,
     pub probes: Arc<Probes>,
     /// None if the system file does not describe the members.
     members: Option<Members>,
-    /// Installs and starts nodes, in systems whose nodes start when they are added.
-    deployment: Option<Arc<Deployment>>,
 }
 
 impl<'a> Operator<'a> {
-    /// Connects to all hosts that can be reached. The cluster must have been entered.
-    pub async fn connect(cluster: &'a Cluster, system: Arc<System>) -> anyhow::Result<Self> {
-        let (control, unreachable) = Control::connect_responsive(cluster).await?;
-        let mut operator = Self::with_control(cluster, system, Arc::new(control))?;
-        operator.unreachable = unreachable;
-        Ok(operator)
-    }
-
-    /// The same cluster, seen through another system definition.
-    pub fn with_control(
-        cluster: &'a Cluster,
-        system: Arc<System>,
-        control: Arc<Control>,
-    ) -> anyhow::Result<Self> {
+    /// `system` is that of the site, possibly with other parameters.
+    pub(crate) fn new(site: &'a Site, system: Arc<System>) -> anyhow::Result<Self> {
+        let control = Arc::clone(&site.control);
         let probes = Probes::new(Arc::clone(&system), Arc::clone(&control));
         let probes = Arc::new(probes.map_err(anyhow::Error::msg)?);
         let deployment = if system.starts_when_added() {
-            let deployment = Deployment::new(Arc::clone(&system), Arc::clone(&control))?;
+            let deployment = Deployment::operated(Arc::clone(&system), Arc::clone(&control), None)?;
             Some(Arc::new(deployment))
         } else {
             None
         };
-        let members = Members::new(Arc::clone(&system), Arc::clone(&probes), deployment.clone());
+        let identities = site.identities.borrow();
+        let foreign = identities
+            .iter()
+            .filter(|it| it.standing == Standing::Foreign);
+        let foreign = foreign.map(|it| it.host.clone()).collect();
+        let members = Members::new(Arc::clone(&system), Arc::clone(&probes), deployment);
+        let members = members.map_err(anyhow::Error::msg)?;
         Ok(Self {
-            cluster,
+            site,
+            cluster: &site.cluster,
             control,
-            unreachable: Vec::new(),
-            members: members.map_err(anyhow::Error::msg)?,
-            deployment,
+            members: members.map(|it| it.operated(site.token.clone(), foreign)),
             probes,
             system,
         })
+    }
+
+    /// The host of a node that a step acts on.
+    fn host(&self, node: &str) -> &'a Host {
+        self.cluster
+            .host(node)
+            .expect("the planner only acts on known hosts")
+    }
+
+    fn hosts(&self, nodes: &[String]) -> Vec<&'a Host> {
+        nodes.iter().map(|node| self.host(node)).collect()
     }
 
     /// The SSH session with a host.
@@ -105,10 +119,7 @@ impl<'a> Operator<'a> {
         let (system, name) = (&self.system.definition.name, &host.name);
         match Daemon::recall(self.session(host)?, system).await? {
             Some(daemon) => Ok(daemon),
-            None => bail!(
-                "{system} is not deployed on {name}; run `ordeal cluster deploy {name}`, with --join if \
-                 the cluster runs on other nodes, or name another system with --system"
-            ),
+            None => bail!(plan::not_deployed(system, name)),
         }
     }
 
@@ -140,21 +151,23 @@ impl<'a> Operator<'a> {
         })
     }
 
-    /// Performs an action on a host's daemon. After a restart, the node is ready for clients.
+    /// Performs an action on a host's daemon.
     pub async fn act(&self, verb: Verb, host: &Host, daemon: &Daemon) -> anyhow::Result<()> {
         let session = self.session(host)?;
         match verb {
             Verb::Start => self.start(host, daemon, false).await?,
             Verb::Stop => daemon.stop(session, STOP_GRACE).await?,
-            Verb::Restart => {
-                daemon.stop(session, STOP_GRACE).await?;
-                self.start(host, daemon, true).await?;
-            }
             Verb::Kill => drop(daemon.kill(session).await?),
             Verb::Pause => drop(daemon.pause(session).await?),
             Verb::Resume => daemon.resume(session).await?,
         }
         Ok(())
+    }
+
+    /// Stops a daemon, starts it, and waits until its node is ready for clients.
+    pub async fn restart(&self, host: &Host, daemon: &Daemon) -> anyhow::Result<()> {
+        daemon.stop(self.session(host)?, STOP_GRACE).await?;
+        self.start(host, daemon, true).await
     }
 
     /// Starts a daemon and makes sure that it keeps running, or waits until its node is ready for
@@ -199,29 +212,6 @@ impl<'a> Operator<'a> {
         )
     }
 
-    /// The daemon of a node whose data can be deleted. Changes nothing.
-    pub async fn wipeable(&self, host: &Host) -> anyhow::Result<Daemon> {
-        let daemon = self.daemon(host).await?;
-        self.system.check_data(self.session(host)?).await?;
-        Ok(daemon)
-    }
-
-    /// Kills a node and deletes its data. Returns the paths of what was moved instead, because it may be
-    /// somebody else's.
-    pub async fn wipe(&self, host: &Host, daemon: &Daemon) -> anyhow::Result<Vec<String>> {
-        let session = self.session(host)?;
-        daemon.kill(session).await?;
-        self.system.empty_data(session).await
-    }
-
-    /// Kills a node and moves its data away. Returns the new paths.
-    pub async fn set_data_aside(&self, host: &Host) -> anyhow::Result<Vec<String>> {
-        let session = self.session(host)?;
-        let daemon = Daemon::named(&self.system.definition.name);
-        daemon.kill(session).await?;
-        self.system.set_data_aside(session).await
-    }
-
     /// Kills the daemons of hosts and prevents them from starting with their old data, as far as the hosts
     /// can be reached. A daemon that is only paused or cut off would come back otherwise.
     pub async fn disable(&self, hosts: &[&Host]) -> anyhow::Result<()> {
@@ -235,59 +225,11 @@ impl<'a> Operator<'a> {
         Ok(())
     }
 
-    /// True if a host has data of the system.
-    pub async fn has_data(&self, host: &Host) -> anyhow::Result<bool> {
-        let script = "for folder; do
-                test -z \"$(ls -A -I lost+found -- \"$folder\" 2>/dev/null)\" || exit 1
-            done";
-        let found = Call::script(script, &self.system.definition.data);
-        Ok(self.session(host)?.attempt(found).await?.code != Some(0))
-    }
-
-    /// The default hosts of a command: the members. If no node reports the members, all hosts
-    /// on which the system was started.
-    pub async fn default_hosts(&self) -> anyhow::Result<Vec<&'a Host>> {
-        if let Some(now) = self.configuration().await {
-            let hosts = self.cluster.hosts.iter();
-            let mut chosen: Vec<&Host> = hosts.filter(|host| now.contains(&host.name)).collect();
-            if !self.system.definition.roles.is_empty() {
-                // Nodes with other roles than the members never become members.
-                let roles: Vec<_> = chosen.iter().map(|host| &self.node(host).roles).collect();
-                let started = self.started_hosts().await?.into_iter();
-                chosen.extend(started.filter(|host| !roles.contains(&&self.node(host).roles)));
-            }
-            return Ok(chosen);
-        }
-        self.started_hosts().await
-    }
-
-    /// The hosts on which the system was started, and those that cannot be reached.
-    pub async fn started_hosts(&self) -> anyhow::Result<Vec<&'a Host>> {
-        let states = join_all(self.cluster.hosts.iter().map(|host| self.state(host))).await;
-        let hosts = self.cluster.hosts.iter().zip(states);
-        let started = hosts.filter(|(_, state)| !matches!(state, Ok(DaemonState::NeverStarted)));
-        let started: Vec<&Host> = started.map(|(host, _)| host).collect();
-        if started.is_empty() {
-            let system = &self.system.definition.name;
-            bail!("{system} was never started on this cluster; run `ordeal cluster deploy`");
-        }
-        Ok(started)
-    }
-
     /// A host's node, as the system's templates see it.
     pub fn node(&self, host: &Host) -> &Node {
         let nodes = &mut self.system.nodes.iter();
         let node = nodes.find(|node| node.name == host.name);
         node.expect("the system was compiled for all hosts")
-    }
-
-    /// Installs the system on a node that starts when it is added. Its old data is deleted.
-    pub async fn install(&self, host: &Host) -> anyhow::Result<()> {
-        if let Some(deployment) = &self.deployment {
-            self.session(host)?;
-            deployment.place(self.node(host)).await?;
-        }
-        Ok(())
     }
 
     /// The members of the cluster, if the system describes them.
@@ -300,11 +242,6 @@ impl<'a> Operator<'a> {
         })
     }
 
-    /// The current members. None if no node reports them, or the system does not describe them.
-    pub async fn configuration(&self) -> Option<Configuration> {
-        self.observe().await.configuration
-    }
-
     /// The members, the leader and the nodes that respond, as far as the system reports them.
     pub async fn observe(&self) -> Observation {
         match &self.members {
@@ -314,50 +251,5 @@ impl<'a> Operator<'a> {
                 ..Observation::default()
             },
         }
-    }
-
-    /// Like [`observe`](Self::observe), and also finds the voters that answer this machine but cannot
-    /// serve clients. A partition between the nodes is invisible otherwise.
-    pub async fn examine(&self) -> Observation {
-        let mut seen = self.observe().await;
-        // Without a quorum, no node is ready.
-        if let Some(now) = seen.configuration.as_mut().filter(|now| now.has_quorum()) {
-            let voters = &(&now.voters & &now.reachable) - &now.wiped;
-            now.unready = self.unready(&voters).await;
-        }
-        seen
-    }
-
-    /// The nodes among `names` that are not ready for clients.
-    pub async fn unready(&self, names: &BTreeSet<String>) -> BTreeSet<String> {
-        let nodes = self
-            .system
-            .nodes
-            .iter()
-            .filter(|node| names.contains(&node.name));
-        let checks = nodes.map(async |node| {
-            match tokio::time::timeout(READY_GRACE, self.probes.wait_ready(node)).await {
-                Ok(Ok(())) => None,
-                _ => Some(node.name.clone()),
-            }
-        });
-        join_all(checks).await.into_iter().flatten().collect()
-    }
-
-    /// A warning if an action on some hosts would lose the quorum, given the nodes that are down.
-    pub async fn objection(&self, verb: Verb, hosts: &[&Host]) -> Option<String> {
-        if matches!(verb, Verb::Start | Verb::Resume) {
-            return None;
-        }
-        let now = self.examine().await.configuration?;
-        let names = hosts.iter().map(|host| host.name.as_str());
-        let left = if verb == Verb::Restart {
-            // One node at a time.
-            let mut each = names.map(|name| now.without([name]));
-            each.find(|left| !left.has_quorum())?
-        } else {
-            now.without(names)
-        };
-        (!left.has_quorum()).then(|| format!("the quorum would be lost: {}", left.votes()))
     }
 }

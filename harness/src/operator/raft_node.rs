@@ -1,7 +1,7 @@
 //! The HTTP API of `ordeal-node`, for the commands that only this system has: `kv`, and `backup`,
 //! `restore` and `recover` of `cluster`.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,10 +9,9 @@ use anyhow::{Context as _, anyhow, bail};
 use futures::future::join_all;
 use http::Method;
 use http::header::{CONTENT_TYPE, HeaderValue};
-use ordeal_control::cluster::Host;
 use ordeal_control::daemon::Daemon;
-use ordeal_system::System;
 use ordeal_system::http::{Address, ask};
+use ordeal_system::{Node, System};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -29,14 +28,58 @@ pub struct RaftNode {
     id: u64,
     http: SocketAddr,
     peer: SocketAddr,
+    address: Address,
 }
 
-/// The part of `GET /status` that backups need.
+/// The part of `GET /status` that operators need.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Status {
     pub id: u64,
     pub version: String,
     pub groups: Vec<Group>,
+    #[serde(default)]
+    pub members: Vec<Member>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+pub struct Member {
+    pub id: u64,
+    peer: String,
+    http: String,
+}
+
+impl Member {
+    /// Its addresses for clients and for peers. None for host names.
+    pub fn addresses(&self) -> Option<[IpAddr; 2]> {
+        let ip = |text: &str| Some(text.parse::<SocketAddr>().ok()?.ip());
+        Some([ip(&self.http)?, ip(&self.peer)?])
+    }
+}
+
+/// The values of a flag in a command.
+fn values<'a>(command: &'a [String], flag: &'a str) -> impl Iterator<Item = &'a str> {
+    let words = command.iter().enumerate();
+    words.filter_map(move |(at, word)| match word.strip_prefix(flag)? {
+        "" => command.get(at + 1).map(String::as_str),
+        rest => rest.strip_prefix('='),
+    })
+}
+
+/// The members that a node's command names.
+pub fn founders(command: &[String]) -> impl Iterator<Item = Member> {
+    values(command, "--member").filter_map(|member| {
+        let (id, addresses) = member.split_once('=')?;
+        let (peer, http) = addresses.split_once(',')?;
+        Some(Member {
+            id: id.parse().ok()?,
+            peer: peer.into(),
+            http: http.into(),
+        })
+    })
+}
+
+pub fn token_file(command: &[String]) -> Option<&str> {
+    values(command, "--admin-token-file").next()
 }
 
 /// A Raft group on one node.
@@ -72,13 +115,7 @@ impl Installation {
     /// Fails unless the system runs `ordeal-node` on this host. Other systems can have the same
     /// parameters.
     pub fn of(system: &System, daemon: &Daemon) -> anyhow::Result<Self> {
-        let option = |name: &str| {
-            let mut words = daemon.argv.iter().enumerate();
-            words.find_map(|(at, word)| match word.strip_prefix(name)? {
-                "" => daemon.argv.get(at + 1).cloned(),
-                rest => rest.strip_prefix('=').map(str::to_owned),
-            })
-        };
+        let option = |name| values(&daemon.argv, name).next().map(str::to_owned);
         let serve = daemon.argv.iter().position(|word| word == "serve");
         let before = daemon.argv[..serve.unwrap_or(0)].iter();
         let program = before.rev().find(|word| word.starts_with('/'));
@@ -105,27 +142,30 @@ fn other_system(system: &System) -> String {
 }
 
 /// The status of every node that responds.
-pub async fn statuses<'a>(system: &System, hosts: &'a [Host]) -> Vec<(&'a Host, Status)> {
-    let asked = hosts.iter().map(|host| async move {
-        let node = RaftNode::new(system, host).ok()?;
-        Some((host, node.status().await.ok()?))
+pub async fn statuses<'a>(
+    system: &System,
+    nodes: impl IntoIterator<Item = &'a Node>,
+) -> Vec<(&'a Node, Status)> {
+    let asked = nodes.into_iter().map(|node| async move {
+        Some((node, RaftNode::new(system, node).ok()?.status().await.ok()?))
     });
     join_all(asked).await.into_iter().flatten().collect()
 }
 
 impl RaftNode {
     /// The node on a host, if the cluster runs this system.
-    pub fn new(system: &System, host: &Host) -> anyhow::Result<Self> {
+    pub fn new(system: &System, node: &Node) -> anyhow::Result<Self> {
         let port = |name: &str| {
             let port = system.parameters.get(name).and_then(Value::as_u64);
             let port = port.and_then(|port| u16::try_from(port).ok());
             port.with_context(|| other_system(system))
         };
         Ok(Self {
-            name: host.name.clone(),
-            id: host.id,
-            http: SocketAddr::new(host.address, port("http_port")?),
-            peer: SocketAddr::new(host.peer(), port("peer_port")?),
+            name: node.name.clone(),
+            id: node.id,
+            http: SocketAddr::new(node.address.parse()?, port("http_port")?),
+            peer: SocketAddr::new(node.peer_address.parse()?, port("peer_port")?),
+            address: system.client_address(node).map_err(|why| anyhow!(why))?,
         })
     }
 
@@ -151,8 +191,10 @@ impl RaftNode {
         body: Option<&Value>,
         limit: Duration,
     ) -> anyhow::Result<(u16, Value)> {
-        let address =
-            Address::parse(&format!("http://{}", self.http)).map_err(|why| anyhow!(why))?;
+        if self.http.ip().is_unspecified() {
+            bail!("the address of {} is unknown", self.name);
+        }
+        let address = &self.address;
         let mut request = address.request(path).map_err(|why| anyhow!(why))?;
         *request.method_mut() = method;
         if let Some(body) = body {
@@ -160,7 +202,7 @@ impl RaftNode {
             request.headers_mut().insert(CONTENT_TYPE, json);
             *request.body_mut() = body.to_string().into();
         }
-        let response = ask(&address, request, limit).await.with_context(|| {
+        let response = ask(address, request, limit).await.with_context(|| {
             let (name, http) = (&self.name, &self.http);
             format!("{name} does not respond at {http}; run `ordeal cluster status`")
         })?;

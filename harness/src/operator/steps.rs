@@ -18,7 +18,7 @@ use anyhow::anyhow;
 use ordeal_control::Control;
 use ordeal_control::lock::{ClusterLock, LockError, Use};
 
-use crate::exit::Unfinished;
+use crate::exit::{Refused, Unfinished};
 use crate::signals;
 use crate::stderr::note;
 
@@ -27,9 +27,6 @@ const TURN_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A longer wait is announced.
 const SILENT_WAIT: Duration = Duration::from_secs(2);
-
-/// How long the cluster may take to settle between two steps.
-const SETTLE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Signals within this time count as one: `timeout` signals both a process and its group.
 const SAME_SIGNAL: Duration = Duration::from_millis(500);
@@ -87,6 +84,14 @@ impl Steps {
 
     fn unfinished(&self, why: impl std::fmt::Display) -> anyhow::Error {
         Unfinished(format!("{why:#}; {}", self.0.borrow().left)).into()
+    }
+
+    /// The error for a step that is no longer safe.
+    pub(crate) fn stopped(&self, why: &str) -> anyhow::Error {
+        if self.has_begun() {
+            return self.unfinished(format_args!("stopped, because {why}"));
+        }
+        Refused(format!("refused: {why}")).into()
     }
 
     fn interrupted(&self, signal: &str) -> anyhow::Error {
@@ -153,23 +158,5 @@ impl Steps {
             // At random, because commands that reach different hosts can refuse each other.
             tokio::time::sleep(Duration::from_millis(rand::random_range(50..250))).await;
         }
-    }
-
-    /// Locks the cluster for a later step. Other commands may have changed it since the first check,
-    /// so this fails if `objection` keeps returning one.
-    pub(crate) async fn next_turn(
-        &self,
-        control: &Arc<Control>,
-        objection: impl AsyncFn() -> Option<String>,
-    ) -> anyhow::Result<ClusterLock> {
-        let lock = self.turn(control, Use::Step).await?;
-        let start = Instant::now();
-        while let Some(objection) = objection().await {
-            if start.elapsed() > SETTLE_TIMEOUT {
-                return Err(self.unfinished(format_args!("stopped, because {objection}")));
-            }
-            tokio::time::sleep(Duration::from_millis(250)).await;
-        }
-        Ok(lock)
     }
 }

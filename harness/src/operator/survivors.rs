@@ -117,8 +117,8 @@ impl Disk {
 }
 
 /// What is known about the disks of some nodes.
-#[derive(Debug, Default)]
-pub(super) struct Survivors {
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Survivors {
     /// The nodes that have a log.
     pub(super) disks: Vec<(String, Disk)>,
     /// The nodes whose disks could not be read, with the reasons.
@@ -187,9 +187,6 @@ async fn read(
 ) -> anyhow::Result<Option<Disk>> {
     let session = operator.control.get(&host.name);
     let session = session.context("it cannot be reached over SSH")?;
-    if !operator.has_data(host).await? {
-        return Ok(None);
-    }
     let system = &operator.system;
     let Installation { program, data, .. } =
         match Daemon::recall(session, &system.definition.name).await? {

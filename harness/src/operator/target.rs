@@ -1,5 +1,6 @@
 //! The cluster that a command acts on, and the system that runs there.
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
@@ -8,26 +9,28 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use ordeal_control::cluster::{self, Cluster, Host};
 use ordeal_control::digest::sha256;
-use ordeal_control::lock::{ClusterLock, Use};
 use ordeal_control::operator_log::{OperatorAction, Outcome};
 use ordeal_control::user_state;
 use ordeal_system::{Node, System, check_parameters};
 use ordeal_yaml::source::Source;
 use serde_json::Value;
 
-use super::Operator;
-use super::steps::Steps;
+use super::record::Setup;
 use crate::exit::{Exit, UsageError};
-use crate::runtime::runtime;
 
-/// A cluster and the system that runs on it.
+/// The hosts that the user has named, and what the user says about their system. The hosts know better.
 #[derive(Debug)]
 pub(crate) struct Target {
+    /// As the inventory has it.
     pub(crate) cluster: Cluster,
     /// A name or a file, as `--system` takes it.
     pub(crate) name: String,
-    pub(crate) system: Arc<System>,
-    parameters: BTreeMap<String, Value>,
+    /// True if the command is about this system, whichever runs on the hosts.
+    pub(crate) is_named: bool,
+    pub(crate) parameters: BTreeMap<String, Value>,
+    /// The Raft group that the command is about.
+    pub(crate) group: Option<u64>,
+    local: OnceCell<Arc<System>>,
 }
 
 impl Target {
@@ -36,46 +39,39 @@ impl Target {
         cluster: Cluster,
         system: Option<&str>,
         parameters: BTreeMap<String, Value>,
-    ) -> anyhow::Result<Self> {
-        let name = system_of(&cluster, system);
-        Ok(Self {
-            system: system_on(&name, &parameters, &cluster)?,
-            name,
+    ) -> Self {
+        Self {
+            name: system_of(&cluster, system),
+            is_named: system.is_some(),
             parameters,
+            group: None,
+            local: OnceCell::new(),
             cluster,
-        })
+        }
     }
 
-    /// Connects to the cluster and executes a command. One that changes the cluster names a `lock`,
-    /// takes its [`Steps`], and is recorded in the run that is in progress.
-    pub(crate) fn operate<T>(
-        &self,
-        lock: Option<Use>,
-        command: impl AsyncFnOnce(&Operator, &Steps) -> anyhow::Result<T>,
-    ) -> anyhow::Result<T> {
-        let connect = Operator::connect(&self.cluster, Arc::clone(&self.system));
-        let steps = Steps::new();
-        let Some(lock) = lock else {
-            return runtime()?.block_on(async { command(&connect.await?, &steps).await });
-        };
-        let work = steps.supervise(Box::pin(async {
-            let operator = connect.await?;
-            let _lock = ClusterLock::acquire(&operator.control, lock).await?;
-            command(&operator, &steps).await
-        }));
-        runtime()?.block_on(record(&self.cluster, work, |_| !steps.has_begun()))
+    pub(crate) fn is_remembered(&self) -> bool {
+        !self.is_named && self.name != "raft-node"
     }
 
-    /// The system with one more parameter.
-    pub(crate) fn with(&self, parameter: &str, value: Value) -> anyhow::Result<Arc<System>> {
-        let mut parameters = self.parameters.clone();
-        parameters.insert(parameter.to_owned(), value);
-        system_on(&self.name, &parameters, &self.cluster)
+    /// The system as the files on this machine describe it.
+    pub(crate) fn local(&self) -> anyhow::Result<Arc<System>> {
+        if let Some(system) = self.local.get() {
+            return Ok(Arc::clone(system));
+        }
+        let system = system_on(&self.name, &self.parameters, &self.cluster)?;
+        Ok(Arc::clone(self.local.get_or_init(|| system)))
     }
+}
 
-    /// The system for these hosts only, or with some that will join the others.
-    pub(crate) fn compile(&self, nodes: Vec<Node>) -> anyhow::Result<Arc<System>> {
-        compile(&self.name, &self.parameters, nodes)
+/// A system as the hosts record it.
+pub(super) fn setup_of(system: &System, parameters: &BTreeMap<String, Value>) -> Setup {
+    Setup {
+        name: system.definition.name.clone(),
+        file: system.source.file.to_string_lossy().into_owned().into(),
+        text: system.source.text.clone(),
+        parameters: parameters.clone(),
+        is_assumed: false,
     }
 }
 
@@ -89,7 +85,7 @@ pub(crate) fn system_on(
     compile(system, parameters, nodes.collect())
 }
 
-fn find(system: &str) -> anyhow::Result<Source> {
+pub(super) fn find(system: &str) -> anyhow::Result<Source> {
     let here = std::env::current_dir().context("cannot find the current folder")?;
     Ok(ordeal_system::find(system, &here).map_err(UsageError)?)
 }
@@ -156,7 +152,7 @@ pub(crate) async fn with_record<T>(
 }
 
 /// Like [`with_record`]. `is_refusal` is true for an error after which nothing has changed.
-async fn record<T>(
+pub(super) async fn record<T>(
     cluster: &Cluster,
     work: impl Future<Output = anyhow::Result<T>>,
     is_refusal: impl Fn(&anyhow::Error) -> bool,
@@ -177,9 +173,9 @@ async fn record<T>(
 /// The host with the name or number that the user gave.
 pub(crate) fn host<'a>(cluster: &'a Cluster, node: &str) -> anyhow::Result<&'a Host> {
     let hosts = &cluster.hosts;
-    let found = hosts
-        .iter()
-        .find(|host| host.name == node || host.id.to_string() == node);
+    let found = cluster
+        .host(node)
+        .or_else(|| hosts.iter().find(|host| host.id.to_string() == node));
     found.ok_or_else(|| {
         let names: Vec<&str> = hosts.iter().map(|host| host.name.as_str()).collect();
         let (cluster, names) = (&cluster.name, names.join(", "));

@@ -22,6 +22,8 @@ pub(crate) struct Removal {
     pub(crate) packages: Vec<String>,
     /// The paths that had to stay, with the reasons.
     pub(crate) kept: Vec<String>,
+    /// The data that was set aside, and stays.
+    pub(crate) set_aside: Vec<String>,
     /// The reason why the removal is incomplete.
     pub(crate) error: Option<String>,
 }
@@ -30,11 +32,12 @@ pub(crate) struct Removal {
 pub(crate) async fn uninstall(
     cluster: &Cluster,
     keep_packages: bool,
+    delete_set_aside: bool,
     approve: Option<impl FnOnce(&[Removal]) -> anyhow::Result<()>>,
 ) -> anyhow::Result<Vec<Removal>> {
     let (control, unreachable) = Control::connect_reachable(cluster).await?;
     let control = Arc::new(control);
-    let mut removals = list(&control, keep_packages).await?;
+    let mut removals = list(&control, keep_packages, delete_set_aside).await?;
     for Removal { host, error, .. } in removals.iter().filter(|_| approve.is_some()) {
         if let Some(why) = error {
             bail!("{host}: {why}; nothing was changed");
@@ -47,16 +50,23 @@ pub(crate) async fn uninstall(
     }));
     if let Some(approve) = approve {
         approve(&removals)?;
-        remove(&control, &mut removals).await?;
+        remove(&control, &mut removals, delete_set_aside).await?;
     }
     Ok(removals)
 }
 
-async fn list(control: &Control, keep_packages: bool) -> anyhow::Result<Vec<Removal>> {
+async fn list(
+    control: &Control,
+    keep_packages: bool,
+    delete_set_aside: bool,
+) -> anyhow::Result<Vec<Removal>> {
     let listing = control.sessions().map(async |session| {
         let mut footprint = Deployment::footprint(session).await?;
         if keep_packages {
             footprint.packages.clear();
+        }
+        if delete_set_aside {
+            footprint.paths.append(&mut footprint.set_aside);
         }
         let blocked = footprint.blocked.join("; ");
         Ok(Removal {
@@ -65,6 +75,7 @@ async fn list(control: &Control, keep_packages: bool) -> anyhow::Result<Vec<Remo
             restored: footprint.restored,
             packages: footprint.packages,
             kept: footprint.kept,
+            set_aside: footprint.set_aside,
             error: (!blocked.is_empty()).then(|| format!("cannot remove {blocked}")),
         })
     });
@@ -72,7 +83,11 @@ async fn list(control: &Control, keep_packages: bool) -> anyhow::Result<Vec<Remo
 }
 
 /// `removals` begins with the hosts of `control`, in their order.
-async fn remove(control: &Arc<Control>, removals: &mut [Removal]) -> anyhow::Result<()> {
+async fn remove(
+    control: &Arc<Control>,
+    removals: &mut [Removal],
+    delete_set_aside: bool,
+) -> anyhow::Result<()> {
     let _lock = ClusterLock::acquire(control, Use::Exclusive).await?;
     let unhealed = heal_tag(control, "all").await.errors;
     if let Some(error) = unhealed.first() {
@@ -82,7 +97,7 @@ async fn remove(control: &Arc<Control>, removals: &mut [Removal]) -> anyhow::Res
     let removing = control.sessions().zip(removals);
     let removing = removing.map(async |(session, removal)| {
         let with_packages = !removal.packages.is_empty();
-        match Deployment::uninstall(session, with_packages).await {
+        match Deployment::uninstall(session, with_packages, delete_set_aside).await {
             Ok(done) => {
                 removal.deleted.retain(|path| done.paths.contains(path));
                 removal.restored = done.restored;

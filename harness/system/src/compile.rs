@@ -405,7 +405,8 @@ impl Check<'_> {
             response.expression(expression, &at.join("view"))?;
         }
         let change = self.with_names(&MEMBER);
-        for (name, query) in members.changes() {
+        let readdress = members.readdress.iter().map(|query| ("readdress", query));
+        for (name, query) in members.changes().chain(readdress) {
             change.step(query, &at.join(name))?;
         }
         Ok(())

@@ -49,3 +49,4 @@ pub use probe::status::StatusCondition;
 pub use roles::nodes_needed;
 pub use system::{Node, Services, System};
 pub use tls::Tls;
+pub use tls::authority::ClusterTrust;

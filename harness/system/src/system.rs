@@ -10,6 +10,7 @@ use ordeal_control::cluster::Host;
 use ordeal_control::names;
 use ordeal_injector::Pattern;
 use ordeal_yaml::source::Source;
+use serde::ser::SerializeStruct as _;
 use serde::{Deserialize, Serialize};
 
 use crate::definition::extends::{Bases, folder_of};
@@ -30,7 +31,7 @@ pub enum Services {
 }
 
 /// A node of the cluster, as available in templates.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Deserialize)]
 pub struct Node {
     pub name: String,
     /// Counted from 1.
@@ -42,8 +43,30 @@ pub struct Node {
     /// True if the node is not an initial member and waits to be added.
     pub joins: bool,
     /// Its roles, in the order of their start. They are set when a system is compiled.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default)]
     pub roles: Vec<String>,
+    /// The name that it was deployed with, which may not be its host's. Templates get it as `name`.
+    #[serde(skip)]
+    pub own_name: Option<String>,
+    /// Its two addresses as the cluster knows them, if its host has others now.
+    #[serde(skip)]
+    pub moved_from: Option<[String; 2]>,
+}
+
+impl Serialize for Node {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let has_roles = !self.roles.is_empty();
+        let mut node = serializer.serialize_struct("Node", 5 + usize::from(has_roles))?;
+        node.serialize_field("name", self.name_in_system())?;
+        node.serialize_field("id", &self.id)?;
+        node.serialize_field("address", &self.address)?;
+        node.serialize_field("peer_address", &self.peer_address)?;
+        node.serialize_field("joins", &self.joins)?;
+        if has_roles {
+            node.serialize_field("roles", &self.roles)?;
+        }
+        node.end()
+    }
 }
 
 impl Node {
@@ -57,7 +80,30 @@ impl Node {
             address,
             joins,
             roles: Vec::new(),
+            own_name: None,
+            moved_from: None,
         }
+    }
+
+    pub(crate) fn name_in_system(&self) -> &str {
+        self.own_name.as_ref().unwrap_or(&self.name)
+    }
+
+    /// The node with the addresses that the cluster knows.
+    pub(crate) fn before_move(&self) -> Node {
+        let mut node = self.clone();
+        if let Some(addresses) = node.moved_from.take() {
+            [node.address, node.peer_address] = addresses;
+        }
+        node
+    }
+
+    /// False for a member of which an operator knows only the name or the id.
+    pub fn has_known_address(&self) -> bool {
+        !self
+            .address
+            .parse()
+            .is_ok_and(|it: IpAddr| it.is_unspecified())
     }
 
     pub fn has_role(&self, role: &str) -> bool {
@@ -192,8 +238,12 @@ impl System {
             .map_or(text.as_str(), |(_, rest)| rest);
         let url = Address::parse(&format!("http://{authority}"));
         let host = url.as_ref().map_or(text.as_str(), Address::host);
-        let find = |host: &str| self.nodes.iter().find(|node| node.has_address(host));
-        let is_named = |node: &&Node| node.name == text || node.id.to_string() == text;
+        let find = |host: &str| {
+            let mut moved = self.nodes.iter().filter(|node| node.moved_from.is_some());
+            let moved = moved.find(|node| node.before_move().has_address(host));
+            moved.or_else(|| self.nodes.iter().find(|node| node.has_address(host)))
+        };
+        let is_named = |node: &&Node| node.name_in_system() == text || node.id.to_string() == text;
         let found = self.nodes.iter().find(is_named);
         // Some servers write an IPv6 address and a port without brackets.
         let found = found.or_else(|| find(&text)).or_else(|| find(host));
@@ -206,6 +256,12 @@ impl System {
         let template = request.address.as_ref().or(http.map(|http| &http.address));
         let template = template.ok_or("needs an `address`, because the client is not HTTP")?;
         self.address(template, node)
+    }
+
+    /// The address to which HTTP clients send their requests.
+    pub fn client_address(&self, node: &Node) -> Result<Address, String> {
+        let http = self.definition.client.http.as_ref();
+        self.address(&http.ok_or("the client is not HTTP")?.address, node)
     }
 
     /// Renders the template of an address.

@@ -202,7 +202,7 @@ fn the_harness_never_imports_the_node() {
 
 #[test]
 fn pure_layers_have_no_side_effects() {
-    let table: [(&str, &[&str]); 5] = [
+    let table: [(&str, &[&str]); 6] = [
         (
             "node/raft/src/",
             &[
@@ -215,6 +215,10 @@ fn pure_layers_have_no_side_effects() {
             ],
         ),
         ("checker/src/", &["std::net", "tokio", "hyper"]),
+        (
+            "harness/src/operator/plan/",
+            &["async ", "std::fs", "std::process", "std::time", "tokio"],
+        ),
         (
             "harness/system/src/generator/",
             &["ordeal_control", "std::time::Instant", "tokio"],

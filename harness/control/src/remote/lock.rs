@@ -167,7 +167,8 @@ impl ClusterLock {
     }
 
     async fn lock(control: &Arc<Control>, purpose: Use, mode: &str) -> Result<Self, LockError> {
-        let holder = serde_json::to_string(&Holder::new()).expect("a holder is plain data");
+        let holder =
+            serde_json::to_string(&Holder::this_command()).expect("a holder is plain data");
         let claims: Vec<Claim> = control
             .sessions()
             .map(|session| Claim {
@@ -197,8 +198,7 @@ impl ClusterLock {
 }
 
 impl Holder {
-    /// This command.
-    fn new() -> Self {
+    pub fn this_command() -> Self {
         let arguments = std::env::args().skip(1);
         let words = std::iter::once("ordeal".to_owned()).chain(arguments);
         let user = nix::unistd::User::from_uid(nix::unistd::getuid());

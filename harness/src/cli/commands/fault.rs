@@ -20,7 +20,7 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
 use crate::cli::context::block_on;
-use crate::cli::operate::{system_of, system_on, with_record};
+use crate::cli::operate::{Target, with_record};
 use crate::cli::{Context, Exit, UsageError};
 use crate::operator::heal::MANUAL_JOURNALS;
 use crate::signals;
@@ -92,8 +92,8 @@ impl FaultCommand {
             return Err(UsageError(format!("unknown node {name}: expected one of {nodes}")).into());
         }
         cluster.enter()?;
-        let system = system_of(&cluster, self.system.as_deref());
-        let system = system_on(&system, &BTreeMap::new(), &cluster)?;
+        let target = Target::new(cluster.clone(), self.system.as_deref(), BTreeMap::new());
+        let system = block_on(async { Ok(target.connect().await?.system) })?;
         fault.fill_defaults(&system);
         if matches!(fault, Fault::Command(_))
             && let Some(why) = fault.obstacle(&system)

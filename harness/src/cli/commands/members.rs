@@ -3,22 +3,26 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use ordeal_control::lock::Use;
 use ordeal_system::{Change, Configuration, Join};
 use serde_json::{Value, json};
 
-use crate::cli::operate::{SystemOptions, Terminal};
+use crate::cli::operate::{SystemOptions, Terminal, show_plan};
 use crate::cli::table::table;
 use crate::cli::{Context, Exit, UsageError};
 use crate::operator::Operator;
-use crate::operator::job::{Event, Job};
-use crate::operator::members::{Membership, Request};
+use crate::operator::apply::Outcome;
+use crate::operator::job::Job;
+use crate::operator::plan::{Request, Step, Wish};
 
 /// Show and change the members of a cluster
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  \
     ordeal members list\n  \
+    ordeal members set n1 n4 n5            deploys, adds and removes nodes as needed\n  \
+    ordeal members set n1 n4 n5 --dry-run  shows the steps\n  \
     ordeal members add n4                  joins as a learner, then votes\n  \
     ordeal members add n4 --vote-at-once   votes before it has the log\n  \
     ordeal members replace n2 n6\n  \
@@ -51,6 +55,15 @@ pub(super) struct Members {
 enum Action {
     /// Show the members, the leader and the replication lag
     List,
+    /// Make exactly these nodes the voters. After an interruption, the same command continues
+    Set {
+        /// Names or numbers of the nodes
+        #[arg(required = true)]
+        nodes: Vec<String>,
+        /// Then stop the voters that were removed, and delete their data
+        #[arg(long)]
+        retire: bool,
+    },
     /// Add a voter: it joins as a learner and votes once it has caught up
     Add {
         /// Name or number of the node
@@ -119,9 +132,7 @@ impl Members {
             return Err(UsageError(why.into()).into());
         }
         let mut target = self.system.open(context)?;
-        if let Some(group) = self.group {
-            target.system = target.with("group", group.into())?;
-        }
+        target.group = self.group;
         let is_read_only = self.dry_run || matches!(self.action, Action::List);
         target.operate(
             (!is_read_only).then_some(Use::Operate),
@@ -132,27 +143,27 @@ impl Members {
                     steps,
                     user: &Terminal::new(context),
                     force: self.force,
+                    dry_run: self.dry_run,
+                    within: Some(self.within),
+                    backup: None,
                 };
                 let command = Command {
                     options: &self,
                     context,
                     operator,
-                    membership: Membership {
-                        job,
-                        dry_run: self.dry_run,
-                        within: self.within,
-                    },
+                    job,
                 };
                 Box::pin(command.execute()).await
             },
-        )?;
-        Ok(Exit::Valid)
+        )
     }
 
     fn retires(&self) -> bool {
         matches!(
             self.action,
-            Action::Remove { retire: true, .. } | Action::Replace { retire: true, .. }
+            Action::Set { retire: true, .. }
+                | Action::Remove { retire: true, .. }
+                | Action::Replace { retire: true, .. }
         )
     }
 }
@@ -162,19 +173,23 @@ struct Command<'a> {
     options: &'a Members,
     context: &'a Context,
     operator: &'a Operator<'a>,
-    membership: Membership<'a>,
+    job: Job<'a>,
 }
 
 impl Command<'_> {
-    async fn execute(&self) -> anyhow::Result<()> {
+    async fn execute(&self) -> anyhow::Result<Exit> {
         let definition = self.operator.system.definition.members.as_ref();
         let usual_join = match definition {
             Some(members) => members.usual_join(),
             None => Join::SyncFirst,
         };
         let (change, target, other, join) = match &self.options.action {
-            Action::List => return self.list().await,
-            Action::Rebalance => return self.rebalance().await,
+            Action::List => return self.list().await.map(|()| Exit::Valid),
+            Action::Set { nodes, retire } => {
+                let (nodes, retire) = (self.job.names(nodes)?, *retire);
+                return self.change(&Wish::Voters { nodes, retire }).await;
+            }
+            Action::Rebalance => return self.rebalance().await.map(|()| Exit::Valid),
             Action::Add {
                 node,
                 vote_at_once: true,
@@ -188,15 +203,18 @@ impl Command<'_> {
             Action::Remove { node, .. } => (Change::Remove, node, None, Join::SyncFirst),
             Action::Transfer { node } => (Change::Transfer, node, None, Join::SyncFirst),
         };
-        self.change(Request {
+        let request = Request {
             change,
-            target,
-            other,
+            target: self.job.name(target)?,
+            other: other.map(|other| self.job.name(other)).transpose()?,
             join,
             retire: self.options.retires(),
             group: self.options.group,
-        })
-        .await
+        };
+        // Scripts rely on the exit code 0 of these dry runs, and read `objections`.
+        self.change(&Wish::Change(request))
+            .await
+            .map(|_| Exit::Valid)
     }
 
     fn id(&self, node: &str) -> Option<u64> {
@@ -216,9 +234,12 @@ impl Command<'_> {
     }
 
     async fn list(&self) -> anyhow::Result<()> {
-        let seen = self.operator.examine().await;
-        let (leader, lags) = (seen.leader, seen.lags);
-        let now = self.operator.known(seen.configuration)?;
+        let seen = self.operator.snapshot().await;
+        let (leader, lags) = (seen.leader.clone(), &seen.lags);
+        let now = seen
+            .members
+            .clone()
+            .with_context(|| seen.why_no_members())?;
         let mut table = table(["node", "id", "kind", "leads", "lag", "responds", "votes"]);
         let mut rows = Vec::new();
         for (kind, nodes) in [("voter", &now.voters), ("learner", &now.learners)] {
@@ -246,33 +267,51 @@ impl Command<'_> {
                             "configuration": self.json(&now), "leader": leader,
                             "failures_survived": now.failures_survived(),
                             "quorum_reachable": now.has_quorum()});
-        let notes = [vec![now.summary()], self.operator.advice(Some(&now)).await].concat();
+        let notes = [vec![now.summary()], self.operator.advice(&seen).await].concat();
         let text = format!("{table}\n\n{}", notes.join("\n"));
         self.context.print(&result, text)
     }
 
-    async fn change(&self, request: Request<'_>) -> anyhow::Result<()> {
-        let changed = self.membership.change(request).await?;
-        let steps: Vec<String> = changed.steps.iter().map(ToString::to_string).collect();
-        let mut result = json!({"before": self.json(&changed.before), "after": self.json(&changed.after),
-                                "steps": steps, "objections": changed.objections});
-        let Some(elapsed) = changed.elapsed else {
-            for objection in &changed.objections {
-                self.membership
-                    .job
-                    .user
-                    .tell(Event::Log("refused", objection));
-            }
-            return self.context.print(&result, "dry run: nothing was changed");
+    async fn change(&self, wish: &Wish) -> anyhow::Result<Exit> {
+        let Outcome { plan, effects } = self.job.grant(wish).await?;
+        let steps: Vec<String> = plan.steps.iter().map(|it| it.step.to_string()).collect();
+        let [before, after] =
+            [plan.before.as_ref(), plan.after()].map(|it| it.map(|it| self.json(it)));
+        let mut result = json!({"before": before, "after": after, "steps": steps,
+                                "objections": plan.objections()});
+        let Some(effects) = effects else {
+            return show_plan(self.context, &plan, result, self.options.force);
         };
-        let elapsed_s = elapsed.as_secs_f64();
-        result["elapsed_s"] = elapsed_s.into();
-        self.context
-            .print(&result, format!("done in {elapsed_s:.1} s"))
+        if let Some(Step::Wipe(nodes)) = plan.steps.last().map(|it| &it.step) {
+            for node in nodes {
+                let moved = effects.set_aside.iter().filter(|it| it.node == *node);
+                let moved: Vec<String> = moved.map(ToString::to_string).collect();
+                self.job.log(
+                    "retired",
+                    &match moved[..] {
+                        [] => format!("{node} was stopped and its data deleted"),
+                        _ => format!("{node} was stopped; {}", moved.join("; ")),
+                    },
+                );
+            }
+        }
+        self.job.note_remains(&plan).await;
+        let elapsed_s = effects.elapsed.as_secs_f64();
+        let text = if steps.is_empty() {
+            "nothing to change".into()
+        } else {
+            format!("done in {elapsed_s:.1} s")
+        };
+        (result["steps"], result["elapsed_s"]) = (effects.steps.into(), elapsed_s.into());
+        self.context.print(&result, text).map(|()| Exit::Valid)
     }
 
     async fn rebalance(&self) -> anyhow::Result<()> {
-        let result = self.membership.rebalance().await?;
+        let result = self.job.balance().await?;
+        let plan = self.job.grant(&result.wish()).await?.plan;
+        for objection in plan.objections().iter().filter(|_| !self.options.force) {
+            self.job.log("refused", objection);
+        }
         let counts = result.led.iter();
         let counts: Vec<String> = counts
             .map(|(node, count)| format!("{node} leads {count}"))

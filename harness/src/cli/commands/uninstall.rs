@@ -20,6 +20,7 @@ use crate::stderr::note;
     ordeal uninstall --on hosts.yaml --yes        remove it without asking\n\n\
     Heals all faults, kills all daemons, deletes programs, secrets, data, logs and locks, and restores\n\
     the files that they replaced. For this machine's packages, use `ordeal doctor --uninstall`.")]
+#[expect(clippy::struct_excessive_bools, reason = "independent flags")]
 pub(super) struct Uninstall {
     /// Do not ask
     #[arg(long)]
@@ -32,6 +33,10 @@ pub(super) struct Uninstall {
     /// Keep the packages that Ordeal has installed on the hosts
     #[arg(long)]
     keep_packages: bool,
+
+    /// Also delete the data that was set aside in /var/lib/ordeal
+    #[arg(long)]
+    delete_set_aside: bool,
 }
 
 impl Uninstall {
@@ -46,6 +51,7 @@ impl Uninstall {
         let removals = block_on(uninstall(
             &cluster,
             self.keep_packages,
+            self.delete_set_aside,
             (!self.dry_run).then_some(approve),
         ))?;
         let is_complete = removals.iter().all(|removal| removal.error.is_none());
@@ -101,6 +107,12 @@ fn text(removals: &[Removal], is_done: bool) -> String {
             if !items.is_empty() {
                 lines.push(format!("{host}: {verb} {}", items.join(", ")));
             }
+        }
+        if !removal.set_aside.is_empty() {
+            let paths = removal.set_aside.join(", ");
+            lines.push(format!(
+                "{host}: {keep} the data that was set aside (see --delete-set-aside): {paths}"
+            ));
         }
         let kept = removal.kept.iter();
         lines.extend(kept.map(|kept| format!("{host}: {keep} {kept}")));

@@ -5,7 +5,6 @@
 //! the backup began. Restoring works like recovering from a lost majority: the node becomes the only
 //! voter, and new members join it.
 
-mod file;
 mod restore;
 
 use std::path::Path;
@@ -16,16 +15,15 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD as BASE64;
 use ordeal_control::cluster::Host;
 use ordeal_control::daemon::State;
-use ordeal_control::lock::Use;
+use ordeal_control::lock::ClusterLock;
 use ordeal_control::{Call, Session};
 
-use self::file::{Manifest, NewBackup};
-pub(crate) use self::restore::verify;
+pub(crate) use self::restore::{read, verify};
 use super::Operator;
-use super::daemons::Verb;
-use super::job::{Event, Job, command_line, quoted};
+use super::backup_file::{Manifest, NewBackup};
+use super::job::{Effects, Event, Job, Taken, quoted};
+use super::plan::command_line;
 use super::raft_node::{Installation, RaftNode, statuses};
-use super::target::host;
 use crate::exit::UsageError;
 
 /// Timeout for packing, transferring and unpacking.
@@ -50,18 +48,9 @@ stat -c %s \"$3\"";
 /// Prints chunk number `$2` of the file `$1` in base64. A chunk has `$3` bytes.
 const CHUNK: &str = "dd if=\"$1\" bs=\"$3\" skip=\"$2\" count=1 2>/dev/null | base64 -w 0";
 
-/// A backup that was written.
-#[derive(Debug)]
-pub(crate) struct Taken {
-    pub(crate) manifest: Manifest,
-    /// The node that was copied.
-    pub(crate) node: String,
-    pub(crate) paused_s: f64,
-}
-
 impl Job<'_> {
-    /// Copies a node's data into a file.
-    pub(crate) async fn backup(&self, file: &Path, node: Option<&str>) -> anyhow::Result<Taken> {
+    /// Opens the file of a backup, which only appears when it is finished.
+    pub(super) fn new_backup(&self, file: &Path) -> anyhow::Result<NewBackup> {
         ensure!(
             self.force || !file.exists(),
             UsageError(format!(
@@ -69,20 +58,25 @@ impl Job<'_> {
                 file.display()
             ))
         );
-        let operator = self.operator;
-        // Another system is a usage error, not a cluster without a leader.
-        Installation::planned(&operator.system)?;
-        let cannot_write = |error| format!("cannot write {}: {error}", file.display());
-        let new = NewBackup::create(file).map_err(|error| UsageError(cannot_write(error)))?;
-        let turn = self.turn(Use::SoleStep).await?;
-        let host = match node {
-            Some(node) => host(operator.cluster, node)?,
-            None => latest_follower(operator).await?,
-        };
-        self.check_quorum(Verb::Pause, &[host]).await?;
+        Ok(NewBackup::create(file).map_err(|error| UsageError(cannot_write(file, &error)))?)
+    }
+
+    /// Copies a node's data into a file. `turn` is released as soon as the node runs again.
+    pub(super) async fn back_up(
+        &self,
+        file: &Path,
+        node: &str,
+        turn: Option<ClusterLock>,
+        effects: &mut Effects,
+    ) -> anyhow::Result<()> {
+        let (operator, host, new) = (
+            self.operator,
+            self.operator.host(node),
+            self.new_backup(file)?,
+        );
         let (session, daemon) = (operator.session(host)?, operator.daemon(host).await?);
         let committed = committed(operator).await?;
-        let node = RaftNode::new(&operator.system, host)?;
+        let node = RaftNode::new(&operator.system, operator.node(host))?;
         let version = wait_applied(&node, host, &committed).await?;
         let data = Installation::of(&operator.system, &daemon)?.data;
         let pid = match daemon.status(session).await? {
@@ -121,35 +115,26 @@ impl Job<'_> {
             sha256: String::new(),
         };
         let written = new.finish(manifest, &fetched?, self.force);
-        let manifest = written.map_err(|error| anyhow::Error::msg(cannot_write(error)))?;
-        Ok(Taken {
+        let manifest = written.map_err(|error| anyhow::Error::msg(cannot_write(file, &error)))?;
+        effects.backup = Some(Taken {
             manifest,
             node: name.clone(),
             paused_s,
-        })
+        });
+        Ok(())
     }
 }
 
-/// The member with the most log entries. The leader only if no other member responds.
-async fn latest_follower<'a>(operator: &Operator<'a>) -> anyhow::Result<&'a Host> {
-    operator.members()?;
-    let seen = operator.observe().await;
-    let now = seen.configuration.unwrap_or_default();
-    let hosts = operator.cluster.hosts.iter();
-    let hosts = hosts.filter(|host| now.contains(&host.name) && now.reachable.contains(&host.name));
-    let latest = hosts.min_by_key(|host| {
-        let lag = seen.lags.get(&host.name).copied();
-        (seen.leader.as_ref() == Some(&host.name), lag)
-    });
-    latest.context("no member responds; run `ordeal cluster status`")
+fn cannot_write(file: &Path, error: &std::io::Error) -> String {
+    format!("cannot write {}: {error}", file.display())
 }
 
 /// Each group's commit index, according to its leader.
 async fn committed(operator: &Operator<'_>) -> anyhow::Result<Vec<(u64, u64)>> {
     // Nodes that are down are covered by the check for leaders. Those that were removed may still
     // believe that they lead.
-    let now = operator.configuration().await.unwrap_or_default();
-    let mut members = statuses(&operator.system, &operator.cluster.hosts).await;
+    let now = operator.observe().await.configuration.unwrap_or_default();
+    let mut members = statuses(&operator.system, &operator.system.nodes).await;
     members.retain(|(host, _)| now.contains(&host.name));
     let groups = members.iter().map(|(_, status)| status.groups.len() as u64);
     let committed = (0..groups.max().unwrap_or(0)).map(|group| {

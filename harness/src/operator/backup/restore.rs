@@ -5,186 +5,151 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, bail, ensure};
-use futures::future::join_all;
 use ordeal_control::Call;
-use ordeal_control::cluster::{Host, Kind};
+use ordeal_control::cluster::Kind;
 use ordeal_system::{Node, find_program};
 
 use super::TIMEOUT;
-use super::file::{Backup, BackupError, Manifest};
 use crate::exit::{Refused, UsageError};
-use crate::operator::daemons::DaemonState;
-use crate::operator::job::{Job, command_line, names, quoted};
+use crate::operator::Operator;
+use crate::operator::backup_file::{Backup, BackupError, Manifest};
+use crate::operator::deploy::{Supply, entry_of};
+use crate::operator::identity::Standing;
+use crate::operator::job::{Effects, Founded, Job};
+use crate::operator::plan::{Snapshot, Wish};
 use crate::operator::raft_node::Installation;
-use crate::operator::recover::{Founded, make_only_voter};
+use crate::operator::record::{Entry, Record};
+use crate::operator::recover::make_only_voter;
 use crate::operator::survivors::Disk;
-use crate::operator::target::remember_system;
 
-/// The hosts of a cluster, by what remains of the old one.
-#[derive(Debug, Default)]
-struct Remains<'a> {
-    running: Vec<&'a Host>,
-    /// Those that cannot be reached over SSH.
-    unknown: Vec<&'a Host>,
-    started: Vec<&'a Host>,
-    with_data: Vec<&'a Host>,
-}
+impl Job<'_> {
+    fn restored(&self) -> &Backup {
+        self.backup.expect("the command has read its backup")
+    }
 
-impl<'a> Job<'a> {
-    /// Creates a cluster with one node from a backup. The data of the old cluster is set aside.
-    pub(crate) async fn restore(
-        &self,
-        file: &Path,
-        nodes: &[String],
-    ) -> anyhow::Result<(Founded, Manifest)> {
-        let (target, operator) = (self.target, self.operator);
-        Installation::planned(&operator.system)?;
-        let backup = read(file)?;
-        let (named, id) = (self.hosts_or_all(nodes)?, backup.manifest.node);
-        let Some(&host) = named.iter().find(|host| host.id == id) else {
-            bail!(UsageError(format!(
-                "the backup is of node {id} and can only be restored to a host with this number; \
-                 name it among the nodes"
-            )));
-        };
-        let system = target.compile(vec![Node::on(host, false)])?;
-        let installation = Installation::planned(&system)?;
-        let disk = inspect(&backup, file)?;
-        if let Some(cluster) = installation
-            .cluster
-            .as_ref()
-            .filter(|it| **it != disk.cluster)
-        {
+    /// Checks that the backup fits the system, and chooses its host: that of its node, or else another one.
+    pub(crate) fn wish_to_restore(&self, file: &Path, nodes: &[String]) -> anyhow::Result<Wish> {
+        let installation = Installation::planned(&self.operator.system)?;
+        let (named, disk) = (self.names(nodes)?, inspect(self.restored(), file)?);
+        if let Some(cluster) = installation.cluster.filter(|it| *it != disk.cluster) {
             bail!(UsageError(format!(
                 "the backup is of a node with `--cluster {}`, but the system file has `--cluster \
                  {cluster}`; name the backup's system with --system",
                 disk.cluster
             )));
         }
-        let remains = self.remains().await?;
-        self.require_stopped(&remains).await?;
-        let deployment = self.prepare(&system, &[host]).await?;
-        self.check_data(&remains.with_data).await?;
-        self.authorize(&self.risks(&remains).await).await?;
-
-        let named = if nodes.is_empty() { &[][..] } else { &named };
-        let again = command_line(&format!("restore {}", quoted(file)), named, true);
-        let left = format!(
-            "{0} may be partly restored: if it runs, stop it with `ordeal cluster kill {0} --force`; \
-             {again} starts again",
-            host.name
+        let (id, all) = (disk.node, self.operator.site.identities.borrow());
+        let is_chosen = |host: &String| named.is_empty() || named.contains(host);
+        let own = all
+            .iter()
+            .find(|it| it.entry.id == id && it.standing == Standing::Deployed);
+        let best = all
+            .iter()
+            .filter(|it| is_chosen(&it.host))
+            .min_by_key(|it| {
+                (
+                    matches!(it.standing, Standing::Unlisted | Standing::Unreachable),
+                    it.entry.id != id,
+                )
+            });
+        let node = own
+            .or(best)
+            .context("the cluster has no hosts")?
+            .host
+            .clone();
+        ensure!(
+            is_chosen(&node),
+            UsageError(format!(
+                "the backup is of node {id}, which is on {node}; name that host among the nodes"
+            ))
         );
-        self.steps
-            .begin(format!("the restore of {}", host.name), left);
-        let is_in = |hosts: &[&Host], other: &Host| hosts.iter().any(|it| it.id == other.id);
-        let others = target.cluster.hosts.iter().filter(|other| {
-            other.id != host.id && (is_in(&remains.started, other) || is_in(named, other))
-        });
-        let others: Vec<&Host> = others.collect();
-        operator.disable(&others).await?;
-        let mut set_aside = Vec::new();
-        for holder in &remains.with_data {
-            set_aside.extend(self.set_data_aside(holder).await?);
+        Ok(Wish::Restore {
+            file: file.to_owned(),
+            node,
+            named,
+        })
+    }
+
+    /// The system and the record of the restored cluster: those of the old one, if a host still has them.
+    async fn restored_cluster(
+        &self,
+        name: &str,
+        seen: &Snapshot,
+    ) -> anyhow::Result<(Supply, Record)> {
+        let (operator, site) = (self.operator, self.operator.site);
+        let node = Node {
+            id: self.restored().manifest.node,
+            ..operator.node(operator.host(name)).clone()
+        };
+        let supply = self.supply(vec![node.clone()], name, seen).await?;
+        let mut record = site.record.borrow().clone();
+        record.revision += 1;
+        for entry in &mut record.nodes {
+            (entry.is_member, entry.pending) = (false, None);
         }
-        deployment.place(&system.nodes[0]).await?;
-        let (session, daemon) = (operator.session(host)?, &deployment.daemons()[&host.name]);
+        let supply = if let Some(supply) = supply.filter(|_| !site.is_test) {
+            self.check_issuer()?;
+            if self.target.is_named {
+                record.system.text.clone_from(&supply.system.source.text);
+            }
+            supply
+        } else {
+            let (supply, new) = self.new_cluster(vec![node.clone()])?;
+            (record.system, record.authority_key) = (new.system, new.authority_key);
+            supply
+        };
+        record.put(Entry {
+            parameters: supply.parameters.clone(),
+            ..entry_of(&node)
+        });
+        Ok((supply, record))
+    }
+
+    pub(crate) async fn check_restore(&self, node: &str, seen: &Snapshot) -> anyhow::Result<()> {
+        self.check_supply(
+            &self.restored_cluster(node, seen).await?.0,
+            &[node.to_owned()],
+        )
+        .await
+    }
+
+    /// Creates a cluster with one node from the backup. The data of the old cluster is set aside.
+    pub(crate) async fn restore(
+        &self,
+        name: &str,
+        others: &[String],
+        now: &Snapshot,
+        effects: &mut Effects,
+    ) -> anyhow::Result<()> {
+        let (supply, record) = self.restored_cluster(name, now).await?;
+        let (system, deployment) = (&supply.system, self.deployment(&supply)?);
+        let operator = Operator::new(self.operator.site, std::sync::Arc::clone(system))?;
+        let (host, node, installation) = (
+            operator.host(name),
+            &system.nodes[0],
+            Installation::planned(system)?,
+        );
+        let founded = Founded::new(name, others, now);
+        operator.disable(&operator.hosts(&founded.joining)).await?;
+        let mut holders = [&founded.joining[..], &[name.to_owned()]].concat();
+        holders.retain(|holder| now.host(holder).has_data);
+        self.set_data_aside(&holders, effects).await?;
+        deployment.place(node).await?;
+        let (session, daemon) = (operator.session(host)?, &deployment.daemons()[name]);
         let unpack = Call::new(["tar", "-C", &installation.data, "-xzf", "-"]);
         session
-            .run_with(unpack.stdin(backup.archive).limit(TIMEOUT))
+            .run_with(unpack.stdin(self.restored().archive.clone()).limit(TIMEOUT))
             .await?;
-        make_only_voter(operator, host, &installation).await?;
+        make_only_voter(&operator, system, node, &installation).await?;
+        record.write(session, node.id).await?;
         daemon.register(session).await?;
-        operator.start(host, daemon, true).await?;
-        remember_system(&target.cluster.selector, Some(&target.name))?;
-        let founded = Founded::new(operator, host, &others, set_aside);
-        Ok((founded, backup.manifest))
-    }
-
-    async fn remains(&self) -> anyhow::Result<Remains<'a>> {
-        let (operator, hosts) = (self.operator, &self.operator.cluster.hosts);
-        let responding = operator.observe().await.responding;
-        let states = join_all(hosts.iter().map(|host| operator.state(host))).await;
-        let mut remains = Remains::default();
-        for (host, state) in hosts.iter().zip(states) {
-            if state.as_ref().is_ok_and(|state| state.is_up()) || responding.contains(&host.name) {
-                remains.running.push(host);
-            }
-            let Ok(state) = state else {
-                remains.unknown.push(host);
-                continue;
-            };
-            if state != DaemonState::NeverStarted {
-                remains.started.push(host);
-            }
-            if operator.has_data(host).await? {
-                remains.with_data.push(host);
-            }
-        }
-        Ok(remains)
-    }
-
-    /// A node that still runs may lead the cluster that the backup is from. The restored node would share
-    /// its terms and indexes, and both would acknowledge writes.
-    async fn require_stopped(&self, remains: &Remains<'_>) -> anyhow::Result<()> {
-        let (operator, running) = (self.operator, &remains.running);
-        if running.is_empty() {
-            return Ok(());
-        }
-        let mut why = format!(
-            "refused: a daemon is running on {}, and a restored node beside the old ones would split \
-             the cluster",
-            names(running)
-        );
-        let has_quorum = operator
-            .configuration()
-            .await
-            .is_some_and(|now| now.has_quorum());
-        if !has_quorum && let Some(newer) = self.alternative(remains).await {
-            why = format!("{why}; their data may be newer than the backup: {newer}");
-        }
-        let stop = if running.iter().all(|host| operator.session(host).is_ok()) {
-            format!("with {}", command_line("stop", running, true))
-        } else {
-            "by hand, because SSH does not reach all of it".into()
-        };
-        bail!(Refused(format!(
-            "{why}; to go back to the backup, first stop the old cluster {stop}, which keeps its data"
-        )))
-    }
-
-    /// The way to continue with the data of the old cluster.
-    async fn alternative(&self, remains: &Remains<'_>) -> Option<String> {
-        if remains.with_data.is_empty() {
-            return None;
-        }
-        let now = self.operator.configuration().await;
-        self.operator.way_to_quorum(now.as_ref()).await
-    }
-
-    async fn risks(&self, remains: &Remains<'_>) -> Vec<String> {
-        let mut risks = Vec::new();
-        if !remains.unknown.is_empty() {
-            risks.push(format!(
-                "{0} cannot be reached: if the old cluster still runs there, it is split from now on; \
-                 never start {0} again with its old data",
-                names(&remains.unknown)
-            ));
-        }
-        if !remains.with_data.is_empty() {
-            let alternative = self.alternative(remains).await;
-            risks.push(format!(
-                "there is still data on {}, which may be newer than the backup, and would be set \
-                 aside{}",
-                names(&remains.with_data),
-                alternative.map(|it| format!(" ({it})")).unwrap_or_default()
-            ));
-        }
-        risks
+        effects.founded = founded;
+        operator.start(host, daemon, true).await
     }
 }
 
 /// Reads a backup. A damaged one is refused; any other problem is a usage error.
-fn read(file: &Path) -> anyhow::Result<Backup> {
+pub(crate) fn read(file: &Path) -> anyhow::Result<Backup> {
     Backup::read(file).map_err(|error| match error {
         BackupError::Damaged { .. } => Refused(error.to_string()).into(),
         _ => UsageError::wrap(error),
@@ -229,8 +194,8 @@ fn inspect(backup: &Backup, file: &Path) -> anyhow::Result<Disk> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::file::NewBackup;
     use super::*;
+    use crate::operator::backup_file::NewBackup;
 
     #[test]
     fn a_backup_with_a_correct_digest_must_still_hold_the_log_of_its_node() {

@@ -267,6 +267,13 @@ pub struct MembersDefinition {
     pub transfer: Option<Query>,
     /// Lets the target vote again after it has lost its data.
     pub readmit: Option<Query>,
+    /// Gives the target a new address. `other` is the same node with its old one.
+    pub readdress: Option<Query>,
+    /// True if the system refuses new members while a voter is down.
+    #[serde(default)]
+    pub adds_only_when_healthy: bool,
+    /// The greatest number of learners that the system accepts.
+    pub learners_max: Option<usize>,
     /// An expression over the response that is true if a rejected change may be retried. Statuses
     /// 409, 421, 429 and 5xx are always retried.
     pub again: Option<String>,

@@ -21,7 +21,7 @@ const SCRIPTS: [&str; 9] = ["py", "sh", "rb", "js", "mjs", "pl", "lua", "php", "
 /// A file or a folder to copy to one node.
 #[derive(Debug)]
 pub struct NodeUpload {
-    from: String,
+    pub(super) from: String,
     pub(super) package: Option<ReleasePackage>,
     /// The path on the node.
     pub to: String,

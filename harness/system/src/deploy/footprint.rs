@@ -51,6 +51,8 @@ pub struct Footprint {
     pub packages: Vec<String>,
     /// The paths that stay because they may be somebody else's, with the reasons.
     pub kept: Vec<String>,
+    /// The data that was set aside in Ordeal's own folder.
+    pub set_aside: Vec<String>,
     /// The paths that make uninstalling fail, with the reasons.
     pub blocked: Vec<String>,
 }
@@ -248,13 +250,18 @@ impl Deployment {
             restored: lines(&output, "restore "),
             packages: lines(&output, "package "),
             kept: lines(&output, "kept "),
+            set_aside: lines(&output, "aside "),
             blocked: lines(&output, "blocked "),
         })
     }
 
     /// Kills all daemons on a host, deletes all files and restores what they replaced. Heal all
     /// faults first. Returns what was done.
-    pub async fn uninstall(session: &Session, with_packages: bool) -> Result<Footprint> {
+    pub async fn uninstall(
+        session: &Session,
+        with_packages: bool,
+        with_set_aside: bool,
+    ) -> Result<Footprint> {
         for daemon in Daemon::list(session).await? {
             daemon.kill(session).await?;
         }
@@ -269,8 +276,15 @@ impl Deployment {
         } else {
             done.packages.clear();
         }
+        if with_set_aside {
+            remove(session, "purge").await?;
+            done.paths.append(&mut done.set_aside);
+        }
         output += &remove(session, "remove").await?;
-        (done.restored, done.kept) = (lines(&output, "restored "), lines(&output, "kept "));
+        done.restored = lines(&output, "restored ");
+        done.kept
+            .retain(|kept| kept.ends_with(": it was set aside"));
+        done.kept.extend(lines(&output, "kept "));
         Ok(done)
     }
 }

@@ -6,7 +6,9 @@
 #   adopt PATHS   renews the proofs of what Ordeal and the system have written since the claim
 #   empty PATHS   like claim, and empties the folders
 #   keep PATHS    like empty, but moves their files away, and prints `aside PATH` for each new place
-#   list          prints `path PATH`, `restore PATH`, `package NAME`, `kept WHY` and `blocked WHY` lines
+#   list          prints `path PATH`, `restore PATH`, `package NAME`, `kept WHY` and `blocked WHY` lines,
+#                 and `aside PATH` for the data that was set aside in Ordeal's own folder
+#   purge         deletes that data
 #   undo          deletes what is Ordeal's, and restores what was there; prints `restored PATH` lines
 #   remove        then deletes Ordeal's own folders; both print `kept WHY` lines
 #
@@ -242,12 +244,15 @@ keep() {
     empty "$@"
 }
 
-# Deletes a folder of Ordeal's own, but nothing on other mounts, and no lab that runs on this host.
+set_aside_in() { find "$1" -path "$home/lab" -prune -o -name '*.set-aside.[0-9]*' -prune -print 2>/dev/null | sort; }
+
+# Deletes a folder of Ordeal's own, but nothing on other mounts, no lab that runs on this host, and no data
+# that was set aside.
 delete_own() {
-    case $1 in /run/ordeal/lab | "$home"/lab | "$home"/packages) return 0 ;; esac
+    case $1 in /run/ordeal/lab | "$home"/lab | "$home"/packages | "$home"/*.set-aside.[0-9]*) return 0 ;; esac
     if [ -d "$1" ] && { is_mounted "$1" || [ -L "$1" ]; }; then
         ! has_content "$1/" || [ "$1" = "$home" ] || printf 'kept %s: it is a link or a mount point\n' "$1"
-    elif [ "$1" = "$home" ] || [ "$1" = /run/ordeal ] || [ "$(mount_below "$1")" ]; then
+    elif [ "$1" = "$home" ] || [ "$1" = /run/ordeal ] || [ "$(mount_below "$1")$(set_aside_in "$1")" ]; then
         for entry in "$1"/* "$1"/.[!.]*; do ! exists "$entry" || (delete_own "$entry") || return 1; done
         rmdir -- "$1" 2>/dev/null || :
     else
@@ -337,8 +342,13 @@ foresee() { # KIND PATH
 }
 
 own_paths() {
+    grep -lsF "$home/clusters/boot.sh" /etc/systemd/system/ordeal-*.service | while IFS= read -r unit; do
+        for path in "${unit%/*}/multi-user.target.wants/${unit##*/}" "/etc/logrotate.d/${unit##*/}" "$unit"; do
+            ! exists "$path" || printf '%s\n' "$path"
+        done
+    done
     for path in /opt/ordeal/ordeal-* /opt/ordeal-worker /opt/ordeal-sources /var/log/ordeal-*.log /var/log/ordeal-*.log.trace \
-        /var/tmp/ordeal-rollback.* "$home" /run/ordeal; do
+        /var/log/ordeal-*.log.[1-5].gz /var/tmp/ordeal-rollback.* "$home" /run/ordeal; do
         ! exists "$path" || printf '%s\n' "$path"
     done
 }
@@ -374,10 +384,20 @@ claim | empty | keep)
     ;;
 list)
     own_paths | sed 's/^/path /'
+    set_aside_in "$home" | sed 's/^/aside /'
+    recorded data | while IFS= read -r path; do
+        for kept in "$path".set-aside.[0-9]*; do
+            has_own_name "$kept" || ! exists "$kept" || printf 'kept %s: it was set aside\n' "$kept"
+        done
+    done
     for entry in data file; do recorded $entry | while IFS= read -r path; do foresee $entry "$path"; done; done
     # A host that runs labs needs the packages that it has installed for them.
     [ -e "$home/lab" ] || [ ! -e "$home/packages" ] || sed -n 's/^./package &/p' "$home/packages"
     ;;
+purge) set_aside_in "$home" | while IFS= read -r path; do
+    [ -z "$(mount_below "$path")" ] || fail "$path: a file system is mounted below it"
+    delete_folder "$path" || exit 1
+done ;;
 undo) undo_all ;;
 remove) remove ;;
 *) fail "unknown command $verb" ;;

@@ -9,6 +9,7 @@ mod health;
 pub mod injector;
 mod logs;
 mod needs;
+mod operated;
 pub(crate) mod preparation;
 mod settings;
 mod startup;
@@ -28,6 +29,7 @@ use ordeal_control::{Call, Control, Session};
 use tokio::sync::{Mutex, OnceCell};
 
 use self::files::NodeUpload;
+use self::operated::Purpose;
 use self::settings::Settings;
 use crate::definition::{Argument, DaemonDefinition};
 use crate::probe::Probes;
@@ -44,6 +46,7 @@ const SYNC_TIMEOUT: Duration = Duration::from_secs(600);
 pub struct Deployment {
     system: Arc<System>,
     control: Arc<Control>,
+    purpose: Purpose,
     daemons: BTreeMap<String, Daemon>,
     /// True if the daemons write message traces.
     traced: bool,
@@ -64,8 +67,30 @@ pub struct Deployment {
 impl Deployment {
     /// Finds the files to upload and renders the daemons' commands. Does not access any host.
     pub fn new(system: Arc<System>, control: Arc<Control>) -> Result<Deployment> {
-        let (mut daemons, mut settings) = (BTreeMap::new(), BTreeMap::new());
         let digests = system.digests(control.kind(), &mut BTreeMap::new())?;
+        let deployment = Self::with_purpose(system, control, Purpose::Test)?;
+        Ok(Deployment {
+            digests,
+            ..deployment
+        })
+    }
+
+    /// A deployment for an operator, without [`digests`](Self::digests). With a `donor`, programs come from
+    /// that node's host instead of this machine.
+    pub fn operated(
+        system: Arc<System>,
+        control: Arc<Control>,
+        donor: Option<String>,
+    ) -> Result<Deployment> {
+        Self::with_purpose(system, control, Purpose::Operation { donor })
+    }
+
+    fn with_purpose(
+        system: Arc<System>,
+        control: Arc<Control>,
+        purpose: Purpose,
+    ) -> Result<Deployment> {
+        let (mut daemons, mut settings) = (BTreeMap::new(), BTreeMap::new());
         for node in &system.nodes {
             let initial = Settings::new(&system, node);
             daemons.insert(node.name.clone(), initial.daemon(false)?);
@@ -74,6 +99,7 @@ impl Deployment {
         Ok(Deployment {
             system,
             control,
+            purpose,
             daemons,
             traced: false,
             layers: BTreeSet::new(),
@@ -81,7 +107,7 @@ impl Deployment {
             claimed: Mutex::default(),
             secret: OnceCell::new(),
             settings,
-            digests,
+            digests: BTreeMap::new(),
         })
     }
 
@@ -300,7 +326,8 @@ impl Deployment {
         self.control.host(node)
     }
 
-    /// Installs the system on a node without starting it. Old data is deleted.
+    /// Installs the system on a node without starting it. Old data is deleted, except that a test run sets that of an operated
+    /// cluster aside.
     pub async fn place(&self, node: &Node) -> Result<()> {
         let session = self.session(&node.name);
         let definition = &self.system.definition;
@@ -311,8 +338,12 @@ impl Deployment {
             .with_context(|| format!("cannot stop an old {}", daemon.name))?;
         injector::stop(session).await?;
         self.system.install_packages(session).await?;
+        self.take_over(node).await?;
         self.claim(node).await?;
-        self.upload(&self.system, node, &[]).await?;
+        match &self.purpose {
+            Purpose::Operation { donor: Some(donor) } => self.copy_programs(donor, node).await?,
+            _ => drop(self.upload(&self.system, node, &[]).await?),
+        }
         if let Some(path) = &definition.secret {
             let secret = self.secret.get_or_init(|| self.find_secret(path)).await;
             session.write_file(path, secret.as_bytes(), 0o600).await?;

@@ -28,7 +28,7 @@ impl System {
     }
 
     /// The files that a deployment writes on a node, by their paths.
-    pub(crate) fn files_of(self: &Arc<Self>, node: &Node) -> Result<BTreeMap<String, String>> {
+    pub fn files_of(self: &Arc<Self>, node: &Node) -> Result<BTreeMap<String, String>> {
         Settings::new(self, node).files()
     }
 }

@@ -162,7 +162,20 @@ impl Members {
             }
             if !accepted && let Some(leader) = self.coordinator(now, target) {
                 tried = true;
-                match self.ask(&request, leader, target, other).await {
+                // The cluster knows a member by its former address until it is readdressed.
+                let is_new = matches!(change, Change::Add | Change::AddLearner);
+                let known = |name: &str| {
+                    let node = self.system.node(name)?;
+                    Some(if is_new {
+                        node.clone()
+                    } else {
+                        node.before_move()
+                    })
+                };
+                match self
+                    .ask(&request, leader, known(target), other.and_then(known))
+                    .await
+                {
                     Ok(()) => {
                         accepted = true;
                         self.start_added(change, target).await?;
@@ -181,8 +194,58 @@ impl Members {
         ))
     }
 
+    /// Tells the cluster the new address of a member that has moved.
+    pub async fn readdress(&self, node: &Node) -> Result<(), String> {
+        let request = self.definition.readdress.as_ref();
+        let request = self.compile_change(request.ok_or("the system has no `readdress`")?)?;
+        let deadline = Instant::now() + self.definition.within.0;
+        loop {
+            let asked = match self.coordinator(self.observe().await, &node.name) {
+                Some(leader) if self.knows_addresses(leader, node).await => Ok(()),
+                Some(leader) => {
+                    self.ask(
+                        &request,
+                        leader,
+                        Some(node.clone()),
+                        Some(node.before_move()),
+                    )
+                    .await
+                }
+                None => Err(Refusal::Temporary("there is no leader".into())),
+            };
+            match asked {
+                Ok(()) => return Ok(()),
+                Err(Refusal::Temporary(_)) if Instant::now() < deadline => {}
+                Err(Refusal::Temporary(why) | Refusal::Final(why)) => {
+                    return Err(format!("readdress {}: {why}", node.name));
+                }
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// True if the leader's view has the present addresses of a node. Some systems refuse a request that
+    /// changes nothing.
+    async fn knows_addresses(&self, leader: &Node, node: &Node) -> bool {
+        let answer = self.answer(leader).await.unwrap_or_default();
+        let text = answer.get_attr("text").unwrap_or_default().to_string();
+        let is_there = |address: &String| {
+            ordeal_control::names::mentions(&text, address)
+                || text.contains(&format!("[{address}]"))
+        };
+        let lists = [&self.view.voters, &self.view.learners].map(|list| list.eval(&answer));
+        let mut members = lists
+            .into_iter()
+            .flatten()
+            .flat_map(|list| list.try_iter())
+            .flatten();
+        let old = node.before_move().peer_address;
+        node.addresses().into_iter().all(is_there)
+            && !members.any(|it| it.to_string().contains(&old))
+    }
+
     /// Starts a node that has been added, if it did not run before.
-    async fn start_added(&self, change: Change, target: &str) -> Result<(), String> {
+    pub async fn start_added(&self, change: Change, target: &str) -> Result<(), String> {
         if !matches!(change, Change::Add | Change::AddLearner) || !self.system.starts_when_added() {
             return Ok(());
         }
@@ -215,7 +278,19 @@ impl Members {
         {
             request.address.clone_from(&view.address);
         }
-        CompiledQuery::new(&self.system, &query, &MEMBER)
+        if let (Query::Http(request), Some(_)) = (&mut query, self.token()) {
+            let header = request.headers.entry("authorization".into());
+            header.or_insert_with(|| "Bearer {{ bearer_token }}".into());
+        }
+        CompiledQuery::new(
+            &self.system,
+            &query,
+            &[&MEMBER[..], &["bearer_token"]].concat(),
+        )
+    }
+
+    fn token(&self) -> Option<&str> {
+        self.operated.as_ref()?.token.as_deref()
     }
 
     /// The node that gets a change: the leader, or in systems without one, a voter other than the target.
@@ -232,13 +307,12 @@ impl Members {
         &self,
         request: &CompiledQuery,
         leader: &Node,
-        target: &str,
-        other: Option<&str>,
+        target: Option<Node>,
+        other: Option<Node>,
     ) -> Result<(), Refusal> {
-        let as_value = |name: &str| Value::from(Serde(self.system.node(name)));
         let view = self.answer(leader).await.map_err(Refusal::Temporary)?;
-        let (target, other) = (as_value(target), other.map(as_value));
-        let context = minijinja::context! { target, other, ..view };
+        let (target, other) = (Value::from(Serde(target)), Value::from(Serde(other)));
+        let context = minijinja::context! { target, other, bearer_token => self.token(), ..view };
         let timeouts = Timeouts {
             http: CHANGE_TIMEOUT,
             command: self.definition.within.0,

@@ -230,7 +230,8 @@ impl Configuration {
         Ok((now, objection))
     }
 
-    fn apply(&mut self, step: &ChangeStep) -> Result<(), String> {
+    /// Takes a step, safe or not. An error if the step makes no sense.
+    pub fn apply(&mut self, step: &ChangeStep) -> Result<(), String> {
         let (change, target, other) = match step {
             ChangeStep::CatchUp(node) => {
                 // The next step is only taken if the node responds and has the log.
@@ -313,15 +314,17 @@ impl Configuration {
 
     /// The members, and how many more failures they survive.
     pub fn summary(&self) -> String {
-        if !self.has_quorum() {
-            return format!("{self}; {}, no quorum", self.votes());
+        format!("{self}; {}, {}", self.votes(), self.tolerance())
+    }
+
+    /// A text such as `survives 1 failure`.
+    pub fn tolerance(&self) -> String {
+        match self.failures_survived() {
+            _ if !self.has_quorum() => "no quorum".to_owned(),
+            0 => "survives no failure".to_owned(),
+            1 => "survives 1 failure".to_owned(),
+            many => format!("survives {many} failures"),
         }
-        let failures = match self.failures_survived() {
-            0 => "no failure".to_owned(),
-            1 => "1 failure".to_owned(),
-            many => format!("{many} failures"),
-        };
-        format!("{self}; {}, survives {failures}", self.votes())
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod change;
 pub(crate) mod configuration;
+mod operated;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,6 +28,7 @@ pub struct Members {
     definition: MembersDefinition,
     view: CompiledView,
     again: Expr,
+    operated: Option<operated::Operated>,
 }
 
 #[derive(Debug)]
@@ -71,6 +73,7 @@ impl Members {
                 lag: engine.optional(view.lag.as_deref(), &names)?,
             },
             again: or_default(&definition.again, "false")?,
+            operated: None,
             probes,
             deployment,
             definition,
@@ -96,8 +99,10 @@ impl Members {
         let mut reports: BTreeMap<&str, NodeReport> = reports
             .filter_map(|(node, report)| Some((node.name.as_str(), report.ok()?)))
             .collect();
-        let responding = reports.keys().map(ToString::to_string).collect();
-        let foreign_nodes = foreign_nodes(&reports);
+        let responding: BTreeSet<String> = reports.keys().map(ToString::to_string).collect();
+        let known_foreign = &self.known_foreign() & &responding;
+        reports.retain(|node, _| !known_foreign.contains(*node));
+        let foreign_nodes = &foreign_nodes(&reports) | &known_foreign;
         reports.retain(|node, _| !foreign_nodes.contains(*node));
         for votes in &mut groups {
             votes.retain(|(node, _)| !foreign_nodes.contains(node));
@@ -114,7 +119,10 @@ impl Members {
         let leaders = leaders(&groups);
         let leader = leaders.first().cloned();
         let of_leader = leader.as_deref().and_then(|leader| reports.get(leader));
+        let first = configuration.iter();
+        let others = first.flat_map(|first| self.other_groups(&reports, first, groups.len()));
         Observation {
+            other_groups: others.collect(),
             lags: of_leader.map_or_else(BTreeMap::new, |it| self.lags_in(&it.answer)),
             responding,
             groups: groups.len(),
@@ -151,9 +159,13 @@ impl Members {
         }
         // Only the node itself knows that it lost its data.
         let wiped = reports.values().flat_map(|report| &report.view.wiped);
+        // An operator may be about to promote one.
+        let counts_learners = self.operated.is_some();
         Some(Configuration {
             wiped: wiped
-                .filter(|node| latest.voters.contains(*node))
+                .filter(|node| {
+                    latest.voters.contains(*node) || counts_learners && latest.contains(node)
+                })
                 .cloned()
                 .collect(),
             reachable,
@@ -191,12 +203,15 @@ impl Members {
     }
 
     async fn report(&self, node: &Node) -> Result<NodeReport, String> {
-        let (view, answer) = (&self.view, self.answer(node).await?);
+        self.read(&node.name, self.answer(node).await?)
+    }
+
+    fn read(&self, node: &str, answer: Value) -> Result<NodeReport, String> {
+        let view = &self.view;
         let names = |list: Value| -> Result<BTreeSet<String>, String> {
             let list = list.try_iter();
             let list = list.map_err(|_| "the response has no list of members")?;
-            let nodes = list.filter_map(|one| self.system.find_node(&one));
-            Ok(nodes.map(|node| node.name.clone()).collect())
+            Ok(list.filter_map(|one| self.name_of(&one)).collect())
         };
         let wiped = view.wiped.eval(&answer)?.is_true();
         // A node without data has no history yet.
@@ -206,7 +221,7 @@ impl Members {
                 voters: names(view.voters.eval(&answer)?)?,
                 learners: names(view.learners.eval(&answer)?)?,
                 changing: view.changing.eval(&answer)?.is_true(),
-                wiped: wiped.then(|| node.name.clone()).into_iter().collect(),
+                wiped: wiped.then(|| node.to_owned()).into_iter().collect(),
                 version: u64::try_from(view.version.eval(&answer)?).unwrap_or(0),
                 ..Configuration::default()
             },
@@ -225,6 +240,8 @@ pub struct Observation {
     pub leader: Option<String>,
     /// The number of Raft groups or streams.
     pub groups: usize,
+    /// For operators: the members of further groups, where they differ from those of the first.
+    pub other_groups: Vec<Configuration>,
     /// The leaders of all groups.
     pub leaders: Vec<String>,
     /// How many log entries each node lacks, as far as the leader reports it.

@@ -60,6 +60,7 @@ impl CompiledQuery {
         timeouts: Timeouts,
     ) -> Result<Response, String> {
         match self {
+            Self::Http(..) if !node.has_known_address() => Err("its address is unknown".into()),
             Self::Http(request, addresses) => {
                 let address = &addresses[&node.name];
                 let answer = ask(address, request.render(address, context)?, timeouts.http).await;

@@ -9,10 +9,13 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use ordeal_control::route::Stream;
+use rustls::client::WantsClientCert;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use rustls::{ClientConfig, RootCertStore};
+use rustls::{ClientConfig, ConfigBuilder, RootCertStore};
 use tokio_rustls::TlsConnector;
+
+use self::authority::ClusterTrust;
 
 /// The names of a client's files, and the environment variables that give client programs their paths.
 const FILES: [(&str, &str); 3] = [
@@ -29,6 +32,7 @@ pub struct Tls {
     server_name: Option<ServerName<'static>>,
     /// The folder with copies of the files, on a client host.
     copies: OnceLock<PathBuf>,
+    pub(crate) cluster: OnceLock<ClusterTrust>,
     config: OnceLock<Result<Arc<ClientConfig>, String>>,
 }
 
@@ -38,6 +42,7 @@ impl Tls {
             own,
             server_name: server_name.map(name).transpose()?,
             copies: OnceLock::new(),
+            cluster: OnceLock::new(),
             config: OnceLock::new(),
         })
     }
@@ -57,6 +62,11 @@ impl Tls {
     /// Uses the copies of [`files`](Self::files) in a folder.
     pub fn use_copies(&self, folder: &Path) {
         self.copies.get_or_init(|| folder.to_owned());
+    }
+
+    /// Uses the certificates of an operated cluster instead of this user's.
+    pub fn use_cluster(&self, trust: &ClusterTrust) {
+        self.cluster.get_or_init(|| trust.clone());
     }
 
     /// The environment variables for a client program.
@@ -82,7 +92,12 @@ impl Tls {
     }
 
     fn config(&self) -> Result<Arc<ClientConfig>, String> {
-        let load = || load(&self.files()?).map(Arc::new);
+        let load = || match self.cluster.get() {
+            Some(trust) => of_cluster(trust)
+                .map(Arc::new)
+                .map_err(|error| format!("cannot use the cluster's certificates: {error}")),
+            None => load(&self.files()?).map(Arc::new),
+        };
         self.config.get_or_init(load).clone()
     }
 }
@@ -91,17 +106,30 @@ fn name(text: &str) -> Result<ServerName<'static>, String> {
     ServerName::try_from(text.to_owned()).map_err(|_| format!("invalid server name `{text}`"))
 }
 
+fn trusting(roots: RootCertStore) -> ConfigBuilder<ClientConfig, WantsClientCert> {
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .expect("ring supports them")
+        .with_root_certificates(roots)
+}
+
+fn of_cluster(trust: &ClusterTrust) -> anyhow::Result<ClientConfig> {
+    let all =
+        |text: &str| CertificateDer::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<_>, _>>();
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(all(&trust.authorities)?);
+    let key = PrivateKeyDer::from_pem_slice(trust.key.as_bytes())?;
+    Ok(trusting(roots).with_client_auth_cert(all(&trust.certificate)?, key)?)
+}
+
 fn load(files: &[(&str, PathBuf)]) -> Result<ClientConfig, String> {
     let authority = &files[0].1;
     let mut roots = RootCertStore::empty();
     if roots.add_parsable_certificates(certificates(authority)?).0 == 0 {
         return Err(format!("{} has no valid certificate", authority.display()));
     }
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let builder = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .expect("ring supports them")
-        .with_root_certificates(roots);
+    let builder = trusting(roots);
     let [_, (_, certificate), (_, key)] = files else {
         return Ok(builder.with_no_client_auth());
     };

@@ -216,6 +216,8 @@ fn exit_codes_and_json_fields_of_operators_stay() {
         "kv del answer",
         "members transfer n1",
         "members list",
+        "members set n1 n2 --retire --dry-run",
+        "cluster history",
         "cluster status",
         "cluster health",
         "cluster backup b.tgz",

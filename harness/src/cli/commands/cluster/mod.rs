@@ -3,19 +3,23 @@
 mod status;
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use ordeal_control::lock::Use;
 use serde_json::json;
 
-use crate::cli::operate::{SystemOptions, Terminal};
-use crate::cli::{Context, Exit};
+use crate::cli::arguments::parameter;
+use crate::cli::operate::{SystemOptions, Terminal, show_plan};
+use crate::cli::table::table;
+use crate::cli::{Context, Exit, UsageError};
+use crate::operator::apply::Outcome;
 use crate::operator::daemons::Verb;
-use crate::operator::job::{Job, names, quoted};
-use crate::operator::recover::Founded;
-use crate::operator::{Operator, backup};
+use crate::operator::job::{Effects, Founded, Job, quoted};
+use crate::operator::plan::{Renewal, Wish};
+use crate::operator::raft_node::Installation;
+use crate::operator::record::typed;
+use crate::operator::{backup, history};
 use crate::signals::until_interrupted;
 use status::{health, status};
 
@@ -24,14 +28,11 @@ use status::{health, status};
 #[command(after_help = "Examples:\n  \
     ordeal cluster deploy n1 n2 n3         create a cluster on three hosts\n  \
     ordeal cluster deploy n4 --join        start a node that waits to be added\n  \
-    ordeal cluster deploy --system etcd\n  \
+    ordeal cluster deploy --system etcd --set election_ms=1000\n  \
     ordeal cluster status\n  \
-    ordeal cluster restart                 one node at a time\n  \
     ordeal cluster upgrade --binary target/release/ordeal-node\n  \
-    ordeal cluster logs n2 --lines 50\n  \
     ordeal cluster backup friday.tgz       raft-node only, like restore and recover\n  \
-    ordeal cluster backup friday.tgz --verify\n  \
-    ordeal cluster restore friday.tgz n2   to the host with the same number; then others join\n  \
+    ordeal cluster restore friday.tgz      to one host; then the others join\n  \
     ordeal cluster recover n2 --force      continue with one survivor after losing a majority\n\n\
     Commands that would lose the quorum are refused; use --force to override.\n\
     Ctrl-C lets the current step finish, and names the command that continues.")]
@@ -43,6 +44,9 @@ pub(super) struct ClusterCommand {
     /// Execute an unsafe command, after asking for the name of the cluster
     #[arg(long, global = true)]
     force: bool,
+    /// Show the steps without taking them
+    #[arg(long, global = true)]
+    dry_run: bool,
 }
 
 #[derive(Debug, Subcommand)]
@@ -62,12 +66,20 @@ enum Action {
         every: Duration,
     },
     /// Show the last lines of the nodes' logs
+    #[command(after_help = "Examples:\n  ordeal cluster logs n2 --lines 50")]
     Logs {
         /// The nodes [default: all]
         nodes: Vec<String>,
         /// Number of lines per node
         #[arg(long, default_value_t = 20)]
         lines: u32,
+    },
+    /// Show who changed what and when
+    #[command(after_help = "Examples:\n  ordeal cluster history --limit 5")]
+    History {
+        /// Number of commands
+        #[arg(long, default_value_t = 20)]
+        limit: u32,
     },
     /// Install a system on hosts and start it. Old data is deleted, or with --join set aside
     Deploy {
@@ -76,6 +88,9 @@ enum Action {
         /// Join the running cluster with `ordeal members add` instead of creating a new one
         #[arg(long)]
         join: bool,
+        /// Set a parameter of the system. Nodes that join get those of the cluster
+        #[arg(long, value_name = "NAME=VALUE", value_parser = parameter, conflicts_with = "join")]
+        set: Vec<(String, String)>,
     },
     /// Start nodes that were deployed before
     #[command(after_help = "Examples:\n  ordeal cluster start n2")]
@@ -84,6 +99,7 @@ enum Action {
     #[command(after_help = "Examples:\n  ordeal cluster stop n2")]
     Stop(Nodes),
     /// Restart nodes, one at a time
+    #[command(after_help = "Examples:\n  ordeal cluster restart")]
     Restart(Nodes),
     /// Kill nodes (SIGKILL)
     #[command(after_help = "Examples:\n  ordeal cluster kill n2")]
@@ -102,10 +118,21 @@ enum Action {
         #[arg(long, value_name = "FILE")]
         binary: PathBuf,
     },
+    /// Change parameters of the system and restart the nodes, one at a time
+    #[command(after_help = "Examples:\n  ordeal cluster configure --set prefer=n1 --dry-run")]
+    Configure {
+        #[command(flatten)]
+        nodes: Nodes,
+        /// The parameter and its new value
+        #[arg(long, value_name = "NAME=VALUE", value_parser = parameter, required = true)]
+        set: Vec<(String, String)>,
+    },
     /// Kill nodes and delete their data. Without names, this includes former members
     #[command(after_help = "Examples:\n  ordeal cluster wipe n2 --force")]
     Wipe(Nodes),
     /// Copy all committed data into a file, while one node is paused (raft-node only)
+    #[command(after_help = "Examples:\n  ordeal cluster backup friday.tgz\n  \
+        ordeal cluster backup friday.tgz --verify")]
     Backup {
         /// The file to write
         file: PathBuf,
@@ -120,7 +147,7 @@ enum Action {
     Restore {
         /// The backup
         file: PathBuf,
-        /// The nodes of the new cluster. The one with the backup's number is restored [default: all
+        /// The nodes of the new cluster. One is restored: the backup's, if it still exists [default: all
         /// hosts on which the system was started]
         nodes: Vec<String>,
     },
@@ -141,7 +168,11 @@ impl Action {
     /// The kind of lock that the action needs. None if it only reads.
     fn lock(&self) -> Option<Use> {
         match self {
-            Self::Status | Self::Health | Self::Watch { .. } | Self::Logs { .. } => None,
+            Self::Status
+            | Self::Health
+            | Self::Watch { .. }
+            | Self::Logs { .. }
+            | Self::History { .. } => None,
             Self::Deploy { join: false, .. } | Self::Restore { .. } => Some(Use::Exclusive),
             Self::Start(_) | Self::Stop(_) | Self::Kill(_) | Self::Pause(_) | Self::Resume(_) => {
                 Some(Use::Intervene)
@@ -159,102 +190,173 @@ impl ClusterCommand {
         {
             return verify(context, file).map(|()| Exit::Valid);
         }
-        let target = self.system.find(context)?;
-        if let Action::Deploy { .. } = self.action {
-            // Before the cluster is entered: a lab has no network to download from.
-            let log = |step: &str| crate::stderr::note(step);
-            target.system.prepare_machine(target.cluster.kind, &log)?;
+        let (mut target, mut backup) = (self.system.find(context)?, None);
+        match &self.action {
+            Action::Deploy { join, set, .. } if !join || target.is_named => {
+                target.is_named = true;
+                target
+                    .parameters
+                    .extend(typed(&set.iter().cloned().collect()));
+                // Before the cluster is entered: a lab has no network to download from.
+                let log = |step: &str| crate::stderr::note(step);
+                target.local()?.prepare_machine(target.cluster.kind, &log)?;
+            }
+            Action::Upgrade { binary, .. } if !binary.is_file() => {
+                return Err(UsageError(format!("{} does not exist", binary.display())).into());
+            }
+            Action::Restore { file, .. } => backup = Some(backup::read(file)?),
+            _ => {}
         }
         target.cluster.enter()?;
-        target.operate(self.action.lock(), async |operator, steps| {
-            let job = Job {
-                target: &target,
-                operator,
-                steps,
-                user: &Terminal::new(context),
-                force: self.force,
-            };
-            Box::pin(self.execute(context, job)).await
-        })
+        target.operate(
+            self.action.lock().filter(|_| !self.dry_run),
+            async |operator, steps| {
+                let job = Job {
+                    target: &target,
+                    operator,
+                    steps,
+                    user: &Terminal::new(context),
+                    force: self.force,
+                    dry_run: self.dry_run,
+                    within: None,
+                    backup: backup.as_ref(),
+                };
+                Box::pin(self.execute(context, job)).await
+            },
+        )
     }
 
     async fn execute(&self, context: &Context, job: Job<'_>) -> anyhow::Result<Exit> {
         let operator = job.operator;
-        let control = async |verb, Nodes { nodes }: &Nodes| {
-            context.print_if_json(&job.control(verb, nodes).await?)
-        };
-        match &self.action {
+        if matches!(self.action, Action::Backup { .. } | Action::Recover { .. }) {
+            // Another system is a usage error, whatever its state.
+            Installation::planned(&operator.system)?;
+        }
+        let control = |verb, it: &Nodes| anyhow::Ok(Wish::Control(verb, job.names(&it.nodes)?));
+        let restart =
+            |renewal, it: &Nodes| anyhow::Ok(Wish::Restart(renewal, job.names(&it.nodes)?));
+        let shown = |()| Exit::Valid;
+        let wish = match &self.action {
             Action::Health => return health(context, operator).await,
             Action::Status => {
                 let (result, text) = status(operator).await;
-                context.print(&result, text)?;
+                return context.print(&result, text).map(shown);
             }
-            Action::Watch { every } => until_interrupted(watch(context, operator, *every)).await?,
+            Action::Watch { every } => {
+                return until_interrupted(Box::pin(watch(context, job, *every)))
+                    .await
+                    .map(shown);
+            }
             Action::Logs { nodes, lines } => {
                 let logs = job.logs(nodes, *lines).await?;
                 let text = logs.iter().map(|(node, log)| format!("==> {node}\n{log}"));
-                context.print(&logs, text.collect::<Vec<_>>().join("\n"))?;
+                return context
+                    .print(&logs, text.collect::<Vec<_>>().join("\n"))
+                    .map(shown);
             }
-            Action::Deploy { nodes, join } => deploy(context, job, nodes, *join).await?,
-            Action::Upgrade { nodes, binary } => {
-                context.print_if_json(&job.upgrade(&nodes.nodes, binary).await?)?;
+            Action::History { limit } => {
+                return show_history(context, &history::read(&operator.control, *limit).await?)
+                    .map(shown);
             }
-            Action::Wipe(Nodes { nodes }) => wipe(context, job, nodes).await?,
-            Action::Backup { file, node, .. } => {
-                back_up(context, job, file, node.as_deref()).await?;
+            Action::Deploy { nodes, join, .. } => Wish::Deploy {
+                nodes: job.names(nodes)?,
+                join: *join,
+            },
+            Action::Restart(nodes) => restart(Renewal::Nothing, nodes)?,
+            Action::Upgrade { nodes, binary } => restart(Renewal::Program(binary.clone()), nodes)?,
+            Action::Configure { nodes, set } => {
+                restart(Renewal::Parameters(set.iter().cloned().collect()), nodes)?
             }
-            Action::Restore { file, nodes } => restore(context, job, file, nodes).await?,
-            Action::Recover { node } => recover(context, job, node).await?,
-            Action::Start(nodes) => control(Verb::Start, nodes).await?,
-            Action::Stop(nodes) => control(Verb::Stop, nodes).await?,
-            Action::Restart(nodes) => control(Verb::Restart, nodes).await?,
-            Action::Kill(nodes) => control(Verb::Kill, nodes).await?,
-            Action::Pause(nodes) => control(Verb::Pause, nodes).await?,
-            Action::Resume(nodes) => control(Verb::Resume, nodes).await?,
+            Action::Wipe(Nodes { nodes }) => Wish::Wipe(job.names(nodes)?),
+            Action::Backup { file, node, .. } => Wish::Backup {
+                file: file.clone(),
+                node: job.names(node.as_slice())?.pop(),
+            },
+            Action::Restore { file, nodes } => job.wish_to_restore(file, nodes)?,
+            Action::Recover { node } => Wish::Recover(job.name(node)?),
+            Action::Start(nodes) => control(Verb::Start, nodes)?,
+            Action::Stop(nodes) => control(Verb::Stop, nodes)?,
+            Action::Kill(nodes) => control(Verb::Kill, nodes)?,
+            Action::Pause(nodes) => control(Verb::Pause, nodes)?,
+            Action::Resume(nodes) => control(Verb::Resume, nodes)?,
+        };
+        match job.grant(&wish).await? {
+            Outcome {
+                effects: Some(effects),
+                ..
+            } => report(context, job, &wish, &effects).map(shown),
+            Outcome { plan, .. } => show_plan(context, &plan, json!({}), self.force),
         }
-        Ok(Exit::Valid)
     }
 }
 
-async fn deploy(
-    context: &Context,
-    job: Job<'_>,
-    nodes: &[String],
-    join: bool,
-) -> anyhow::Result<()> {
-    let deployed = job.deploy(nodes, join).await?;
-    let (system, nodes) = (&deployed.system, deployed.nodes.join(", "));
-    let mut text = format!("{system} is deployed on {nodes}");
-    if join {
-        text = format!("{text}; now run:{}", additions(&deployed.nodes));
+fn report(context: &Context, job: Job<'_>, wish: &Wish, effects: &Effects) -> anyhow::Result<()> {
+    let Effects {
+        nodes,
+        set_aside,
+        founded,
+        ..
+    } = effects;
+    let (voter, next) = (&founded.voter, steps_to_rejoin(founded));
+    match (wish, &effects.backup, job.backup) {
+        (Wish::Deploy { join, .. }, ..) => {
+            let system = &job.operator.system.definition.name;
+            let mut text = format!("{system} is deployed on {}", nodes.join(", "));
+            if *join {
+                text = format!("{text}; now run:{}", additions(nodes));
+            }
+            let mut result = json!({"system": system, "nodes": nodes, "digests": effects.digests});
+            if !set_aside.is_empty() {
+                result["set_aside"] = json!(set_aside);
+            }
+            context.print(&result, text)
+        }
+        (Wish::Wipe(_), ..) => {
+            let mut text = format!("wiped {}", nodes.join(", "));
+            text.extend(set_aside.iter().map(|moved| format!("; {moved}")));
+            context.print(&json!({"wiped": nodes, "set_aside": set_aside}), text)
+        }
+        (Wish::Backup { file, .. }, Some(taken), _) => {
+            let text = format!(
+                "{}: {} from {}, which was paused for {:.1} s; restore it with `ordeal cluster restore {}`",
+                file.display(),
+                indicatif::DecimalBytes(taken.manifest.bytes),
+                taken.node,
+                taken.paused_s,
+                quoted(file)
+            );
+            context.print(&taken.manifest, text)
+        }
+        (Wish::Restore { .. }, _, Some(backup)) => {
+            let cluster = &backup.manifest.cluster;
+            let text = format!("{voter} has the data of {cluster} and is the only voter{next}");
+            let join = [&founded.joining[..], &founded.unreachable].concat();
+            context.print(
+                &json!({"restored": voter, "join": join, "set_aside": set_aside}),
+                text,
+            )
+        }
+        (Wish::Recover(_), ..) => {
+            let result = json!({"recovered": voter, "said": founded.said,
+                                "not_compared": founded.not_compared, "set_aside": set_aside});
+            context.print(&result, format!("{voter} is the only voter{next}"))
+        }
+        _ => context.print_if_json(&effects.daemons),
     }
-    context.print(&deployed, text)
 }
 
-async fn wipe(context: &Context, job: Job<'_>, nodes: &[String]) -> anyhow::Result<()> {
-    let (hosts, moved) = job.wipe(nodes).await?;
-    let wiped: Vec<&str> = hosts.iter().map(|host| host.name.as_str()).collect();
-    let mut text = format!("wiped {}", names(&hosts));
-    text.extend(moved.iter().map(|moved| format!("; {moved}")));
-    context.print(&json!({"wiped": wiped, "set_aside": moved}), text)
-}
-
-async fn back_up(
-    context: &Context,
-    job: Job<'_>,
-    file: &Path,
-    node: Option<&str>,
-) -> anyhow::Result<()> {
-    let taken = job.backup(file, node).await?;
-    let text = format!(
-        "{}: {} from {}, which was paused for {:.1} s; restore it with `ordeal cluster restore {}`",
-        file.display(),
-        indicatif::DecimalBytes(taken.manifest.bytes),
-        taken.node,
-        taken.paused_s,
-        quoted(file)
-    );
-    context.print(&taken.manifest, text)
+fn show_history(context: &Context, changes: &[history::Change]) -> anyhow::Result<()> {
+    let mut table = table(["time", "operator", "command", "outcome"]);
+    for it in changes {
+        let outcome = it.outcome.as_deref().unwrap_or("unfinished");
+        table.add_row([
+            &*it.time,
+            &format!("{}@{}", it.user, it.machine),
+            &it.command,
+            outcome,
+        ]);
+    }
+    context.print(&changes, table)
 }
 
 fn verify(context: &Context, file: &Path) -> anyhow::Result<()> {
@@ -268,36 +370,6 @@ fn verify(context: &Context, file: &Path) -> anyhow::Result<()> {
         manifest.taken
     );
     context.print(&manifest, text)
-}
-
-async fn restore(
-    context: &Context,
-    job: Job<'_>,
-    file: &Path,
-    nodes: &[String],
-) -> anyhow::Result<()> {
-    let (cluster, manifest) = job.restore(file, nodes).await?;
-    let (voter, next) = (&cluster.voter, steps_to_rejoin(&cluster));
-    let text = format!(
-        "{voter} has the data of {} and is the only voter{next}",
-        manifest.cluster
-    );
-    let join = [&cluster.joining[..], &cluster.unreachable].concat();
-    let result = json!({"restored": voter, "join": join, "set_aside": cluster.set_aside});
-    context.print(&result, text)
-}
-
-async fn recover(context: &Context, job: Job<'_>, node: &str) -> anyhow::Result<()> {
-    let recovered = job.recover(node).await?;
-    let cluster = &recovered.cluster;
-    let text = format!(
-        "{} is the only voter{}",
-        cluster.voter,
-        steps_to_rejoin(cluster)
-    );
-    let result = json!({"recovered": cluster.voter, "said": recovered.said,
-                        "not_compared": recovered.not_compared, "set_aside": cluster.set_aside});
-    context.print(&result, text)
 }
 
 /// The commands that bring other hosts into a cluster with a single node.
@@ -330,17 +402,11 @@ fn additions(nodes: &[String]) -> String {
 }
 
 /// Shows the status repeatedly.
-async fn watch(context: &Context, operator: &Operator<'_>, every: Duration) -> anyhow::Result<()> {
+async fn watch(context: &Context, job: Job<'_>, every: Duration) -> anyhow::Result<()> {
+    let mut refreshed = None;
     loop {
-        let reconnected;
-        let operator = if operator.unreachable.is_empty() {
-            operator
-        } else {
-            let system = Arc::clone(&operator.system);
-            reconnected = Operator::connect(operator.cluster, system).await?;
-            &reconnected
-        };
-        let (result, text) = status(operator).await;
+        let site = refreshed.as_ref().unwrap_or(job.operator.site);
+        let (result, text) = status(&job.target.operator(site)?).await;
         let clear = if context.color {
             crate::cli::context::CLEAR
         } else {
@@ -348,5 +414,6 @@ async fn watch(context: &Context, operator: &Operator<'_>, every: Duration) -> a
         };
         context.print(&result, format!("{clear}{text}"))?;
         tokio::time::sleep(every).await;
+        refreshed = Some(job.target.refresh(site).await?);
     }
 }

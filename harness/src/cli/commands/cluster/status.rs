@@ -2,72 +2,124 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::anyhow;
 use futures::future::join_all;
-use ordeal_system::Observation;
+use ordeal_control::cluster::Host;
+use ordeal_system::Configuration;
 use serde_json::{Value, json};
 
 use crate::cli::table::{fit, table};
 use crate::cli::{Context, Exit};
 use crate::clock::clock_offset_ms;
+use crate::operator::plan::{Presence, Snapshot};
 use crate::operator::{Operator, daemons};
 
 /// Columns that are hidden on a narrow terminal, starting with the least important one.
-const OPTIONAL: [&str; 6] = ["clock", "address", "up", "disk", "applied", "term"];
+const OPTIONAL: [&str; 7] = [
+    "clock", "address", "up", "disk", "applied", "term", "version",
+];
+
+/// What only SSH can tell about a host.
+#[derive(Default)]
+struct Facts {
+    daemon: Option<String>,
+    roles: Vec<(String, String)>,
+    disk: Option<u64>,
+    uptime: Option<String>,
+    clock: Option<f64>,
+    set_aside: Vec<String>,
+}
+
+async fn facts(operator: &Operator<'_>, host: &Host) -> Facts {
+    let (Ok(session), system) = (operator.session(host), &operator.system.definition) else {
+        return Facts::default();
+    };
+    let (state, roles, (disk, uptime), clock, set_aside) = tokio::join!(
+        operator.state(host),
+        operator.role_states(host),
+        daemons::gauges(session, &system.name, &system.data),
+        clock_offset_ms(session),
+        daemons::set_aside(session, &system.data)
+    );
+    Facts {
+        daemon: Some(state.map_or_else(|error| error.to_string(), |state| state.to_string())),
+        roles: roles
+            .into_iter()
+            .map(|(role, state)| (role.into(), state.to_string()))
+            .collect(),
+        disk,
+        uptime,
+        clock,
+        set_aside,
+    }
+}
 
 /// Queries every node and every host. Returns the result as JSON and as a table.
 pub(super) async fn status(operator: &Operator<'_>) -> (Value, String) {
     let system = &operator.system.definition;
-    let hosts = operator.cluster.hosts.iter().map(|host| async move {
-        let node = operator.probes.gauges(operator.node(host));
-        let daemon = async {
-            let session = operator.control.get(&host.name)?;
-            Some(tokio::join!(
-                operator.state(host),
-                daemons::gauges(session, &system.name, &system.data),
-                clock_offset_ms(session)
-            ))
+    let hosts = operator.cluster.hosts.iter().map(async |host| {
+        let node = async {
+            let gauges = operator.probes.gauges(operator.node(host)).await?;
+            let version = operator.probes.version(operator.node(host)).await;
+            Ok::<_, String>((gauges, version.and_then(Result::ok)))
         };
-        tokio::join!(node, daemon, operator.role_states(host))
+        tokio::join!(node, Box::pin(facts(operator, host)))
     });
-    let (seen, hosts) = tokio::join!(operator.examine(), join_all(hosts));
-    let now = seen.configuration.clone().unwrap_or_default();
+    let (seen, hosts) = tokio::join!(operator.snapshot(), join_all(hosts));
 
     let gauge_names = system.gauges.iter();
     let gauge_names: Vec<&str> = gauge_names
         .flat_map(|gauges| gauges.answers.keys().map(String::as_str))
         .collect();
     let columns = [
-        &["node", "address", "daemon", "role"][..],
+        &["node", "address", "daemon", "role", "version"][..],
         &gauge_names,
         &["lag", "disk", "up", "clock"],
     ];
     let mut table = table(columns.concat());
     let (mut rows, mut notes) = (Vec::new(), Vec::new());
-    for (host, (gauges, daemon, roles)) in operator.cluster.hosts.iter().zip(hosts) {
-        let name = &host.name;
-        let (state, (disk, uptime), clock) =
-            daemon.unwrap_or_else(|| (Err(anyhow!("no SSH")), (None, None), None));
-        let is_up = state.as_ref().is_ok_and(|state| state.is_up());
-        let daemon = state.map_or_else(|error| error.to_string(), |state| state.to_string());
-        let states = roles.iter().map(|(role, state)| (*role, state.to_string()));
-        let states: Vec<(&str, String)> = states.collect();
-        let each = states.iter().map(|(role, state)| format!("{role} {state}"));
-        let shown = if states.is_empty() {
-            daemon.clone()
-        } else {
-            each.collect::<Vec<_>>().join("\n")
+    for (host, (node, facts)) in operator.cluster.hosts.iter().zip(hosts) {
+        let (name, presence) = (&host.name, seen.host(&host.name).presence);
+        let Facts {
+            daemon,
+            roles,
+            disk,
+            uptime,
+            clock,
+            set_aside,
+        } = facts;
+        let daemon = match presence {
+            Presence::Unlisted if !seen.may_be_member(name) => continue,
+            Presence::Unlisted => "not in the inventory".into(),
+            Presence::Unmanaged => "not ours".into(),
+            _ => daemon.unwrap_or_else(|| "no SSH".into()),
         };
-        let role = role(name, &seen, is_up);
-        let gauges = gauges.unwrap_or_else(|why| {
-            if now.contains(name) || is_up {
+        let each = roles.iter().map(|(role, state)| format!("{role} {state}"));
+        let shown = each
+            .reduce(|all, next| all + "\n" + &next)
+            .unwrap_or_else(|| daemon.clone());
+        let role = role(name, &seen);
+        let (gauges, version) = node.unwrap_or_else(|why| {
+            if seen.is_member(name) || presence.is_up() {
                 notes.push(format!("{name}: {why}"));
             }
-            BTreeMap::new()
+            (BTreeMap::new(), None)
         });
-        let lag = seen.lags.get(name).filter(|_| now.contains(name));
+        if !set_aside.is_empty() {
+            notes.push(format!(
+                "{name} has data that was set aside: {}",
+                set_aside.join(", ")
+            ));
+        }
+        let lag = seen.lags.get(name).filter(|_| seen.is_member(name));
         let text = |value: Option<String>| value.unwrap_or_default();
-        let start = [name.clone(), host.address.to_string(), shown, role.into()];
+        let address = (!host.address.is_unspecified()).then(|| host.address.to_string());
+        let start = [
+            name.clone(),
+            text(address.clone()),
+            shown,
+            role.into(),
+            text(version.clone()),
+        ];
         let numbers = gauge_names
             .iter()
             .map(|gauge| text(gauges.get(*gauge).map(|value| format!("{value:.0}"))));
@@ -79,37 +131,41 @@ pub(super) async fn status(operator: &Operator<'_>) -> (Value, String) {
         ];
         table.add_row(start.into_iter().chain(numbers).chain(end));
         rows.push(
-            json!({"node": name, "address": host.address, "daemon": daemon, "role": role,
+            json!({"node": name, "address": address, "daemon": daemon, "role": role,
                          "gauges": gauges, "lag": lag, "disk_bytes": disk,
-                         "uptime": uptime, "clock_offset_ms": clock}),
+                         "uptime": uptime, "clock_offset_ms": clock,
+                         "id": host.id, "version": version, "set_aside": set_aside}),
         );
-        if let Some(row) = rows.last_mut().filter(|_| !states.is_empty()) {
-            row["roles"] = Value::from_iter(states);
+        if let Some(row) = rows.last_mut().filter(|_| !roles.is_empty()) {
+            row["roles"] = Value::from_iter(roles);
         }
     }
     fit(&mut table, &OPTIONAL);
-    if let Some(now) = &seen.configuration {
-        let leader = match (&system.leader, &seen.leader) {
-            (None, _) => String::new(),
-            (_, Some(leader)) if role(leader, &seen, false) == UNREACHABLE => {
-                format!("last known leader {leader}; ")
-            }
-            (_, leader) => format!("leader {}; ", leader.as_deref().unwrap_or("none")),
-        };
-        notes.insert(0, leader + &now.summary());
-    }
-    notes.extend(operator.advice(seen.configuration.as_ref()).await);
-    notes.extend(operator.unreachable.iter().map(ToString::to_string));
+    notes.splice(..0, summary(&seen));
+    notes.extend(operator.advice(&seen).await);
+    notes.extend(operator.site.unreachable.clone());
     let result = json!({"cluster": operator.cluster.name, "system": system.name,
                         "leader": seen.leader, "nodes": rows, "notes": notes});
     (result, format!("{table}\n\n{}", notes.join("\n")))
 }
 
+/// The leader and the members.
+fn summary(seen: &Snapshot) -> Option<String> {
+    let leader = match &seen.leader {
+        _ if !seen.system.has_leader => String::new(),
+        Some(leader) if role(leader, seen) == UNREACHABLE => {
+            format!("last known leader {leader}; ")
+        }
+        leader => format!("leader {}; ", leader.as_deref().unwrap_or("none")),
+    };
+    Some(leader + &seen.members.as_ref()?.summary())
+}
+
 const UNREACHABLE: &str = "unreachable";
 
-fn role(node: &str, seen: &Observation, is_up: bool) -> &'static str {
-    match &seen.configuration {
-        Some(now) if now.foreign_nodes.contains(node) => "other cluster",
+fn role(node: &str, seen: &Snapshot) -> &'static str {
+    match &seen.members {
+        _ if seen.host(node).is_foreign => "other cluster",
         Some(now) if now.contains(node) && !now.reachable.contains(node) => UNREACHABLE,
         Some(now) if now.wiped.contains(node) => "no vote",
         Some(now) if now.unready.contains(node) => "not ready",
@@ -117,22 +173,26 @@ fn role(node: &str, seen: &Observation, is_up: bool) -> &'static str {
         Some(now) if now.voters.contains(node) && seen.leader.is_none() => "voter",
         Some(now) if now.voters.contains(node) => "follower",
         Some(now) if now.learners.contains(node) => "learner",
-        Some(_) if is_up => "no member",
+        Some(_) if seen.host(node).presence.is_up() => "no member",
         _ => "",
     }
 }
 
 /// Prints the health of the cluster, for scripts. The exit code follows the convention of Nagios.
 pub(super) async fn health(context: &Context, operator: &Operator<'_>) -> anyhow::Result<Exit> {
-    let seen = operator.examine().await;
+    let seen = operator.snapshot().await;
     let ((state, exit), problems) = if operator.members().is_ok() {
-        let (health, mut problems) = assess(&seen, operator.system.definition.leader.is_some());
-        problems.extend(operator.advice(seen.configuration.as_ref()).await);
+        let (health, mut problems) = assess(
+            seen.members.as_ref(),
+            seen.leader.as_deref(),
+            seen.system.has_leader,
+        );
+        problems.extend(operator.advice(&seen).await);
         (health, problems)
     } else {
-        assess_readiness(operator).await?
+        assess_readiness(operator, &seen).await?
     };
-    let members = seen.configuration.map(|now| now.summary());
+    let members = seen.members.map(|now| now.summary());
     let result = json!({"state": state, "problems": problems, "leader": seen.leader,
                         "members": members});
     let mut text = format!(
@@ -153,10 +213,17 @@ const DEGRADED: Health = ("degraded", Exit::Invalid);
 const CRITICAL: Health = ("critical", Exit::Unknown);
 
 /// The health of a system that does not describe its members.
-async fn assess_readiness(operator: &Operator<'_>) -> anyhow::Result<(Health, Vec<String>)> {
-    let hosts = operator.started_hosts().await?;
-    let names = hosts.iter().map(|host| host.name.clone()).collect();
-    let unready = operator.unready(&names).await;
+async fn assess_readiness(
+    operator: &Operator<'_>,
+    seen: &Snapshot,
+) -> anyhow::Result<(Health, Vec<String>)> {
+    let hosts = seen.started();
+    anyhow::ensure!(
+        !hosts.is_empty(),
+        "{} was never started on this cluster; run `ordeal cluster deploy`",
+        seen.system.name
+    );
+    let unready = operator.unready(&hosts.iter().cloned().collect()).await;
     let problems = unready
         .iter()
         .map(|node| format!("{node} is not ready"))
@@ -168,15 +235,16 @@ async fn assess_readiness(operator: &Operator<'_>) -> anyhow::Result<(Health, Ve
     })
 }
 
-fn assess(seen: &Observation, needs_leader: bool) -> (Health, Vec<String>) {
-    let Some(now) = &seen.configuration else {
+fn assess(
+    members: Option<&Configuration>,
+    leader: Option<&str>,
+    needs_leader: bool,
+) -> (Health, Vec<String>) {
+    let Some(now) = members else {
         let why = "no node reports its members; run `ordeal cluster status`";
         return (CRITICAL, vec![why.into()]);
     };
-    let has_leader = seen
-        .leader
-        .as_ref()
-        .is_some_and(|leader| now.reachable.contains(leader));
+    let has_leader = leader.is_some_and(|leader| now.reachable.contains(leader));
     let mut problems = Vec::new();
     let members = now.voters.iter().chain(&now.learners);
     let silent =
@@ -199,31 +267,25 @@ fn assess(seen: &Observation, needs_leader: bool) -> (Health, Vec<String>) {
 
 #[cfg(test)]
 mod tests {
-    use ordeal_system::Configuration;
-
     use super::*;
 
     #[test]
     fn health_is_critical_without_a_quorum_or_a_leader() {
         let set = |names: &str| names.split_whitespace().map(str::to_owned).collect();
         let state = |reachable: &str, wiped: &str, leader: Option<&str>| {
-            let seen = Observation {
-                configuration: Some(Configuration {
-                    voters: set("n1 n2 n3"),
-                    reachable: set(reachable),
-                    wiped: set(wiped),
-                    ..Configuration::default()
-                }),
-                leader: leader.map(str::to_owned),
-                ..Observation::default()
+            let members = Configuration {
+                voters: set("n1 n2 n3"),
+                reachable: set(reachable),
+                wiped: set(wiped),
+                ..Configuration::default()
             };
-            assess(&seen, true).0
+            assess(Some(&members), leader, true).0
         };
         assert_eq!(state("n1 n2 n3", "", Some("n1")), HEALTHY);
         assert_eq!(state("n1 n2", "", Some("n1")), DEGRADED);
         assert_eq!(state("n1 n2 n3", "n3", Some("n1")), DEGRADED);
         assert_eq!(state("n1 n2", "n2", Some("n1")), CRITICAL);
         assert_eq!(state("n1 n2 n3", "", None), CRITICAL);
-        assert_eq!(assess(&Observation::default(), true).0, CRITICAL);
+        assert_eq!(assess(None, None, true).0, CRITICAL);
     }
 }

@@ -12,9 +12,9 @@ use ordeal_system::http::Failure;
 use serde_json::{Value, json};
 
 use crate::cli::arguments::json_or_string;
-use crate::cli::context::block_on;
-use crate::cli::operate::{SystemOptions, Target, host};
+use crate::cli::operate::{SystemOptions, host};
 use crate::cli::{Context, Exit, Refused, Unfinished, UsageError};
+use crate::operator::Operator;
 use crate::operator::raft_node::{RaftNode, encode, range_path, statuses};
 use crate::signals::{interrupted, until_interrupted};
 use watch::Watched;
@@ -119,11 +119,13 @@ enum Read {
 impl Kv {
     pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
         let target = self.system.open(context)?;
-        block_on(self.execute(context, &target))?;
+        target.operate(None, async |operator, _| {
+            self.execute(context, operator).await
+        })?;
         Ok(Exit::Valid)
     }
 
-    async fn execute(&self, context: &Context, target: &Target) -> anyhow::Result<()> {
+    async fn execute(&self, context: &Context, operator: &Operator<'_>) -> anyhow::Result<()> {
         let path_of = |key: &str| format!("/kv/{}", encode(key));
         let (method, path, body) = match &self.action {
             Action::Get { key, read } => {
@@ -154,16 +156,16 @@ impl Kv {
                     Some(key) => Watched::Key(key),
                     None => Watched::Prefix(prefix.as_deref().unwrap_or_default()),
                 };
-                let node = async || self.node(target).await;
+                let node = async || self.node(operator).await;
                 return until_interrupted(watched.watch(context, *every, node)).await;
             }
         };
-        if method != Method::GET && operator_log::running(&target.cluster).is_some() {
+        if method != Method::GET && operator_log::running(operator.cluster).is_some() {
             let why = "refused: a run is in progress, and its check would blame the system for a \
                        write that is not in the history; wait until the run ends";
             return Err(Refused(why.into()).into());
         }
-        let node = self.node(target).await?;
+        let node = self.node(operator).await?;
         let sent = tokio::select! {
             biased;
             signal = interrupted(), if method != Method::GET => {
@@ -184,15 +186,22 @@ impl Kv {
 
     /// The node that was named, or else the leader, or any other node that responds. Nodes that know
     /// no leader come last: they may have been removed from the cluster.
-    async fn node(&self, target: &Target) -> anyhow::Result<RaftNode> {
-        let (system, cluster) = (&target.system, &target.cluster);
-        let node_on = |host| RaftNode::new(system, host).map_err(UsageError::wrap);
+    async fn node(&self, operator: &Operator<'_>) -> anyhow::Result<RaftNode> {
+        let (system, cluster) = (&operator.system, operator.cluster);
+        let node_on = |node| RaftNode::new(system, node).map_err(UsageError::wrap);
         if let Some(node) = &self.node {
-            return node_on(host(cluster, node)?);
+            return node_on(operator.node(host(cluster, node)?));
         }
         // Another system is a usage error, not a cluster that does not respond.
-        cluster.hosts.first().map(node_on).transpose()?;
-        let statuses = statuses(system, &cluster.hosts).await;
+        system.nodes.first().map(node_on).transpose()?;
+        let statuses = statuses(
+            system,
+            system
+                .nodes
+                .iter()
+                .filter(|it| !operator.site.is_foreign(&it.name)),
+        )
+        .await;
         let ranked = statuses.iter().filter_map(|(host, status)| {
             let first = status.groups.first()?;
             let leads = first.leader == Some(status.id);

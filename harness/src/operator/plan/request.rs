@@ -2,31 +2,23 @@
 
 use ordeal_system::{Change, Configuration, Join};
 
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Request<'a> {
+#[derive(Clone, Debug)]
+pub(crate) struct Request {
     pub(crate) change: Change,
-    pub(crate) target: &'a str,
+    pub(crate) target: String,
     /// The voter that `target` replaces.
-    pub(crate) other: Option<&'a str>,
+    pub(crate) other: Option<String>,
     pub(crate) join: Join,
     pub(crate) retire: bool,
     pub(crate) group: Option<u64>,
 }
 
-impl<'a> Request<'a> {
-    /// True if the target becomes a member.
-    pub(super) fn adds(&self) -> bool {
-        matches!(
-            self.change,
-            Change::Add | Change::AddLearner | Change::Replace
-        )
-    }
-
+impl Request {
     /// The node that stops being a member.
-    pub(super) fn removes(&self) -> Option<&'a str> {
+    pub(super) fn removes(&self) -> Option<&str> {
         (self.change == Change::Remove)
-            .then_some(self.target)
-            .or(self.other)
+            .then_some(&*self.target)
+            .or(self.other.as_deref())
     }
 
     fn command(&self, words: &str) -> String {
@@ -34,20 +26,30 @@ impl<'a> Request<'a> {
         format!("`ordeal members {words}{}`", group.unwrap_or_default())
     }
 
-    /// Describes how far the change has come with these members, and which command continues it.
-    pub(super) fn left(&self, now: &Configuration) -> String {
-        let (name, target) = (self.change.name(), self.target);
+    /// The command line of the request.
+    pub(crate) fn again(&self) -> String {
+        let (name, target) = (self.change.name(), &self.target);
         let retire = if self.retire { " --retire" } else { "" };
-        let again = self.command(&match self.other {
+        self.command(&match &self.other {
             Some(old) => format!("{name} {old} {target}{retire}"),
             None if self.change == Change::Add && self.join == Join::VoteAtOnce => {
                 format!("{name} {target} --vote-at-once")
             }
             None => format!("{name} {target}{retire}"),
-        });
+        })
+    }
+
+    /// Describes how far the change has come with these members, and which command continues it.
+    pub(crate) fn left(&self, now: &Configuration) -> String {
+        let target = &self.target;
+        let retire = if self.retire { " --retire" } else { "" };
+        let again = self.again();
         let undo = self.command(&format!("remove {target}"));
         let (is_learner, is_voter) = (now.learners.contains(target), now.voters.contains(target));
-        match (self.change, self.other) {
+        match (self.change, &self.other) {
+            (_, Some(old)) if !now.contains(old) && !is_voter => {
+                format!("{old} was removed, and {target} is no voter yet: {again} continues")
+            }
             (_, Some(old)) if !now.contains(old) => {
                 format!("{target} has replaced {old}; `ordeal cluster wipe {old}` retires {old}")
             }
@@ -83,8 +85,8 @@ mod tests {
     fn each_stage_of_a_replacement_names_the_command_that_finishes_it() {
         let request = Request {
             change: Change::Replace,
-            target: "n4",
-            other: Some("n2"),
+            target: "n4".into(),
+            other: Some("n2".into()),
             join: Join::SyncFirst,
             retire: true,
             group: None,
@@ -92,6 +94,7 @@ mod tests {
         for (voters, learners, command) in [
             ("n1 n2", "", "members replace n2 n4 --retire"),
             ("n1 n2", "n4", "members replace n2 n4 --retire"),
+            ("n1", "", "members replace n2 n4 --retire"),
             ("n1 n2 n4", "", "members remove n2 --retire"),
             ("n1 n4", "", "cluster wipe n2"),
         ] {

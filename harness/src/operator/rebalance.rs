@@ -1,16 +1,13 @@
 //! Spreads the leaders of all groups over the voters.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use ordeal_control::lock::Use;
-use ordeal_system::{Change, ChangeStep};
 use serde::Serialize;
 
-use super::Membership;
+use super::Operator;
+use super::job::Job;
+use super::plan::Wish;
 use crate::exit::UsageError;
-use crate::operator::Operator;
-use crate::operator::job::Job;
 
 #[derive(Debug, Serialize)]
 pub(crate) struct Rebalanced {
@@ -27,40 +24,51 @@ pub(crate) struct Move {
     to: String,
 }
 
-impl Membership<'_> {
-    /// Moves leadership from the nodes that lead most groups to those that lead fewest.
-    pub(crate) async fn rebalance(&self) -> anyhow::Result<Rebalanced> {
-        let Job {
-            target,
-            operator,
-            steps,
-            ..
-        } = self.job;
-        if !target.system.parameters.contains_key("group") {
-            let system = &target.system.definition.name;
+impl Rebalanced {
+    pub(crate) fn wish(&self) -> Wish {
+        Wish::Leaders(
+            self.moves
+                .iter()
+                .map(|it| (it.group, it.to.clone()))
+                .collect(),
+        )
+    }
+}
+
+impl Job<'_> {
+    /// Chooses moves of leadership from the nodes that lead most groups to those that lead fewest.
+    pub(crate) async fn balance(&self) -> anyhow::Result<Rebalanced> {
+        let site = self.operator.site;
+        if !site.system.parameters.contains_key("group") {
+            let system = &site.system.definition.name;
             let why = format!("the system `{system}` does not support `rebalance`");
             return Err(UsageError(why).into());
         }
-        let _turn = self.turn(Use::Step).await?;
         let mut groups = Vec::new();
         let mut led: BTreeMap<String, usize> = BTreeMap::new();
         loop {
-            let system = target.with("group", groups.len().into())?;
-            let control = Arc::clone(&operator.control);
-            let group = Operator::with_control(&target.cluster, system, control)?;
-            let Some(now) = group.configuration().await else {
+            let seen = Operator::new(site, site.group(groups.len() as u64)?)?
+                .observe()
+                .await;
+            let (Some(now), leader) = (seen.configuration, seen.leader) else {
                 break;
             };
-            let leader = group.probes.leader().await;
             for voter in &now.voters {
                 *led.entry(voter.clone()).or_default() +=
                     usize::from(leader.as_ref() == Some(voter));
             }
-            groups.push((group, now, leader));
+            groups.push((now, leader));
         }
+        anyhow::ensure!(
+            !groups.is_empty(),
+            "no node reports its members; run `ordeal cluster status`"
+        );
         let mut moves = Vec::new();
-        for (number, (group, now, leader)) in groups.iter().enumerate() {
-            let successors = now.voters.intersection(&now.reachable);
+        for (number, (now, leader)) in groups.iter().enumerate() {
+            let successors = now
+                .voters
+                .intersection(&now.reachable)
+                .filter(|it| !now.wiped.contains(*it));
             let successor = successors.min_by_key(|successor| led[*successor]);
             let (Some(leader), Some(successor)) = (leader, successor) else {
                 continue;
@@ -75,16 +83,6 @@ impl Membership<'_> {
                 "leader",
                 &format!("{leader} → {successor} in group {number}"),
             );
-            if !self.dry_run {
-                let left = format!(
-                    "the groups before group {number} are balanced: `ordeal members rebalance` continues"
-                );
-                steps.rest(left.clone())?;
-                steps.begin(format!("the transfer in group {number}"), left);
-                let step = ChangeStep::request(Change::Transfer, successor);
-                let taken = group.members()?.take(&step, None, |_| ()).await;
-                taken.map_err(anyhow::Error::msg)?;
-            }
             moves.push(Move {
                 group: number,
                 from: leader.clone(),

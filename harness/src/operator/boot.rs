@@ -1,0 +1,84 @@
+//! Lets nodes come back after a reboot, on hosts with systemd.
+//!
+//! The unit only starts the daemon at boot, and never restarts it, so that kills and faults hold. It is enabled
+//! while the node is meant to run.
+
+use futures::future::join_all;
+use ordeal_control::cluster::{Host, Kind};
+use ordeal_control::{Call, daemon};
+use ordeal_system::{Change, ChangeStep};
+
+use super::daemons::Verb;
+use super::job::Job;
+use super::plan::Step;
+use super::record::FOLDER;
+
+const SCRIPT: &str = include_str!("boot.sh");
+
+impl Job<'_> {
+    /// Updates the units after a step. The step itself has worked, so a failure is only a warning.
+    pub(super) async fn update_units(&self, step: &Step) {
+        let (nodes, runs) = match step {
+            Step::Control(verb, nodes) => {
+                (nodes.clone(), matches!(verb, Verb::Start | Verb::Resume))
+            }
+            Step::Wipe(nodes) => (nodes.clone(), false),
+            Step::Found(nodes) => (nodes.clone(), true),
+            Step::Install(nodes) => (nodes.clone(), !self.operator.system.starts_when_added()),
+            Step::Restart(_, node)
+            | Step::Launch(node)
+            | Step::Restore { node, .. }
+            | Step::Recover { node, .. } => (vec![node.clone()], true),
+            Step::Change(ChangeStep::Request {
+                change,
+                target,
+                other,
+            }) => match change {
+                Change::Add | Change::AddLearner => (vec![target.clone()], true),
+                Change::Remove => (vec![target.clone()], false),
+                _ => (Vec::from_iter(other.clone()), false),
+            },
+            _ => return,
+        };
+        // A node that leaves one group stays in the others.
+        if self.operator.cluster.kind != Kind::Inventory || self.target.group.is_some() {
+            return;
+        }
+        let updates = self.operator.hosts(&nodes).into_iter().map(async |host| {
+            if let Err(error) = self.update_unit(host, runs).await {
+                tracing::warn!("cannot update the systemd unit on {}: {error:#}", host.name);
+            }
+        });
+        join_all(updates).await;
+    }
+
+    async fn update_unit(&self, host: &Host, runs: bool) -> anyhow::Result<()> {
+        let (Ok(session), system) = (
+            self.operator.session(host),
+            &self.operator.system.definition,
+        ) else {
+            return Ok(());
+        };
+        let record = format!("{FOLDER}/{}.json", system.name);
+        let applies = Call::new(["test", "-d", "/run/systemd/system", "-a", "-e", &record]);
+        if session.attempt(applies).await?.code != Some(0) {
+            return Ok(());
+        }
+        let mut arguments = vec![
+            if runs { "on" } else { "off" }.to_owned(),
+            system.name.clone(),
+        ];
+        if runs {
+            for (name, script) in [("boot.sh", SCRIPT), ("daemon.sh", daemon::SCRIPT)] {
+                session
+                    .write_file(&format!("{FOLDER}/{name}"), script, 0o600)
+                    .await?;
+            }
+            arguments.extend(system.data.iter().cloned().chain(["--".into()]));
+            let daemon = self.operator.daemon(host).await?;
+            arguments.extend(daemon.parts().iter().map(|(_, part)| part.log.clone()));
+        }
+        session.run_with(Call::script(SCRIPT, arguments)).await?;
+        Ok(())
+    }
+}

@@ -1,0 +1,89 @@
+//! The log on the hosts of who changed what and when.
+//!
+//! A command appends one line of JSON before its first step, and one at its end.
+
+use std::collections::BTreeMap;
+use std::time::SystemTime;
+
+use futures::future::join_all;
+use ordeal_control::lock::Holder;
+use ordeal_control::{Call, Control, secrets};
+use serde::{Deserialize, Serialize};
+
+use super::record::FOLDER;
+
+/// Only to hosts on which Ordeal has deployed something. The line break ends a line that a crash has cut.
+const APPEND: &str = "umask 077; [ ! -d \"$1\" ] || printf '\\n%s' \"$2\" >>\"$1/history.jsonl\"";
+const READ: &str = "[ ! -e \"$1/history.jsonl\" ] || tail -n \"$2\" \"$1/history.jsonl\"";
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Change {
+    /// The start, by the clock of the operator's machine.
+    pub(crate) time: String,
+    pub(crate) user: String,
+    pub(crate) machine: String,
+    pub(crate) command: String,
+    /// The steps that were completed.
+    pub(crate) steps: Vec<String>,
+    /// `done`, or the start of an error. None while the command runs, and if it was interrupted.
+    pub(crate) outcome: Option<String>,
+}
+
+impl Change {
+    pub(super) fn begin() -> Self {
+        let holder = Holder::this_command();
+        Self {
+            time: humantime::format_rfc3339_millis(SystemTime::now()).to_string(),
+            user: std::env::var("SUDO_USER").unwrap_or(holder.user),
+            machine: holder.host,
+            command: holder.command,
+            steps: Vec::new(),
+            outcome: None,
+        }
+    }
+
+    /// A full disk must not keep an operator from acting, so a failure is only a warning.
+    pub(super) async fn append(&self, control: &Control) {
+        let line = serde_json::to_string(self).expect("a change is plain data");
+        let line = secrets::mask(&line);
+        let calls = control
+            .sessions()
+            .map(|it| it.run_with(Call::script(APPEND, [FOLDER, &line])));
+        for error in join_all(calls).await.into_iter().filter_map(Result::err) {
+            tracing::warn!("cannot write the cluster's history: {error}");
+        }
+    }
+}
+
+/// The latest changes that any host knows, oldest first.
+pub(crate) async fn read(control: &Control, count: u32) -> anyhow::Result<Vec<Change>> {
+    anyhow::ensure!(
+        control.sessions().next().is_some(),
+        "SSH reaches no host; run `ordeal doctor`"
+    );
+    let lines = (2 * u64::from(count)).to_string();
+    let calls = control
+        .sessions()
+        .map(|it| it.run_with(Call::script(READ, [FOLDER, &lines])));
+    let mut all = Vec::new();
+    for output in join_all(calls).await {
+        all.extend(
+            output?
+                .stdout
+                .lines()
+                .flat_map(serde_json::from_str::<Change>),
+        );
+    }
+    all.sort_by_key(|change| change.outcome.is_some());
+    let latest: BTreeMap<_, _> = all
+        .into_iter()
+        .map(|it| {
+            (
+                (it.time.clone(), it.machine.clone(), it.command.clone()),
+                it,
+            )
+        })
+        .collect();
+    let skipped = latest.len().saturating_sub(count as usize);
+    Ok(latest.into_values().skip(skipped).collect())
+}
