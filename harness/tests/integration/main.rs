@@ -20,6 +20,8 @@ mod lab_rootless;
 mod lab_setup;
 mod manual;
 mod operator_data;
+mod operator_hosts;
+mod operator_random;
 mod operator_trouble;
 mod operator_verbs;
 mod own_system;

@@ -206,7 +206,7 @@ impl Hosts {
         State(facts)
     }
 
-    fn pid(&self, machine: &str) -> String {
+    pub(super) fn pid(&self, machine: &str) -> String {
         let file = self.folder.join(&format!("{machine}.pid"));
         read(&file).trim().to_owned()
     }

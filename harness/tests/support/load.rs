@@ -1,18 +1,21 @@
-//! Clients that write to a cluster of `ordeal-node` while a test changes it, and the check that
+//! Clients that write to a cluster of `ordeal-node` or etcd while a test changes it, and the check that
 //! nothing that was acknowledged is lost.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD as BASE64;
 use http::Method;
 use ordeal_control::cluster::{self, Host};
 use ordeal_system::http::{Address, ask};
 use serde_json::{Value, json};
 
-use super::{Folder, Lab, Run, wait_until};
+use super::{Folder, Hosts, Lab, Run, wait_until};
 
 const CLIENTS: usize = 4;
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -49,7 +52,17 @@ fn inside<T: Send + 'static>(
 }
 
 async fn send(host: &Host, method: Method, path: &str, body: &str) -> Option<(u16, Value)> {
-    let address = Address::parse(&format!("http://{}:7000", host.address)).expect("an address");
+    send_to(
+        SocketAddr::new(host.address, Api::RaftNode.port()),
+        method,
+        path,
+        body,
+    )
+    .await
+}
+
+async fn send_to(node: SocketAddr, method: Method, path: &str, body: &str) -> Option<(u16, Value)> {
+    let address = Address::parse(&format!("http://{node}")).expect("an address");
     let mut request = address.request(path).expect("a path");
     *request.method_mut() = method;
     let json = "application/json".parse().expect("a header");
@@ -69,20 +82,9 @@ pub(crate) fn contents(lab: &Lab, node: &str) -> BTreeSet<u64> {
     let node = node.to_owned();
     let reading = inside(lab, async move |hosts| {
         let host = hosts.iter().find(|host| host.name == node).expect("a node");
-        let (mut found, mut after) = (BTreeSet::new(), String::new());
-        loop {
-            let path = format!("/kv?prefix=load-&limit=10000&read=stale{after}");
-            let page = send(host, Method::GET, &path, "").await;
-            let (_, page) = page.unwrap_or_else(|| panic!("{node} responds"));
-            let items = page["items"].as_array().expect("items");
-            found.extend(items.iter().filter_map(|item| item["value"].as_u64()));
-            match items.last() {
-                Some(last) if page["more"] == true => {
-                    after = format!("&after={}", last["key"].as_str().expect("a key"));
-                }
-                _ => return found,
-            }
-        }
+        let address = SocketAddr::new(host.address, Api::RaftNode.port());
+        let found = Api::RaftNode.read(address, "stale").await;
+        found.unwrap_or_else(|| panic!("{node} responds"))
     });
     reading.join().expect("it is read")
 }
@@ -99,12 +101,173 @@ pub(crate) fn state_hash(lab: &Lab, node: &str) -> Option<(u64, String)> {
     reading.join().expect("it is read")
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Api {
+    RaftNode,
+    Etcd,
+}
+
+impl Api {
+    pub(crate) fn port(self) -> u16 {
+        if self == Self::Etcd { 2379 } else { 7000 }
+    }
+
+    /// Runs work on a thread that sees the hosts' network.
+    fn on_control_machine<T: Send + 'static>(
+        self,
+        hosts: &Hosts,
+        work: impl AsyncFnOnce(Vec<SocketAddr>) -> T + Send + 'static,
+    ) -> JoinHandle<T> {
+        let network = std::fs::File::open(format!("/proc/{}/ns/net", hosts.pid("control")));
+        let nodes = (11..)
+            .take(hosts.names.len())
+            .map(|last: u8| ([10, 77, 0, last], self.port()).into());
+        let nodes = nodes.collect();
+        std::thread::spawn(move || {
+            let kind = nix::sched::CloneFlags::CLONE_NEWNET;
+            nix::sched::setns(network.expect("the hosts run"), kind).expect("this is root");
+            let mut builder = tokio::runtime::Builder::new_current_thread();
+            builder
+                .enable_all()
+                .build()
+                .expect("a runtime")
+                .block_on(work(nodes))
+        })
+    }
+
+    async fn add(self, node: SocketAddr, number: usize) -> Option<(u16, Value)> {
+        let (key, value) = (format!("load-{number}"), number.to_string());
+        if self == Self::RaftNode {
+            return send_to(node, Method::PUT, &format!("/kv/{key}"), &value).await;
+        }
+        let body = json!({"key": BASE64.encode(key), "value": BASE64.encode(value)});
+        send_to(node, Method::POST, "/v3/kv/put", &body.to_string()).await
+    }
+
+    /// The descriptions of the voters, if this node is the leader.
+    async fn voters(self, node: SocketAddr) -> Option<Vec<String>> {
+        let (list, leads) = if self == Self::RaftNode {
+            let (_, status) = send_to(node, Method::GET, "/status", "").await?;
+            (
+                send_to(node, Method::GET, "/members", "").await?.1,
+                status["leader"] == *status.get("id")?,
+            )
+        } else {
+            let post = async |path| Some(send_to(node, Method::POST, path, "{}").await?.1);
+            let status = post("/v3/maintenance/status").await?;
+            (
+                post("/v3/cluster/member/list").await?,
+                status["header"]["member_id"] == *status.get("leader")?,
+            )
+        };
+        let voters = list["members"]
+            .as_array()?
+            .iter()
+            .filter(|it| it["kind"] != "learner" && it["isLearner"] != true);
+        leads.then(|| voters.map(Value::to_string).collect())
+    }
+
+    /// Waits for a leader, and asks it for the numbers of the voters' hosts.
+    pub(crate) fn leader_and_voters(self, hosts: &Hosts) -> (SocketAddr, BTreeSet<u8>) {
+        let mut found = None;
+        wait_until("a node leads", || {
+            let asking = self.on_control_machine(hosts, async move |nodes| {
+                for node in &nodes {
+                    if let Some(voters) = self.voters(*node).await {
+                        let votes =
+                            |it: &SocketAddr| voters.concat().contains(&format!("{}:", it.ip()));
+                        return Some((
+                            *node,
+                            (1..)
+                                .zip(&nodes)
+                                .filter(|(_, it)| votes(it))
+                                .map(|(at, _)| at)
+                                .collect(),
+                        ));
+                    }
+                }
+                None
+            });
+            found = asking.join().expect("they are asked");
+            found.is_some()
+        });
+        found.expect("a node leads")
+    }
+
+    /// The numbers in the set, according to the leader.
+    pub(crate) fn contents(self, hosts: &Hosts) -> BTreeSet<u64> {
+        let mut found = None;
+        wait_until("the set is read", || {
+            let (leader, _) = self.leader_and_voters(hosts);
+            let reading =
+                self.on_control_machine(hosts, async move |_| self.read(leader, "index").await);
+            found = reading.join().expect("it is read");
+            found.is_some()
+        });
+        found.expect("it is read")
+    }
+
+    async fn read(self, node: SocketAddr, consistency: &str) -> Option<BTreeSet<u64>> {
+        let (mut found, mut after) = (BTreeSet::new(), "load-".to_owned());
+        loop {
+            let (page, list) = if self == Self::RaftNode {
+                let path = format!("/kv?prefix=load-&limit=10000&read={consistency}&after={after}");
+                (send_to(node, Method::GET, &path, "").await?.1, "items")
+            } else {
+                let body =
+                    json!({"key": BASE64.encode(&after), "range_end": "AA==", "limit": 2000});
+                (
+                    send_to(node, Method::POST, "/v3/kv/range", &body.to_string())
+                        .await?
+                        .1,
+                    "kvs",
+                )
+            };
+            for item in page[list].as_array()? {
+                let decoded =
+                    || serde_json::from_slice(&BASE64.decode(item["value"].as_str()?).ok()?).ok();
+                let number = item["value"].as_u64().or_else(decoded)?;
+                after = format!("load-{number}");
+                found.insert(number);
+            }
+            if page["more"] != true {
+                return Some(found);
+            }
+        }
+    }
+}
+
 impl Load {
     pub(crate) fn start(lab: &Lab) -> Self {
         let shared = Arc::new(Shared::default());
         let (state, start) = (Arc::clone(&shared), Instant::now());
         let thread = inside(lab, async move |hosts| {
-            let clients = (0..CLIENTS).map(|process| client(process, &hosts, &state, start));
+            let (api, pause) = (Api::RaftNode, Duration::from_millis(2));
+            let nodes: Vec<_> = hosts
+                .iter()
+                .map(|it| SocketAddr::new(it.address, api.port()))
+                .collect();
+            let clients =
+                (0..CLIENTS).map(|process| client(process, api, &nodes, &state, start, pause));
+            futures::future::join_all(clients).await;
+        });
+        Self {
+            shared,
+            thread: Some(thread),
+        }
+    }
+
+    /// A lighter load, for long tests.
+    pub(crate) fn on_hosts(hosts: &Hosts, api: Api) -> Self {
+        let shared = Arc::new(Shared::default());
+        let (state, start, pause) = (
+            Arc::clone(&shared),
+            Instant::now(),
+            Duration::from_millis(150),
+        );
+        let thread = api.on_control_machine(hosts, async move |nodes| {
+            let clients =
+                (0..CLIENTS).map(|process| client(process, api, &nodes, &state, start, pause));
             futures::future::join_all(clients).await;
         });
         Self {
@@ -173,7 +336,14 @@ fn event(process: usize, kind: &str, f: &str, value: &Value, time: u64) -> Value
     json!({"process": process, "type": kind, "f": f, "value": value, "time": time})
 }
 
-async fn client(mut process: usize, hosts: &[Host], shared: &Shared, start: Instant) {
+async fn client(
+    mut process: usize,
+    api: Api,
+    nodes: &[SocketAddr],
+    shared: &Shared,
+    start: Instant,
+    pause: Duration,
+) {
     let mut at = process;
     while !shared.stop.load(SeqCst) {
         if shared.paused.load(SeqCst) {
@@ -189,8 +359,7 @@ async fn client(mut process: usize, hosts: &[Host], shared: &Shared, start: Inst
             history.push(event(process, kind, "add", &number.into(), time));
         };
         record("invoke");
-        let (host, path) = (&hosts[at % hosts.len()], format!("/kv/load-{number}"));
-        match send(host, Method::PUT, &path, &number.to_string()).await {
+        match api.add(nodes[at % nodes.len()], number).await {
             Some((200, _)) => record("ok"),
             Some((_, answer)) if answer["error"]["definite"] == true => {
                 record("fail");
@@ -203,6 +372,6 @@ async fn client(mut process: usize, hosts: &[Host], shared: &Shared, start: Inst
             }
         }
         shared.busy.fetch_sub(1, SeqCst);
-        tokio::time::sleep(Duration::from_millis(2)).await;
+        tokio::time::sleep(pause).await;
     }
 }

@@ -4,4 +4,5 @@ mod fixtures;
 mod former_names;
 mod interface;
 mod node_data;
+mod operated;
 mod stored_runs;
