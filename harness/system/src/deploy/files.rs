@@ -26,7 +26,7 @@ const OTHER_CODE: [&str; 10] = [
 /// A file or a folder to copy to one node.
 #[derive(Debug)]
 pub struct NodeUpload {
-    from: String,
+    pub(super) from: String,
     pub(super) package: Option<ReleasePackage>,
     /// The path on the node.
     pub to: String,

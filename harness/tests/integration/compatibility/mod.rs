@@ -4,5 +4,6 @@ mod fixtures;
 mod former_names;
 mod interface;
 mod node_data;
+mod operated;
 mod searches;
 mod stored_runs;
