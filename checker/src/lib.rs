@@ -38,6 +38,7 @@ mod model;
 pub mod models;
 mod objects;
 mod one_pass;
+mod panics;
 mod parallel;
 mod pipeline;
 #[cfg(test)]
@@ -57,7 +58,7 @@ pub use report::{Anomaly, Figures, KeyReport, NotUnderstood, Report, Verdict};
 use history::History;
 
 /// Checks a history against the model in the options. A history that is malformed or exceeds the
-/// budget is not an error: its verdict is unknown, with a reason.
+/// budget is not an error: its verdict is unknown, with a reason. So is the verdict if the check panics.
 ///
 /// # Examples
 /// ```
@@ -69,7 +70,7 @@ use history::History;
 /// ```
 pub fn check(history: &History, options: &Options) -> Report {
     let level = options.named_level();
-    let report = timed(history, options.threads, || {
+    let report = timed(history, options, || {
         if options.model != models::AUTOMATIC {
             return pipeline::narrowing::check(history, options);
         }
@@ -100,20 +101,18 @@ pub fn check(history: &History, options: &Options) -> Report {
 /// # Examples
 /// See [`Specification`].
 pub fn check_with<M: Specification>(model: &M, history: &History, options: &Options) -> Report {
-    timed(history, options.threads, || {
+    timed(history, options, || {
         let report = linearizability::check_objects(model, history, options);
         report.unwrap_or_else(|reason| Report::unknown(options.model.name, reason))
     })
 }
 
 /// Runs a check on the requested number of threads. Adds its duration and the history's notes.
-fn timed(
-    history: &History,
-    threads: Option<usize>,
-    check: impl FnOnce() -> Report + Send,
-) -> Report {
+fn timed(history: &History, options: &Options, check: impl FnOnce() -> Report + Send) -> Report {
     let started = std::time::Instant::now();
-    let mut report = match threads {
+    let check =
+        || panics::catch(check).unwrap_or_else(|why| Report::unknown(options.model.name, why));
+    let mut report = match options.threads {
         None => check(),
         // Starting new threads would take longer.
         Some(threads) if threads == rayon::current_num_threads() => check(),

@@ -98,6 +98,13 @@ impl Task<'_> {
 /// # Ok::<(), ordeal_checker::history::ReadError>(())
 /// ```
 pub fn check_source(source: Source<'_>, tasks: &[Task<'_>]) -> Result<Vec<Report>, ReadError> {
+    crate::panics::catch(|| read_and_check(source, tasks)).unwrap_or_else(|why| {
+        let unknown = |task: &Task| Report::unknown(task.options.model.name, &why);
+        Ok(tasks.iter().map(unknown).collect())
+    })
+}
+
+fn read_and_check(source: Source<'_>, tasks: &[Task<'_>]) -> Result<Vec<Report>, ReadError> {
     let started = Instant::now();
     crate::budget::start_threads()?;
     let bytes_max = tasks

@@ -20,10 +20,12 @@ pub enum Answers {
     Offset,
     /// The number of elements after the write.
     Length,
+    /// For a delete: true if there was a value. This is assumed if any delete answers false.
+    Existed,
 }
 
 impl Answers {
-    /// All meanings.
+    /// All meanings but [`Answers::Existed`], which is only for deletes.
     pub const ALL: [Answers; 5] = [
         Answers::Ignored,
         Answers::OldValue,
@@ -40,6 +42,7 @@ impl Answers {
             Answers::NewValue => "new-value",
             Answers::Offset => "offset",
             Answers::Length => "length",
+            Answers::Existed => "existed",
         }
     }
 }
@@ -54,8 +57,11 @@ impl FromStr for Answers {
     type Err = String;
 
     fn from_str(name: &str) -> Result<Self, String> {
-        let found = Self::ALL.into_iter().find(|it| it.name() == name);
-        found.ok_or_else(|| format!("must be one of {}", Self::ALL.map(Self::name).join(", ")))
+        let all = || Self::ALL.into_iter().chain([Answers::Existed]);
+        let names: Vec<&str> = all().map(Self::name).collect();
+        all()
+            .find(|it| it.name() == name)
+            .ok_or_else(|| format!("must be one of {}", names.join(", ")))
     }
 }
 

@@ -129,8 +129,23 @@ impl Level {
     }
 }
 
-/// Other names of the same levels, those of Elle and Adya.
-const SYNONYMS: [(&str, Level); 13] = [
+/// Other names of the same levels: abbreviations, and those of Elle and Adya.
+const SYNONYMS: [(&str, Level); 28] = [
+    ("RU", ReadUncommitted),
+    ("RC", ReadCommitted),
+    ("MAV", MonotonicAtomicView),
+    ("RA", ReadAtomic),
+    ("CC", Causal),
+    ("TCC", Causal),
+    ("causal-consistency", Causal),
+    ("CS", CursorStability),
+    ("RR", RepeatableRead),
+    ("SI", SnapshotIsolation),
+    ("snapshot", SnapshotIsolation),
+    ("SER", Serializable),
+    ("serializability", Serializable),
+    ("SSER", StrictSerializable),
+    ("strict-serializability", StrictSerializable),
     ("PL-1", ReadUncommitted),
     ("PL-2", ReadCommitted),
     ("PL-CS", CursorStability),

@@ -209,6 +209,11 @@ impl Model {
 
     /// True if the answers to this model's writes can have this meaning.
     pub fn knows_answers(&self, answers: Answers) -> bool {
+        if answers == Answers::Existed {
+            return self
+                .operation("delete")
+                .is_some_and(|it| it.refusal.is_some());
+        }
         let mut writes = self.operations.iter().filter(|it| it.is_acknowledged);
         writes.any(|it| answers == Answers::Ignored || it.reading(answers).is_some())
     }

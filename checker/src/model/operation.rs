@@ -27,12 +27,23 @@ pub struct Operation {
     pub(crate) is_late: bool,
     /// True if it is a write whose answer should only acknowledge it.
     pub(crate) is_acknowledged: bool,
+    /// The meaning of the answer `false`, if it has one besides those of [`Operation::answer`].
+    pub(crate) refusal: Option<Refusal>,
     /// The other meanings that its answer can have.
     readings: &'static [Reading],
     /// The beginning of the JSON of answers that the model checks by itself.
     checked_answers: Option<&'static str>,
     /// Replaces the test of [`Operation::shows_a_write`].
     shows_a_write: Option<ShowsAWrite>,
+}
+
+/// What becomes of an operation that answers `false`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Refusal {
+    /// It is taken as a failure with this error.
+    Fails(&'static str),
+    /// The model checks the answer.
+    Checked,
 }
 
 /// Takes an answer and the initial value.
@@ -79,6 +90,7 @@ impl Operation {
             is_confirmed: false,
             is_late: false,
             is_acknowledged: true,
+            refusal: None,
             readings: &[],
             checked_answers: None,
             shows_a_write: None,
@@ -89,6 +101,11 @@ impl Operation {
     pub(crate) const fn transaction(steps: Format) -> Self {
         let steps = steps.with(Content::Steps);
         Self::new(&["txn"]).takes(steps).answers(steps).confirmed()
+    }
+
+    pub(crate) const fn refusable(mut self, refusal: Refusal) -> Self {
+        self.refusal = Some(refusal);
+        self
     }
 
     pub(crate) const fn late(mut self) -> Self {
@@ -299,8 +316,10 @@ pub(crate) const IGNORED: Format = Format::any("ignored", "null").with(Content::
 /// Any value: only whether two are equal matters.
 pub(crate) const ANY: Format = Format::any("any value", "1").with(Content::Data);
 
-/// The operation that empties a register or a string.
-pub(crate) const DELETE: Operation = Operation::new(&["delete"]).takes(NOTHING);
+/// The operation that empties a register or a string. It may answer whether there was a value.
+pub(crate) const DELETE: Operation = Operation::new(&["delete"])
+    .takes(NOTHING)
+    .refusable(Refusal::Checked);
 
 /// The operation that empties a queue or a log.
 pub(crate) const PURGE: Operation = Operation::new(&["purge"]).takes(NOTHING);

@@ -119,6 +119,7 @@ impl<'a> Survey<'a> {
             return None;
         }
         if answer.is_ignored()
+            && operation.refusal.is_none()
             && Some(entry.answer) == self.false_id
             && entry.answer != entry.argument
         {

@@ -6,18 +6,19 @@
 //! order of all other writes is up to the store: if one wins over a later one, that is only a remark.
 //!
 //! A write of unknown outcome may arrive between two final reads. If that explains why they differ,
-//! the verdict is unknown.
+//! the verdict is unknown. So it is if a node that was read has no final read.
 
 use hashbrown::{HashMap, HashSet};
 use serde_json::{Value, json};
 
-use super::replicas::{node_of, replica_name, replicas};
-use super::{Finding, Model, Operation, Setting, set_full};
+use super::replicas::{is_flagged, node_of, replica_name, replicas, require_final_reads};
+use super::{Finding, Model, Operation, Setting, register, set_full};
 use crate::history::entry::Entry;
+use crate::history::{Call, Outcome};
 use crate::model::operation::{ANY, DELETE, list};
 use crate::one_pass::{Tally, check_keys};
 
-/// `write` a value, `delete` it, `read` it.
+/// `write` a value, `cas` it, `delete` it, `read` it. A `cas` may compare with a stale value.
 pub const REGISTER: Model = Model {
     name: "eventual-register",
     summary: "reads may be stale, but all nodes agree on a write in the end",
@@ -26,6 +27,7 @@ pub const REGISTER: Model = Model {
             .answers(ANY)
             .null_means("the register is empty"),
         Operation::new(&["write"]).takes(ANY).confirmed(),
+        register::COMPARE_AND_SET.fails_with(&[]),
         DELETE,
     ],
     settings: &[Setting::Initial(ANY)],
@@ -75,11 +77,24 @@ fn reads<'a>(tally: &mut Tally, entries: &[Entry<'a>]) -> (Vec<Entry<'a>>, Vec<(
     let finals = replicas(tally, entries)
         .into_iter()
         .filter_map(|it| Some((it.final_read?, it.is_in_doubt)));
+    // One process may have asked several replicas that the history does not name.
+    let unnamed = (0..reads.len())
+        .filter(|&it| is_flagged(tally, &reads[it]) && node_of(tally, &reads[it]).is_none());
+    let mut seen = HashSet::new();
     let finals: Vec<_> = finals
+        .chain(unnamed.map(|it| (it, true)))
+        .filter(|it| seen.insert(it.0))
         .filter(|it| Some(reads[it.0].invoked) > end)
         .collect();
     if finals.is_empty() && end.is_some() {
         tally.undecided("no final read began after the last write: mark them with the field `final?`, or name their nodes".into());
+    }
+    if end.is_some() {
+        require_final_reads(
+            tally,
+            entries,
+            &finals.iter().map(|it| reads[it.0]).collect::<Vec<_>>(),
+        );
     }
     tally.count("final_reads", finals.len() as u64);
     (reads, finals)
@@ -92,27 +107,69 @@ fn writes<'a>(entries: &[Entry<'a>]) -> impl Iterator<Item = Entry<'a>> {
         .filter(|it| it.f != "read" && it.may_have_happened())
 }
 
+/// The writes of a register that can have happened, and for each value the row from which it can be read.
+/// Reports a `cas` that found a value that nobody wrote.
+fn register_writes<'a>(
+    tally: &mut Tally,
+    entries: &[Entry<'a>],
+) -> (Vec<(Entry<'a>, String)>, HashMap<String, u32>) {
+    let mut began: HashMap<String, u32> = [(tally.initial().to_string(), 0)].into_iter().collect();
+    // By a value that nobody has begun to write: the new values of each `cas` that needs it.
+    let mut waiting: HashMap<String, Vec<String>> = HashMap::new();
+    let mut all = Vec::new();
+    for mut write in writes(entries) {
+        let argument = tally.value(write.argument);
+        let (old, new) = match write.f {
+            "cas" => (Some(argument[0].to_string()), argument[1].to_string()),
+            _ => (None, argument.to_string()),
+        };
+        // It found nothing on its replica, but may have left a tombstone.
+        if write.f == "delete" && tally.value(write.answer) == false {
+            (write.outcome, write.ended) = (Outcome::Info, Call::OPEN);
+        }
+        let mut readable = vec![new.clone()];
+        if let Some(old) = old.as_ref().filter(|it| !began.contains_key(*it)) {
+            waiting
+                .entry(old.clone())
+                .or_default()
+                .append(&mut readable);
+        }
+        while let Some(value) = readable.pop() {
+            readable.extend(waiting.remove(&value).unwrap_or_default());
+            began.entry(value).or_insert(write.invoked);
+        }
+        all.push((write, old, new));
+    }
+    all.retain(|(write, old, _)| {
+        let is_possible = old
+            .as_ref()
+            .is_none_or(|old| began.get(old).is_some_and(|it| *it < write.ended));
+        if write.is_ok() && !is_possible {
+            tally.found(
+                "garbage-read",
+                &[*write],
+                || json!({"what": "the register", "value": old}),
+            );
+        }
+        write.is_ok() || is_possible
+    });
+    (all.into_iter().map(|it| (it.0, it.2)).collect(), began)
+}
+
 fn check_register(tally: &mut Tally, entries: &[Entry]) {
     let (reads, finals) = reads(tally, entries);
+    let (writes, began) = register_writes(tally, entries);
     let object = Object {
         name: "the register".to_owned(),
         initial: tally.initial().to_string(),
-        writes: writes(entries)
-            .map(|it| (it, tally.value(it.argument).to_string()))
-            .collect(),
+        writes,
     };
-    let began: HashMap<&String, u32> = object
-        .writes
-        .iter()
-        .rev()
-        .map(|it| (&it.1, it.0.invoked))
-        .collect();
     let values: Vec<String> = reads
         .iter()
         .map(|it| tally.value(it.answer).to_string())
         .collect();
     for (read, value) in reads.iter().zip(&values) {
-        if *value != object.initial && began.get(value).is_none_or(|it| *it > read.ended) {
+        if began.get(value).is_none_or(|it| *it > read.ended) {
             tally.found(
                 "garbage-read",
                 &[*read],
@@ -208,7 +265,7 @@ impl Object<'_> {
         let is_unchecked = first.is_none() && finals.iter().any(|it| !is_pending(it.1));
         if is_unchecked || finals.iter().any(|it| it.1 != finals[0].1) {
             tally.undecided(format!(
-                "the final reads of {} may have come too early: a write has an unknown outcome, or later reads failed",
+                "the final reads of {} may have come too early: a write has an unknown outcome, later reads failed, or one process asked replicas that the field `node` does not name",
                 self.name
             ));
         }

@@ -14,6 +14,7 @@ use hashbrown::HashMap;
 use serde_json::json;
 
 use super::counter_bounds::{self, Additions};
+use super::replicas::{is_flagged, require_final_reads};
 use super::{Finding, Model};
 use crate::history::entry::Entry;
 use crate::integer;
@@ -40,15 +41,11 @@ pub const MODEL: Model = Model {
 fn check_convergence(tally: &mut Tally, entries: &[Entry]) {
     let additions = Additions::of(tally, entries);
     let history = tally.history;
-    let is_marked = |read: &Entry| {
-        let has = |name| read.rows().any(|row| history.has_ignored_field(name, row));
-        has("final?") || has("final")
-    };
     let mut last = HashMap::new();
     let mut finals = Vec::new();
     for (read, value) in Additions::reads(tally, entries) {
         let node = history.node(read.invoked as usize);
-        if is_marked(&read) {
+        if is_flagged(tally, &read) {
             finals.push((read, value));
             continue;
         }
@@ -67,6 +64,14 @@ fn check_convergence(tally: &mut Tally, entries: &[Entry]) {
     let is_late = |(read, _): &(Entry, i128)| Some(read.invoked) > end;
     if end.is_some() && !finals.iter().any(is_late) {
         tally.undecided("no final read began after the last acknowledged add".to_owned());
+    }
+    if end.is_some() {
+        let late: Vec<Entry> = finals
+            .iter()
+            .filter(|it| is_late(it))
+            .map(|it| it.0)
+            .collect();
+        require_final_reads(tally, entries, &late);
     }
     for (read, value) in finals.into_iter().filter(|it| has_marks || is_late(it)) {
         let begun = additions.all.iter().filter(|it| it.0.invoked < read.ended);

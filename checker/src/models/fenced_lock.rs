@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use super::{Finding, Model, Operation};
 use crate::history::entry::Entry;
 use crate::history::{Call, History, Row, TimeUnit, ValueId, clock};
-use crate::model::operation::Format;
+use crate::model::operation::{Format, Refusal};
 use crate::model::options::Options;
 use crate::one_pass::{Tally, after_greatest, check_keys};
 use crate::report::{Report, Verdict};
@@ -29,10 +29,10 @@ pub const MODEL: Model = Model {
     name: "fenced-lock",
     summary: "a lock or lease has one holder at a time, and its fencing tokens grow",
     operations: &[
-        Operation::new(&["acquire"]).takes(TTL).answers(TOKEN),
-        Operation::new(&["renew"]).takes(TOKEN),
-        Operation::new(&["release"]).takes(TOKEN),
-        Operation::new(&["write"]).takes(TOKEN),
+        Operation::new(&["acquire"]).takes(TTL).answers(TOKEN).refusable(Refusal::Fails("held")),
+        Operation::new(&["renew"]).takes(TOKEN).refusable(Refusal::Fails("refused")),
+        Operation::new(&["release"]).takes(TOKEN).refusable(Refusal::Fails("refused")),
+        Operation::new(&["write"]).takes(TOKEN).refusable(Refusal::Fails("refused")),
     ],
     findings: &[
         Finding::violation(

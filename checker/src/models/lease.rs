@@ -5,7 +5,7 @@
 
 use super::{Model, Operation};
 use crate::linearizability;
-use crate::model::operation::Format;
+use crate::model::operation::{Format, Refusal};
 use crate::objects::lock::Lease;
 
 /// `acquire` returns a token, `renew` and `release` take it.
@@ -13,9 +13,15 @@ pub const MODEL: Model = Model {
     name: "lease",
     summary: "each key is a linearizable lease with fencing tokens that grow",
     operations: &[
-        Operation::new(&["acquire"]).answers(TOKEN),
-        Operation::new(&["renew"]).takes(TOKEN),
-        Operation::new(&["release"]).takes(TOKEN),
+        Operation::new(&["acquire"])
+            .answers(TOKEN)
+            .refusable(Refusal::Fails("held")),
+        Operation::new(&["renew"])
+            .takes(TOKEN)
+            .refusable(Refusal::Fails("refused")),
+        Operation::new(&["release"])
+            .takes(TOKEN)
+            .refusable(Refusal::Fails("refused")),
     ],
     check: |history, options| linearizability::check_objects(&Lease, history, options),
     ..Model::DEFAULT

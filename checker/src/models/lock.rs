@@ -27,4 +27,4 @@ pub const MODEL: Model = Model {
 
 const OWNER: Format = Format::any("the owner, or null for the process", r#""client-3""#);
 
-const CONFIRMED: Format = Format::new("anything but false", "null", |value| *value != false);
+const CONFIRMED: Format = Format::any("false if it was refused, or an acknowledgement", "null");

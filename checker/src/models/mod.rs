@@ -117,7 +117,11 @@ impl Model {
         if *self == register::MODEL {
             return level.suits_registers();
         }
-        self.has_levels()
+        if *self == kv::MODEL {
+            // A run names its property after this level if the model takes it, and `kv` has no transactions.
+            return level.suits_registers() && level != Level::StrictSerializable.into();
+        }
+        self.has_levels() && (*self == AUTOMATIC || level != NamedLevel::REGULAR)
     }
 }
 
@@ -136,12 +140,15 @@ impl Options {
         }
         self.transactions.level = level.to_check();
         self.model.level_name = Some(level.name());
-        if self.model == register::MODEL {
-            let is_linearizable = level.to_check() == Level::StrictSerializable;
-            *self = self.with_model(if is_linearizable {
-                register::MODEL
-            } else {
-                register::AT_A_LEVEL
+        let forms = [
+            [register::MODEL, register::REGULAR, register::AT_A_LEVEL],
+            [kv::MODEL, kv::REGULAR, kv::AT_A_LEVEL],
+        ];
+        if let Some([linearizable, regular, weaker]) = forms.iter().find(|it| it[0] == self.model) {
+            *self = self.with_model(match level.to_check() {
+                _ if level == NamedLevel::REGULAR => *regular,
+                Level::StrictSerializable => *linearizable,
+                _ => *weaker,
             });
         }
     }

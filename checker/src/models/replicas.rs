@@ -4,7 +4,7 @@
 //! flag, it is the node's last read if that began after all writes. Reads are numbered among those
 //! that succeeded.
 
-use hashbrown::HashMap;
+use hashbrown::{HashMap, HashSet};
 
 use crate::history::ValueId;
 use crate::history::entry::Entry;
@@ -21,12 +21,7 @@ pub(super) struct Replica {
 }
 
 pub(super) fn replicas(tally: &Tally, entries: &[Entry]) -> Vec<Replica> {
-    let history = tally.history;
-    let is_flagged = |entry: &Entry| {
-        entry
-            .rows()
-            .any(|row| history.has_ignored_field("final?", row))
-    };
+    let is_flagged = |entry: &Entry| is_flagged(tally, entry);
     let reads = || entries.iter().filter(|entry| entry.f == "read");
     let has_flags = reads().any(is_flagged);
     let writes = entries.iter().filter(|entry| entry.f != "read");
@@ -62,6 +57,28 @@ pub(super) fn replicas(tally: &Tally, entries: &[Entry]) -> Vec<Replica> {
         number += 1;
     }
     replicas
+}
+
+/// Withholds a valid verdict if a replica that was asked has none of these final reads, which then do not
+/// show that all replicas agree. Without nodes, a process stands for a replica if it makes a flagged read.
+pub(super) fn require_final_reads(tally: &mut Tally, entries: &[Entry], finals: &[Entry]) {
+    let name = |read: &Entry| node_of(tally, read).ok_or(read.process);
+    let done: HashSet<_> = finals.iter().map(name).collect();
+    let mut reads = entries.iter().filter(|it| it.f == "read");
+    let missing =
+        reads.find(|it| !done.contains(&name(it)) && (name(it).is_ok() || is_flagged(tally, it)));
+    if let Some(read) = missing {
+        let replica = replica_name(tally, read);
+        tally.undecided(format!("{replica} has no final read that began after the last write and succeeded, so it may differ from the others"));
+    }
+}
+
+pub(super) fn is_flagged(tally: &Tally, read: &Entry) -> bool {
+    let has = |name| {
+        read.rows()
+            .any(|row| tally.history.has_ignored_field(name, row))
+    };
+    has("final?") || has("final")
 }
 
 pub(super) fn node_of(tally: &Tally, entry: &Entry) -> Option<ValueId> {

@@ -3,7 +3,7 @@
 
 use serde_json::Value;
 
-use super::{Observed, Specification};
+use super::{Effect, Observed, Specification};
 use crate::history::Outcome;
 
 pub(crate) struct Lock {
@@ -14,6 +14,8 @@ pub(crate) struct Lock {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct LockOp {
     acquires: bool,
+    /// True if it answered `false`: it was impossible, and changed nothing.
+    is_refused: bool,
     /// None if owners do not matter.
     owner: Option<String>,
 }
@@ -40,19 +42,36 @@ impl Specification for Lock {
             Value::Null => call.process.to_string(),
             owner => owner.to_string(),
         });
-        Ok(Some(LockOp { acquires, owner }))
+        let is_refused = call.outcome == Outcome::Ok && call.answer == false;
+        Ok(Some(LockOp {
+            acquires,
+            is_refused,
+            owner,
+        }))
     }
 
     fn apply(&self, holder: &mut Self::State, op: &LockOp) -> bool {
-        if op.acquires {
+        if op.is_refused && op.acquires {
+            holder.is_some()
+        } else if op.is_refused {
+            holder.as_ref() != Some(&op.owner)
+        } else if op.acquires {
             holder.replace(op.owner.clone()).is_none()
         } else {
             holder.take().is_some_and(|owner| owner == op.owner)
         }
     }
 
+    fn effect(&self, op: &LockOp) -> Effect {
+        if op.is_refused {
+            Effect::Observes
+        } else {
+            Effect::Updates
+        }
+    }
+
     fn resets(&self, op: &LockOp) -> bool {
-        op.acquires
+        op.acquires && !op.is_refused
     }
 
     fn anomaly(&self, op: &LockOp) -> Option<&'static str> {

@@ -1,6 +1,7 @@
 //! Objects that can be linearizable, each described by a sequential specification: what its
 //! operations do and return when they happen one at a time.
 
+pub(crate) mod cell;
 pub(crate) mod counter;
 pub(crate) mod elements;
 pub(crate) mod kv;
@@ -16,7 +17,8 @@ use std::hash::Hash;
 
 use serde_json::Value;
 
-use crate::history::Outcome;
+use crate::history::entry::Entry;
+use crate::history::{History, Outcome};
 
 /// How an operation treats the state. A wrong choice causes wrong verdicts. If in doubt, use
 /// [`Effect::Updates`], which is always right; the others make the search faster.
@@ -47,7 +49,18 @@ pub struct Observed<'a> {
     pub error: Option<String>,
 }
 
-impl Observed<'_> {
+impl<'a> Observed<'a> {
+    pub(crate) fn of(history: &History, entry: &Entry<'a>) -> Self {
+        Observed {
+            f: entry.f,
+            process: entry.process,
+            outcome: entry.outcome,
+            argument: history.values().value(entry.argument),
+            answer: history.values().value(entry.answer),
+            error: entry.completed.and_then(|row| history.error(row)),
+        }
+    }
+
     /// True if the completion repeats the argument, which is how clients omit an optional answer.
     fn is_echo(&self) -> bool {
         self.answer == self.argument

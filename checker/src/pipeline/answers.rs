@@ -34,7 +34,7 @@ struct Writes {
 
 /// Checks a history together with the answers to its writes.
 pub(super) fn check(history: &History, model: &Model, check: Check) -> Report {
-    if let Some(meaning) = model.answers {
+    if let Some(meaning) = model.answers.filter(|it| *it != Answers::Existed) {
         return check_declared(history, model, meaning, check);
     }
     // This pairs the ops, and so finds out whether any write has an answer.

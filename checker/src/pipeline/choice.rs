@@ -28,11 +28,12 @@ pub(crate) fn choose(
     level: Option<NamedLevel>,
 ) -> Result<Model, String> {
     if needs_levels {
-        let mut models = ALL.iter().filter(|it| it.has_levels()).chain(
-            level
-                .filter(|it| register::MODEL.takes_level(*it))
-                .map(|_| &register::MODEL),
-        );
+        let (of_transactions, others): (Vec<&Model>, Vec<&Model>) =
+            ALL.iter().partition(|it| it.has_levels());
+        let mut models = of_transactions
+            .into_iter()
+            .chain(others)
+            .filter(|it| level.map_or(it.has_levels(), |level| it.takes_level(level)));
         let reason =
             "an isolation level needs transactions that list-append or rw-register understands";
         // Both understand a history that only reads.

@@ -5,7 +5,8 @@
 
 use serde_json::Value;
 
-use crate::history::{self, History, Outcome, Process, Type};
+use crate::history::{History, Process, Type};
+use crate::model::confirmation::is_data;
 use crate::model::custom::Call;
 use crate::model::link::Custom;
 use crate::model::{Model, Operation};
@@ -48,6 +49,12 @@ impl Counts {
 impl Evidence {
     /// Looks at a history until there is enough evidence.
     pub(crate) fn add(&mut self, model: &Model, history: &History, initial: &Value) {
+        if model
+            .with_custom(|it| self.add_custom(it, history))
+            .is_some()
+        {
+            return;
+        }
         let operations = model.operations_of(history);
         let has_reads = model.operations.iter().any(Operation::is_read);
         let has_writes = operations.iter().flatten().any(|it| it.may_write());
@@ -75,31 +82,52 @@ impl Evidence {
         }
     }
 
-    /// Counts the writes of a custom model, up to the first that may have happened. A check of the
-    /// whole history declares none, so every operation with an argument counts as one.
-    pub(super) fn add_custom_writes(&mut self, model: &Model, history: &History) {
-        let is_write = |custom: Custom<'_>, call: &history::Call| match custom {
-            Custom::Sequential(steps) => {
-                let pending = Call {
-                    outcome: Type::Info,
-                    result: None,
-                    error: None,
-                    end: None,
-                    end_ns: None,
-                    ..Call::new(history, *call)
-                };
-                matches!(steps.decode(pending), Ok(Some(input)) if !input.is_read_only)
-            }
-            Custom::Inspection(_) => !history.row(call.invoke as usize).value.is_null(),
-        };
-        let is_write =
-            |call: &&history::Call| model.with_custom(|it| is_write(it, call)) == Some(true);
-        for call in history.calls().unwrap_or_default().iter().filter(is_write) {
-            self.writes.invoked += 1;
-            if call.outcome(history) != Outcome::Fail {
+    /// Looks at the history of a custom model until there is enough evidence. A check of the whole
+    /// history declares no writes, so every operation with an argument counts as one.
+    fn add_custom(&mut self, custom: Custom<'_>, history: &History) {
+        for &call in history.calls().unwrap_or_default().iter() {
+            if self.has_read && self.writes.ok > 0 {
                 return;
             }
-            self.writes.failed += 1;
+            let call = Call::new(history, call);
+            let pending = Call {
+                outcome: Type::Info,
+                result: None,
+                error: None,
+                end: None,
+                end_ns: None,
+                ..call.clone()
+            };
+            let is_write = match custom {
+                Custom::Sequential(steps) => {
+                    matches!(steps.decode(pending), Ok(Some(input)) if !input.is_read_only)
+                }
+                Custom::Inspection(_) => !call.value.is_null(),
+            };
+            for counts in [
+                &mut self.all,
+                if is_write {
+                    &mut self.writes
+                } else {
+                    &mut self.reads
+                },
+            ] {
+                counts.add(Type::Invoke);
+                counts.add(call.outcome);
+            }
+
+            self.has_read |= match &call.result {
+                None => {
+                    call.outcome == Type::Fail
+                        && call
+                            .error
+                            .is_some_and(|it| custom.definition().is_informative(&it))
+                }
+                Some(answer) if is_write => {
+                    *answer != call.value && (is_data(answer) || *answer == false)
+                }
+                Some(_) => true,
+            };
         }
     }
 
@@ -114,7 +142,8 @@ impl Evidence {
             format!("no operation succeeded ({})", all.outcomes())
         } else if writes.invoked > 0 && writes.ok == 0 && writes.failed == writes.invoked {
             format!("nothing was written ({})", writes.outcomes())
-        } else if self.has_read {
+        } else if self.has_read || (model.custom.is_some() && reads.invoked == 0) {
+            // A user's model may need no reads, like a lock.
             return None;
         } else if reads.invoked == 0 {
             let names = model.operations.iter().filter(|it| it.is_read());

@@ -5,7 +5,8 @@
 //! 3. The verdict is withdrawn if the [`survey`] finds operations that the model does not
 //!    understand, if the recording may have been [`misread`], or if it has an unknown
 //!    [`key_field`].
-//! 4. A valid verdict needs [`evidence`], and must account for the [`answers`] to writes.
+//! 4. A valid verdict needs [`evidence`], and must account for the [`answers`] to writes, also
+//!    if they are [`booleans`].
 //! 5. [`initial`] suggests an initial value that would explain a violation.
 //! 6. An [`excerpt`] is checked again for the anomalies that it can prove.
 //! 7. [`blame`] names the operation that shows a violation.
@@ -14,6 +15,7 @@
 //! Before them, [`choice`] picks a model if none was named.
 
 mod answers;
+mod booleans;
 pub(crate) mod choice;
 mod conventions;
 pub(crate) mod evidence;
@@ -72,7 +74,7 @@ fn check_built_in(history: &History, options: &Options) -> Report {
     let started = Instant::now();
     let check_paired = |history: &History| {
         let (history, unknown_argument) = conventions::apply(&model, history);
-        answers::check(&history, &model, &|history, explain| {
+        let check = |history: &History, explain: bool| {
             let options = Options {
                 model,
                 by_key: options.by_key && !model.spans_keys,
@@ -80,7 +82,8 @@ fn check_built_in(history: &History, options: &Options) -> Report {
                 ..options.remaining_since(started)
             };
             check_completed(history, unknown_argument, &options)
-        })
+        };
+        booleans::check_deletes(&history, &model, &|it| answers::check(it, &model, &check))
     };
     let report = check_paired(history);
     // A history whose ops cannot be paired has no verdict, and no count of operations.
@@ -107,7 +110,7 @@ fn check_custom(history: &History, options: &Options) -> Report {
     if history.extent == Extent::Whole {
         let mut evidence = Evidence::default();
         evidence.add(&model, &history, &Value::Null);
-        evidence.add_custom_writes(&model, &history);
+
         evidence.apply(&model, &mut report);
     }
     report

@@ -51,4 +51,5 @@ pub(crate) use analysis::level_status::LevelStatus;
 pub use named_level::NamedLevel;
 pub(crate) use named_level::violates;
 pub(crate) use report::check;
+pub(crate) use report::timeouts::check_objects;
 pub(crate) use table::{Data, Header, OpKind, ParsedOp, Status, Table, Token};

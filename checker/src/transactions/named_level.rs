@@ -11,6 +11,7 @@ use super::anomaly::Guarantee;
 use crate::blame;
 use crate::history::Op;
 use crate::model::level::is_same_name;
+use crate::model::operation::list;
 use crate::model::options::Level::{
     self, Causal, ConsistentView, ReadAtomic, ReadCommitted, ReadUncommitted, Serializable,
     SnapshotIsolation, StrictSerializable, StrongSessionSerializable, StrongSnapshotIsolation,
@@ -92,15 +93,15 @@ const fn of_objects(names: &'static [&'static str], stronger: Level) -> NamedLev
 }
 
 #[rustfmt::skip]
-const LEVELS: [NamedLevel; 20] = [
+const LEVELS: [NamedLevel; 21] = [
     between(&["monotonic-view", "PL-2L"], ReadCommitted, ConsistentView),
     between(&["monotonic-snapshot-read", "PL-MSR"], ReadCommitted, SnapshotIsolation),
     between(&["forward-consistent-view", "PL-FCV"], ConsistentView, SnapshotIsolation),
     between(&["update-serializable", "PL-3U"], ConsistentView, Serializable),
     between(&["causal-cerone"], ReadAtomic, Causal).seeing(&[EFFECT]),
-    between(&["prefix"], ReadAtomic, SnapshotIsolation).seeing(&[EFFECT]),
+    between(&["prefix", "prefix-consistency", "PC"], ReadAtomic, SnapshotIsolation).seeing(&[EFFECT]),
     // Both forbid exactly the cycles with fewer than two anti-dependencies.
-    between(&["parallel-snapshot-isolation"], ConsistentView, ConsistentView),
+    between(&["parallel-snapshot-isolation", "PSI"], ConsistentView, ConsistentView),
     between(&["update-atomic"], ReadAtomic, ConsistentView).forbidding(&["lost-update"]),
     between(&["ROLA"], ReadAtomic, ConsistentView).forbidding(&["lost-update"]),
     between(&["strong-session-read-uncommitted", "strong-session-PL-1"], ReadUncommitted, Causal)
@@ -112,16 +113,20 @@ const LEVELS: [NamedLevel; 20] = [
     between(&["strong-read-committed", "strong-PL-2"], ReadCommitted, StrongSnapshotIsolation)
         .forbidding(&["G0-process", "G0-realtime", "G1c-process", "G1c-realtime"]),
     // These are defined for single objects, so most anomalies of transactions do not refute them.
-    of_objects(&["linearizable"], StrictSerializable),
-    of_objects(&["sequential"], StrongSessionSerializable),
+    of_objects(&["linearizable", "linearizability"], StrictSerializable),
+    of_objects(&["sequential", "sequential-consistency", "SC"], StrongSessionSerializable),
+    NamedLevel::REGULAR,
     of_sessions(&["PRAM"], Guarantee::Pram, &[OWN_WRITE, EARLIER_READ, LATER_WRITE]),
-    of_sessions(&["writes-follow-reads"], Guarantee::WritesFollowReads, &[EFFECT, EFFECT_IN_SESSION]),
-    of_sessions(&["monotonic-reads"], Guarantee::MonotonicReads, &[EARLIER_READ]),
-    of_sessions(&["monotonic-writes"], Guarantee::MonotonicWrites, &[LATER_WRITE]),
-    of_sessions(&["read-your-writes"], Guarantee::ReadYourWrites, &[OWN_WRITE]),
+    of_sessions(&["writes-follow-reads", "WFR"], Guarantee::WritesFollowReads, &[EFFECT, EFFECT_IN_SESSION]),
+    of_sessions(&["monotonic-reads", "MR"], Guarantee::MonotonicReads, &[EARLIER_READ]),
+    of_sessions(&["monotonic-writes", "MW"], Guarantee::MonotonicWrites, &[LATER_WRITE]),
+    of_sessions(&["read-your-writes", "RYW"], Guarantee::ReadYourWrites, &[OWN_WRITE]),
 ];
 
 impl NamedLevel {
+    /// Only registers have this level, with a check of their own.
+    pub(crate) const REGULAR: Self = below(&["regular"], StrictSerializable);
+
     const fn forbidding(self, forbidden: &'static [&'static str]) -> Self {
         Self { forbidden, ..self }
     }
@@ -143,6 +148,7 @@ impl NamedLevel {
     /// True if it is defined for the operations of single registers.
     pub(crate) fn suits_registers(self) -> bool {
         self.is_of_objects
+            || self == Self::REGULAR
             || self.guarantee.is_some()
             || [Causal, StrictSerializable].map(Self::from).contains(&self)
     }
@@ -167,7 +173,7 @@ impl NamedLevel {
         if details.and_then(|it| it.remove(IS_DECIDED)).is_some() {
             return report;
         }
-        if self.is_of_objects && report.model == "register" {
+        if self.is_of_objects && matches!(&*report.model, "register" | "kv") {
             report.reason = report
                 .reason
                 .map(|it| it.replacen(stronger.name(), name, 1));
@@ -202,6 +208,7 @@ impl NamedLevel {
             || self.weaker.is_some_and(|level| violates(anomaly, level))
             || (self.is_of_objects && is_of_objects && violates(anomaly, self.stronger))
             || path_to_miss(anomaly).is_some_and(|path| self.paths.contains(&&path[..]))
+            || (self.name() == "prefix" && is_fork(anomaly))
             || anomaly.name == "garbage-read"
     }
 }
@@ -212,6 +219,16 @@ pub(crate) fn violates(anomaly: &Anomaly, level: Level) -> bool {
     weakest
         .filter_map(|name| name.as_str()?.parse::<Level>().ok())
         .any(|other| level.implies(other))
+}
+
+/// True for a cycle in which each transaction that missed a write had read from the one before it, as
+/// in a long fork. No order of commits then has all snapshots as prefixes (Cerone et al., *Algebraic Laws
+/// for Weak Consistency*, 2017).
+fn is_fork(anomaly: &Anomaly) -> bool {
+    let steps = list(&anomaly.details["steps"]);
+    let mut pairs = steps.iter().zip(steps.iter().cycle().skip(1));
+    matches!(&*anomaly.name, "G-single" | "G-nonadjacent")
+        && pairs.all(|(step, next)| next["kind"] != "rw" || step["kind"] == "wr")
 }
 
 /// If an anomaly is one transaction that missed a write: how that write had reached it.

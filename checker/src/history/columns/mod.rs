@@ -413,6 +413,17 @@ impl History {
         self.error.get(row).map(|id| name(self.values.value(id)))
     }
 
+    /// The rows at which an operation of this name succeeded with this answer.
+    pub(crate) fn rows_answering(&self, f: &str, answer: bool) -> Vec<usize> {
+        let Some(answer) = self.values.find(&answer.into()) else {
+            return Vec::new();
+        };
+        let is_wanted = |op: Row| op.value == answer && op.type_ == Type::Ok && op.f == f;
+        (0..self.len())
+            .filter(|&row| is_wanted(self.row(row)))
+            .collect()
+    }
+
     /// The rows with this error.
     pub(crate) fn rows_with_error(&self, error: &str) -> Vec<u32> {
         let Some(wanted) = self.values.find(&Value::from(error)) else {

@@ -154,7 +154,9 @@ pub(crate) fn find_at_end(
 ) -> Result<Vec<LostWrite>, Exhausted> {
     let time = |row: u32| history.row(row as usize).time;
     let is_old = |completed: u32, last_read: u32| {
-        Duration::from_nanos(time(last_read).saturating_sub(time(completed))) > LAG_MAX
+        // A write that timed out was never acknowledged, even if it is known to have committed.
+        completed != NEVER
+            && Duration::from_nanos(time(last_read).saturating_sub(time(completed))) > LAG_MAX
     };
     match table.data() {
         Data::Lists => find_in_lists(table, budget, &|completed, last_read| {

@@ -69,6 +69,17 @@ pub(crate) fn check(
     for txn in writers.effective_txns() {
         memory.check()?;
         memory.hold(fixed_bytes + ENTRY_BYTES * known.len())?;
+        for version in table.reads(txn).map(|it| table.version_read(it)) {
+            if let Some(writer) = writers
+                .effective_writer(version)
+                .filter(|&it| table.is_own_later_write(txn, it))
+            {
+                return Ok(Outcome::Violated(Evidence::Cycle(vec![
+                    Step::new(txn, writer, Dependency::Process),
+                    Step::new(writer, txn, Dependency::Wr { version }),
+                ])));
+            }
+        }
         let process = table.process(txn);
         add(&mut this.written, table, writers, txn, txn);
         for source in this

@@ -197,7 +197,8 @@ impl Explainer<'_> {
             if op.written().is_some() {
                 return table.shadow(op.key).is_none();
             }
-            !(writes_only || ignored.contains(&table.version_read(**op)))
+            let version = table.version_read(**op);
+            !(writes_only || ignored.contains(&version) || table.is_order(version))
         });
         let ops: Vec<String> = ops.map(|op| self.op(*op)).collect();
         let end = match (table.status(txn), table.completed(txn)) {
@@ -460,7 +461,11 @@ impl Explainer<'_> {
 
     fn step(&self, step: &Step) -> String {
         let (from, to) = (self.name(step.from), self.name(step.to));
-        let reason = match step.dependency {
+        let dependency = match step.dependency {
+            Dependency::Wr { version } if self.table.is_order(version) => Dependency::Process,
+            other => other,
+        };
+        let reason = match dependency {
             Dependency::Ww { before, after } => format!(
                 "{from} wrote {} to key {}, and {to} wrote the next version, {}",
                 self.value(before),

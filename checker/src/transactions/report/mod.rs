@@ -4,6 +4,7 @@ mod explain;
 mod minimize;
 mod sessions;
 mod sources;
+pub(super) mod timeouts;
 
 use hashbrown::HashMap;
 use serde_json::{Value, json};
@@ -18,6 +19,7 @@ use super::named_level::violates;
 use super::proof::certificate::Event;
 use super::table::load::{MALFORMED, load};
 use super::table::steps::Steps;
+use super::table::steps::objects::Assumed;
 use super::table::{Data, NEVER, Table};
 use crate::budget::BudgetTracker;
 use crate::glossary::LOST_WRITE;
@@ -31,15 +33,21 @@ use minimize::{AmbiguousRead, Core, minimize};
 /// Checks a history of transactions. Operations whose function is not `txn` are ignored.
 pub(crate) fn check(history: &History, options: &Options, data: Data) -> Report {
     // Every join from outside the thread pool would have to wake it up.
-    rayon::scope(|_| check_in_pool(history, options, data))
+    rayon::scope(|_| {
+        check_in_pool(history, options, &|goal, budget| {
+            load_and_analyze(history, options, data, goal, budget)
+        })
+    })
 }
 
-fn check_in_pool(history: &History, options: &Options, data: Data) -> Report {
+type Analyze<'a> = &'a dyn Fn(Goal, &BudgetTracker) -> Result<(Table, Analysis), String>;
+
+fn check_in_pool(history: &History, options: &Options, analyze: Analyze) -> Report {
     let name = options.model.name;
     let budget = BudgetTracker::new(&options.budget).with_growth_limit();
     let Expect { level, assume } = options.transactions;
     let goal = Goal { level, assume };
-    let (table, analysis) = match load_and_analyze(history, options, data, goal, &budget) {
+    let (table, analysis) = match analyze(goal, &budget) {
         Ok(both) => both,
         Err(reason) => return Report::unknown(name, reason),
     };
@@ -99,14 +107,6 @@ fn check_in_pool(history: &History, options: &Options, data: Data) -> Report {
     if let Some((level, events)) = analysis.certificate.as_ref().filter(|_| options.certify) {
         report.details["certificate"] = reporter.certificate(*level, events);
     }
-    if options.model.operation("txn").is_none()
-        && level == Level::Causal
-        && history.functions().iter().any(|f| f == "cas")
-    {
-        report
-            .notes
-            .push("a cas that failed is not checked at this level".into());
-    }
     if table.has_initial_values && !report.counterexample.is_empty() {
         let note =
             r#"initial values are shown as null, and a key without a value as {"deleted": KEY}"#;
@@ -123,9 +123,8 @@ fn load_and_analyze(
     goal: Goal,
     budget: &BudgetTracker,
 ) -> Result<(Table, Analysis), String> {
-    let is_plain = options.model.operation("txn").is_none();
     let has_initial = !options.initial.is_null() || history.functions().iter().any(|f| f == "init");
-    if data == Data::Lists || !(has_initial || is_plain) {
+    if data == Data::Lists || !has_initial {
         match load(history, data, budget) {
             Ok(table) => {
                 let analysis = analyze(&table, goal, budget);
@@ -137,7 +136,11 @@ fn load_and_analyze(
             Err(_) => {}
         }
     }
-    analyze_steps(Steps::parse(history, options, budget)?, goal, budget)
+    analyze_steps(
+        Steps::parse(history, options, &Assumed::new(), budget)?,
+        goal,
+        budget,
+    )
 }
 
 /// The smallest example of each kind of anomaly. Those that the expected level forbids come first,
@@ -489,6 +492,9 @@ impl Reporter<'_> {
     fn dependency(&self, dependency: Dependency) -> Value {
         let (kind, version, next) = match dependency {
             Dependency::Ww { before, after } => ("ww", before, Some(after)),
+            Dependency::Wr { version } if self.table.is_order(version) => {
+                return json!({"kind": "process"});
+            }
             Dependency::Wr { version } => ("wr", version, None),
             Dependency::Rw { read, after } => ("rw", read, Some(after)),
             Dependency::Visible { read, older, .. } => ("seen", older, Some(read)),

@@ -7,7 +7,7 @@ use crate::budget::BudgetTracker;
 use crate::model::options::{Level, Options};
 use crate::report::{Report, Verdict};
 use crate::transactions::analysis::level_status::{Analysis, LevelStatus};
-use crate::transactions::anomaly::{Anomaly, AnomalyKind};
+use crate::transactions::anomaly::{Anomaly, AnomalyKind, Evidence, ExtraOrder, Shape};
 use crate::transactions::detectors::sessions::{Outcome, check};
 use crate::transactions::named_level::{IS_DECIDED, NamedLevel};
 use crate::transactions::table::Data;
@@ -32,7 +32,15 @@ impl Reporter<'_> {
         report.details[IS_DECIDED] = json!(true);
         match check(self.table, guarantee, budget).ok()? {
             Outcome::Violated(evidence) => {
-                let kind = AnomalyKind::Session(guarantee);
+                let kind = match evidence {
+                    Evidence::Cycle(ref steps)
+                        if self.table.is_of_objects
+                            && self.table.is_own_later_write(steps[0].from, steps[0].to) =>
+                    {
+                        AnomalyKind::Cycle(Shape::G1c, ExtraOrder::Process)
+                    }
+                    _ => AnomalyKind::Session(guarantee),
+                };
                 let found = Anomaly {
                     kind,
                     evidence,

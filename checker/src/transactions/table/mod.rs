@@ -129,6 +129,8 @@ pub(crate) struct Table {
     rereads: Vec<Reread>,
     has_retries: bool,
     has_real_time: bool,
+    /// True for the operations of single registers. None of their levels lets a process read its own later write.
+    pub(crate) is_of_objects: bool,
     /// True if it has all [misses](steps::shadows) of its predicate reads.
     pub(crate) has_misses: bool,
     /// True if null stands for other initial values.
@@ -152,6 +154,7 @@ impl Table {
             rereads: Vec::new(),
             has_retries: false,
             has_real_time: true,
+            is_of_objects: false,
             has_misses: false,
             has_initial_values: false,
         }

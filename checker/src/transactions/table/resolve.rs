@@ -244,13 +244,21 @@ impl Table {
         let others = sources.iter().filter(|it| it.txn != txn);
         let legal = others.clone();
         let legal = legal.take_while(|it| it.visibility == Visibility::Final);
+        let legal = legal.filter(|it| !self.is_own_later_write(txn, it.txn));
         let mut legal = legal.map(|it| it.version).chain(own.filter(is_same));
         match (legal.next(), legal.next()) {
             (Some(_), Some(_)) => None,
             (Some(only), None) => Some(only),
-            // Each of them violates read committed.
+            // Each of them violates read committed, or the order of the process.
             (None, _) => others.chain(sources).next().map(|it| it.version),
         }
+    }
+
+    /// True if a read of a single register cannot have seen a write, because its process sent that later.
+    pub(crate) fn is_own_later_write(&self, reader: u32, writer: u32) -> bool {
+        self.is_of_objects
+            && (reader + 1..NEVER).contains(&writer)
+            && self.process(writer) == self.process(reader)
     }
 
     /// Orders the lists again, without the reads of repeated values and without appends that were

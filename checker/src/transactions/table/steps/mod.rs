@@ -1,14 +1,15 @@
 //! Loads the transactions on registers that the fast [parser](super::load) does not know: those with
 //! initial values, inserts, deletes and predicate reads. The operations of the model `register` are
-//! transactions too, each on one key.
+//! transactions too, each on one key: see [`objects`].
 //! [`shadows`] turns them into a table.
 
+pub(crate) mod objects;
 pub(crate) mod shadows;
 
 use std::collections::BTreeMap;
 
 use hashbrown::HashMap;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::load::{MALFORMED, mismatch};
 use super::{Header, Status};
@@ -19,9 +20,10 @@ use crate::history::{History, Outcome, Process};
 use crate::model::confirmation::changes_steps;
 use crate::model::initial::Initial;
 use crate::model::operation::list;
-use crate::model::options::{Level, Options};
+use crate::model::options::Options;
 use crate::model::predicate::{Key, Predicate, STEPS, is_step};
 use crate::sort::Sort;
+use objects::Assumed;
 
 /// Keys and predicates are numbers.
 enum Step {
@@ -31,6 +33,10 @@ enum Step {
     Select(u32, Vec<(u32, Value)>),
     /// A predicate, and the one key that it missed.
     Differs(u32, u32),
+    /// The last operation of a process before one that timed out, by its position.
+    Precedes(usize),
+    /// That the operation at this position comes first.
+    Follows(usize),
 }
 
 struct Register {
@@ -57,6 +63,9 @@ pub(crate) struct Steps<'a> {
     predicates: Vec<Predicate>,
     predicate_numbers: HashMap<Value, u32>,
     has_real_time: bool,
+    is_of_objects: bool,
+    /// The rows of operations of unknown outcome whose conditions are left out, and may matter.
+    pub(crate) unsettled: Vec<u32>,
     memory: Meter<'a>,
 }
 
@@ -65,6 +74,7 @@ impl<'a> Steps<'a> {
     pub(crate) fn parse(
         history: &History,
         options: &Options,
+        assumed: &Assumed,
         budget: &'a BudgetTracker,
     ) -> Result<Self, String> {
         const BYTES_PER_CHARACTER: usize = 8;
@@ -76,6 +86,8 @@ impl<'a> Steps<'a> {
             predicates: Vec::new(),
             predicate_numbers: HashMap::new(),
             has_real_time: !history.is_without_real_time(),
+            is_of_objects: options.model.operation("txn").is_none(),
+            unsettled: Vec::new(),
             memory: Meter::new(budget, 0),
         };
         let entries = entries(history)?;
@@ -84,10 +96,12 @@ impl<'a> Steps<'a> {
         for (round, entry) in (0..).zip(&entries) {
             budget.check_round(round)?;
             let header = header(entry, last[&entry.process]);
-            if options.model.operation("txn").is_none() {
+            if this.is_of_objects {
                 bytes += BYTES_PER_OPERATION;
                 this.memory.hold(bytes)?;
-                this.add_operation(history, entry, header, options)?;
+                if assumed.get(&entry.invoked) != Some(&false) {
+                    this.add_operation(history, entry, header, options)?;
+                }
                 continue;
             } else if entry.f != "txn" {
                 continue;
@@ -121,7 +135,9 @@ impl<'a> Steps<'a> {
             }
         }
         this.set_initial(history, &entries, &options.initial)?;
-        this.settle_unknown();
+        if this.is_of_objects {
+            this.settle_unknown(history, options, assumed);
+        }
         this.check_ranges()?;
         Ok(this)
     }
@@ -176,89 +192,6 @@ impl<'a> Steps<'a> {
         let written = &mut self.registers[key as usize].written;
         written.extend(entry.may_have_happened().then(|| value.clone()));
         Some(Step::Write(key, value.clone()))
-    }
-
-    /// Adds an operation of the model `register`. A `cas` that found another value is a miss, which only
-    /// a search can use.
-    fn add_operation(
-        &mut self,
-        history: &History,
-        entry: &Entry,
-        mut header: Header,
-        options: &Options,
-    ) -> Result<(), String> {
-        let [key, argument, answer] =
-            [entry.key, entry.argument, entry.answer].map(|it| history.values().value(it));
-        let error = entry.completed.and_then(|row| history.error(row));
-        let differs = entry.outcome == Outcome::Fail
-            && (options.failed_cas_differs || error.as_deref() == Some("mismatch"));
-        let (read, written) = match (entry.f, list(&argument)) {
-            ("read" | "r", _) => (entry.is_ok().then_some(&answer), None),
-            ("write" | "w", _) => (None, Some(&argument)),
-            ("delete", _) if argument.is_null() => (None, Some(&argument)),
-            ("swap", _) => (entry.is_ok().then_some(&answer), Some(&argument)),
-            ("cas", [old, _]) if differs && options.transactions.level != Level::Causal => {
-                let key = self.number(Key::new(&key));
-                self.predicates.push(Predicate::equal(old));
-                header.status = Status::Committed;
-                self.txns.push((
-                    header,
-                    vec![Step::Differs(self.predicates.len() as u32 - 1, key)],
-                ));
-                return Ok(());
-            }
-            ("cas", [old, new]) => (entry.may_have_happened().then_some(old), Some(new)),
-            _ if !entry.may_have_happened() => return Ok(()),
-            _ => {
-                return Err(format!(
-                    "op {} is not understood",
-                    history.index(entry.invoked as usize)
-                ));
-            }
-        };
-        let number = self.number(Key::new(&key));
-        let read = read.map(|it| Step::Read(number, it.clone()));
-        let written = written.and_then(|it| self.step(&json!(["w", key, it]), entry));
-        self.txns
-            .push((header, read.into_iter().chain(written).collect()));
-        Ok(())
-    }
-
-    /// A `cas` of unknown outcome has read its old value if it alone explains a read. The reads of the
-    /// others are dropped.
-    fn settle_unknown(&mut self) {
-        let mut unknown = HashMap::new();
-        for (at, (header, steps)) in self.txns.iter().enumerate() {
-            if let (Status::Unknown, [Step::Read(..), Step::Write(key, value)]) =
-                (header.status, &steps[..])
-            {
-                let is_only = self.registers[*key as usize]
-                    .values()
-                    .filter(|it| *it == value)
-                    .count()
-                    == 1;
-                unknown.extend(is_only.then_some(((*key, value.clone()), at)));
-            }
-        }
-        let mut committed: Vec<usize> = (0..self.txns.len())
-            .filter(|_| !unknown.is_empty())
-            .collect();
-        committed.retain(|&it| self.txns[it].0.status == Status::Committed);
-        while let Some(at) = committed.pop() {
-            if let Some(Step::Read(key, value)) = self.txns[at].1.first()
-                && let Some(writer) = unknown.remove(&(*key, value.clone()))
-            {
-                self.txns[writer].0.status = Status::Committed;
-                committed.push(writer);
-            }
-        }
-        for (_, steps) in self
-            .txns
-            .iter_mut()
-            .filter(|it| it.0.status != Status::Committed)
-        {
-            steps.retain(|it| matches!(it, Step::Write(..)));
-        }
     }
 
     /// Takes the initial values from the option, or from the operation `init`.

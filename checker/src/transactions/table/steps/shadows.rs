@@ -20,6 +20,9 @@ const NO_MATCH: &str = r#"{"matches":false}"#;
 /// The filter of the shadow for a row that one predicate read returned twice.
 pub(crate) const REPEATED: &str = r#""repeated""#;
 
+/// The filter of a shadow that belongs to no key. A read of it only orders two operations of a process.
+const ORDER: &str = r#""order""#;
+
 impl Step {
     /// The value of a key, if this step read it.
     fn read_of(&self, key: u32) -> Option<&Value> {
@@ -28,7 +31,7 @@ impl Step {
             Step::Select(_, rows) => {
                 Some(&rows[rows.binary_search_by_key(&key, |it| it.0).ok()?].1)
             }
-            Step::Write(..) | Step::Differs(..) => None,
+            _ => None,
         }
     }
 }
@@ -144,6 +147,7 @@ impl Steps<'_> {
         }
         let mut table = Table {
             has_real_time: self.has_real_time,
+            is_of_objects: self.is_of_objects,
             has_misses,
             has_initial_values: self.registers.iter().any(|it| !it.initial.is_null()),
             ..Table::new(Data::Registers)
@@ -191,6 +195,13 @@ impl Steps<'_> {
 
     fn add_ops(&self, step: &Step, shadows: &[Vec<&Predicate>], ops: &mut Vec<TextOp>) {
         let register = |key: &u32| &self.registers[*key as usize];
+        let order = |kind, at: &usize| {
+            (
+                kind,
+                format!("{SHADOW}{at}{WHERE}{ORDER}}}"),
+                Some("1".to_owned()),
+            )
+        };
         match step {
             Step::Read(key, value) => ops.push(register(key).op(OpKind::Read, value)),
             Step::Write(key, value) => {
@@ -201,6 +212,8 @@ impl Steps<'_> {
                 }));
             }
             Step::Differs(..) => {}
+            Step::Precedes(at) => ops.push(order(OpKind::Write, at)),
+            Step::Follows(at) => ops.push(order(OpKind::Read, at)),
             Step::Select(number, rows) => {
                 let predicate = &self.predicates[*number as usize];
                 for (at, (key, value)) in rows.iter().enumerate() {
@@ -275,6 +288,12 @@ impl Table {
     pub(crate) fn shadow(&self, key: u32) -> Option<(&str, &str)> {
         let text = self.key_text(key).strip_prefix(SHADOW)?;
         text.strip_suffix('}')?.split_once(WHERE)
+    }
+
+    /// True if a version only stands for the order within a process.
+    pub(crate) fn is_order(&self, version: u32) -> bool {
+        self.shadow(self.key_of(version))
+            .is_some_and(|it| it.1 == ORDER)
     }
 
     /// True if a version of a shadow does not match. Its initial version counts as such.
