@@ -156,7 +156,11 @@ fn verdicts_agree_with_brute_force_with_one_next_state_and_with_several() {
         let is_valid = is_linearizable(0, &timed, &mut BTreeSet::new());
         let report = check(&history, &options);
         let expected = [Verdict::Invalid, Verdict::Valid][usize::from(is_valid)];
-        assert_eq!(report.verdict, expected, "seed {seed}: {report:#?}");
+        assert_eq!(
+            crate::verdict_of_model(&report),
+            expected,
+            "seed {seed}: {report:#?}"
+        );
         assert_ne!(
             report.details["confirmed_by_second_engine"], false,
             "seed {seed}"
@@ -306,4 +310,61 @@ fn an_owned_model_frees_its_definition_and_then_decides_nothing() {
     drop(owned);
     assert_eq!(Arc::strong_count(&counter), 1);
     assert_eq!(verdicts(), [Verdict::Unknown; 2]);
+}
+
+/// A register that panics when it is asked to store 13.
+struct Cell;
+
+impl Definition for Cell {
+    fn name(&self) -> &'static str {
+        "cell"
+    }
+}
+
+impl Sequential for Cell {
+    fn initial(&self) -> String {
+        "null".into()
+    }
+
+    fn decode(&self, call: Call) -> Result<Option<Input>, String> {
+        assert!(call.value != 13, "unlucky");
+        Ok(match &*call.f {
+            "load" => call.result.map(|it| Input::new(it.to_string(), true)),
+            _ => Some(Input::new(call.value.to_string(), false)),
+        })
+    }
+
+    fn step(&self, state: &str, input: &Input) -> Result<Vec<String>, String> {
+        Ok(Vec::from_iter(
+            (!input.is_read_only || input.text == state).then(|| input.text.clone()),
+        ))
+    }
+}
+
+#[test]
+fn a_history_in_which_every_read_failed_is_no_evidence() {
+    for (calls, missing) in [
+        ("store 1, load → 1", None),
+        (
+            "store 1, :fail load",
+            Some("no read succeeded (1 failed, 0 of unknown outcome)"),
+        ),
+    ] {
+        let report = check(
+            &crate::examples::history(calls),
+            &Options::new(Model::sequential(&Cell)),
+        );
+        assert_eq!(report.missing_evidence(), missing);
+        assert_eq!(report.verdict == Verdict::Valid, missing.is_none());
+    }
+}
+
+#[test]
+fn a_panic_makes_the_verdict_unknown() {
+    let report = check(
+        &crate::examples::history("store 13"),
+        &Options::new(Model::sequential(&Cell)),
+    );
+    assert_eq!(report.verdict, Verdict::Unknown);
+    assert!(report.reason.unwrap().contains("panicked (unlucky)"));
 }
