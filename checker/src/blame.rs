@@ -8,12 +8,23 @@ use crate::report::{Report, Verdict};
 /// The most transactions that a reason names.
 const TRANSACTIONS_MAX: usize = 4;
 
-/// The models whose proofs can go on after the violation.
-const ORDERED: [&str; 3] = ["queue", "stack", "priority-queue"];
+/// A field in the details of a report or of its first anomaly: the index of the invocation to blame.
+pub(crate) const CULPRIT: &str = "culprit";
 
-/// Adds to the reason the last operation of the proof, which completes the violation. No transaction
-/// of a cycle is more to blame than another, so all are named.
+/// Adds the [`CULPRIT`] to the reason, or else the last answer of the proof. No transaction of a cycle is
+/// more to blame than another, so all are named.
 pub(crate) fn add(report: &mut Report) {
+    let known = report
+        .details
+        .as_object_mut()
+        .and_then(|it| it.remove(CULPRIT));
+    if report
+        .details
+        .as_object()
+        .is_some_and(|it| known.is_some() && it.is_empty())
+    {
+        report.details.take();
+    }
     if report.verdict != Verdict::Invalid {
         return;
     }
@@ -26,14 +37,8 @@ pub(crate) fn add(report: &mut Report) {
         operations.retain(|it| transactions.iter().any(|txn| txn["invoked"] == invoked(it)));
         shown = TRANSACTIONS_MAX;
     }
-    // Whoever later takes an element that was passed over is only a witness.
-    let orders = report.details["partial_linearizations"].as_array();
-    let stuck = orders.into_iter().flatten().filter_map(|order| {
-        let stuck = operations.iter().find(|it| order["stuck"] == invoked(it))?;
-        stuck.completed.map(|at| at.index)
-    });
-    if let Some(end) = stuck.max().filter(|_| ORDERED.contains(&&*report.model)) {
-        operations.retain(|it| invoked(it) < end);
+    if let Some(culprit) = proof.and_then(|it| it.get(CULPRIT)).or(known.as_ref()) {
+        operations.retain(|it| *culprit == invoked(it));
     }
     operations.sort_by_key(|it| {
         (

@@ -71,6 +71,7 @@ use decode::Object;
 use evidence::Evidence;
 use fast_path::{FastPath, NoOrder};
 use partition::Partition;
+pub(crate) use report::replace_proof;
 use rounds::{Decision, FIRST_STEPS};
 use state_space::{Answer, NumberedStates, RegisterStates, StateSpace, TimedOp};
 

@@ -64,6 +64,30 @@ pub(crate) fn build(
     report
 }
 
+/// Gives the first invalid key the proof from a report on that key alone.
+pub(crate) fn replace_proof(report: &mut Report, mut other: Report) {
+    let key = report
+        .keys
+        .iter_mut()
+        .find(|it| it.verdict == Verdict::Invalid);
+    let (Some(key), Some(shorter), Value::Object(details)) = (key, other.keys.pop(), other.details)
+    else {
+        return;
+    };
+    *key = shorter;
+    report.reason = reason(report);
+    // The sentence on the guarantees that still hold is about the whole history.
+    let weaker = report
+        .details
+        .get("weaker")
+        .and_then(|_| report.explanation.pop());
+    report.explanation = other.explanation.into_iter().chain(weaker).collect();
+    report.counterexample = other.counterexample;
+    for (name, value) in details {
+        report.details[name] = value;
+    }
+}
+
 /// A linearization of each valid object. Fails if one cannot be replayed.
 fn certificate(
     history: &History,

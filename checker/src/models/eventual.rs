@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 
 use super::replicas::{is_flagged, node_of, replica_name, replicas, require_final_reads};
 use super::{Finding, Model, Operation, Setting, register, set_full};
+use crate::blame::CULPRIT;
 use crate::history::entry::Entry;
 use crate::history::{Call, Outcome};
 use crate::model::operation::{ANY, DELETE, list};
@@ -252,12 +253,19 @@ impl Object<'_> {
     fn check(&self, tally: &mut Tally, finals: &[(Entry, &str, bool)]) {
         let is_pending = |value: &str| self.writes.iter().any(|it| !it.0.is_ok() && it.1 == value);
         let mut settled = finals.iter().filter(|it| !it.2 && !is_pending(it.1));
-        let first = settled.next();
+        // Whoever differs from the majority is to blame.
+        let votes = |value: &str| finals.iter().filter(|it| it.1 == value).count();
+        let first = if finals.iter().all(|it| it.1 == finals[0].1) {
+            settled.clone().next()
+        } else {
+            settled.clone().rev().max_by_key(|it| votes(it.1))
+        };
         if let Some(&(first, value, _)) = first {
             if let Some(&(read, other, _)) = settled.find(|it| it.1 != value) {
                 let [replica, other_replica] = [first, read].map(|it| replica_name(tally, &it));
+                let culprit = tally.history.index(read.invoked as usize);
                 return tally.found("not-converged", &[first, read], || {
-                    json!({"what": self.name, "value": value, "replica": replica, "other": other, "other_replica": other_replica})
+                    json!({"what": self.name, "value": value, "replica": replica, "other": other, "other_replica": other_replica, CULPRIT: culprit})
                 });
             }
             self.check_winner(tally, first, value);

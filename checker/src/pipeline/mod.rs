@@ -9,7 +9,7 @@
 //!    if they are [`booleans`].
 //! 5. [`initial`] suggests an initial value that would explain a violation.
 //! 6. An [`excerpt`] is checked again for the anomalies that it can prove.
-//! 7. [`blame`] names the operation that shows a violation.
+//! 7. [`blame`] names the [`culprit`] of a violation.
 //! 8. If the recorded times are uncertain, [`narrowing`] repeats all this with shorter intervals.
 //!
 //! Before them, [`choice`] picks a model if none was named.
@@ -18,6 +18,7 @@ mod answers;
 mod booleans;
 pub(crate) mod choice;
 mod conventions;
+mod culprit;
 pub(crate) mod evidence;
 mod excerpt;
 mod initial;
@@ -95,18 +96,21 @@ fn check_built_in(history: &History, options: &Options) -> Report {
 /// Checks a history against a custom model. Most steps do not apply, because only the model knows
 /// what its operations mean.
 fn check_custom(history: &History, options: &Options) -> Report {
-    let model = options.model;
+    let (model, started) = (options.model, Instant::now());
     let (history, _) = conventions::apply(&model, history);
     let options = Options {
         by_key: options.by_key && !model.spans_keys,
         ..options.clone()
     };
     let report = if history.is_without_real_time() {
-        check_without_real_time(&history, options)
+        check_without_real_time(&history, options.clone())
     } else {
         (model.check)(&history, &options)
     };
     let mut report = report.unwrap_or_else(|reason| Report::unknown(model.name, reason));
+    if report.anomalies.is_empty() {
+        culprit::find(&history, &options.remaining_since(started), &mut report);
+    }
     if history.extent == Extent::Whole {
         let mut evidence = Evidence::default();
         evidence.add(&model, &history, &Value::Null);
@@ -122,7 +126,9 @@ fn check_completed(history: &History, unknown_argument: Option<u32>, options: &O
     let (model, started) = (options.model, Instant::now());
     let options = || options.remaining_since(started);
     let mut report = check_strictly(history, &options());
-    if !report.not_understood.is_empty() {
+    if report.not_understood.is_empty() {
+        culprit::find(history, &options(), &mut report);
+    } else {
         let parts = survey::independent_parts(history, &options());
         let parts = parts.iter().flatten();
         let mut reports = parts.map(|part| check_strictly(part, &options()));

@@ -32,6 +32,27 @@ impl<T: Copy> Sparse<T> {
             .map(|at| self.values[at])
     }
 
+    /// The column for these of `len` rows, in their order.
+    fn selected(&self, rows: &[u32], len: usize) -> Self {
+        let mut selected = Sparse {
+            rows: Vec::new(),
+            values: Vec::new(),
+        };
+        if self.rows.is_empty() {
+            return selected;
+        }
+        let mut places = vec![u32::MAX; len];
+        for (&row, place) in self.rows.iter().zip(0..) {
+            places[row as usize] = place;
+        }
+        for (new, &old) in rows.iter().enumerate() {
+            if let Some(&value) = self.values.get(places[old as usize] as usize) {
+                selected.push(new, value);
+            }
+        }
+        selected
+    }
+
     fn append(&mut self, other: &Sparse<T>, first_row: usize, map: impl Fn(&T) -> T) {
         let rows = other.rows.iter().map(|row| row + first_row as u32);
         self.rows.extend(rows);
@@ -392,6 +413,40 @@ impl History {
             history.push(&op);
         }
         history
+    }
+
+    /// A history of these rows, in their order. Much faster than [`History::rebuilt`], but it keeps all values.
+    pub(crate) fn selected(&self, rows: &[u32]) -> History {
+        let mut history = self.renumbered(rows);
+        for (new, &old) in rows.iter().enumerate() {
+            history.set_index(new, self.index(old as usize));
+        }
+        history
+    }
+
+    /// Like [`History::selected`], but the index of each op is its new row.
+    pub(super) fn renumbered(&self, rows: &[u32]) -> History {
+        fn pick<T: Copy>(column: &[T], rows: &[u32]) -> Vec<T> {
+            rows.iter().map(|&row| column[row as usize]).collect()
+        }
+        let fields = self.ignored_fields.iter();
+        History {
+            time: pick(&self.time, rows),
+            process: pick(&self.process, rows),
+            tag: pick(&self.tag, rows),
+            key: pick(&self.key, rows),
+            value: pick(&self.value, rows),
+            error: self.error.selected(rows, self.len()),
+            node: self.node.selected(rows, self.len()),
+            revision: self.revision.selected(rows, self.len()),
+            functions: self.functions.clone(),
+            values: self.values.clone(),
+            ignored_fields: fields
+                .map(|(name, it)| (name.clone(), it.selected(rows, self.len())))
+                .collect(),
+            extent: self.extent,
+            ..History::new().with_metadata_of(self)
+        }
     }
 
     /// The op's index in the recording.

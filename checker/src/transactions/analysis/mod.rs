@@ -102,11 +102,14 @@ fn ambiguity(table: &Table) -> Option<String> {
         count => format!("{count} reads are"),
     };
     let cause = match (table.data(), table.value_text(ambiguous.version)) {
+        _ if table.shadow(table.key_of(ambiguous.version)).is_some() => {
+            "has several versions that do not match a condition".to_owned()
+        }
         (Data::Registers, "null") => "is both deleted and initially null".to_owned(),
         (_, value) => format!("had value {value} written to it twice or more"),
     };
-    let key = table.key_text(table.key_of(ambiguous.version));
-    Some(format!("key {key} {cause}, and {reads} ambiguous"))
+    let key = table.key_in_words(table.key_of(ambiguous.version));
+    Some(format!("{key} {cause}, and {reads} ambiguous"))
 }
 
 fn run(

@@ -265,6 +265,7 @@ pub(crate) fn find_local_anomalies(
             let writer = writers.writer(version);
             let kind = match writer {
                 None if table.is_initial(version) => None,
+                None if table.is_repeated_row(op.key) => Some(AnomalyKind::Duplicates),
                 None => Some(AnomalyKind::Garbage),
                 Some(writer) if !writers.took_effect(writer) => Some(AnomalyKind::G1a),
                 Some(writer) if writer != txn && writers.is_intermediate(version) => {

@@ -4,10 +4,11 @@
 //! cause it.
 
 use hashbrown::HashSet;
+use serde_json::Value;
 
 use super::minimize::{AmbiguousRead, Core, CoreTxn};
 use crate::history::History;
-use crate::history::operation::Moment;
+use crate::history::operation::{Moment, abridged};
 use crate::model::options::Level;
 use crate::transactions::anomaly::{
     Anomaly, AnomalyKind, Dependency, Evidence, ExtraOrder, Guarantee, Shape, Step,
@@ -84,7 +85,7 @@ pub(crate) fn explain_lost(
     format!(
         "append {} to {}, acknowledged at {}{read}, is missing from every later read{others}",
         explainer.value(lost.version),
-        explainer.key(lost.version),
+        table.key_text(table.key_of(lost.version)),
         explainer.moment(table.completed(lost.txn)),
     )
 }
@@ -156,7 +157,7 @@ fn meaning(kind: AnomalyKind) -> &'static str {
         AnomalyKind::Internal => "a transaction contradicts its own reads and writes",
         AnomalyKind::FutureRead => "a transaction read a value that it wrote only later",
         AnomalyKind::IncompatibleOrder => "reads disagree on the order of a key's writes",
-        AnomalyKind::Duplicates => "a write took effect more than once",
+        AnomalyKind::Duplicates => "a duplicate, one read returned the same write more than once",
         AnomalyKind::Garbage => "a read returned a value that was never written",
         AnomalyKind::CyclicVersions => "the order of a key's versions has a cycle",
         AnomalyKind::NonMonotonicView => {
@@ -200,7 +201,8 @@ impl Explainer<'_> {
             let version = table.version_read(**op);
             !(writes_only || ignored.contains(&version) || table.is_order(version))
         });
-        let ops: Vec<String> = ops.map(|op| self.op(*op)).collect();
+        let scans = self.recorded_scans(txn).filter(|_| !writes_only);
+        let ops = scans.unwrap_or_else(|| ops.map(|op| self.op(*op)).collect());
         let end = match (table.status(txn), table.completed(txn)) {
             (Status::Aborted, end) => format!("aborted at {}", self.moment(end)),
             (_, NEVER) => "outcome unknown".to_owned(),
@@ -240,11 +242,17 @@ impl Explainer<'_> {
     /// "T1 read 5 of key 2"
     fn read(&self, reader: u32, version: u32) -> String {
         let (reader, value) = (self.name(reader), self.value(version));
+        if let Some(value) = self.excluded(version) {
+            return format!(
+                "{reader} found a value other than {value} in {}",
+                self.key(version)
+            );
+        }
         match self.table.shadow(self.table.key_of(version)) {
-            None => format!("{reader} read {value} of key {}", self.key(version)),
+            None => format!("{reader} read {value} of {}", self.key(version)),
             Some(_) if self.table.is_no_match(version) => {
                 format!(
-                    "a predicate read of {reader} did not find key {}",
+                    "a predicate read of {reader} did not find {}",
                     self.key(version)
                 )
             }
@@ -260,6 +268,10 @@ impl Explainer<'_> {
 
     fn op(&self, op: MicroOp) -> String {
         let key = self.key(self.table.initial(op.key));
+        let key = key.strip_prefix("key ").unwrap_or(&key);
+        if let Some(value) = self.excluded(self.table.version(op)) {
+            return format!("find a value other than {value} in {key}");
+        }
         match (op.written(), self.table.data()) {
             (None, _)
                 if self.table.shadow(op.key).is_some()
@@ -306,11 +318,39 @@ impl Explainer<'_> {
 
     fn key(&self, version: u32) -> String {
         let key = self.table.key_of(version);
-        match self.table.shadow(key) {
-            None => self.table.key_text(key).to_owned(),
-            Some((key, "true" | "false" | REPEATED)) => key.to_owned(),
-            Some((key, filter)) => format!("{key} where {filter}"),
+        let words = self.table.key_in_words(key);
+        match self.table.shadow(key).filter(|_| !self.table.is_of_objects) {
+            None | Some((_, "true" | "false" | REPEATED)) => words,
+            Some((_, filter)) => format!("{words} where {filter}"),
         }
+    }
+
+    /// If a version stands for any value of a single register but one: that value.
+    fn excluded(&self, version: u32) -> Option<&str> {
+        let (_, filter) = self.table.shadow(self.table.key_of(version))?;
+        let value = filter.strip_prefix(r#"["=","#)?.strip_suffix(']')?;
+        (self.table.is_of_objects && self.table.is_no_match(version)).then_some(value)
+    }
+
+    /// The steps of a transaction as recorded, if the table lacks or repeats rows of its predicate reads.
+    fn recorded_scans(&self, txn: u32) -> Option<Vec<String>> {
+        let table = self.table;
+        let is_altered = !table.left_out(txn).is_empty()
+            || table.reads(txn).any(|it| table.is_repeated_row(it.key));
+        (is_altered && !table.is_of_objects).then_some(())?;
+        let steps = self.history.op(table.completed(txn) as usize).value;
+        let in_words = |step: &Value| {
+            let [key, value] = [&step[1], &step[2]].map(abridged);
+            match step[0].as_str() {
+                Some("rp") => format!("scan {key} → {value}"),
+                Some("r") => format!("read {value} of {key}"),
+                _ => format!("write {value} to {key}"),
+            }
+        };
+        let steps = steps
+            .as_array()
+            .filter(|it| it.iter().any(|step| step[0] == "rp"))?;
+        Some(steps.iter().map(in_words).collect())
     }
 
     fn evidence(&self, evidence: &Evidence, lines: &mut Vec<String>) {
@@ -331,7 +371,7 @@ impl Explainer<'_> {
             } => {
                 lines.extend(path.iter().map(|step| self.step(step)));
                 format!(
-                    "So {} should have read {} of key {} or a later version, but it read {}.",
+                    "So {} should have read {} of {} or a later version, but it read {}.",
                     name(reader),
                     value(newer),
                     key(newer),
@@ -344,16 +384,17 @@ impl Explainer<'_> {
                 writer,
             } => self.wrong_read(*reader, *version, *writer),
             Evidence::Duplicate { txn, version } => format!(
-                "{} read a list of key {} that contains {} twice.",
+                "{} read a list of {} that contains {} twice.",
                 name(txn),
                 key(version),
                 value(version),
             ),
             Evidence::IncompatibleReads { txn, op, other, at } => format!(
-                "{} and {} read lists of key {} that differ from position {} on.",
+                "{} and {} read lists of {} that differ from position {} on.",
                 name(txn),
                 name(other),
-                self.table.key_text(self.table.ops(*txn)[*op as usize].key),
+                self.table
+                    .key_in_words(self.table.ops(*txn)[*op as usize].key),
                 at + 1,
             ),
             Evidence::Internal { txn, op, other } => {
@@ -368,7 +409,7 @@ impl Explainer<'_> {
                 committed,
                 writers: [by, on],
             } => format!(
-                "{} wrote {} to key {} directly after {}, which {} wrote but did not commit.",
+                "{} wrote {} to {} directly after {}, which {} wrote but did not commit.",
                 name(on),
                 value(committed),
                 key(committed),
@@ -380,7 +421,7 @@ impl Explainer<'_> {
                 first,
                 second,
             } => format!(
-                "{} and {} both read {} of key {} and then wrote the key: neither took the other's write into account.",
+                "{} and {} both read {} of {} and then wrote the key: neither took the other's write into account.",
                 name(first),
                 name(second),
                 value(version),
@@ -393,7 +434,7 @@ impl Explainer<'_> {
                 between,
                 by,
             } => format!(
-                "{} read {} of key {} and then wrote {}, but {} wrote {} in between, which it did not take into account.",
+                "{} read {} of {} and then wrote {}, but {} wrote {} in between, which it did not take into account.",
                 name(txn),
                 value(version),
                 key(version),
@@ -404,7 +445,7 @@ impl Explainer<'_> {
             Evidence::VersionCycle(versions) => {
                 let cycle: Vec<&str> = versions.iter().map(value).collect();
                 let cycle = cycle.join(" precedes ");
-                format!("Versions of key {}: {cycle}.", key(&versions[0]))
+                format!("Versions of {}: {cycle}.", key(&versions[0]))
             }
         };
         lines.push(conclusion);
@@ -439,7 +480,7 @@ impl Explainer<'_> {
             ));
         }
         format!(
-            "Within {}, key {} changes from {} to {}, although it did not write that.",
+            "Within {}, {} changes from {} to {}, although it did not write that.",
             self.name(txn),
             self.key(after),
             self.value_or_null(before),
@@ -448,8 +489,15 @@ impl Explainer<'_> {
     }
 
     fn fractured(&self, reader: u32, [one, other]: [u32; 2]) -> String {
+        let [key, other_key] = [one, other].map(|it| self.table.key_name(self.table.key_of(it)));
+        if key == other_key {
+            let [one, other] = [one, other].map(|it| self.read(reader, it));
+            return capitalized(format!(
+                "{one}, but {other}: no version of the row explains both."
+            ));
+        }
         format!(
-            "{} read {} of key {} and {} of key {}. Each transaction that wrote one of these \
+            "{} read {} of {} and {} of {}. Each transaction that wrote one of these \
              wrote another value to the other key.",
             self.name(reader),
             self.value_or_null(one),
@@ -467,7 +515,7 @@ impl Explainer<'_> {
         };
         let reason = match dependency {
             Dependency::Ww { before, after } => format!(
-                "{from} wrote {} to key {}, and {to} wrote the next version, {}",
+                "{from} wrote {} to {}, and {to} wrote the next version, {}",
                 self.value(before),
                 self.key(before),
                 self.value(after),
@@ -485,7 +533,7 @@ impl Explainer<'_> {
                 read,
                 older,
             } => format!(
-                "{} of key {}, which {from} wrote, was visible to {}, but it read {}, which {to} wrote",
+                "{} of {}, which {from} wrote, was visible to {}, but it read {}, which {to} wrote",
                 self.value(older),
                 self.key(older),
                 self.name(reader),

@@ -328,11 +328,11 @@ impl Reporter<'_> {
             Ok(lost) if lost.is_empty() => return,
             Ok(lost) => format!(
                 "acknowledged writes may be lost, which {level} allows: the last reads miss {} of them \
-                 after more than {:?}, such as that of op {} to key {}",
+                 after more than {:?}, such as that of op {} to {}",
                 lost.len(),
                 lost_writes::LAG_MAX,
                 self.history.index(self.table.invoked(lost[0].txn) as usize),
-                self.table.key_text(self.table.key_of(lost[0].version)),
+                self.table.key_in_words(self.table.key_of(lost[0].version)),
             ),
             Err(exhausted) => format!("cannot look for lost writes: {exhausted}"),
         };

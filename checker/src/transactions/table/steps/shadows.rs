@@ -290,6 +290,23 @@ impl Table {
         text.strip_suffix('}')?.split_once(WHERE)
     }
 
+    /// The JSON of a key, or of the key that a shadow belongs to. None for a single register without a key.
+    pub(crate) fn key_name(&self, key: u32) -> Option<&str> {
+        let name = self.shadow(key).map_or(self.key_text(key), |it| it.0);
+        (name != "null" || !self.is_of_objects).then_some(name)
+    }
+
+    /// `key "x"`, or `the register`.
+    pub(crate) fn key_in_words(&self, key: u32) -> String {
+        self.key_name(key)
+            .map_or("the register".into(), |it| format!("key {it}"))
+    }
+
+    /// True for the shadow of a row that one predicate read returned twice.
+    pub(crate) fn is_repeated_row(&self, key: u32) -> bool {
+        self.shadow(key).is_some_and(|it| it.1 == REPEATED)
+    }
+
     /// True if a version only stands for the order within a process.
     pub(crate) fn is_order(&self, version: u32) -> bool {
         self.shadow(self.key_of(version))
