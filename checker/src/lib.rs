@@ -49,7 +49,7 @@ mod sort;
 pub mod transactions;
 
 pub use budget::Budget;
-pub use large::{Source, Task, check_source};
+pub use large::{Source, Task, check_mapped, check_source};
 pub use model::Model;
 pub use model::options::{Options, Uncertainty};
 pub use objects::{Effect, Observed, Specification};

@@ -67,6 +67,55 @@ pub(crate) fn counting_sort<T: Copy>(
     (sorted, starts)
 }
 
+/// The positions of times in their order, and of equal ones as they are. A radix sort, in linear time.
+pub(crate) fn positions_by_time(times: &[u64]) -> Vec<u32> {
+    const BITS: u32 = 11;
+    const DIGITS: usize = 1 << BITS;
+    let mut order: Vec<u32> = (0..times.len() as u32).collect();
+    if times.len() < DIGITS {
+        order.order_by(|&it| times[it as usize]);
+        return order;
+    }
+    let varying = times
+        .iter()
+        .fold(0_u64, |bits, time| bits | (time ^ times[0]));
+    let (mut items, mut spare) = (Vec::<u64>::new(), vec![0_u64; times.len()]);
+    // Half of a time is packed with its position, so that a pass reads only what it moves.
+    for half in (varying.trailing_zeros()..64)
+        .step_by(32)
+        .take_while(|it| varying >> it != 0)
+    {
+        items.clear();
+        items.extend(
+            order
+                .iter()
+                .map(|&it| times[it as usize] >> half << 32 | u64::from(it)),
+        );
+        for shift in (32..u64::BITS)
+            .step_by(BITS as usize)
+            .filter(|it| varying >> half << 32 >> it != 0)
+        {
+            let digit = |item: u64| (item >> shift) as usize % DIGITS;
+            let (mut places, mut sum) = ([0_u32; DIGITS], 0_u32);
+            for &item in &items {
+                places[digit(item)] += 1;
+            }
+            for place in &mut places {
+                sum += std::mem::replace(place, sum);
+            }
+            for &item in &items {
+                let place = &mut places[digit(item)];
+                spare[*place as usize] = item;
+                *place += 1;
+            }
+            std::mem::swap(&mut items, &mut spare);
+        }
+        order.clear();
+        order.extend(items.iter().map(|&it| it as u32));
+    }
+    order
+}
+
 #[inline(never)]
 fn sorted_positions(len: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<usize> {
     let mut order: Vec<usize> = (0..len).collect();
@@ -111,5 +160,16 @@ fn all_sorts_agree_with_the_standard_one() {
         sort_nearly_sorted(&mut by_insertion, |it| *it);
         expected.sort_unstable();
         assert_eq!(by_insertion, expected);
+    }
+}
+
+#[test]
+fn times_of_any_size_are_sorted_stably() {
+    for (low, high) in [(0, 0), (0, 60), (20, 25), (3, 31), (63, 63)] {
+        let time = |it: u64| (it % 3_000).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> high << low;
+        let times: Vec<u64> = (0..5_000).map(time).collect();
+        let mut expected: Vec<u32> = (0..5_000).collect();
+        expected.sort_by_key(|&it| times[it as usize]);
+        assert_eq!(positions_by_time(&times), expected);
     }
 }

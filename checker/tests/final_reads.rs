@@ -1,7 +1,7 @@
 //! Final reads of sets and logs through several nodes, and consumers of logs.
 
 use ordeal_checker::history::{History, Op, Type};
-use ordeal_checker::models::{log, set_full};
+use ordeal_checker::models::{eventual, eventual_counter, log, set_full};
 use ordeal_checker::{Model, Options, Report, Verdict, check};
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
@@ -254,4 +254,43 @@ fn a_queue_says_how_many_items_it_forgave() {
     let counts = report.anomalies.iter().map(|it| (&*it.name, it.count));
     assert!(counts.eq([("lost", 1), ("forgiven", 2)]), "{report:#?}");
     assert_eq!(report.details["forgiven"], 2);
+}
+
+#[test]
+fn convergence_needs_a_final_read_of_every_node_that_was_read() {
+    for (model, f, [empty, full]) in [
+        (eventual::REGISTER, "write", [Value::Null, json!(1)]),
+        (eventual::SET, "add", [json!([]), json!([1])]),
+        (eventual_counter::MODEL, "add", [json!(0), json!(1)]),
+    ] {
+        let mut script = Script::default();
+        script.call((1, "b"), "read", Value::Null, (Type::Ok, empty));
+        script.call((0, "a"), f, json!(1), (Type::Ok, json!(1)));
+        script.call((0, "a"), "read", Value::Null, (Type::Ok, full.clone()));
+        assert!(
+            script
+                .check(model)
+                .reason
+                .unwrap()
+                .starts_with("b has no final read")
+        );
+        script.call((1, "b"), "read", Value::Null, (Type::Ok, full));
+        assert_eq!(script.result(model), "valid");
+    }
+}
+
+#[test]
+fn the_node_that_differs_from_the_majority_is_blamed() {
+    for odd in ["a", "b", "c"] {
+        let mut script = Script::default();
+        script.add("a", 1);
+        for node in ["a", "b", "c"] {
+            script.read(node, if node == odd { &[] } else { &[1] });
+        }
+        let reason = script.check(eventual::SET).reason.unwrap();
+        assert!(
+            reason.contains(&format!("see read (process 0 on {odd},")),
+            "{reason}"
+        );
+    }
 }

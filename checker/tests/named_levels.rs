@@ -67,6 +67,7 @@ fn other_levels_are_decided_where_that_is_plain() {
         ),
         ("causal-cerone", effect, Verdict::Invalid),
         ("prefix", effect, Verdict::Invalid),
+        ("prefix", fork, Verdict::Invalid),
         ("parallel-snapshot-isolation", effect, Verdict::Invalid),
         ("parallel-snapshot-isolation", fork, Verdict::Valid),
         ("parallel-snapshot-isolation", lost, Verdict::Invalid),

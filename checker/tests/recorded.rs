@@ -28,6 +28,10 @@ fn check_table(name: &str, case: for<'a> fn(&[&'a str]) -> (&'a str, &'a str)) {
         let row: Vec<&str> = line.split('\t').collect();
         let path = table.parent().unwrap().join(row[0]);
         let (arguments, verdict) = case(&row);
+        // Only the command starts programs.
+        if arguments.contains("./") {
+            continue;
+        }
         let history = read_file(&path, ReadOptions::default()).expect(line);
         let report = check(&history, &options(arguments));
         let is_empty = WITHOUT_EVIDENCE.iter().any(|it| row[0].ends_with(it));
@@ -44,6 +48,7 @@ fn check_table(name: &str, case: for<'a> fn(&[&'a str]) -> (&'a str, &'a str)) {
 #[ignore = "needs the folder that ORDEAL_HISTORIES names"]
 fn cases_from_bug_reports() {
     check_table("cases/cases.tsv", |row| (row[1], row[2]));
+    check_table("own-recordings/cases.tsv", |row| (row[1], row[2]));
 }
 
 #[test]

@@ -51,6 +51,8 @@ budget queue ops=20000 clients=30 unknown=0.05 values=5 ms=1000 mb=30
 budget kv ops=20000 clients=30 unknown=0.05 values=3 ms=1000 mb=30
 budget rw-register ops=1000000 keys=100 clients=30 ms=700 mb=150
 read register ops=500000 keys=1000 clients=100
+csv register ops=100000 keys=1000 clients=100
+csv register ops=1000000 keys=1000 clients=100
 disk register ops=20000000 keys=10000 clients=100 mb=500
 disk register ops=100000000 keys=10000 clients=100 anomaly=stale-read
 awdit rw-register ops=300000 keys=1000 clients=50 unknown=0 level=monotonic-atomic-view peer=read-committed
@@ -155,6 +157,7 @@ impl Row<'_> {
             "read" => [Format::Jsonl, Format::Blocks]
                 .map(|it| self.read(it))
                 .join("; "),
+            "csv" => self.csv(),
             "disk" => self.disk(),
             "awdit" => peers::awdit(self),
             "porcupine" => peers::porcupine(self),
@@ -198,6 +201,45 @@ impl Row<'_> {
             started.elapsed().as_secs_f64() * 1e3
         }));
         format!("{format:?} {:.1} MB, {ms:.0} ms", bytes.len() as f64 / 1e6)
+    }
+
+    /// Reads and checks one history as a table and as JSONL, in turns.
+    fn csv(&self) -> String {
+        let (history, mut lines) = (self.history(), Vec::new());
+        history::write(&history, &mut lines, Format::Jsonl).unwrap();
+        let mut table = csv::Writer::from_writer(Vec::new());
+        table
+            .write_record(["client", "op", "key", "value", "status", "start", "end"])
+            .unwrap();
+        for call in history.calls().unwrap().iter() {
+            let [start, end] = [call.invoke, call.complete].map(|it| history.op(it as usize));
+            let value = if start.value.is_null() {
+                end.value
+            } else {
+                start.value
+            };
+            let row = (
+                start.process,
+                start.f,
+                start.key.as_str(),
+                value.to_string(),
+                end.type_,
+                start.time,
+                end.time,
+            );
+            table.serialize(row).unwrap();
+        }
+        let files = [table.into_inner().unwrap(), lines];
+        let rounds = [(); ROUNDS].map(|()| {
+            files.each_ref().map(|bytes| {
+                let started = Instant::now();
+                let history = history::read(bytes.as_slice(), ReadOptions::default()).unwrap();
+                assert_eq!(check(&history, &self.options()).reason, None);
+                started.elapsed().as_secs_f64() * 1e3
+            })
+        });
+        let [table, lines] = [0, 1].map(|at| median(rounds.map(|it| it[at])));
+        format!("CSV {table:.0} ms, JSONL {lines:.0} ms")
     }
 
     fn file(&self, format: Format) -> tempfile::NamedTempFile {

@@ -11,10 +11,12 @@ use hashbrown::HashMap;
 use serde_json::Value;
 
 use super::columns::{History, TimeUnit};
+use super::error::Unexpected;
 use super::op::{Process, Type};
 use super::order;
 
 const BILLION: i128 = 1_000_000_000;
+const DAY_NS: i128 = 86_400 * BILLION;
 
 /// The names of a clock's field, without a unit. The first has priority.
 const FIELDS: [&str; 3] = ["time", "timestamp", "ts"];
@@ -38,18 +40,36 @@ const TIME_WORDS: &str = "clock date datetime time timestamp ts when";
 const EVENT_WORDS: &str = "at begin call complete completed end ended finish finished invoke invoked return returned \
      start started t";
 
-/// True if a name such as `invoked_at`, `startTime` or `meta.time` has one of these words.
-fn has_word(field: &str, words: &str) -> bool {
-    let is_one_word = |one: &u8, next: &u8| {
-        let is_hump = one.is_ascii_lowercase() && next.is_ascii_uppercase();
-        one.is_ascii_alphabetic() && next.is_ascii_alphabetic() && !is_hump
-    };
-    let is_listed = |word: &[u8]| {
-        words
-            .split(' ')
-            .any(|it| word.eq_ignore_ascii_case(it.as_bytes()))
-    };
-    field.as_bytes().chunk_by(is_one_word).any(is_listed)
+/// The words of a name such as `invoked_at`, `startTime` or `meta.time`.
+pub(super) fn words(field: &str) -> impl Iterator<Item = &str> {
+    let is_one_word =
+        |one: &u8, next: &u8| !(one.is_ascii_lowercase() && next.is_ascii_uppercase());
+    let parts = field.split(|it: char| !it.is_alphabetic());
+    parts
+        .flat_map(move |it| it.as_bytes().chunk_by(is_one_word))
+        .flat_map(str::from_utf8)
+}
+
+pub(super) fn has_word(field: &str, list: &str) -> bool {
+    words(field).any(|word| list.split(' ').any(|it| word.eq_ignore_ascii_case(it)))
+}
+
+/// The nanoseconds per unit, if the last word of a name is a unit.
+pub(super) fn unit_of_name(field: &str) -> Option<i128> {
+    let last = words(field).last()?;
+    let unit = UNITS
+        .iter()
+        .find(|unit| unit.2.iter().any(|it| it.eq_ignore_ascii_case(last)));
+    unit.map(|it| it.0)
+}
+
+/// Records an unknown field of the next op, and the times within it.
+pub(super) fn keep_field(history: &mut History, field: &str, value: &Value) {
+    history.ignore_field(field, value, may_be_time);
+    let inner = value.as_object().into_iter().flatten();
+    for (name, value) in inner.filter(|it| may_be_time(it.0)) {
+        history.ignore_field(&format!("{field}.{name}"), value, may_be_time);
+    }
 }
 
 /// True if the name of a field suggests a time, even if it is not that of a clock.
@@ -85,6 +105,8 @@ enum Stamp {
     /// Billionths of a unit that the value does not state.
     Number(i128),
     Nanoseconds(i128),
+    /// Nanoseconds of a time without a date.
+    OfDay(i128),
 }
 
 impl Stamp {
@@ -105,12 +127,21 @@ impl Stamp {
                 };
                 let of_day = || date_ns(&format!("1970-01-02T{text}"));
                 let stated = || {
-                    date_ns(text)
-                        .or_else(of_day)
-                        .or_else(duration)
-                        .map(Stamp::Nanoseconds)
+                    let date = date_ns(text).map(Stamp::Nanoseconds);
+                    date.or_else(|| of_day().map(Stamp::OfDay))
+                        .or_else(|| duration().map(Stamp::Nanoseconds))
                 };
-                return billionths(text).map(Stamp::Number).or_else(stated);
+                // Python writes small numbers like `1e-05`.
+                let small = || {
+                    billionths(&format!(
+                        "{:.9}",
+                        text.parse::<f64>().ok().filter(|it| it.abs() < 1.0)?
+                    ))
+                };
+                return billionths(text)
+                    .or_else(small)
+                    .map(Stamp::Number)
+                    .or_else(stated);
             }
             _ => None,
         }
@@ -139,14 +170,14 @@ fn billionths(text: &str) -> Option<i128> {
     Some(if digits == text { number } else { -number })
 }
 
-/// Parses a date and time of RFC 3339, with any offset or none.
+/// Parses a date and time of RFC 3339, with any offset or none. Go's logs have slashes in the date.
 fn date_ns(text: &str) -> Option<i128> {
     const DATE_LENGTH: usize = "2001-01-01T".len();
     // Java adds the name of the zone in brackets.
     let text = text.split_once('[').map_or(text, |it| it.0);
     let zone = text.get(DATE_LENGTH..)?.find(['Z', 'z', '+', '-', ' ']);
     let (local, zone) = text.split_at(zone.map_or(text.len(), |at| DATE_LENGTH + at));
-    let local = humantime::parse_rfc3339_weak(&local.replace(',', ".")).ok()?;
+    let local = humantime::parse_rfc3339_weak(&local.replace(',', ".").replace('/', "-")).ok()?;
     let offset_minutes = match zone.split_whitespace().next().unwrap_or("Z") {
         "Z" | "z" | "UTC" | "GMT" => 0,
         offset => {
@@ -164,6 +195,27 @@ fn date_ns(text: &str) -> Option<i128> {
     Some(local - offset_minutes * 60 * BILLION)
 }
 
+/// If times of day pass midnight: the earliest of the first day. That is taken to be so if they then span
+/// at most six hours. Fails if they span more than twelve hours otherwise, since the days are then unknown.
+fn first_of_day(stamps: impl Iterator<Item = Stamp>) -> Result<Option<i128>, ()> {
+    let mut times: Vec<i128> = stamps
+        .filter_map(|it| match it {
+            Stamp::OfDay(ns) => Some(ns),
+            _ => None,
+        })
+        .collect();
+    times.sort_unstable();
+    if times
+        .first()
+        .zip(times.last())
+        .is_none_or(|(first, last)| last - first <= DAY_NS / 2)
+    {
+        return Ok(None);
+    }
+    let gap = times.windows(2).find(|it| it[1] - it[0] >= DAY_NS / 4 * 3);
+    gap.map(|it| Some(it[1])).ok_or(())
+}
+
 /// Sets the times of a history, part by part.
 #[derive(Default)]
 pub(super) struct Clock {
@@ -171,6 +223,8 @@ pub(super) struct Clock {
     untimed: Vec<Range<usize>>,
     /// The nanoseconds per unit, once the first part has shown them.
     unit: Option<i128>,
+    /// In a mapped file: the rows whose times are not natural numbers.
+    stamps: Vec<(usize, Stamp)>,
 }
 
 impl Clock {
@@ -182,6 +236,52 @@ impl Clock {
         }
     }
 
+    /// Keeps the time of a row for [`Clock::apply_stamps`]. False if it is no time.
+    pub(super) fn add_stamp(&mut self, row: usize, time: &Value) -> bool {
+        let stamp = Stamp::of(time);
+        self.stamps.extend(stamp.map(|it| (row, it)));
+        stamp.is_some()
+    }
+
+    /// Converts the times of a history whose every op has one, from these fields.
+    pub(super) fn apply_stamps(
+        &mut self,
+        history: &mut History,
+        fields: &[&str],
+    ) -> Result<(), Unexpected> {
+        let (field, times) = (fields[0], history.time_column());
+        let stated = unit_of_name(field);
+        let wrong = |expected: &str| {
+            Unexpected::new(expected, format!("others in {}", fields.join(" and ")))
+        };
+        if fields.iter().any(|it| unit_of_name(it) != stated) {
+            return Err(wrong("times in one unit"));
+        }
+        let (first, last) = times.iter().fold((u64::MAX, 0), |(first, last), &it| {
+            (it.min(first), it.max(last))
+        });
+        let unit = stated
+            .or(unit_of_dates(first.into(), last.into()))
+            .unwrap_or(1) as u64;
+        if self.stamps.is_empty() && (last - first).checked_mul(unit).is_some() {
+            history.take_times_from(field, times.iter().map(|it| (it - first) * unit).collect());
+            history.timing.unit = stated.map_or(TimeUnit::Guessed, |_| TimeUnit::Stated);
+            return Ok(());
+        }
+        let mut stamps: Vec<_> = times
+            .iter()
+            .map(|&it| Some(Stamp::Number(i128::from(it) * BILLION)))
+            .collect();
+        for (row, stamp) in self.stamps.drain(..) {
+            stamps[row] = Some(stamp);
+        }
+        let expected =
+            "times in one notation that span at most 500 years, or a few hours without a date";
+        self.convert(history, field, &stamps, true)
+            .then_some(())
+            .ok_or_else(|| wrong(expected))
+    }
+
     /// Converts the times of the ops since the last call. If they cannot be read and the order
     /// depends on them, the history has no real time.
     pub(super) fn apply(&mut self, history: &mut History, is_whole: bool) {
@@ -190,7 +290,7 @@ impl Clock {
         let may_have_clock = || {
             let is_grouped = || order::may_be_grouped(history);
             let mut fields = history.ignored_fields().peekable();
-            fields.peek().is_some() && (fields.any(|it| of_field(it).is_some()) || is_grouped())
+            fields.peek().is_some() && (fields.any(may_be_time) || is_grouped())
         };
         if (count == 0 && self.unit.is_none()) || (count == history.len() && !may_have_clock()) {
             return;
@@ -221,8 +321,12 @@ impl Clock {
                 others.push((field, column));
             }
         }
-        let doubt = doubt.or_else(|| doubt_of_spans(history, &others));
-        if let Some(doubt) = doubt.filter(|_| order::may_be_grouped(history)) {
+        // Clients that write their lines late leave no other trace than their times.
+        let is_grouped = order::may_be_grouped(history);
+        let are_clocks =
+            is_grouped || others.len() > 1 || others.iter().any(|it| it.1.advances(history));
+        let of_spans = || doubt_of_spans(history, &others).filter(|_| are_clocks);
+        if let Some(doubt) = doubt.filter(|_| is_grouped).or_else(of_spans) {
             history.doubt_order(doubt);
         }
     }
@@ -236,7 +340,10 @@ impl Clock {
         is_whole: bool,
     ) -> bool {
         let known = || stamps.iter().flatten().copied();
-        let mut stated = of_field(field).and_then(|(_, unit)| unit);
+        let mut stated = of_field(field).map_or(unit_of_name(field), |(_, unit)| unit);
+        let Ok(first_of_day) = first_of_day(known()) else {
+            return false;
+        };
         let unit = match (known().min(), known().max()) {
             (Some(Stamp::Number(first)), Some(Stamp::Number(last))) => {
                 let has_fraction = |it| matches!(it, Stamp::Number(it) if it % BILLION != 0);
@@ -248,14 +355,19 @@ impl Clock {
                 let evident = unit_of_dates(first / BILLION, last / BILLION);
                 stated.or(self.unit).or(evident).unwrap_or(usual)
             }
-            (Some(Stamp::Nanoseconds(_)), _) => *stated.insert(1),
+            (Some(Stamp::Nanoseconds(_)), Some(Stamp::Nanoseconds(_)))
+            | (Some(Stamp::OfDay(_)), _) => *stated.insert(1),
             _ => return false,
         };
         let nanoseconds = |stamp| match stamp {
             Stamp::Number(billionths) => billionths.saturating_mul(unit) / BILLION,
-            Stamp::Nanoseconds(count) => count,
+            Stamp::OfDay(count) if Some(count) < first_of_day => count + DAY_NS,
+            Stamp::Nanoseconds(count) | Stamp::OfDay(count) => count,
         };
-        let origin = known().min().filter(|_| is_whole).map_or(0, nanoseconds);
+        let origin = first_of_day
+            .or(known().min().map(nanoseconds))
+            .filter(|_| is_whole)
+            .unwrap_or(0);
         // An event of the nemesis without a time has that of the op before it.
         let mut last = 0;
         let times = stamps.iter().map(|stamp| {
@@ -290,7 +402,7 @@ fn doubt_of_spans(history: &History, columns: &[(String, Column)]) -> Option<Str
     (!times.is_sorted()).then(|| {
         format!(
             "the times in {} contradict the order of the ops: give each op its own time in the \
-             field \"time\", or remove them",
+             field \"time\", name them with --field, or remove them",
             names.join(" and ")
         )
     })
@@ -335,7 +447,7 @@ impl Column {
     fn doubt(&self, history: &History, field: &str) -> Option<String> {
         let known = || self.stamps.iter().flatten();
         let has_one_notation = known().all(|it| matches!(it, Stamp::Number(_)))
-            || known().all(|it| matches!(it, Stamp::Nanoseconds(_)));
+            || !known().any(|it| matches!(it, Stamp::Number(_)));
         let is_unreadable_time = self.unreadable.is_some() && has_word(field, TIME_WORDS);
         if of_field(field).is_none() && !is_unreadable_time {
             let is_clock = self.is_complete()
@@ -358,7 +470,7 @@ impl Column {
             (None, None) if !self.varies() => "is the same in all ops".to_owned(),
             _ if known().is_sorted() => return None,
             (None, Some(row)) => format!("is missing from op {}", history.index(row)),
-            (None, None) => "spans more than 500 years".to_owned(),
+            (None, None) => "spans more than 500 years, or many hours without a date".to_owned(),
         };
         Some(format!(
             "the file seems to group its ops by client, and the field {field:?} {problem}"

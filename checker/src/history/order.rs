@@ -2,21 +2,27 @@
 //!
 //! If the indexes are unique, they give the order, unless the times contradict them.
 //!
-//! Otherwise the order of the file is used, regardless of times: a clock may have been set back.
-//! There are two exceptions, whose ops are sorted by time. In a concatenation of several clients'
-//! files, wherever time goes back, new processes take over and the earlier ones never reappear. In a
-//! log of whole operations, each completion follows its invocation, and time goes back only between
-//! processes. A file that lists client after client is also sorted if one client's last time is the next one's
-//! first, because their operations may have overlapped.
+//! Otherwise two kinds of files are sorted by time. In a concatenation of several clients' files, wherever time
+//! goes back, new processes take over and the earlier ones never reappear. In a log of whole operations, each
+//! completion follows its invocation, and time goes back only between processes. A file that lists client
+//! after client is also sorted if one client's last time is the next one's first, because their operations may
+//! have overlapped.
+//!
+//! Any other file keeps its order. If its times give another one, clients may have written their lines late, or
+//! their clocks may differ. That is a [`Doubt`], and so is the order of ops that have the same time.
 
 use hashbrown::{HashMap, HashSet};
 
-use super::columns::{History, Row, TimeUnit};
+use super::columns::{Doubt, History, Row, TimeUnit};
 use super::op::{Process, Type};
-use crate::sort::Sort;
+use crate::sort::{Sort, positions_by_time};
 
 /// The history in the order in which its ops happened.
 pub(super) fn in_order(mut history: History) -> History {
+    history.restore_doubts();
+    if history.timing.is_sorted || history.has_doubt(Doubt::Ties) {
+        return history;
+    }
     if let Some(rows) = order_of_indexes(&history) {
         return reordered(
             &history,
@@ -28,11 +34,18 @@ pub(super) fn in_order(mut history: History) -> History {
         return history;
     }
     if history.time_column().is_sorted() {
-        return if has_tie_between_clients(&history) {
-            sorted_by_time(history)
-        } else {
-            history
-        };
+        if has_tie_between_clients(&history) {
+            return sorted_by_time(history);
+        }
+        let (times, timing) = (history.time_column(), &history.timing);
+        if timing.unit != TimeUnit::Assumed
+            && !timing.has_indexes
+            && times.first() != times.last()
+            && has_ties(&history)
+        {
+            history.doubt(Doubt::Ties);
+        }
+        return history;
     }
     let restart = (1..history.len()).find(|&row| {
         let [before, after] =
@@ -47,6 +60,9 @@ pub(super) fn in_order(mut history: History) -> History {
         if has_clients_in_turn(&history) && goes_back_between_clients(&history) {
             let why = "the file groups its ops by client, and time runs backwards within one";
             history.doubt_order(why.to_owned());
+        }
+        if !client_rows(&history).is_sorted_by_key(|op| op.time) && !is_clock_set_back(&history) {
+            history.doubt(Doubt::Order);
         }
         return history;
     }
@@ -65,25 +81,110 @@ fn has_tie_between_clients(history: &History) -> bool {
         && neighbours(history).any(is_tie)
 }
 
+/// True if some operation ends before it begins. The times then say nothing about the order.
+fn is_clock_set_back(history: &History) -> bool {
+    let (times, calls) = (history.time_column(), history.calls().unwrap_or_default());
+    calls.iter().any(|it| {
+        it.completion()
+            .is_some_and(|end| times[end] < times[it.invoke as usize])
+    })
+}
+
+fn has_ties(history: &History) -> bool {
+    history.time_column().windows(2).any(|it| it[0] == it[1])
+}
+
 fn sorted_by_time(mut history: History) -> History {
-    let times = history.time_column();
-    let mut order: Vec<usize> = (0..history.len()).collect();
-    order.order_by(|&row| times[row]);
-    // Of ops with the same time, invocations come first: their operations may have overlapped.
-    let mut rows: Vec<usize> = Vec::with_capacity(order.len());
-    for same_time in order.chunk_by(|a, b| times[*a] == times[*b]) {
-        let mut seen = HashSet::new();
-        let is_first_invocation = |row: &usize| {
-            let is_first = seen.insert(history.process_column()[*row]);
-            is_first && history.row(*row).type_ == Type::Invoke
-        };
-        let (first, rest): (Vec<usize>, Vec<usize>) =
-            same_time.iter().copied().partition(is_first_invocation);
-        rows.extend(first.into_iter().chain(rest));
+    sort_by_time(&mut history, false);
+    history.note("the file groups its ops by client or by operation: sorted them by time".into());
+    history
+}
+
+/// Sorts the ops by time. Of those with the same time, each process keeps its order, and as many operations
+/// as possible overlap.
+pub(crate) fn sort_by_time(history: &mut History, renumber: bool) {
+    let (times, processes) = (history.time_column(), history.process_column());
+    let (mut rows, mut has_ties) = (positions_by_time(times), false);
+    let mut invocations: HashMap<u32, (bool, u32)> = HashMap::new();
+    for tied in rows
+        .chunk_by_mut(|a, b| times[*a as usize] == times[*b as usize])
+        .filter(|it| it.len() > 1)
+    {
+        has_ties = true;
+        // For each process: whether an op of it has been placed, and the invocations that are left.
+        invocations.clear();
+        for &row in &*tied {
+            invocations.entry(processes[row as usize]).or_default().1 +=
+                u32::from(begins(history, row));
+        }
+        tied.order_by_number(|&row| {
+            let (is_placed, left) = invocations.entry(processes[row as usize]).or_default();
+            let is_first = !std::mem::replace(is_placed, true);
+            if begins(history, row) {
+                *left -= 1;
+                u32::from(!is_first)
+            } else {
+                1 + u32::from(*left == 0)
+            }
+        });
     }
+    *history = if renumber {
+        history.renumbered(&rows)
+    } else {
+        history.selected(&rows)
+    };
     history.timing.is_sorted = true;
-    let note = "the file groups its ops by client or by operation: sorted them by time";
-    reordered(&history, rows, note)
+    if has_ties {
+        history.doubt(Doubt::Ties);
+    }
+}
+
+fn begins(history: &History, row: u32) -> bool {
+    history.row(row as usize).type_ == Type::Invoke
+}
+
+/// A history that allows whatever some order of the ops with the same time allows. None if this one does.
+///
+/// If two processes each end an operation and begin the next at one time, no order lets all overlap. The
+/// later operations then go to new processes, which loses the order within these two.
+pub(crate) fn with_all_overlaps(history: &History) -> Option<History> {
+    let mut sorted = history.clone();
+    sort_by_time(&mut sorted, false);
+    let (times, processes) = (
+        sorted.time_column().to_vec(),
+        sorted.process_column().to_vec(),
+    );
+    let used: HashSet<u32> = processes.iter().copied().collect();
+    let mut unused = (0..Process::NEMESIS).filter(|it| !used.contains(it));
+    let mut rows: Vec<u32> = (0..sorted.len() as u32)
+        .filter(|&it| processes[it as usize] != Process::NEMESIS)
+        .collect();
+    let mut renamed: HashMap<u32, u32> = HashMap::new();
+    for tied in rows.chunk_by_mut(|a, b| times[*a as usize] == times[*b as usize]) {
+        let first_end = tied
+            .iter()
+            .position(|&it| !begins(&sorted, it))
+            .unwrap_or(tied.len());
+        let mut late = tied[first_end..]
+            .iter()
+            .filter(|&&it| begins(&sorted, it))
+            .map(|&it| processes[it as usize]);
+        let is_open = late.next().is_some_and(|first| late.any(|it| it != first));
+        for (at, &row) in tied.iter().enumerate() {
+            let process = processes[row as usize];
+            if is_open && at > first_end && begins(&sorted, row) {
+                renamed.insert(process, unused.next()?);
+            }
+            sorted.set_process(
+                row as usize,
+                renamed.get(&process).copied().unwrap_or(process),
+            );
+        }
+        if is_open {
+            tied.order_by_number(|&row| u32::from(!begins(&sorted, row)));
+        }
+    }
+    (!renamed.is_empty() || processes != history.process_column()).then(|| sorted.selected(&rows))
 }
 
 /// True if only times could show that the operations of several clients overlapped.

@@ -77,6 +77,18 @@ impl Values {
         ValueId::of_small(integer).unwrap_or_else(|| self.canonical(integer.to_string().as_bytes()))
     }
 
+    /// The id of a string.
+    pub(super) fn string(&mut self, text: &str) -> ValueId {
+        let mut json = [b'"'; 64];
+        if text.len() + 2 > json.len()
+            || text.bytes().any(|it| matches!(it, 0..0x20 | b'"' | b'\\'))
+        {
+            return self.intern(&text.into());
+        }
+        json[1..=text.len()].copy_from_slice(text.as_bytes());
+        self.canonical(&json[..text.len() + 2])
+    }
+
     /// The id of any value.
     pub fn intern(&mut self, value: &Value) -> ValueId {
         match value {

@@ -19,7 +19,7 @@ use std::time::Instant;
 
 use serde_json::{Map, Value};
 
-use crate::history::{History, Process, ReadError, ReadOptions, Type, read_parts};
+use crate::history::{History, Mapping, Process, ReadError, ReadOptions, Type};
 use crate::model::Model;
 use crate::model::options::Options;
 use crate::models::AUTOMATIC;
@@ -69,12 +69,16 @@ impl Task<'_> {
         }
     }
 
-    fn check(&self, history: &History, deadline: Option<Instant>) -> Report {
+    /// Checks a history in memory. A deadline replaces the time budget.
+    pub fn check(&self, history: &History, deadline: Option<Instant>) -> Report {
         let mut options = self.options.clone();
         if let Some(deadline) = deadline {
             options.budget.time = deadline.saturating_duration_since(Instant::now());
         }
-        crate::check(history, &options)
+        match self.processes {
+            None => crate::check(history, &options),
+            Some(_) => crate::check(&history.filtered(|op| self.selects(op.process)), &options),
+        }
     }
 }
 
@@ -98,13 +102,31 @@ impl Task<'_> {
 /// # Ok::<(), ordeal_checker::history::ReadError>(())
 /// ```
 pub fn check_source(source: Source<'_>, tasks: &[Task<'_>]) -> Result<Vec<Report>, ReadError> {
-    crate::panics::catch(|| read_and_check(source, tasks)).unwrap_or_else(|why| {
+    check_mapped(source, &Mapping::default(), tasks)
+}
+
+/// Like [`check_source`], for a file whose fields are not all recognised by their names.
+///
+/// # Errors
+/// Those of [`check_source`].
+pub fn check_mapped(
+    source: Source<'_>,
+    mapping: &Mapping,
+    tasks: &[Task<'_>],
+) -> Result<Vec<Report>, ReadError> {
+    let mut mapping = mapping.clone();
+    mapping.rename_functions(source.renames);
+    crate::panics::catch(|| read_and_check(source, &mapping, tasks)).unwrap_or_else(|why| {
         let unknown = |task: &Task| Report::unknown(task.options.model.name, &why);
         Ok(tasks.iter().map(unknown).collect())
     })
 }
 
-fn read_and_check(source: Source<'_>, tasks: &[Task<'_>]) -> Result<Vec<Report>, ReadError> {
+fn read_and_check(
+    source: Source<'_>,
+    mapping: &Mapping,
+    tasks: &[Task<'_>],
+) -> Result<Vec<Report>, ReadError> {
     let started = Instant::now();
     crate::budget::start_threads()?;
     let bytes_max = tasks
@@ -122,17 +144,17 @@ fn read_and_check(source: Source<'_>, tasks: &[Task<'_>]) -> Result<Vec<Report>,
     let Source {
         input,
         options,
-        renames,
         folder,
+        ..
     } = source;
     let (all, whole) = std::thread::scope(|scope| {
         let mut writer: Option<Writer<'_>> = None;
-        let whole = read_parts(input, options, bytes_max, &mut |mut part| {
+        let whole = mapping.read_parts(input, options, bytes_max, &mut |part| {
             let writer = match &mut writer {
                 Some(writer) => writer,
                 None => writer.insert(Writer::start(scope, folder, tasks.len(), bytes_max)?),
             };
-            part.rename_functions(renames);
+
             notes.extend_from_slice(part.notes());
             if needs_choice {
                 choice.get_or_insert_with(|| choice::choose(&part, needs_levels, None));
@@ -155,13 +177,11 @@ fn read_and_check(source: Source<'_>, tasks: &[Task<'_>]) -> Result<Vec<Report>,
     // An error of the writer comes first, because it also stops the reader.
     let all = all.transpose()?.unwrap_or_default();
     let deadline = options.deadline;
-    if let Some(mut history) = whole? {
-        history.rename_functions(renames);
-        let check = |task: &Task| match task.processes {
-            None => task.check(&history, deadline),
-            Some(_) => task.check(&history.filtered(|op| task.selects(op.process)), deadline),
-        };
-        return Ok(tasks.iter().map(check).collect());
+    if let Some(history) = whole? {
+        return Ok(tasks
+            .iter()
+            .map(|task| task.check(&history, deadline))
+            .collect());
     }
     notes.push("the history is large: it was checked key by key from disk".into());
     let mut reports = Vec::new();

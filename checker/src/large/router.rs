@@ -13,13 +13,13 @@ pub(super) type Route = (usize, u64);
 /// Routes each completion to the bucket of its invocation, and detects problems across buckets.
 #[derive(Default)]
 pub(super) struct Router {
-    /// For each open operation: the hash of its key, and the epoch of its invocation.
+    /// For each open operation: the hash of its key, and the time of its invocation.
     open: HashMap<Process, (u64, u64)>,
     last_index: Option<u64>,
     last_time: u64,
     /// The number of times that time went back.
     epoch: u64,
-    /// True if time went back during an operation. Otherwise files may have been concatenated.
+    /// True if time went back during an operation. Otherwise clients may have written their lines late.
     is_clock_reset: bool,
     has_keyed: bool,
     has_keyless: bool,
@@ -54,18 +54,18 @@ impl Router {
         }
         self.epoch += u64::from(std::mem::replace(&mut self.last_time, op.time) > op.time);
         if op.type_ != Type::Invoke {
-            let Some((hash, epoch)) = self.open.remove(&op.process) else {
+            let Some((hash, began)) = self.open.remove(&op.process) else {
                 complain("has no invocation");
                 return 0;
             };
-            self.is_clock_reset |= epoch != self.epoch;
+            self.is_clock_reset |= op.time < began;
             return hash;
         }
         self.has_keyless |= op.key.is_null();
         self.has_keyed |= !op.key.is_null();
         let key = (op.key.small_integer(), part.values().json_bytes(op.key));
         let hash = FixedState::default().hash_one(key);
-        if self.open.insert(op.process, (hash, self.epoch)).is_some() {
+        if self.open.insert(op.process, (hash, op.time)).is_some() {
             complain("begins while another one of its process is still open");
         }
         hash

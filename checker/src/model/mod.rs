@@ -40,6 +40,8 @@ use options::Options;
 /// assert_eq!(model.operations[0].names[0], "enqueue");
 /// # Ok::<(), String>(())
 /// ```
+// The flags are independent.
+#[allow(clippy::struct_excessive_bools)]
 #[derive(Clone, Copy)]
 #[non_exhaustive]
 pub struct Model {
@@ -64,6 +66,8 @@ pub struct Model {
     /// True if real time only determines whether the workload suits the model, so that uncertain
     /// times cannot hide a violation.
     pub(crate) tolerates_uncertain_times: bool,
+    /// True if the check depends on which operations belong to one client.
+    pub(crate) needs_clients: bool,
     /// The model that takes over if the history has any of its operations.
     pub(crate) defers_to: Option<&'static Model>,
     pub(crate) initial_hint: InitialHint,
@@ -179,6 +183,7 @@ impl Model {
         spans_keys: false,
         needs_real_time: true,
         tolerates_uncertain_times: false,
+        needs_clients: false,
         defers_to: None,
         initial_hint: InitialHint::Plain,
         answers: None,

@@ -34,6 +34,7 @@ pub const REGISTER: Model = Model {
     settings: &[Setting::Initial(ANY)],
     findings: FINDINGS,
     check: |history, options| check_keys(history, options, check_register),
+    needs_clients: true,
     ..Model::DEFAULT
 };
 
@@ -43,6 +44,7 @@ pub const SET: Model = Model {
     summary: "reads may be stale, but all nodes agree on each element in the end",
     findings: FINDINGS,
     check: |history, options| check_keys(history, options, check_set),
+    needs_clients: true,
     ..set_full::MODEL
 };
 

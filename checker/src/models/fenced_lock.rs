@@ -62,6 +62,7 @@ pub const MODEL: Model = Model {
         .plural("renewals of a lock that was gone"),
     ],
     check,
+    needs_clients: true,
     ..Model::DEFAULT
 };
 

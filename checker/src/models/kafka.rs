@@ -62,6 +62,7 @@ pub const MODEL: Model = Model {
     ],
     spans_keys: true,
     check: |history, options| check_keys(history, options, check_logs),
+    needs_clients: true,
     ..Model::DEFAULT
 };
 

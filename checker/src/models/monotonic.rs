@@ -60,6 +60,7 @@ pub const MODEL: Model = Model {
     ],
     tolerates_uncertain_times: true,
     check,
+    needs_clients: true,
     ..Model::DEFAULT
 };
 

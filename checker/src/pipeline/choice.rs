@@ -1,6 +1,6 @@
 //! Chooses the model for a history, by the names and the values of its operations.
 
-use super::conventions;
+use super::{conventions, spelling};
 use crate::history::{History, Process, Type};
 use crate::model::Model;
 use crate::model::operation::is_transaction_of;
@@ -27,6 +27,7 @@ pub(crate) fn choose(
     needs_levels: bool,
     level: Option<NamedLevel>,
 ) -> Result<Model, String> {
+    let history = &*spelling::for_any_model(history);
     if needs_levels {
         let (of_transactions, others): (Vec<&Model>, Vec<&Model>) =
             ALL.iter().partition(|it| it.has_levels());

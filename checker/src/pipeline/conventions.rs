@@ -6,7 +6,7 @@
 
 use std::borrow::Cow;
 
-use crate::history::formats::fields::is_transaction;
+use crate::history::steps::is_transaction;
 use crate::history::{Call, Extent, History, Outcome, Process, Row, Type};
 use crate::model::operation::is_read;
 use crate::model::{Model, Operation, confirmation};

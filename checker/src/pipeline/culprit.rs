@@ -1,7 +1,8 @@
 //! The operation to blame for a violation is the one that ends the shortest invalid prefix of its
 //! object's history. Until its answer, a correct system could have done all that was seen.
 //!
-//! This does not apply to cycles of transactions, nor to what only the end of a history shows.
+//! This does not apply to cycles of transactions, nor to what only the end of a history shows. The proof
+//! for a user's model ends at the first wrong answer already.
 
 use std::time::{Duration, Instant};
 

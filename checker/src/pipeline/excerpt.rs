@@ -13,7 +13,7 @@ use hashbrown::HashSet;
 use serde_json::{Value, json};
 
 use crate::glossary;
-use crate::history::formats::fields::{as_invoked, is_transaction};
+use crate::history::steps::{as_invoked, is_transaction};
 use crate::history::{History, Op, Process, Type};
 use crate::model::Model;
 use crate::report::{Report, Verdict};

@@ -7,7 +7,7 @@ use hashbrown::HashMap;
 use serde_json::Value;
 
 use crate::history::entry::entries;
-use crate::history::{History, name};
+use crate::history::{Doubt, History, name};
 use crate::model::InitialHint;
 use crate::model::operation::is_read;
 use crate::model::options::Options;
@@ -61,6 +61,12 @@ pub(super) fn suggest(history: &History, options: &Options, mut report: Report) 
         ..options.clone()
     };
     let verdict = (model.check)(history, &again).map(|report| report.verdict);
+    if history.has_doubt(Doubt::Zeros)
+        && (initial == 0 || initial == "")
+        && verdict != Ok(Verdict::Invalid)
+    {
+        return report.without_verdict(format!("the first reads return {initial}, which may stand for no value: use --initial '{initial}'"));
+    }
     let advice = match verdict {
         Ok(Verdict::Invalid) => "if this was its initial value, check again with",
         Ok(Verdict::Valid) => "the history is valid with",

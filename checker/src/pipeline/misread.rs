@@ -5,39 +5,16 @@
 
 use serde_json::Value;
 
-use crate::history::{Call, History, Op, Outcome, Process, Type, ValueId};
+use crate::history::{Call, History, Outcome, Process, Type, ValueId};
 use crate::model::confirmation::{changes, kind};
 use crate::model::{Model, Operation};
-use crate::report::{Report, Verdict};
 
-/// The reason for an unknown verdict if a part of the recording was not read, or if the violation
-/// depends on the order of ops that have the same time.
-pub(super) fn incomplete(model: &Model, history: &History, report: &Report) -> Option<String> {
-    if let Some(what) = history.unread() {
-        return Some(format!(
-            "{what} is not understood, and may change the verdict: remove it if it does not matter"
-        ));
-    }
-    let level = report.expected_level();
-    let uses_order = history.timing.is_sorted
-        && model.needs_real_time
-        && report.verdict == Verdict::Invalid
-        && level.is_none_or(|it| it != it.without_real_time());
-    let ops = uses_order.then_some(&report.counterexample)?;
-    ops.chunk_by(|a, b| a.time == b.time).find_map(|ops| {
-        ops.iter().enumerate().find_map(|(at, ended)| {
-            let is_tied = |it: &&Op| it.type_ == Type::Invoke && it.process != ended.process;
-            let began = ops[at..]
-                .iter()
-                .find(is_tied)
-                .filter(|_| ended.type_ != Type::Invoke)?;
-            Some(format!(
-                "the history is invalid if op {} came before op {}, but they have the same time: \
-                 record times with a finer clock",
-                ended.index, began.index
-            ))
-        })
-    })
+/// The reason for an unknown verdict if a part of the recording was not read.
+pub(super) fn incomplete(history: &History) -> Option<String> {
+    let what = history.unread()?;
+    Some(format!(
+        "{what} is not understood, and may change the verdict: remove it if it does not matter"
+    ))
 }
 
 /// The reason for an unknown verdict if no write has a value.

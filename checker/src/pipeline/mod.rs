@@ -10,21 +10,24 @@
 //! 5. [`initial`] suggests an initial value that would explain a violation.
 //! 6. An [`excerpt`] is checked again for the anomalies that it can prove.
 //! 7. [`blame`] names the [`culprit`] of a violation.
-//! 8. If the recorded times are uncertain, [`narrowing`] repeats all this with shorter intervals.
+//! 8. [`doubts`] repeats all this for each other way in which the file can be read.
+//! 9. If the recorded times are uncertain, [`narrowing`] repeats all this with shorter intervals.
 //!
-//! Before them, [`choice`] picks a model if none was named.
+//! Before them, [`choice`] picks a model if none was named, and [`spelling`] gives operations its names.
 
 mod answers;
 mod booleans;
 pub(crate) mod choice;
 mod conventions;
 mod culprit;
+mod doubts;
 pub(crate) mod evidence;
 mod excerpt;
 mod initial;
 mod key_field;
 mod misread;
 pub(crate) mod narrowing;
+mod spelling;
 
 use std::time::Instant;
 
@@ -41,6 +44,15 @@ use evidence::Evidence;
 
 /// Checks a history with its times as recorded.
 fn check(history: &History, options: &Options) -> Report {
+    doubts::check(
+        &spelling::apply(&options.model, history),
+        options,
+        check_reading,
+    )
+}
+
+/// Checks one reading of a history.
+fn check_reading(history: &History, options: &Options) -> Report {
     let mut report = match options.model.custom {
         Some(_) => check_custom(history, options),
         None => check_built_in(history, options),
@@ -53,7 +65,7 @@ fn check(history: &History, options: &Options) -> Report {
     {
         blame::add(&mut report);
     }
-    match misread::incomplete(&options.model, history, &report) {
+    match misread::incomplete(history) {
         Some(reason) => {
             let figures = report.figures;
             Report {
@@ -96,21 +108,19 @@ fn check_built_in(history: &History, options: &Options) -> Report {
 /// Checks a history against a custom model. Most steps do not apply, because only the model knows
 /// what its operations mean.
 fn check_custom(history: &History, options: &Options) -> Report {
-    let (model, started) = (options.model, Instant::now());
+    let model = options.model;
     let (history, _) = conventions::apply(&model, history);
     let options = Options {
         by_key: options.by_key && !model.spans_keys,
         ..options.clone()
     };
     let report = if history.is_without_real_time() {
-        check_without_real_time(&history, options.clone())
+        check_without_real_time(&history, options)
     } else {
         (model.check)(&history, &options)
     };
     let mut report = report.unwrap_or_else(|reason| Report::unknown(model.name, reason));
-    if report.anomalies.is_empty() {
-        culprit::find(&history, &options.remaining_since(started), &mut report);
-    }
+
     if history.extent == Extent::Whole {
         let mut evidence = Evidence::default();
         evidence.add(&model, &history, &Value::Null);

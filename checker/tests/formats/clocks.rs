@@ -266,10 +266,15 @@ fn a_violation_does_not_rest_on_the_order_of_equal_times() {
     let notation: Notation = ("time_ms", |ms| json!(ms));
     let mut records = stale_read(notation, [30, 60]);
     records.extend(stale_read(notation, [60, 70]).split_off(4));
-    assert_misread(
-        &check_text(&texts(&records)[0]),
-        &["they have the same time"],
+    assert_eq!(check_text(&texts(&records)[0]).verdict, Verdict::Valid);
+    // The writer also goes on at 60, so that no order of the ops lets all overlap.
+    let mut both = records.clone();
+    let read = [(Type::Invoke, None, 60), (Type::Ok, Some(2), 70)];
+    both.splice(
+        4..4,
+        read.map(|(type_, value, ms)| record(&Op::new(0, type_, "read", value), notation, ms)),
     );
+    assert_misread(&check_text(&texts(&both)[0]), &["they have the same time"]);
     records[6]["time_ms"] = json!(61);
     assert_eq!(check_text(&texts(&records)[0]).verdict, Verdict::Invalid);
 }

@@ -5,6 +5,7 @@ mod clocks;
 mod copies;
 mod etcd;
 mod fuzz;
+mod mapped;
 mod sessions;
 
 use ordeal_checker::history::{Format, History, ReadOptions, jsonl, read, write};

@@ -1,7 +1,8 @@
 //! What a history knows about its recording besides the ops: notes, unknown fields, and how far its
 //! times can be trusted.
 
-use serde_json::Value;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 use super::{History, Sparse};
 use crate::history::values::ValueId;
@@ -10,12 +11,33 @@ use crate::history::{Op, Process, Type, name};
 /// The function of the op that names a part of the recording that was not understood.
 const UNREAD: &str = "not-understood";
 
+/// The function of the op that keeps a [`Doubt`] in a copy.
+const DOUBT: &str = "in-doubt";
+
+/// Something that a recording leaves open. A verdict must hold whichever way it was meant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Doubt {
+    /// The clients are unknown, so operations have processes of their own.
+    Clients,
+    /// The ops are in the order of the file, and their times give another one.
+    Order,
+    /// Ops with the same time are in no known order.
+    Ties,
+    /// An `info` with the value `false` may also be a failure, or an answer.
+    Failures,
+    /// A read of `0` or `""` may have found no value.
+    Zeros,
+}
+
 /// How the times and the order of a history were obtained.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Timing {
     pub(crate) unit: TimeUnit,
-    /// True if the ops were sorted by time, so that those with the same time are in no known order.
+    /// True if the ops were sorted by time.
     pub(crate) is_sorted: bool,
+    /// True if the file numbers its ops, which orders those with the same time.
+    pub(crate) has_indexes: bool,
     /// Why the order of the file may not be that of real time.
     pub(crate) doubt: Option<String>,
 }
@@ -123,12 +145,13 @@ impl History {
         self.ignored_fields.extend(names);
         self.is_without_real_time |= other.is_without_real_time;
         self.restart = other.restart;
+        self.doubts.clone_from(&other.doubts);
         self.timing.clone_from(&other.timing);
         self.unread.clone_from(&other.unread);
         self
     }
 
-    /// Adds a note if time runs backwards. The order of the ops counts, not their times.
+    /// Adds a note if time runs backwards.
     pub(in crate::history) fn note_time_order(&mut self) {
         let backwards = |pair: &[u64]| pair[1] < pair[0];
         let times = self.time.windows(2).filter(|pair| backwards(pair)).count();
@@ -136,7 +159,7 @@ impl History {
             let (before, after, index) = (self.time[row], self.time[row + 1], self.index(row + 1));
             self.note(format!(
                 "time runs backwards at op {index}, from {before} to {after} ns ({times} times in \
-                 all): the order of the ops is used, not their times"
+                 all)"
             ));
         }
     }
@@ -148,6 +171,33 @@ impl History {
             self.note("only the order within each process is known".into());
             self.timing.doubt = Some(why);
         }
+    }
+
+    pub(in crate::history) fn doubt(&mut self, doubt: Doubt) {
+        if !self.has_doubt(doubt) {
+            self.doubts.push(doubt);
+        }
+    }
+
+    pub(crate) fn has_doubt(&self, doubt: Doubt) -> bool {
+        self.doubts.contains(&doubt)
+    }
+
+    /// Takes the doubts of a copy out of its ops.
+    pub(in crate::history) fn restore_doubts(&mut self) {
+        if self.functions.iter().all(|f| f != DOUBT) {
+            return;
+        }
+        let mut doubts = Vec::new();
+        *self = self.filtered(|op| {
+            let is_mark = op.f == DOUBT && op.process == Process::Nemesis;
+            let doubt = is_mark
+                .then(|| Doubt::deserialize(&op.value).ok())
+                .flatten();
+            doubts.extend(doubt);
+            doubt.is_none()
+        });
+        self.doubts.extend(doubts);
     }
 
     /// Why the history is without real time.
@@ -175,21 +225,26 @@ impl History {
         })
     }
 
-    /// An op that keeps [`History::unread`] in a copy, whatever its format.
-    pub(in crate::history) fn mark_of_unread(&self) -> Option<History> {
-        let unread = self.unread.clone()?;
+    /// Ops that keep the doubts and [`History::unread`] in a copy, whatever its format.
+    pub(in crate::history) fn marks(&self) -> Option<History> {
+        let doubts = self.doubts.iter().map(|it| (DOUBT, json!(it)));
+        let marks = self
+            .unread
+            .iter()
+            .map(|it| (UNREAD, json!(it)))
+            .chain(doubts);
         let last = self.len().checked_sub(1).map(|row| self.op(row));
         let (index, time) = last.map_or((0, 0), |it| (it.index.saturating_add(1), it.time));
-        let op = Op {
-            index,
+        let op = |((f, value), number)| Op {
+            index: index.saturating_add(number),
             time,
             process: Process::Nemesis,
-            ..Op::new(0, Type::Info, UNREAD, unread)
+            ..Op::new(0, Type::Info, f, value)
         };
-        let mut mark = History::from_iter([op]);
+        let mut mark: History = marks.zip(0..).map(op).collect();
         mark.is_without_real_time = self.is_without_real_time;
         mark.timing.clone_from(&self.timing);
-        Some(mark)
+        (!mark.is_empty()).then_some(mark)
     }
 
     /// The unknown fields of an op that a copy keeps: all but those that would clash with its numbers or

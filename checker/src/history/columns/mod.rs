@@ -9,8 +9,8 @@ use serde_json::Value;
 use super::error::Unexpected;
 use super::op::{Op, Process, Type};
 use super::values::{ValueId, Values, name};
-pub(crate) use metadata::TimeUnit;
 use metadata::Timing;
+pub(crate) use metadata::{Doubt, TimeUnit};
 
 /// A column in which most rows are empty.
 #[derive(Clone, Debug, Default)]
@@ -98,6 +98,7 @@ pub struct History {
     restart: Option<(usize, u64)>,
     pub(crate) extent: Extent,
     pub(crate) timing: Timing,
+    doubts: Vec<Doubt>,
     /// The first part of the recording that was not understood, and may change the verdict.
     unread: Option<String>,
     /// A by-product of pairing the ops: see [`History::may_answer`].
@@ -162,8 +163,7 @@ impl History {
 
     /// Appends an op. Fails if the history would have too many names of operations.
     pub(super) fn try_push(&mut self, op: &Op) -> Result<(), Unexpected> {
-        let too_many = || Unexpected::new(TOO_MANY_FUNCTIONS, format!("{:?}", op.f));
-        let f = self.function(&op.f).ok_or_else(too_many)?;
+        let f = self.try_function(&op.f)?;
         let key = self.values.intern(&op.key);
         let value = self.values.intern(&op.value);
         let row = self.push_row(op.time, op.process.raw(), op.type_, f, key, value);
@@ -232,6 +232,20 @@ impl History {
     pub(crate) fn set_value(&mut self, row: usize, value: ValueId) {
         self.answering.take();
         self.value[row] = value;
+    }
+
+    pub(crate) fn set_type(&mut self, row: usize, type_: Type) {
+        self.answering.take();
+        self.tag[row] = self.tag[row] & !3 | type_ as u16;
+    }
+
+    pub(super) fn set_process(&mut self, row: usize, process: u32) {
+        self.answering.take();
+        self.process[row] = process;
+    }
+
+    pub(super) fn set_time(&mut self, row: usize, time: u64) {
+        self.time[row] = time;
     }
 
     pub(crate) fn rename_function(&mut self, number: usize, name: &str) {
@@ -303,6 +317,11 @@ impl History {
         }
         self.functions.push(name.to_owned());
         Some(self.functions.len() as u16 - 1)
+    }
+
+    pub(super) fn try_function(&mut self, name: &str) -> Result<u16, Unexpected> {
+        self.function(name)
+            .ok_or_else(|| Unexpected::new(TOO_MANY_FUNCTIONS, format!("{name:?}")))
     }
 
     /// The number of a row's function.

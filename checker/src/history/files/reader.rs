@@ -10,10 +10,10 @@ use serde_json::Value;
 use super::segments::{self, Segment};
 use crate::budget::Limits;
 use crate::history::formats::{
-    bincode, blocks, cobra, edn, etcd, fields, jepsen, json, jsonl_pieces, polysi, text, tuples,
+    bincode, blocks, cobra, edn, etcd, jepsen, json, jsonl_pieces, polysi, table, text, tuples,
 };
 use crate::history::order::in_order;
-use crate::history::{History, Op, Process, ReadError, Type};
+use crate::history::{History, Mapping, Op, Process, ReadError, Type, steps};
 
 /// The format of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -116,7 +116,7 @@ impl<R: Read> Read for Limited<R> {
     }
 }
 
-/// Reads a history in any format, and decompresses gzip and zstd.
+/// Reads a history in any [`Format`] or as CSV, and decompresses gzip and zstd.
 ///
 /// # Errors
 /// If the input cannot be read, is not a history, or exceeds a limit of the options.
@@ -130,9 +130,8 @@ impl<R: Read> Read for Limited<R> {
 /// assert_eq!(history.op(1).value, 3);
 /// # Ok::<(), ordeal_checker::history::ReadError>(())
 /// ```
-pub fn read(mut input: impl Read, options: ReadOptions) -> Result<History, ReadError> {
-    let whole = read_parts(&mut input, options, usize::MAX, &mut |_| Ok(()))?;
-    Ok(whole.expect("there is no limit"))
+pub fn read(input: impl Read, options: ReadOptions) -> Result<History, ReadError> {
+    Mapping::default().read(input, options)
 }
 
 /// Like [`read`], but if JSONL or blocks take more than `bytes_max` of memory, passes the ops to
@@ -143,6 +142,48 @@ pub fn read(mut input: impl Read, options: ReadOptions) -> Result<History, ReadE
 pub fn read_parts(
     input: &mut dyn Read,
     options: ReadOptions,
+    bytes_max: usize,
+    each: &mut dyn FnMut(History) -> io::Result<()>,
+) -> Result<Option<History>, ReadError> {
+    Mapping::default().read_parts(input, options, bytes_max, each)
+}
+
+impl Mapping {
+    /// Like [`read`], with these fields and names.
+    ///
+    /// # Errors
+    /// Those of [`read`].
+    pub fn read(&self, mut input: impl Read, options: ReadOptions) -> Result<History, ReadError> {
+        let whole = self.read_parts(&mut input, options, usize::MAX, &mut |_| Ok(()))?;
+        Ok(whole.expect("there is no limit"))
+    }
+
+    /// Like [`read_parts`], with these fields and names. Only a file with Ordeal's own fields is split.
+    ///
+    /// # Errors
+    /// Those of [`read_parts`].
+    pub fn read_parts(
+        &self,
+        input: &mut dyn Read,
+        options: ReadOptions,
+        bytes_max: usize,
+        each: &mut dyn FnMut(History) -> io::Result<()>,
+    ) -> Result<Option<History>, ReadError> {
+        let renamed = |mut history: History| {
+            history.rename_functions(&self.renames);
+            history
+        };
+        let whole = unpack_and_parse(input, options, self, bytes_max, &mut |part| {
+            each(renamed(part))
+        })?;
+        Ok(whole.map(renamed))
+    }
+}
+
+fn unpack_and_parse(
+    input: &mut dyn Read,
+    options: ReadOptions,
+    mapping: &Mapping,
     bytes_max: usize,
     each: &mut dyn FnMut(History) -> io::Result<()>,
 ) -> Result<Option<History>, ReadError> {
@@ -159,7 +200,7 @@ pub fn read_parts(
         Box::new(input)
     };
     let input = BufReader::with_capacity(BUFFER_BYTES, Limited { input, limits });
-    let read = parse_unpacked(Box::new(input), options, limits, bytes_max, each);
+    let read = parse_unpacked(Box::new(input), options, mapping, limits, bytes_max, each);
     read.map_err(|error| match error {
         ReadError::Io(error) => error.downcast().unwrap_or_else(ReadError::Io),
         other => other,
@@ -169,6 +210,7 @@ pub fn read_parts(
 fn parse_unpacked(
     mut input: Box<dyn BufRead + '_>,
     options: ReadOptions,
+    mapping: &Mapping,
     limits: Limits,
     bytes_max: usize,
     each: &mut dyn FnMut(History) -> io::Result<()>,
@@ -180,7 +222,14 @@ fn parse_unpacked(
     } else if cobra::is_start(start) {
         cobra::read(&mut input).map(Some)
     } else {
-        parse(&mut decoded(input)?, options, limits, bytes_max, each)
+        parse(
+            &mut decoded(input)?,
+            options,
+            mapping,
+            limits,
+            bytes_max,
+            each,
+        )
     }
 }
 
@@ -224,6 +273,7 @@ fn decoded<'a>(mut input: Box<dyn BufRead + 'a>) -> Result<Box<dyn BufRead + 'a>
 fn parse(
     input: &mut dyn BufRead,
     mut options: ReadOptions,
+    mapping: &Mapping,
     limits: Limits,
     bytes_max: usize,
     each: &mut dyn FnMut(History) -> io::Result<()>,
@@ -231,18 +281,36 @@ fn parse(
     /// Parts after the first are small, to fit the processor's cache.
     const PART_BYTES: usize = 1 << 20;
     let format = options.format.unwrap_or(Format::detect(input.fill_buf()?));
+    let may_be_table = format == Format::Text && options.format.is_none();
+    let start = input.fill_buf()?;
+    let delimiter = may_be_table
+        .then(|| table::delimiter(start, mapping))
+        .flatten();
+    let has_fields =
+        delimiter.is_some() || !matches!(format, Format::Text | Format::PolySi | Format::Blocks);
+    if mapping.has_fields() && !has_fields {
+        return Err(ReadError::at(
+            &[],
+            0,
+            "JSON, EDN or a header of CSV with the fields of --field",
+            "none",
+        ));
+    }
     let mut history = match format {
-        Format::Edn => edn::read(&whole(input)?, limits)?,
-        Format::Json => json::read(&whole(input)?, limits)?,
+        Format::Edn => edn::read(&whole(input)?, limits, mapping)?,
+        Format::Json => json::read(&whole(input)?, limits, mapping)?,
         Format::PolySi => polysi::read(input)?,
-        Format::Text => text::read(&whole(input)?, limits)?,
-        Format::Jepsen => jepsen::read(&whole(input)?, limits)?,
+        Format::Text => match delimiter {
+            Some(delimiter) => table::read(input, delimiter, mapping)?,
+            None => text::read(&whole(input)?, limits)?,
+        },
+        Format::Jepsen => jepsen::read(&whole(input)?, limits, mapping)?,
         Format::Jsonl | Format::Blocks => History::new(),
     };
     if format == Format::Blocks {
         input.skip_until(b'\n')?;
     }
-    let mut lines = jsonl_pieces::Pieces::default();
+    let mut lines = jsonl_pieces::Pieces::new(mapping);
     let (mut has_more, mut is_split) = (matches!(format, Format::Jsonl | Format::Blocks), false);
     while has_more {
         limits.check()?;
@@ -250,7 +318,7 @@ fn parse(
             Format::Blocks => blocks::read(input, &mut history)?,
             _ => lines.advance(input, &mut history)?,
         };
-        is_split |= history.memory_bytes() > bytes_max;
+        is_split |= history.memory_bytes() > bytes_max && !lines.are_mapped();
         let is_full = is_split && (!has_more || history.memory_bytes() > PART_BYTES.min(bytes_max));
         if format == Format::Jsonl && (is_full || !has_more) {
             lines.finish_part(&mut history, !is_split)?;
@@ -307,8 +375,8 @@ fn with_invocations(history: History) -> History {
     for completion in history.ops() {
         let invocation = Op {
             type_: Type::Invoke,
-            value: if fields::is_transaction(&completion.value) {
-                fields::as_invoked(&completion.value)
+            value: if steps::is_transaction(&completion.value) {
+                steps::as_invoked(&completion.value)
             } else {
                 Value::Null
             },
@@ -408,7 +476,11 @@ mod tests {
         let edn = "{:process 0, :type :invoke, :f :read}\n".repeat(5000);
         let lines = "0 :invoke :read nil\n".repeat(5000);
         let late = |read: Result<History, ReadError>| matches!(read, Err(ReadError::OutOfTime));
-        assert!(late(edn::read(edn.as_bytes(), limits())));
+        assert!(late(edn::read(
+            edn.as_bytes(),
+            limits(),
+            &Mapping::default()
+        )));
         assert!(late(text::read(lines.as_bytes(), limits())));
         let deadline = Some(Instant::now());
         let options = ReadOptions {

@@ -102,7 +102,7 @@ fn write_part(
             ));
         }
     }
-    if let Some(mark) = part.mark_of_unread() {
+    if let Some(mark) = part.marks() {
         write_part(&mark, &mut output, format, false)?;
     }
     output.flush()

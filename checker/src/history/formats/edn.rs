@@ -6,19 +6,19 @@ use serde_json::{Map, Value};
 
 use super::fields::{Names, Records};
 use crate::budget::Limits;
-use crate::history::{History, Process, ReadError, Type, name};
+use crate::history::{History, Mapping, Process, ReadError, Type, name};
 use crate::sort::Sort;
 
 /// The maximum depth of a form, so that it can be written as JSONL and read again.
 pub(super) const DEPTH_MAX: u32 = 126;
 
-pub(crate) fn read(text: &[u8], limits: Limits) -> Result<History, ReadError> {
+pub(crate) fn read(text: &[u8], limits: Limits, mapping: &Mapping) -> Result<History, ReadError> {
     let mut parser = Parser {
         text,
         at: 0,
         limits,
     };
-    let (mut history, mut records) = (History::new(), Records::default());
+    let (mut history, mut records) = (History::new(), Records::new(mapping));
     while parser.skip_blanks(0)? {
         let from = parser.at;
         let many = matches!(parser.text[parser.at], b'[' | b'(');

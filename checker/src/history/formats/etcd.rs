@@ -96,7 +96,7 @@ fn visible_entries(folder: &Path) -> io::Result<BTreeSet<PathBuf>> {
 }
 
 /// True for a request, a watch, or the name of a file.
-pub(super) fn is_record(object: &Value) -> bool {
+fn is_record(object: &Value) -> bool {
     let has = |field| object.get(field).is_some();
     is_request(object) || (has("Request") && !has("type")) || has(FILE)
 }
@@ -119,6 +119,20 @@ pub(super) struct Report {
 }
 
 impl Report {
+    /// True for a record of etcd. Other users of Porcupine have the same fields around other requests.
+    pub(super) fn takes(&self, object: &Value) -> bool {
+        const REQUESTS: [&str; 6] = [
+            "Range",
+            "Txn",
+            "LeaseGrant",
+            "LeaseRevoke",
+            "Defragment",
+            "Compact",
+        ];
+        let is_own = || REQUESTS.iter().any(|it| object["Input"].get(it).is_some());
+        is_record(object) && (!self.is_empty() || !is_request(object) || is_own())
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.ops.is_empty() && self.watches.is_empty() && self.file.is_null()
     }

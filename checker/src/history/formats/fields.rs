@@ -1,10 +1,13 @@
 //! Converts an EDN map or a JSON object to an op. All formats with named fields share this.
+//! A file whose first record has other fields than Jepsen's goes to the [mapping](crate::history::mapping).
 
 use hashbrown::HashMap;
 use serde_json::{Map, Value};
 
 use crate::history::clock::{self, Clock};
-use crate::history::{History, Op, Process, ReadError, Type, Unexpected};
+use crate::history::mapping::{Mapper, note_on_names};
+use crate::history::steps::is_transaction;
+use crate::history::{Doubt, History, Mapping, Op, Process, ReadError, Type, Unexpected};
 
 /// How a format writes the names of fields. Errors use the file's notation.
 #[derive(Clone, Copy)]
@@ -34,9 +37,38 @@ pub(super) struct Records {
     numbers: HashMap<String, u32>,
     /// The number of their ops in this part of the history.
     named_ops: usize,
+    mapping: Mapping,
+    mapper: Option<Box<Mapper>>,
+    /// The field that names the nodes, if it is not `node`.
+    node_field: Option<&'static str>,
 }
 
 impl Records {
+    pub(super) fn new(mapping: &Mapping) -> Self {
+        let mapper = mapping.has_fields().then(|| Box::new(Mapper::new(mapping)));
+        Records {
+            mapping: mapping.clone(),
+            mapper,
+            ..Records::default()
+        }
+    }
+
+    /// True if the records go to the mapping, which needs the whole history in memory.
+    pub(super) fn are_mapped(&self) -> bool {
+        self.mapper.is_some()
+    }
+
+    /// Decides by the first record whether all are mapped.
+    pub(super) fn look_at(&mut self, form: &Value) {
+        if self.count == 0
+            && form
+                .as_object()
+                .is_some_and(|it| self.mapping.is_needed(it))
+        {
+            self.mapper = Some(Box::new(Mapper::new(&self.mapping)));
+        }
+    }
+
     /// Adds the op of a map to a history.
     pub(super) fn push(
         &mut self,
@@ -44,11 +76,20 @@ impl Records {
         form: Value,
         names: Names,
     ) -> Result<(), Unexpected> {
+        self.look_at(&form);
         let Value::Object(mut map) = form else {
             let expected = "an op: a map of its fields";
             return Err(Unexpected::new(expected, "another value"));
         };
+        if let Some(mapper) = &mut self.mapper {
+            self.count += 1;
+            return mapper.push_object(history, &map);
+        }
+        history.timing.has_indexes |= self.count == 0 && map.contains_key("index");
         let mut op = self.op(&mut map, history, names)?;
+        if op.node.is_none() && !map.is_empty() {
+            op.node = self.other_node(&map, history);
+        }
         match take_number(&mut map, "time") {
             Some(time) => op.time = time,
             None => self.clock.add_untimed(history.len()),
@@ -56,6 +97,19 @@ impl Records {
         keep_unknown(history, &map, op.process != Process::Nemesis);
         self.count += 1;
         history.try_push(&op)
+    }
+
+    /// The node in a field with another usual name.
+    fn other_node(&mut self, map: &Map<String, Value>, history: &mut History) -> Option<String> {
+        let is_name = |it: &&str| {
+            map.get(*it)
+                .is_some_and(|it| it.is_string() || it.is_number())
+        };
+        let field = ["replica", "server"].into_iter().find(is_name)?;
+        if self.node_field.replace(field).is_none() {
+            history.note(format!("the field {field:?} was taken as the node"));
+        }
+        Some(crate::history::name(map[field].clone()))
     }
 
     /// Completes a whole history.
@@ -69,7 +123,9 @@ impl Records {
         history: &mut History,
         is_whole: bool,
     ) -> Result<(), ReadError> {
-        const SHOWN_MAX: usize = 20;
+        if let Some(mapper) = self.mapper.take() {
+            return mapper.finish(history).map_err(|it| it.on_line(1, 1));
+        }
         self.clock.apply(history, is_whole);
         if self.numbers.is_empty() {
             return Ok(());
@@ -80,17 +136,7 @@ impl Records {
             return Err(Unexpected::new(expected, "both in this file").on_line(1, 1));
         }
         if is_whole {
-            let mut names: Vec<_> = self.numbers.iter().map(|(name, at)| (at, name)).collect();
-            names.sort_unstable();
-            let shown = names.iter().take(SHOWN_MAX);
-            let shown: Vec<String> = shown
-                .map(|(at, name)| format!("{at} is {name:?}"))
-                .collect();
-            let more = if names.len() > SHOWN_MAX { ", …" } else { "" };
-            history.note(format!(
-                "processes are numbered as they appear: {}{more}",
-                shown.join(", ")
-            ));
+            history.note(note_on_names(&self.numbers));
         }
         Ok(())
     }
@@ -114,7 +160,7 @@ impl Records {
     fn op(
         &mut self,
         map: &mut Map<String, Value>,
-        history: &History,
+        history: &mut History,
         names: Names,
     ) -> Result<Op, Unexpected> {
         let row = self.count;
@@ -139,9 +185,12 @@ impl Records {
                 Some(last) if last.type_ == Type::Invoke && type_ != Type::Invoke => last.process,
                 Some(last) if last.type_ == Type::Invoke => {
                     let expected = format!("{} on overlapping operations", name("process"));
-                    return Err(Unexpected::new(expected, "none"));
+                    return Err(Unexpected::new(expected, "none; use --field process=NAME"));
                 }
-                _ => Process::Client(row as u32),
+                _ => {
+                    history.doubt(Doubt::Clients);
+                    Process::Client(row as u32)
+                }
             },
             process => match process.as_u64().map(u32::try_from) {
                 Some(Ok(number)) if number != Process::NEMESIS => Process::Client(number),
@@ -184,11 +233,7 @@ fn keep_unknown(history: &mut History, map: &Map<String, Value>, is_client: bool
         .iter()
         .filter(|it| is_client || clock::of_field(it.0).is_some())
     {
-        history.ignore_field(field, value, clock::may_be_time);
-        let inner = value.as_object().into_iter().flatten();
-        for (name, value) in inner.filter(|it| clock::may_be_time(it.0)) {
-            history.ignore_field(&format!("{field}.{name}"), value, clock::may_be_time);
-        }
+        clock::keep_field(history, field, value);
     }
 }
 
@@ -198,27 +243,4 @@ fn take_number(map: &mut Map<String, Value>, field: &str) -> Option<u64> {
     let value = map.get(field)?;
     (value.is_u64() || value.is_null() || *value == -1).then_some(())?;
     map.remove(field)?.as_u64()
-}
-
-/// True for a list of steps such as `["r", "x", null]`.
-pub(crate) fn is_transaction(value: &Value) -> bool {
-    let is_step = |step: &Value| {
-        let step = step.as_array();
-        step.is_some_and(|step| step.first().is_some_and(Value::is_string))
-    };
-    let steps = value.as_array();
-    steps.is_some_and(|steps| !steps.is_empty() && steps.iter().all(is_step))
-}
-
-/// The steps of a transaction as invoked: without the answers of its reads.
-pub(crate) fn as_invoked(steps: &Value) -> Value {
-    let mut steps = steps.clone();
-    for step in steps.as_array_mut().into_iter().flatten() {
-        if step[0] == "r"
-            && let Some(answer) = step.get_mut(2)
-        {
-            *answer = Value::Null;
-        }
-    }
-    steps
 }

@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::fields::{Names, Records};
 use super::fressian::Parser;
 use crate::budget::Limits;
-use crate::history::{History, ReadError, Unexpected};
+use crate::history::{History, Mapping, ReadError, Unexpected};
 
 const MAGIC: &[u8] = b"JEPSEN";
 
@@ -25,12 +25,12 @@ pub(crate) fn is_start(start: &[u8]) -> bool {
     start.starts_with(b"JEPSEN\0") || start.starts_with(b"\xc0")
 }
 
-pub(crate) fn read(bytes: &[u8], limits: Limits) -> Result<History, ReadError> {
+pub(crate) fn read(bytes: &[u8], limits: Limits, mapping: &Mapping) -> Result<History, ReadError> {
     let mut file = File {
         bytes,
         offsets: HashMap::new(),
         history: History::new(),
-        records: Records::default(),
+        records: Records::new(mapping),
         limits,
     };
     let ops = if bytes.starts_with(MAGIC) {

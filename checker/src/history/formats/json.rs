@@ -9,14 +9,18 @@ use super::fields::{Names, Records};
 use super::jsonl::long_integer;
 use super::{dbcop, etcd};
 use crate::budget::Limits;
-use crate::history::{History, ReadError, Unexpected};
+use crate::history::{History, Mapping, ReadError, Unexpected};
 
-pub(crate) fn read(text: &[u8], mut limits: Limits) -> Result<History, ReadError> {
+pub(crate) fn read(
+    text: &[u8],
+    mut limits: Limits,
+    mapping: &Mapping,
+) -> Result<History, ReadError> {
     if let Some(at) = long_integer(text) {
         let (expected, found) = ("integers of at most 64 bits", "a longer one");
         return Err(ReadError::at(text, at, expected, found));
     }
-    let (mut history, mut records) = (History::new(), Records::default());
+    let (mut history, mut records) = (History::new(), Records::new(mapping));
     let mut report = etcd::Report::default();
     let mut values = Deserializer::from_slice(text).into_iter::<Value>();
     loop {
@@ -45,7 +49,7 @@ pub(crate) fn read(text: &[u8], mut limits: Limits) -> Result<History, ReadError
                 }
                 error.at(text, start)
             };
-            if etcd::is_record(&object) {
+            if !records.are_mapped() && report.takes(&object) {
                 report.add(object).map_err(locate)?;
             } else if object["ordeal"] != "history" {
                 let pushed = records.push(&mut history, object, Names::Strings);

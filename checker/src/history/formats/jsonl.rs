@@ -99,7 +99,9 @@ impl Reader {
 
     fn line(&mut self, line: &[u8], history: &mut History) -> Result<(), ReadError> {
         self.line += 1;
-        if let Some(has_time) = scan_line(line, Some(self.ops()), history, &mut self.scratch) {
+        if !self.records.are_mapped()
+            && let Some(has_time) = scan_line(line, Some(self.ops()), history, &mut self.scratch)
+        {
             self.records.count += 1;
             if !has_time {
                 self.records.clock.add_untimed(history.len() - 1);
@@ -118,7 +120,13 @@ impl Reader {
             }
             return Ok(());
         }
-        serde_json::from_slice::<Shape>(body).map_err(|error| self.syntax(line, &error))?;
+        if self.ops() == 0 {
+            self.records
+                .look_at(&serde_json::from_slice(body).unwrap_or_default());
+        }
+        if !self.records.are_mapped() {
+            serde_json::from_slice::<Shape>(body).map_err(|error| self.syntax(line, &error))?;
+        }
         if let Some(at) = long_integer(body) {
             let column = at + line.len() - line.trim_ascii_start().len() + 1;
             let (expected, found) = ("integers of at most 64 bits", "a longer one");

@@ -7,9 +7,10 @@
 use std::io::{BufRead, Read};
 use std::thread;
 
+use super::fields::Records;
 use super::jsonl::{Reader, scan_line};
 use crate::budget::threads_max;
-use crate::history::{History, ReadError};
+use crate::history::{History, Mapping, ReadError};
 
 /// A shorter history is not worth a thread.
 const OPS_MIN: u64 = 20_000;
@@ -25,6 +26,17 @@ pub(crate) struct Pieces {
 }
 
 impl Pieces {
+    pub(crate) fn new(mapping: &Mapping) -> Self {
+        let mut pieces = Pieces::default();
+        pieces.reader.records = Records::new(mapping);
+        pieces
+    }
+
+    /// True if the history cannot be taken in parts.
+    pub(crate) fn are_mapped(&self) -> bool {
+        self.reader.records.are_mapped()
+    }
+
     /// Appends some lines to a history. Returns false at the end of the input.
     pub(crate) fn advance(
         &mut self,
@@ -32,7 +44,7 @@ impl Pieces {
         history: &mut History,
     ) -> Result<bool, ReadError> {
         self.bytes.clear();
-        if self.reader.ops() >= OPS_MIN {
+        if self.reader.ops() >= OPS_MIN && !self.are_mapped() {
             let threads = self.threads.get_or_insert_with(threads_max);
             let length = PIECE_BYTES * THREADS_MAX.min(*threads);
             Read::take(&mut *input, length as u64).read_to_end(&mut self.bytes)?;

@@ -54,7 +54,8 @@ pub(crate) fn read(text: &[u8], mut limits: Limits) -> Result<History, ReadError
         history.try_push(&op).map_err(|it| it.on_line(number, 1))?;
     }
     if history.is_empty() && skipped > 0 {
-        let expected = "an op: JSON, an EDN map, or PROCESS :invoke|:ok|:fail|:info :f VALUE";
+        let expected = "an op: JSON, an EDN map, or PROCESS :invoke|:ok|:fail|:info :f VALUE, or a \
+                        header of CSV with known names (see --field)";
         return Err(Unexpected::new(expected, "no such line in the whole file").on_line(1, 1));
     }
     if skipped > 0 {

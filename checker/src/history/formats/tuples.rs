@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::history::{History, Process, Type};
+use crate::history::{History, Process, Row, Type};
 
 /// Splits tuples into key and value. If it is not known yet whether values are tuples, decides
 /// that.
@@ -18,13 +18,25 @@ pub(crate) fn split(history: &mut History, independent: &mut Option<bool>) {
     for row in 0..history.len() {
         let op = history.row(row);
         if op.process != Process::Nemesis
-            && let Some(pair) = history.values().pair(op.value)
+            && let Some(pair) = tuple(history, op)
         {
             let [key, value] = pair.map(|it| history.values_mut().intern(&it));
             history.set_key(row, key);
             history.set_value(row, value);
         }
     }
+}
+
+/// The key and the value of an op. A `cas` may also be `[key old new]`.
+fn tuple(history: &History, op: Row) -> Option<[Value; 2]> {
+    history.values().pair(op.value).or_else(|| {
+        let json = history
+            .values()
+            .json_bytes(op.value)
+            .filter(|_| op.f == "cas")?;
+        let [key, old, new]: [Value; 3] = serde_json::from_slice(json).ok()?;
+        Some([key, vec![old, new].into()])
+    })
 }
 
 /// True if all arguments are pairs or null, and one shows that they are tuples: `[key null]`,
@@ -39,7 +51,7 @@ fn has_tuples(history: &History) -> bool {
             has_null = true;
             continue;
         }
-        let Some([key, value]) = history.values().pair(row.value) else {
+        let Some([key, value]) = tuple(history, row) else {
             return false;
         };
         let pair = value.as_array().filter(|pair| pair.len() == 2);

@@ -10,7 +10,7 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
 use super::{Anomaly, Isolation, Object, Recipe, Scheduler, Simulation, Turn};
-use crate::history::formats::fields::as_invoked;
+use crate::history::steps::as_invoked;
 use crate::history::{History, Op, Type};
 
 /// The number of writes to a key before it is replaced.

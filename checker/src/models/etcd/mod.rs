@@ -87,6 +87,7 @@ pub const MODEL: Model = Model {
     ],
     spans_keys: true,
     check: |history, options| check_keys(history, options, check_revisions),
+    needs_clients: true,
     ..Model::DEFAULT
 };
 

@@ -51,6 +51,7 @@ pub const MODEL: Model = Model {
         Finding::remark("poll-skip", SKIPPED),
     ),
     check: |history, options| check_keys(history, options, check_log),
+    needs_clients: true,
     ..Model::DEFAULT
 };
 

@@ -112,6 +112,7 @@ pub const MODEL: Model = Model {
         ),
     ],
     check: |history, options| check(history, options, |it, all| check_key(it, all, false)),
+    needs_clients: true,
     ..Model::DEFAULT
 };
 

@@ -23,14 +23,15 @@ pub(crate) fn check_objects(
 ) -> Report {
     let started = Instant::now();
     let (mut report, unsettled) = check(history, options, &Assumed::new());
-    if report.verdict == Verdict::Valid && !unsettled.is_empty() {
-        // An order that the first check found may break a condition.
-        if options.certify || !is_linearizable() {
-            report = Report {
-                figures: report.figures,
-                ..search(history, options, &unsettled, started)
-            };
-        }
+    // An order that the first check found may break a condition, so it is no certificate.
+    if report.verdict == Verdict::Valid
+        && !unsettled.is_empty()
+        && (options.certify || !is_linearizable())
+    {
+        report = Report {
+            figures: report.figures,
+            ..search(history, options, &unsettled, started)
+        };
     }
     if options.transactions.level == Level::Causal {
         if history.functions().iter().any(|f| f == "cas") {

@@ -128,6 +128,7 @@ impl Steps<'_> {
                 sources.insert((*key, value.clone()), at);
             }
         }
+        drop(counts);
         let mut committed: Vec<usize> = (0..self.txns.len()).collect();
         committed.retain(|&it| self.txns[it].0.status == Status::Committed);
         while let Some(at) = committed.pop() {

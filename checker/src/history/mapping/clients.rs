@@ -1,0 +1,213 @@
+//! The clients of a mapped file.
+//!
+//! A client has one operation at a time. If the file names none, or operations of one overlap, each
+//! operation gets a process of its own, and the history has the doubt [`Doubt::Clients`].
+
+use hashbrown::HashMap;
+
+use super::cell::Cell;
+use crate::history::{Doubt, History, Process, Type, Unexpected, ValueId};
+use crate::sort::positions_by_time;
+
+// The flags are independent.
+#[allow(clippy::struct_excessive_bools)]
+#[derive(Default)]
+pub(super) struct Clients {
+    /// The numbers of clients that have names.
+    numbers: HashMap<String, u32>,
+    has_numbers: bool,
+    pub(super) is_any_missing: bool,
+    /// For each event, the row of its invocation, and whether it is an invocation that is still open.
+    events: Vec<(u32, bool)>,
+    /// The row of the last invocation with an ID, a process, or both.
+    last: HashMap<(ValueId, Option<u32>), usize>,
+    /// True if an invocation came while its client had another one open.
+    overlap: bool,
+    /// True if some completion was paired by its ID.
+    has_ids: bool,
+    /// True if some completion was paired otherwise, or not at all.
+    lacks_ids: bool,
+}
+
+impl Clients {
+    #[inline]
+    pub(super) fn number(&mut self, cell: &Cell) -> Result<Option<u32>, Unexpected> {
+        Ok(Some(match cell {
+            Cell::Null => return Ok(None),
+            Cell::Integer(number @ 0..0x7fff_ffff) if self.numbers.is_empty() => {
+                self.has_numbers = true;
+                *number as u32
+            }
+            Cell::Text("nemesis") => Process::NEMESIS,
+            _ if self.has_numbers => {
+                return Err(Unexpected::new(
+                    "processes that all have names, or all have numbers below 2147483647",
+                    cell.value(),
+                ));
+            }
+            _ => {
+                let next = self.numbers.len() as u32;
+                *self.numbers.entry_ref(&*cell.name()).or_insert(next)
+            }
+        }))
+    }
+
+    pub(super) fn open(
+        &mut self,
+        row: usize,
+        id: ValueId,
+        process: Option<u32>,
+    ) -> Result<(), Unexpected> {
+        self.events.push((row as u32, true));
+        let before = self.last.insert((ValueId::NULL, process), row);
+        let overlaps =
+            process != Some(Process::NEMESIS) && before.is_some_and(|it| self.events[it].1);
+        self.overlap |= overlaps;
+        if !id.is_null() {
+            let same = self.last.insert((id, process), row);
+            self.last.insert((id, None), row);
+            if same.is_some_and(|it| self.events[it].1) {
+                return Err(Unexpected::new(
+                    "an ID of its own for each operation",
+                    "one that is still in use",
+                ));
+            }
+        } else if overlaps && process.is_none() {
+            return Err(Unexpected::new(
+                "a process or an ID on overlapping operations",
+                "none; use --field process=NAME",
+            ));
+        }
+        Ok(())
+    }
+
+    /// The row of the invocation that a completion belongs to.
+    pub(super) fn close(
+        &mut self,
+        row: usize,
+        id: ValueId,
+        process: Option<u32>,
+    ) -> Result<Option<usize>, Unexpected> {
+        if process == Some(Process::NEMESIS) {
+            self.events.push((row as u32, false));
+            return Ok(None);
+        }
+        let find = |key| self.last.get(&key).copied().filter(|&it| self.events[it].1);
+        let by_id = find((id, process))
+            .or(find((id, None)))
+            .filter(|_| !id.is_null());
+        let invocation = by_id.or(find((ValueId::NULL, process)));
+        self.has_ids |= by_id.is_some();
+        self.lacks_ids |= by_id.is_none();
+        if self.has_ids && self.lacks_ids {
+            return Err(Unexpected::new(
+                "each completion after the invocation with its ID",
+                "one without",
+            ));
+        }
+        self.events.push((invocation.unwrap_or(row) as u32, false));
+        if let Some(invocation) = invocation {
+            self.events[invocation].1 = false;
+        }
+        Ok(invocation)
+    }
+
+    pub(super) fn settle_events(&self, history: &mut History) {
+        // Without IDs, an overlap makes the history malformed.
+        if self.overlap && self.has_ids || !self.overlap && self.is_any_missing {
+            separate(history, |row| self.events[row].0);
+        } else if !self.numbers.is_empty() {
+            history.note(note_on_names(&self.numbers));
+        }
+    }
+
+    /// Takes a history in which each completion follows its invocation, and puts the operations of each
+    /// client in their order.
+    pub(super) fn settle_rows(&self, history: &mut History) -> Result<(), Unexpected> {
+        let spans = history.time_column().as_chunks::<2>().0;
+        if let Some(at) = spans.iter().position(|[start, end]| end < start) {
+            return Err(Unexpected::new(
+                "operations that end after they start",
+                format!("the opposite in record {}", at + 1),
+            ));
+        }
+        if self.is_any_missing || !(is_in_turn(history, true) || sort_operations(history)) {
+            separate(history, |row| row as u32 / 2);
+        } else if !self.numbers.is_empty() {
+            history.note(note_on_names(&self.numbers));
+        }
+        Ok(())
+    }
+}
+
+/// True if each operation starts after the one before it of its client. One of unknown outcome is given up
+/// by then. Two that take no time at the same moment only have an order `as_recorded`.
+fn is_in_turn(history: &mut History, as_recorded: bool) -> bool {
+    let mut last: HashMap<u32, usize> = HashMap::new();
+    for row in (0..history.len()).step_by(2) {
+        let process = history.process_column()[row];
+        let Some(before) = last
+            .insert(process, row)
+            .filter(|_| process != Process::NEMESIS)
+        else {
+            continue;
+        };
+        let times = history.time_column();
+        let start = times[row];
+        if times[before + 1] < start {
+            continue;
+        }
+        let is_open = history.row(before + 1).type_ == Type::Info;
+        let is_unordered = times[before] == times[row + 1] || (is_open && times[before] == start);
+        if start < times[before]
+            || (start < times[before + 1] && !is_open)
+            || (is_unordered && !as_recorded)
+        {
+            return false;
+        }
+        history.set_time(before + 1, start);
+    }
+    true
+}
+
+/// Sorts the operations by their starts and then by their ends. True if the clients are then in turn.
+fn sort_operations(history: &mut History) -> bool {
+    let spans = history.time_column().as_chunks::<2>().0;
+    let by_end = positions_by_time(&spans.iter().map(|it| it[1]).collect::<Vec<_>>());
+    let by_start = positions_by_time(
+        &by_end
+            .iter()
+            .map(|&it| spans[it as usize][0])
+            .collect::<Vec<_>>(),
+    );
+    let rows = by_start
+        .iter()
+        .flat_map(|&it| [0, 1].map(|op| 2 * by_end[it as usize] + op));
+    *history = history.renumbered(&rows.collect::<Vec<_>>());
+    is_in_turn(history, false)
+}
+
+fn separate(history: &mut History, operation: impl Fn(usize) -> u32) {
+    for row in 0..history.len() {
+        if history.process_column()[row] != Process::NEMESIS {
+            history.set_process(row, operation(row));
+        }
+    }
+    history.doubt(Doubt::Clients);
+    history.note("each operation is a process of its own: the file names no clients that have one operation at a time".into());
+}
+
+pub(in crate::history) fn note_on_names(numbers: &HashMap<String, u32>) -> String {
+    const SHOWN_MAX: usize = 20;
+    let mut names: Vec<_> = numbers.iter().map(|(name, at)| (at, name)).collect();
+    names.sort_unstable();
+    let shown = names.iter().take(SHOWN_MAX);
+    let shown: Vec<String> = shown
+        .map(|(at, name)| format!("{at} is {name:?}"))
+        .collect();
+    let more = if names.len() > SHOWN_MAX { ", …" } else { "" };
+    format!(
+        "processes are numbered as they appear: {}{more}",
+        shown.join(", ")
+    )
+}

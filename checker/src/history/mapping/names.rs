@@ -1,0 +1,199 @@
+//! The meanings that a field can have, and the usual names of fields, outcomes and operations.
+
+use crate::history::{Type, clock};
+
+/// What a field says about an operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Role {
+    Process,
+    /// Invocation or completion, perhaps with the outcome.
+    Type,
+    /// Pairs a completion with its invocation.
+    Id,
+    F,
+    Key,
+    /// The argument of a write, or the answer of a read.
+    Value,
+    Input,
+    Output,
+    Old,
+    New,
+    Start,
+    End,
+    Time,
+    Status,
+    Error,
+    /// False may be a failure, a timeout, or an answer.
+    Ok,
+    /// False if the condition of a write did not hold.
+    Applied,
+    /// False if there was no value.
+    Found,
+    /// True if the outcome is unknown.
+    Unknown,
+    Node,
+    Index,
+    Revision,
+    Ignore,
+}
+
+/// Each role with its own name, and the other names that are recognised.
+#[rustfmt::skip]
+pub(super) const ROLES: [(Role, &str, &str); 23] = [
+    (Role::Process, "process", "processid proc pid client clientid cid thread threadid tid worker workerid session sessionid goroutine actor"),
+    (Role::Type, "type", "kind event eventtype phase"),
+    (Role::Id, "id", "opid operationid callid requestid reqid"),
+    (Role::F, "f", "op operation optype opname method function func fn action command cmd"),
+    (Role::Key, "key", "k"),
+    (Role::Value, "value", "val v"),
+    (Role::Input, "input", "in arg args argument arg1"),
+    (Role::Output, "output", "out result res response reply answer ret retval returnvalue"),
+    (Role::Old, "old", "oldvalue expected expectedvalue expect from"),
+    (Role::New, "new", "newvalue to arg2"),
+    (Role::Start, "start", "started begin began call called invoke invoked invocation t0"),
+    (Role::End, "end", "ended finish finished stop return returned complete completed completion t1"),
+    (Role::Time, "time", ""),
+    (Role::Status, "status", "outcome"),
+    (Role::Error, "error", "err exception"),
+    (Role::Ok, "ok", "success succeeded"),
+    (Role::Applied, "applied", "swapped acquired"),
+    (Role::Found, "found", "exists existed"),
+    (Role::Unknown, "unknown", "timeout timedout indeterminate"),
+    (Role::Node, "node", "nodeid replica server"),
+    (Role::Index, "index", ""),
+    (Role::Revision, "revision", ""),
+    (Role::Ignore, "ignore", ""),
+];
+
+/// True if a word is in a list, whatever its letter case and separators.
+pub(crate) fn is_one_of(word: &str, list: &str) -> bool {
+    let letters = || {
+        word.bytes()
+            .filter(|it| !b"-_ :()".contains(it))
+            .map(|it| it.to_ascii_lowercase())
+    };
+    list.split_ascii_whitespace()
+        .any(|it| letters().eq(it.bytes()))
+}
+
+impl Role {
+    pub(super) fn name(self) -> &'static str {
+        ROLES[self as usize].1
+    }
+
+    /// The role that a name such as `ClientId`, `start_time_ms` or `Input.Key` usually has.
+    pub(super) fn usual(name: &str) -> Option<Role> {
+        if let Some((outer, inner)) = name.split_once('.') {
+            return Role::plain(outer)?.inner(Role::plain(inner)?);
+        }
+        Role::plain(name)
+            .filter(|it| !matches!(it, Role::Time | Role::Ignore))
+            .or_else(|| {
+                let is_filler = |word: &&str| {
+                    is_one_of(word, "time timestamp ts t at unix")
+                        || clock::unit_of_name(word).is_some()
+                };
+                let rest: String = clock::words(name).filter(|it| !is_filler(it)).collect();
+                match Role::plain(rest.to_lowercase().trim_end_matches("time"))? {
+                    role @ (Role::Start | Role::End) => Some(role),
+                    _ => None,
+                }
+            })
+    }
+
+    fn plain(name: &str) -> Option<Role> {
+        let found = ROLES
+            .iter()
+            .find(|it| is_one_of(name, it.1) || is_one_of(name, it.2));
+        found.map(|it| it.0)
+    }
+
+    /// The role of a field within an object that has this role.
+    fn inner(self, inner: Role) -> Option<Role> {
+        use Role::{
+            Applied, Error, F, Found, Input, Key, New, Ok, Old, Output, Status, Type, Unknown,
+            Value,
+        };
+        match (self, inner) {
+            (Input | Output | Value, Value | Input | Output) => Some(self),
+            (Input | Value, Type) => Some(F),
+            (Input | Value, F | Key | Old | New)
+            | (Output | Value, Status | Error | Ok | Applied | Found | Unknown) => Some(inner),
+            _ => None,
+        }
+    }
+}
+
+/// What a word in the field `type`, `status` or `error` says.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Word {
+    Is(Type),
+    /// A completion whose outcome is in other fields.
+    Return,
+    /// There was no value.
+    Absent,
+    /// A `cas` found another value.
+    Mismatch,
+}
+
+impl Word {
+    pub(super) fn parse(word: &str) -> Option<Word> {
+        const WORDS: [(Word, &str); 7] = [
+            (
+                Word::Is(Type::Invoke),
+                "invoke call start begin invocation inv request callevent",
+            ),
+            (
+                Word::Return,
+                "return end ret response complete completion finish returnevent",
+            ),
+            (
+                Word::Is(Type::Ok),
+                "ok success succeeded done completed committed <nil>",
+            ),
+            (Word::Is(Type::Fail), "fail failed failure aborted rejected"),
+            (
+                Word::Is(Type::Info),
+                "info unknown timeout timedout pending indeterminate error err",
+            ),
+            (
+                Word::Absent,
+                "notfound keynotfound errnokey errnotfound empty",
+            ),
+            (Word::Mismatch, "mismatch"),
+        ];
+        let own = Type::from_name(word.as_bytes()).map(Word::Is);
+        own.or_else(|| WORDS.iter().find(|it| is_one_of(word, it.1)).map(|it| it.0))
+    }
+}
+
+/// Tells whether the only value of an operation is its argument or its answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    Read,
+    Cas,
+    Lock,
+    Delete,
+    /// It needs both an argument and an answer.
+    Exchange,
+    Other,
+}
+
+impl Kind {
+    pub(super) fn of(f: &str) -> Kind {
+        const KINDS: [(Kind, &str); 5] = [
+            (
+                Kind::Read,
+                "read r get load dequeue deq pop extract drain poll generate peek",
+            ),
+            (Kind::Cas, "cas compareandswap compareandset"),
+            (Kind::Lock, "acquire lock trylock tryacquire release unlock"),
+            (Kind::Delete, "delete del"),
+            (Kind::Exchange, "swap getandappend addandget contains send"),
+        ];
+        KINDS
+            .iter()
+            .find(|it| is_one_of(f, it.1))
+            .map_or(Kind::Other, |it| it.0)
+    }
+}

@@ -1,0 +1,179 @@
+//! A verdict must not rest on a guess about the recording. For each [`Doubt`], the history is also checked in
+//! its other reading, and the verdict is unknown if the two differ.
+
+use std::time::Instant;
+
+use crate::history::{Doubt, History, Process, Type, ValueId, order};
+use crate::model::custom::Call;
+use crate::model::link::Custom;
+use crate::model::options::{Level, Options};
+use crate::models::lock;
+use crate::report::{Report, Verdict};
+
+type Check<'a> = &'a dyn Fn(&History) -> Report;
+
+pub(super) fn check(
+    history: &History,
+    options: &Options,
+    check: fn(&History, &Options) -> Report,
+) -> Report {
+    let started = Instant::now();
+    let plain = |it: &History| check(it, &options.remaining_since(started));
+    let with_ties = |it: &History| check_ties(it, options, &plain);
+    let report = check_failures(history, options, &|it| check_order(it, &with_ties));
+    if !history.has_doubt(Doubt::Clients) || !depends_on_clients(history, options, report.verdict) {
+        return report;
+    }
+    withdrawn(
+        report,
+        "the verdict depends on the order within each client, but the file names no clients \
+                       that have one operation at a time: use --field process=NAME",
+    )
+}
+
+fn withdrawn(report: Report, reason: &str) -> Report {
+    Report {
+        figures: report.figures,
+        ..Report::unknown(&report.model, reason)
+    }
+}
+
+fn check_order(history: &History, check: Check) -> Report {
+    let report = check(history);
+    if !history.has_doubt(Doubt::Order) || report.verdict == Verdict::Unknown {
+        return report;
+    }
+    let mut sorted = history.clone();
+    order::sort_by_time(&mut sorted, false);
+    let [by_file, by_time] = [report.verdict, check(&sorted).verdict].map(Verdict::name);
+    if by_file == by_time {
+        return report;
+    }
+    withdrawn(
+        report,
+        &format!(
+            "the history is {by_file} in the order of the file, and {by_time} in the order of its times: if all \
+         clients share a clock, use --field time=NAME; otherwise use --field ignore=NAME"
+        ),
+    )
+}
+
+fn check_ties(history: &History, options: &Options, check: Check) -> Report {
+    let report = check(history);
+    let level = options.transactions.level;
+    let uses_order = options.model.needs_real_time
+        && (!options.model.has_levels() || level != level.without_real_time());
+    if !history.has_doubt(Doubt::Ties) || report.verdict != Verdict::Invalid || !uses_order {
+        return report;
+    }
+    let owned = (options.model == lock::MODEL).then(|| with_owners(history));
+    let Some(overlapping) = order::with_all_overlaps(owned.as_ref().unwrap_or(history)) else {
+        return report;
+    };
+    // New processes may be a violation of their own for a user's model.
+    let is_comparable =
+        options.model.custom.is_none() || !depends_on_clients(history, options, report.verdict);
+    let other = check(&overlapping);
+    if !is_comparable || other.verdict != Verdict::Invalid {
+        return withdrawn(
+            report,
+            "the verdict depends on the order of some ops, but they have the same time: \
+                                  record times with a finer clock",
+        );
+    }
+    let invocations = |it: &Report| {
+        let mut indexes: Vec<u64> = it.counterexample.iter().map(|op| op.index).collect();
+        indexes.sort_unstable();
+        indexes
+    };
+    if invocations(&report) == invocations(&other) {
+        return report;
+    }
+    // Only this proof is known not to rest on a tie.
+    let note =
+        "where ops of several clients have the same time, the proof gives them new process numbers";
+    Report {
+        notes: [other.notes.as_slice(), &[note.to_owned()]].concat(),
+        ..other
+    }
+}
+
+/// The history of a lock, with the process as the argument of each operation that names no owner.
+fn with_owners(history: &History) -> History {
+    let mut owned = history.clone();
+    for (row, op) in history.rows().enumerate() {
+        if let (Type::Invoke, ValueId::NULL, Process::Client(process)) =
+            (op.type_, op.value, op.process)
+        {
+            let owner = owned.values_mut().integer(process.into());
+            owned.set_value(row, owner);
+        }
+    }
+    owned
+}
+
+/// The history has these operations with an unknown outcome, which allows the most. The other reading allows
+/// the least: a read found nothing, a condition did not hold, and anything else failed.
+fn check_failures(history: &History, options: &Options, check: Check) -> Report {
+    let report = check(history);
+    if !history.has_doubt(Doubt::Failures) || report.verdict != Verdict::Valid {
+        return report;
+    }
+    let (mut strict, no) = (history.clone(), history.values().find(&false.into()));
+    for (row, op) in history
+        .rows()
+        .enumerate()
+        .filter(|(_, op)| op.type_ == Type::Info && Some(op.value) == no)
+    {
+        match options.model.operation(op.f) {
+            Some(it) if !it.may_write() && it.argument.is_ignored() => {
+                strict.set_type(row, Type::Ok);
+                strict.set_value(row, ValueId::NULL);
+            }
+            Some(it) if it.refusal.is_none() && it.answer.is_ignored() => {
+                strict.set_type(row, Type::Fail)
+            }
+            _ => strict.set_type(row, Type::Ok),
+        }
+    }
+    if check(&strict).verdict == Verdict::Valid {
+        return report;
+    }
+    withdrawn(
+        report,
+        "the verdict depends on what a field such as \"ok\" means if it is false: use --field \
+                       status=NAME if the operation had no effect, or --field applied=NAME if false is its \
+                       answer; record an error for a timeout",
+    )
+}
+
+fn depends_on_clients(history: &History, options: &Options, verdict: Verdict) -> bool {
+    let (model, level) = (options.model, options.transactions.level);
+    if verdict == Verdict::Unknown {
+        return false;
+    }
+    if model.has_levels() {
+        // Real time implies the order of each client, and that order only adds violations.
+        return verdict == Verdict::Valid
+            && level.implies(Level::Causal)
+            && level == level.without_real_time();
+    }
+    if model == lock::MODEL {
+        return history
+            .rows()
+            .any(|op| op.type_ == Type::Invoke && op.value.is_null());
+    }
+    let of_custom = model.with_custom(|custom| {
+        let Custom::Sequential(steps) = custom else {
+            return true;
+        };
+        history.calls().unwrap_or_default().iter().any(|&call| {
+            let call = Call::new(history, call);
+            steps.decode(Call {
+                process: call.process ^ 1,
+                ..call.clone()
+            }) != steps.decode(call)
+        })
+    });
+    of_custom.unwrap_or(model.needs_clients)
+}
