@@ -12,6 +12,7 @@ mod blame;
 mod budgets;
 mod custom;
 mod documentation;
+mod drawn;
 mod evidence;
 mod examples;
 mod final_reads;

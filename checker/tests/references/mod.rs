@@ -2,7 +2,7 @@
 //! random histories, correct and corrupted. `ORDEAL_SEED` repeats a run, `ORDEAL_ROUNDS` sets the
 //! number of histories.
 
-mod definitions;
+pub(crate) mod definitions;
 pub(crate) mod etcd;
 mod eventual;
 mod eventual_counter;
@@ -14,7 +14,7 @@ mod narrowing;
 mod predicates;
 mod prefixes;
 mod sessions;
-mod simulation;
+pub(crate) mod simulation;
 mod watch;
 
 use std::collections::BTreeSet;
@@ -33,7 +33,7 @@ use crate::random::{rounds, seed};
 /// A model, a system that it can check, and its definition.
 type Case = (Model, fn() -> Simulation, fn(&[Call]) -> Expected);
 
-const CASES: [Case; 7] = [
+pub(crate) const CASES: [Case; 7] = [
     (set_full::MODEL, Simulation::set, definitions::set),
     (total_queue::MODEL, Simulation::queue, definitions::queue),
     (
