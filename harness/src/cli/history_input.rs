@@ -7,14 +7,14 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use indicatif::{ProgressBar, ProgressStyle};
 use ordeal_checker::Source;
-use ordeal_checker::history::{self, Format, ReadError, ReadOptions};
+use ordeal_checker::history::{self, Format, Mapping, ReadError, ReadOptions};
 
 use super::{Context, UsageError};
 
 /// How to read a history.
 #[derive(Clone, Debug, Args)]
 pub(super) struct Reading {
-    /// Format of the file [default: detected]
+    /// Format of the file [default: detected, also CSV]
     #[arg(long, value_enum)]
     format: Option<InputFormat>,
 
@@ -26,6 +26,26 @@ pub(super) struct Reading {
     /// Rename functions, such as write-set=add,read-set-all=read
     #[arg(long, value_name = "OLD=NEW", value_delimiter = ',', value_parser = renaming)]
     map: Vec<(String, String)>,
+
+    /// Say what fields or columns mean, such as process=who,start=sent,key=request.name [default: recognised by their names]
+    ///
+    /// The meanings are process, f, key, value, input, output, old, new, start, end, time, type, id, status, error, ok,
+    /// applied, found, unknown, node, index, revision and ignore.
+    #[arg(long, value_name = "MEANING=NAME", value_delimiter = ',')]
+    field: Vec<String>,
+}
+
+impl Reading {
+    fn mapping(&self) -> Result<Mapping, String> {
+        let mut mapping = Mapping::default();
+        mapping.rename_functions(&self.map);
+        for field in &self.field {
+            let (meaning, name) =
+                renaming(field).map_err(|_| format!("expected MEANING=NAME, found {field:?}"))?;
+            mapping.set_field(&meaning, &name)?;
+        }
+        Ok(mapping)
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -47,8 +67,11 @@ pub(super) fn read<T>(
     path: &Path,
     reading: &Reading,
     context: &Context,
-    consume: impl FnOnce(Source) -> Result<T, ReadError>,
+    consume: impl FnOnce(Source, &Mapping) -> Result<T, ReadError>,
 ) -> anyhow::Result<T> {
+    let mapping = reading
+        .mapping()
+        .map_err(|why| UsageError(format!("--field: {why}")))?;
     let path = find(path, context);
     crate::store::version::check(folder(&path))?;
     let format = reading.format.map(|format| match format {
@@ -65,12 +88,15 @@ pub(super) fn read<T>(
     };
     let progress = progress(path.display().to_string());
     let result = open(&path, &progress).and_then(|input| {
-        consume(Source {
-            input: &mut progress.wrap_read(input),
-            options,
-            renames: &reading.map,
-            folder: folder(&path),
-        })
+        consume(
+            Source {
+                input: &mut progress.wrap_read(input),
+                options,
+                renames: &[],
+                folder: folder(&path),
+            },
+            &mapping,
+        )
     });
     progress.finish_and_clear();
     result.map_err(|error| match error {

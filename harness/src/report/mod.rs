@@ -6,6 +6,7 @@
 mod analysis;
 mod folder;
 mod formats;
+mod history_file;
 mod text;
 
 use std::path::{Path, PathBuf};
@@ -26,6 +27,7 @@ pub(crate) use formats::axis::Linear;
 pub use formats::json::JsonReport;
 pub(crate) use formats::markdown::escape;
 pub(crate) use formats::page::{Hosting, STYLE, content_security_policy};
+pub(crate) use history_file::page_of_history;
 pub(crate) use text::{clip, many, plain, seconds, shell_word, short, text};
 
 /// File name of the HTML page in a run's folder.

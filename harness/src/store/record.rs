@@ -13,7 +13,7 @@ use serde_json::Value;
 
 /// The contents of `run.json`. Fields that were added later have defaults, so that old runs can be
 /// opened.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct RunRecord {
     /// See [`FORMAT`](super::version::FORMAT).
     #[serde(default = "super::version::unnumbered")]

@@ -182,3 +182,35 @@ fn an_option_of_another_model_is_a_usage_error() {
         check(model).exits(2);
     }
 }
+
+#[test]
+fn a_table_is_checked_and_converted_with_the_fields_that_are_named() {
+    let folder = Folder::new();
+    let run = |line: &str, code| folder.ordeal(line).exits(code);
+    folder.write(
+        "a.csv",
+        "who,op,value,start,end\n0,1,5,10,20\n0,1,6,30,40\n0,0,5,50,60\n",
+    );
+    let check = "check a.csv --map 0=read,1=write --level RYW";
+    assert_contains(
+        &run(check, 2).stdout,
+        &["--field process=NAME", "not recognised: \"who\""],
+    );
+    assert_contains(
+        &run(&format!("{check} --field process=who"), 1).stdout,
+        &["process=who, f=op"],
+    );
+    run(
+        "history convert a.csv a.jsonl --map 0=read,1=write --field process=who",
+        0,
+    );
+    run("check a.jsonl --level RYW", 1);
+    for (flag, error) in [
+        ("--field client=who", "must be one of process"),
+        ("--field process=woh", "expected the field \"woh\""),
+        ("--field who", "MEANING=NAME"),
+        ("--html a.csv", "the history itself"),
+    ] {
+        assert_contains(&run(&format!("{check} {flag}"), 64).stderr, &[error]);
+    }
+}

@@ -10,12 +10,12 @@
 use std::fs;
 use std::process::Command;
 
-use crate::support::{Lab, Run, built, has_root, read, repository, skip};
+use crate::support::{Lab, Run, built, has_root, install, read, repository, skip};
 
 const MANUAL: &str = "docs";
 
 /// Pages that are quick enough for `cargo verify`.
-const QUICK: [&str; 3] = ["levels.md", "operating.md", "tutorial.md"];
+const QUICK: [&str; 4] = ["checker.md", "levels.md", "operating.md", "tutorial.md"];
 
 struct Block {
     /// The text of the HTML comment before the block.
@@ -104,6 +104,10 @@ fn run(line: &str, lab: &Lab) -> Result<(), String> {
 fn follow_all(test: &str, is_wanted: impl Fn(&str) -> bool) {
     if !has_root() {
         return;
+    }
+    if is_wanted("checker.md") {
+        install("golang-go", "go");
+        install("python3-pytest", "pytest");
     }
     let mut failures = Vec::new();
     for page in pages().iter().filter(|page| is_wanted(page)) {

@@ -155,3 +155,31 @@ fn the_flight_recorder_shows_raft_if_it_is_traced_and_packets_otherwise() {
     browser.expect_text("#events", "bytes; port");
     browser.expect_text(".traffic", "lost");
 }
+
+#[test]
+fn a_history_file_gets_a_page_with_its_proof_and_its_timeline() {
+    let Some(mut browser) = Browser::start() else {
+        return;
+    };
+    let folder = crate::support::Folder::new();
+    for (unit, answer, code) in [("", "<b>", 1), ("_ms", "<b>", 1), ("_ms", "new", 0)] {
+        let rows = format!("0,write,<b>,10,20\n0,write,new,30,40\n1,read,{answer},50,60\n");
+        folder.write(
+            "a.csv",
+            format!("client,op,value,start{unit},end{unit}\n{rows}"),
+        );
+        let page = format!("page{unit}{code}.html");
+        folder
+            .ordeal(&format!("check a.csv --html {page}"))
+            .exits(code);
+        browser.open(&format!("file://{}", folder.join(&page).display()));
+        browser.expect_text("h1", if code == 0 { "Valid" } else { "Invalid" });
+        browser.expect_text("#status", "3 operations");
+        browser.expect_text("#events", "client 0: write \"<b>\"");
+        browser.expect(&format!(
+            "document.querySelectorAll('.call').length === {}",
+            3 * code
+        ));
+        browser.expect("!/seed|ordeal replay|Coverage/.test(document.body.innerText)");
+    }
+}

@@ -8,22 +8,24 @@ use clap::{Args, ValueEnum};
 use ordeal_checker::history::ReadError;
 use ordeal_checker::models::{Answers, Setting};
 use ordeal_checker::transactions::NamedLevel;
-use ordeal_checker::{Budget, Model, Options, Report, Task, Verdict, check_source, models};
+use ordeal_checker::{Budget, Model, Options, Report, Task, Verdict, check_mapped, models};
 use serde::Serialize;
 use serde_json::Value;
 
 use crate::cli::history_input::{Reading, find, folder, read};
 use crate::cli::model::{ModelChoice, ProgramOptions, Started};
 use crate::cli::{Context, Exit, UsageError};
+use crate::report::page_of_history;
 use crate::runner::checks::{judge, program};
 use crate::stderr::note;
 use crate::store::record::{Part, RunRecord};
 
-/// Check a recorded history: JSON, Jepsen's EDN, logs and store folders, and others; gzip or zstd
+/// Check a recorded history: JSON, CSV, Jepsen's EDN, logs and store folders, and others; gzip or zstd
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  \
     ordeal check latest\n  \
     ordeal check history.edn --model register\n  \
+    ordeal check operations.csv --field process=who --html report.html\n  \
     ordeal check history.edn --model ./semaphore.py --option permits=3\n  \
     zcat big.jsonl.gz | ordeal check - --model list-append --budget 5m,8GB\n  \
     ordeal check history.jsonl --certify proof.json\n\n\
@@ -40,7 +42,7 @@ pub(super) struct Check {
     #[command(flatten)]
     program: ProgramOptions,
 
-    /// Isolation level that transactions must satisfy, or sequential, causal or a session guarantee for registers [default: that of the run's playbook, or
+    /// Isolation level that transactions must satisfy, or regular, sequential, causal or a session guarantee for registers [default: that of the run's playbook, or
     /// strict-serializable]
     #[arg(long)]
     level: Option<NamedLevel>,
@@ -62,7 +64,7 @@ pub(super) struct Check {
     #[arg(long)]
     failed_cas_differs: bool,
 
-    /// What writes answer: old-value, new-value, offset, length, or ignored if it does not matter
+    /// What writes answer: old-value, new-value, offset, length, existed (deletes), or ignored if it does not matter
     /// [default: an acknowledgement, or any of these that makes the history valid]
     #[arg(long, value_name = "MEANING")]
     answers: Option<Answers>,
@@ -86,6 +88,10 @@ pub(super) struct Check {
     /// Write a proof of the verdict to a file
     #[arg(long, value_name = "FILE")]
     certify: Option<PathBuf>,
+
+    /// Write a page with the proof and a timeline; the history must fit in memory
+    #[arg(long, value_name = "FILE")]
+    html: Option<PathBuf>,
 
     /// Number of threads [default: number of cores]
     #[arg(long, value_name = "N")]
@@ -113,11 +119,25 @@ impl Check {
         let tasks = self
             .tasks(&recorded, started.as_ref())
             .map_err(UsageError)?;
-        let checked = read(&self.history, &self.reading, context, |mut source| {
-            source.options.deadline = Instant::now().checked_add(self.budget.time);
-            source.options.memory_bytes = Some(self.budget.memory_bytes);
-            check_source(source, &tasks)
-        });
+        self.protect_input()?;
+        let mut whole = None;
+        let checked = read(
+            &self.history,
+            &self.reading,
+            context,
+            |mut source, mapping| {
+                source.options.deadline = Instant::now().checked_add(self.budget.time);
+                source.options.memory_bytes = Some(self.budget.memory_bytes);
+                if self.html.is_none() {
+                    return check_mapped(source, mapping, &tasks);
+                }
+                let history = whole.insert(mapping.read(source.input, source.options)?);
+                Ok(tasks
+                    .iter()
+                    .map(|it| it.check(history, source.options.deadline))
+                    .collect())
+            },
+        );
         let mut reports = match checked {
             Ok(reports) => reports,
             Err(error)
@@ -164,12 +184,29 @@ impl Check {
         }
         let texts: Vec<String> = reports.iter().map(|it| text(it, self.explain)).collect();
         context.print(&one_or_list(&reports)?, texts.join("\n\n"))?;
+        if let Some(path) = &self.html {
+            let page = page_of_history(&self.history, &whole.unwrap_or_default(), &reports)?;
+            std::fs::write(path, page)
+                .with_context(|| format!("cannot write the page to {}", path.display()))?;
+        }
         let verdicts = reports.iter().map(|report| report.verdict);
         Ok(match verdicts.fold(Verdict::Valid, Verdict::and) {
             Verdict::Valid => Exit::Valid,
             Verdict::Invalid => Exit::Invalid,
             Verdict::Unknown => Exit::Unknown,
         })
+    }
+
+    fn protect_input(&self) -> Result<(), UsageError> {
+        let input = self.history.canonicalize().ok();
+        let mut outputs = self.html.iter().chain(&self.certify);
+        match outputs.find(|it| input.is_some() && it.canonicalize().ok() == input) {
+            Some(path) => Err(UsageError(format!(
+                "{} is the history itself: write to another file",
+                path.display()
+            ))),
+            None => Ok(()),
+        }
     }
 
     /// The checks of the run's workloads that have the given model, or else of the whole history.

@@ -65,6 +65,15 @@ pub(crate) enum Hosting {
     Server,
 }
 
+/// A history that is not part of a run.
+#[derive(Debug, Serialize)]
+pub(crate) struct HistoryFile {
+    pub(crate) name: String,
+    /// False if the times are only positions.
+    pub(crate) has_clock: bool,
+    pub(crate) notes: Vec<String>,
+}
+
 /// Allows only our own script and style sheet, and no requests.
 pub(crate) fn content_security_policy() -> String {
     let [script, style] = [SCRIPT, STYLE].map(|text| BASE64.encode(Sha256::digest(text)));
@@ -81,6 +90,10 @@ impl Report {
     }
 
     pub(crate) fn hosted_html(&self, hosting: Hosting) -> Result<String> {
+        self.render(hosting, None)
+    }
+
+    pub(crate) fn render(&self, hosting: Hosting, file: Option<&HistoryFile>) -> Result<String> {
         let (folder, timeline, results) = (&self.folder, &self.timeline, self.results());
         let view = |property| PropertyView::new(property, self);
         let properties: Vec<_> = results.properties.iter().map(view).collect();
@@ -95,7 +108,8 @@ impl Report {
         errors.truncate(ERRORS_SHOWN);
         let elapsed_and_planned = [seconds(timeline.end_ns), folder.run.planned_seconds];
         let values = context! {
-            name => folder.name(),
+            name => file.map_or_else(|| folder.name(), |it| it.name.clone()),
+            file => Serde(file),
             version => env!("CARGO_PKG_VERSION"),
             hosting => Serde(hosting),
             policy => content_security_policy(),

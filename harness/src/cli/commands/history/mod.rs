@@ -9,7 +9,7 @@ use std::{fs, io};
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use ordeal_checker::history::generate::generate_parts;
-use ordeal_checker::history::{self, Format, History, Process, Type, Writer};
+use ordeal_checker::history::{Format, History, Process, Type, Writer};
 use serde::Serialize;
 
 use crate::cli::arguments::json_or_string;
@@ -131,10 +131,8 @@ impl HistoryCommand {
 
 impl Input {
     fn read(&self, context: &Context) -> anyhow::Result<History> {
-        read(&self.history, &self.reading, context, |source| {
-            let mut history = history::read(source.input, source.options)?;
-            history.rename_functions(source.renames);
-            Ok(history)
+        read(&self.history, &self.reading, context, |source, mapping| {
+            mapping.read(source.input, source.options)
         })
     }
 
@@ -175,12 +173,10 @@ impl Input {
         } else {
             WHOLE_BYTES_MAX
         };
-        let copied = read(&self.history, &self.reading, context, |source| {
-            let mut each = |mut part: History| {
-                part.rename_functions(source.renames);
-                append(part).map_err(|error| failure.insert(error).kind().into())
-            };
-            let whole = history::read_parts(source.input, source.options, bytes_max, &mut each)?;
+        let copied = read(&self.history, &self.reading, context, |source, mapping| {
+            let mut each =
+                |part: History| append(part).map_err(|error| failure.insert(error).kind().into());
+            let whole = mapping.read_parts(source.input, source.options, bytes_max, &mut each)?;
             Ok(whole.map_or(Ok(()), each)?)
         });
         failure.map_or(copied, |error| written(Err(error), to))

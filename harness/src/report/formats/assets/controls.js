@@ -111,7 +111,7 @@ function statusLine() {
     );
     const at = view.at.toFixed(3);
     if (isServed) line.append(el("a", { href: `?at=${at}` }, `Load everything around ${at} s`));
-    else line.append("For the rest: ", el("code", {}, "ordeal serve"), ".");
+    else if (!historyFile) line.append("For the rest: ", el("code", {}, "ordeal serve"), ".");
   });
   return line;
 }
@@ -144,8 +144,9 @@ function tracks() {
     plots.forEach((plot) => plot.destroy());
     parent.replaceChildren();
     const selected = operations.filter(isSelected);
-    const all = [nodesTrack()];
-    if (run.operations.total > 0 || commandRuns.length === 0)
+    const all = historyFile ? [] : [nodesTrack()];
+    if (historyFile === "untimed") all.push(operationsTrack(selected));
+    else if (run.operations.total > 0 || commandRuns.length === 0)
       all.push(throughputTrack(), latencyTrack(selected), operationsTrack(selected));
     if (messages.length > 0) all.push(messagesTrack());
     plots = all.map((track) => addTrack(parent, track));

@@ -2,7 +2,9 @@
 // Text from the system under test reaches the page only through `el`, never as markup.
 
 const run = JSON.parse(document.getElementById("data").textContent);
-const runEnd = Math.max(run.end, run.bucket);
+/** `timed` or `untimed` for a history that is not part of a run. */
+const historyFile = document.body.dataset.history;
+const runEnd = (historyFile && run.end) || Math.max(run.end, run.bucket);
 /** Matches `["append","k1",3]`. */
 const TRANSACTION_STEP = /\["(r|w|append)","?([^",]*)"?,(\[[^\]]*\]|[^\]]*)\],?/g;
 
@@ -99,7 +101,7 @@ const INITIAL_VIEW = {
   by: "node",
   ...NO_FILTERS,
 };
-const SPAN_MIN = 0.0001;
+const SPAN_MIN = Math.min(0.0001, runEnd / 10);
 const view = { ...INITIAL_VIEW };
 const viewListeners = [];
 
@@ -193,7 +195,7 @@ function operationDetails(operation) {
   const took = isOpen ? "never completed" : `took ${duration(end - start)}`;
   const lines = [
     operationLabel(operation),
-    `client ${process} → ${node}`,
+    node ? `client ${process} → ${node}` : `client ${process}`,
     `op ${index} at ${moment(start)}, ${took}`,
     error,
   ];

@@ -24,7 +24,7 @@ const eventSources = [
     name: "operations",
     rows: operations,
     // There are so many that they would crowd out the rest.
-    isOn: false,
+    isOn: Boolean(historyFile),
     filter: isSelected,
     label: (it) =>
       `client ${it.process}: ${operationLabel(it)}, ${duration(it.end - it.start)} ${it.error}`,

@@ -140,8 +140,12 @@ function drawNode(painter, lane) {
 }
 
 /** A node's clients. One that replaces a retired client can take over its row. */
+/** Without nodes, a few clients each have a lane of their own. */
+const hasClientLanes = nodes.length === 0 && new Set(operations.map((it) => it.process)).size <= 20;
+const laneOf = ({ process, node }) => (hasClientLanes ? process : node);
+
 function clientLane(name, selected) {
-  const own = selected.filter((operation) => operation.node === name);
+  const own = selected.filter((operation) => laneOf(operation) === name);
   const clients = new Map();
   for (const { process, start, end } of own) {
     clients.set(process, { start: clients.get(process)?.start ?? start, end });
@@ -150,7 +154,7 @@ function clientLane(name, selected) {
 }
 
 function operationsTrack(selected) {
-  const lanes = unique(selected.map((it) => it.node)).map((node) => clientLane(node, selected));
+  const lanes = unique(selected.map(laneOf)).map((name) => clientLane(name, selected));
   const rowHeight = Math.min(ROW, 340 / lanes.reduce((sum, lane) => sum + lane.rows, 0));
   for (const lane of lanes) lane.height = Math.max(8, lane.rows * rowHeight);
   return {

@@ -100,7 +100,9 @@ function client({ name, process, node, state }) {
 function operationChart(proof, bars, link) {
   const starts = bars.map((bar) => [bar.index, bar.start]);
   const ends = bars.filter((bar) => bar.outcome !== "info").map((bar) => [bar.end_index, bar.end]);
-  const events = [...starts, ...ends].sort(([a], [b]) => a - b);
+  const events = [...starts, ...ends].sort(
+    ([a, aTime], [b, bTime]) => (historyFile && aTime - bTime) || a - b,
+  );
   const [first, last] = [events[0][1], events.at(-1)[1]];
   const scales = {
     order: (index) =>
