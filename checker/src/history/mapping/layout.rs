@@ -85,7 +85,7 @@ impl Mapping {
         };
         let is_call = type_
             .is_some_and(|it| it != "invoke" && Word::parse(it) == Some(Word::Is(Type::Invoke)));
-        self.has_fields() || is_call || first.keys().any(is_foreign)
+        self.has_fields() || (is_call && first.contains_key("f")) || first.keys().any(is_foreign)
     }
 }
 
