@@ -1,6 +1,6 @@
 //! Chooses the model for a history, by the names and the values of its operations.
 
-use super::conventions;
+use super::{conventions, spelling};
 use crate::history::{History, Process, Type};
 use crate::model::Model;
 use crate::model::operation::is_transaction_of;
@@ -27,12 +27,14 @@ pub(crate) fn choose(
     needs_levels: bool,
     level: Option<NamedLevel>,
 ) -> Result<Model, String> {
+    let history = &*spelling::for_any_model(history);
     if needs_levels {
-        let mut models = ALL.iter().filter(|it| it.has_levels()).chain(
-            level
-                .filter(|it| register::MODEL.takes_level(*it))
-                .map(|_| &register::MODEL),
-        );
+        let (of_transactions, others): (Vec<&Model>, Vec<&Model>) =
+            ALL.iter().partition(|it| it.has_levels());
+        let mut models = of_transactions
+            .into_iter()
+            .chain(others)
+            .filter(|it| level.map_or(it.has_levels(), |level| it.takes_level(level)));
         let reason =
             "an isolation level needs transactions that list-append or rw-register understands";
         // Both understand a history that only reads.

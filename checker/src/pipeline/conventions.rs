@@ -6,7 +6,7 @@
 
 use std::borrow::Cow;
 
-use crate::history::formats::fields::is_transaction;
+use crate::history::steps::is_transaction;
 use crate::history::{Call, Extent, History, Outcome, Process, Row, Type};
 use crate::model::operation::is_read;
 use crate::model::{Model, Operation, confirmation};
@@ -24,6 +24,7 @@ pub(super) fn apply<'a>(model: &Model, history: &'a History) -> (Cow<'a, History
             history.to_mut().rename_function(f, "txn");
         }
     }
+    super::booleans::fail_refused(model, &mut history);
     let operations = model.operations_of(&history);
     if !has_blanks(&history, &operations) {
         return (history, None);

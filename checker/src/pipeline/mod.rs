@@ -5,23 +5,29 @@
 //! 3. The verdict is withdrawn if the [`survey`] finds operations that the model does not
 //!    understand, if the recording may have been [`misread`], or if it has an unknown
 //!    [`key_field`].
-//! 4. A valid verdict needs [`evidence`], and must account for the [`answers`] to writes.
+//! 4. A valid verdict needs [`evidence`], and must account for the [`answers`] to writes, also
+//!    if they are [`booleans`].
 //! 5. [`initial`] suggests an initial value that would explain a violation.
 //! 6. An [`excerpt`] is checked again for the anomalies that it can prove.
-//! 7. [`blame`] names the operation that shows a violation.
-//! 8. If the recorded times are uncertain, [`narrowing`] repeats all this with shorter intervals.
+//! 7. [`blame`] names the [`culprit`] of a violation.
+//! 8. [`doubts`] repeats all this for each other way in which the file can be read.
+//! 9. If the recorded times are uncertain, [`narrowing`] repeats all this with shorter intervals.
 //!
-//! Before them, [`choice`] picks a model if none was named.
+//! Before them, [`choice`] picks a model if none was named, and [`spelling`] gives operations its names.
 
 mod answers;
+mod booleans;
 pub(crate) mod choice;
 mod conventions;
+mod culprit;
+mod doubts;
 pub(crate) mod evidence;
 mod excerpt;
 mod initial;
 mod key_field;
 mod misread;
 pub(crate) mod narrowing;
+mod spelling;
 
 use std::time::Instant;
 
@@ -38,6 +44,15 @@ use evidence::Evidence;
 
 /// Checks a history with its times as recorded.
 fn check(history: &History, options: &Options) -> Report {
+    doubts::check(
+        &spelling::apply(&options.model, history),
+        options,
+        check_reading,
+    )
+}
+
+/// Checks one reading of a history.
+fn check_reading(history: &History, options: &Options) -> Report {
     let mut report = match options.model.custom {
         Some(_) => check_custom(history, options),
         None => check_built_in(history, options),
@@ -50,7 +65,7 @@ fn check(history: &History, options: &Options) -> Report {
     {
         blame::add(&mut report);
     }
-    match misread::incomplete(&options.model, history, &report) {
+    match misread::incomplete(history) {
         Some(reason) => {
             let figures = report.figures;
             Report {
@@ -72,7 +87,7 @@ fn check_built_in(history: &History, options: &Options) -> Report {
     let started = Instant::now();
     let check_paired = |history: &History| {
         let (history, unknown_argument) = conventions::apply(&model, history);
-        answers::check(&history, &model, &|history, explain| {
+        let check = |history: &History, explain: bool| {
             let options = Options {
                 model,
                 by_key: options.by_key && !model.spans_keys,
@@ -80,7 +95,8 @@ fn check_built_in(history: &History, options: &Options) -> Report {
                 ..options.remaining_since(started)
             };
             check_completed(history, unknown_argument, &options)
-        })
+        };
+        booleans::check_deletes(&history, &model, &|it| answers::check(it, &model, &check))
     };
     let report = check_paired(history);
     // A history whose ops cannot be paired has no verdict, and no count of operations.
@@ -104,10 +120,11 @@ fn check_custom(history: &History, options: &Options) -> Report {
         (model.check)(&history, &options)
     };
     let mut report = report.unwrap_or_else(|reason| Report::unknown(model.name, reason));
+
     if history.extent == Extent::Whole {
         let mut evidence = Evidence::default();
         evidence.add(&model, &history, &Value::Null);
-        evidence.add_custom_writes(&model, &history);
+
         evidence.apply(&model, &mut report);
     }
     report
@@ -119,7 +136,9 @@ fn check_completed(history: &History, unknown_argument: Option<u32>, options: &O
     let (model, started) = (options.model, Instant::now());
     let options = || options.remaining_since(started);
     let mut report = check_strictly(history, &options());
-    if !report.not_understood.is_empty() {
+    if report.not_understood.is_empty() {
+        culprit::find(history, &options(), &mut report);
+    } else {
         let parts = survey::independent_parts(history, &options());
         let parts = parts.iter().flatten();
         let mut reports = parts.map(|part| check_strictly(part, &options()));

@@ -9,8 +9,8 @@ use serde_json::Value;
 use super::error::Unexpected;
 use super::op::{Op, Process, Type};
 use super::values::{ValueId, Values, name};
-pub(crate) use metadata::TimeUnit;
 use metadata::Timing;
+pub(crate) use metadata::{Doubt, TimeUnit};
 
 /// A column in which most rows are empty.
 #[derive(Clone, Debug, Default)]
@@ -30,6 +30,27 @@ impl<T: Copy> Sparse<T> {
             .binary_search(&(row as u32))
             .ok()
             .map(|at| self.values[at])
+    }
+
+    /// The column for these of `len` rows, in their order.
+    fn selected(&self, rows: &[u32], len: usize) -> Self {
+        let mut selected = Sparse {
+            rows: Vec::new(),
+            values: Vec::new(),
+        };
+        if self.rows.is_empty() {
+            return selected;
+        }
+        let mut places = vec![u32::MAX; len];
+        for (&row, place) in self.rows.iter().zip(0..) {
+            places[row as usize] = place;
+        }
+        for (new, &old) in rows.iter().enumerate() {
+            if let Some(&value) = self.values.get(places[old as usize] as usize) {
+                selected.push(new, value);
+            }
+        }
+        selected
     }
 
     fn append(&mut self, other: &Sparse<T>, first_row: usize, map: impl Fn(&T) -> T) {
@@ -77,6 +98,7 @@ pub struct History {
     restart: Option<(usize, u64)>,
     pub(crate) extent: Extent,
     pub(crate) timing: Timing,
+    doubts: Vec<Doubt>,
     /// The first part of the recording that was not understood, and may change the verdict.
     unread: Option<String>,
     /// A by-product of pairing the ops: see [`History::may_answer`].
@@ -141,8 +163,7 @@ impl History {
 
     /// Appends an op. Fails if the history would have too many names of operations.
     pub(super) fn try_push(&mut self, op: &Op) -> Result<(), Unexpected> {
-        let too_many = || Unexpected::new(TOO_MANY_FUNCTIONS, format!("{:?}", op.f));
-        let f = self.function(&op.f).ok_or_else(too_many)?;
+        let f = self.try_function(&op.f)?;
         let key = self.values.intern(&op.key);
         let value = self.values.intern(&op.value);
         let row = self.push_row(op.time, op.process.raw(), op.type_, f, key, value);
@@ -211,6 +232,20 @@ impl History {
     pub(crate) fn set_value(&mut self, row: usize, value: ValueId) {
         self.answering.take();
         self.value[row] = value;
+    }
+
+    pub(crate) fn set_type(&mut self, row: usize, type_: Type) {
+        self.answering.take();
+        self.tag[row] = self.tag[row] & !3 | type_ as u16;
+    }
+
+    pub(super) fn set_process(&mut self, row: usize, process: u32) {
+        self.answering.take();
+        self.process[row] = process;
+    }
+
+    pub(super) fn set_time(&mut self, row: usize, time: u64) {
+        self.time[row] = time;
     }
 
     pub(crate) fn rename_function(&mut self, number: usize, name: &str) {
@@ -282,6 +317,11 @@ impl History {
         }
         self.functions.push(name.to_owned());
         Some(self.functions.len() as u16 - 1)
+    }
+
+    pub(super) fn try_function(&mut self, name: &str) -> Result<u16, Unexpected> {
+        self.function(name)
+            .ok_or_else(|| Unexpected::new(TOO_MANY_FUNCTIONS, format!("{name:?}")))
     }
 
     /// The number of a row's function.
@@ -394,6 +434,40 @@ impl History {
         history
     }
 
+    /// A history of these rows, in their order. Much faster than [`History::rebuilt`], but it keeps all values.
+    pub(crate) fn selected(&self, rows: &[u32]) -> History {
+        let mut history = self.renumbered(rows);
+        for (new, &old) in rows.iter().enumerate() {
+            history.set_index(new, self.index(old as usize));
+        }
+        history
+    }
+
+    /// Like [`History::selected`], but the index of each op is its new row.
+    pub(super) fn renumbered(&self, rows: &[u32]) -> History {
+        fn pick<T: Copy>(column: &[T], rows: &[u32]) -> Vec<T> {
+            rows.iter().map(|&row| column[row as usize]).collect()
+        }
+        let fields = self.ignored_fields.iter();
+        History {
+            time: pick(&self.time, rows),
+            process: pick(&self.process, rows),
+            tag: pick(&self.tag, rows),
+            key: pick(&self.key, rows),
+            value: pick(&self.value, rows),
+            error: self.error.selected(rows, self.len()),
+            node: self.node.selected(rows, self.len()),
+            revision: self.revision.selected(rows, self.len()),
+            functions: self.functions.clone(),
+            values: self.values.clone(),
+            ignored_fields: fields
+                .map(|(name, it)| (name.clone(), it.selected(rows, self.len())))
+                .collect(),
+            extent: self.extent,
+            ..History::new().with_metadata_of(self)
+        }
+    }
+
     /// The op's index in the recording.
     pub fn index(&self, row: usize) -> u64 {
         let at = self
@@ -411,6 +485,17 @@ impl History {
     /// The error of an op that failed or has an unknown outcome.
     pub fn error(&self, row: usize) -> Option<String> {
         self.error.get(row).map(|id| name(self.values.value(id)))
+    }
+
+    /// The rows at which an operation of this name succeeded with this answer.
+    pub(crate) fn rows_answering(&self, f: &str, answer: bool) -> Vec<usize> {
+        let Some(answer) = self.values.find(&answer.into()) else {
+            return Vec::new();
+        };
+        let is_wanted = |op: Row| op.value == answer && op.type_ == Type::Ok && op.f == f;
+        (0..self.len())
+            .filter(|&row| is_wanted(self.row(row)))
+            .collect()
     }
 
     /// The rows with this error.
