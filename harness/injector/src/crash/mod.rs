@@ -9,11 +9,12 @@ mod journal;
 mod ranges;
 mod rebuilder;
 mod survival;
+mod version_1;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use serde::{Deserialize, Serialize};
 
 use crate::Call;
@@ -35,7 +36,7 @@ pub type Name = (Id, String);
 
 /// All changes to the data folders of one node, beginning with those that create their first contents.
 ///
-/// Its file has a line of JSON with the folders, and then one for each change. The line of a write is
+/// Its file has a line of JSON with its version and the folders, and then one for each change. The line of a write is
 /// followed by its data.
 #[derive(Debug, Default)]
 pub struct Recording {
@@ -43,6 +44,27 @@ pub struct Recording {
     pub changes: Vec<Change>,
     /// For each change, the position of its data in the file.
     positions: Vec<usize>,
+    /// Its power cuts keep the unsynced data of resized files.
+    pub is_of_version_1: bool,
+}
+
+/// The first line of a recording.
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+pub(crate) enum Header {
+    Version1(Vec<String>),
+    Numbered { version: u32, folders: Vec<String> },
+}
+
+impl Header {
+    const VERSION: u32 = 2;
+
+    pub(crate) fn new(folders: &[String]) -> Header {
+        Header::Numbered {
+            version: Header::VERSION,
+            folders: folders.to_vec(),
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -255,8 +277,20 @@ impl Recording {
             Some(&rest[..=rest.iter().position(|byte| *byte == b'\n')?])
         };
         let header = line(0).context("the recording is empty")?;
+        let (folders, is_of_version_1) =
+            match serde_json::from_slice(header).context("this is not a recording")? {
+                Header::Version1(folders) => (folders, true),
+                Header::Numbered {
+                    version: Header::VERSION,
+                    folders,
+                } => (folders, false),
+                Header::Numbered { version, .. } => {
+                    bail!("the recording has version {version}; upgrade Ordeal")
+                }
+            };
         let mut recording = Recording {
-            folders: serde_json::from_slice(header).context("this is not a recording")?,
+            folders,
+            is_of_version_1,
             ..Recording::default()
         };
         let mut at = header.len();

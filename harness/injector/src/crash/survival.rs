@@ -164,6 +164,9 @@ impl Recording {
         let Some(cut) = cut else {
             return Survival((1..=self.changes.len()).collect());
         };
+        if self.is_of_version_1 {
+            return Survival(super::version_1::survival(&self.changes, cut));
+        }
         let mut playback = Playback {
             journal: Journal::new(Positions::default(), cut.is_strict),
             names: BTreeMap::new(),

@@ -10,7 +10,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use anyhow::{Context, Result, bail};
 
 use super::{Inode, ROOT};
-use crate::crash::{Access, Change, Effect, Id, Kind, Name};
+use crate::crash::{Access, Change, Effect, Header, Id, Kind, Name};
 use crate::{Call, xattrs};
 
 const CHANGES_MAX: usize = 100_000;
@@ -47,7 +47,7 @@ impl Recorder {
             .mode(0o600)
             .open(path);
         let mut file = file.with_context(|| format!("cannot create {path}"))?;
-        writeln!(file, "{}", serde_json::to_string(folders)?)?;
+        writeln!(file, "{}", serde_json::to_string(&Header::new(folders))?)?;
         let roots = (0..folders.len()).map(|mount| ((mount, ROOT), mount));
         let mut recorder = Recorder {
             file,

@@ -103,6 +103,12 @@ pub(crate) fn run(
             .as_ref()
             .map(|why| format!("no state is rebuilt, and each needs a real run: {why}")),
     );
+    if timeline.recordings.iter().any(|it| it.is_of_version_1) {
+        notes.push(
+            "an earlier release began this sweep, so its power cuts keep the unsynced data of resized and allocated \
+             files; begin a new one with another --store".into(),
+        );
+    }
     for note in &notes {
         progress.log(&format!("note: {note}"));
     }

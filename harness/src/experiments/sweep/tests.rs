@@ -14,7 +14,8 @@ use crate::runner::rebuilt::{Symptom, Trouble};
 
 /// Each write takes 100 ns: it is sent, makes four calls, and is acknowledged. The folder is never synced.
 fn timeline(writes: usize) -> Timeline {
-    let (mut file, mut timeline) = ("[\"/var/db\"]\n".to_owned(), Timeline::default());
+    let header = json!({"version": 2, "folders": ["/var/db"]});
+    let (mut file, mut timeline) = (format!("{header}\n"), Timeline::default());
     for write in 0..writes {
         let (id, time) = (write + 1, 100 * write as u64);
         let [temporary, name] = ["a.tmp", "a"].map(|it| (0, it.to_owned()));
