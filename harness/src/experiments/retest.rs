@@ -72,8 +72,11 @@ pub(crate) fn retest(
         .clone()
         .written_again()
         .and_then(|it| Plan::of(it, plan.seed));
-    let mut plan = planned.map_err(UsageError::wrap)?;
-    plan.purpose = Some(format!("retest {}", finding.id));
+    let plan = Plan {
+        purpose: Some(format!("retest {}", finding.id)),
+        repeats: plan.repeats,
+        ..planned.map_err(UsageError::wrap)?
+    };
     place.check(&plan)?;
 
     let needed = (1..runs_max)

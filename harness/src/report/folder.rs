@@ -57,14 +57,29 @@ impl Folder {
         self.setup.as_ref()?.compose.as_ref()
     }
 
-    /// ` --on CLUSTER`, for a command that repeats the run. Empty for a lab, because any lab will do.
+    /// The cluster for a command that repeats the run. None for the default, and for a lab that a search has added.
+    pub(crate) fn selector(&self) -> Option<&str> {
+        let is_added = |it: &str| {
+            ["lab:hunt-", "lab:sweep-"]
+                .iter()
+                .any(|start| it.starts_with(start))
+        };
+        let selector = self.run.cluster["selector"].as_str();
+        selector.filter(|it| *it != "lab" && !is_added(it))
+    }
+
+    /// ` --on CLUSTER`, or nothing.
     pub(crate) fn cluster_option(&self) -> String {
-        let selector = self.run.cluster["selector"]
-            .as_str()
-            .filter(|it| it.split(':').next() != Some("lab"));
-        selector
-            .map(|it| format!(" --on {}", shell_word(it)))
-            .unwrap_or_default()
+        let option = self
+            .selector()
+            .map(|it| format!(" --on {}", shell_word(it)));
+        option.unwrap_or_default()
+    }
+
+    /// True if `--flight-recorder` works for the run's system on its cluster.
+    pub(crate) fn can_record_messages(&self) -> bool {
+        self.selector().is_none_or(|it| it.starts_with("lab:"))
+            || self.setup.as_ref().is_some_and(|it| it.has_trace)
     }
 
     pub(crate) fn absolute(&self) -> PathBuf {

@@ -29,6 +29,7 @@ pub(super) async fn add_late_exits(deployment: &Deployment, seen: &mut Observati
                 time_ns,
                 code: 0,
                 log,
+                error: None,
             });
         }
     }

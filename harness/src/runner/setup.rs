@@ -60,6 +60,7 @@ pub(super) fn record_plan(plan: &Plan, folder: &RunFolder) -> Result<()> {
             .repeats
             .as_ref()
             .and_then(|it| Some(it.file_name()?.display().to_string())),
+        has_trace: plan.system.definition.has_trace(),
         compose_remarks: Vec::new(),
         unmasked: BTreeSet::new(),
     };

@@ -118,6 +118,9 @@ pub struct Setup {
     /// The name of the run that this one repeats unchanged.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repeats: Option<String>,
+    /// True if the system can trace its own messages.
+    #[serde(default)]
+    pub has_trace: bool,
     /// The files of the run that contain a secret, because a mask would break them.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub unmasked: BTreeSet<PathBuf>,

@@ -15,7 +15,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
-use ordeal_checker::Verdict;
 use ordeal_checker::transactions::NamedLevel;
 use ordeal_system::workload::Kind;
 use ordeal_system::{Services, System};
@@ -23,6 +22,7 @@ use ordeal_system::{Services, System};
 use self::archive::Archive;
 use crate::report::{Report, Room, escape, many, notable_logs, paragraphs, plain};
 use crate::store::record::Setup;
+use crate::verdict::failure::Failure;
 use crate::verdict::{AVAILABILITY, CRASHES, INVARIANTS, Property, RECOVERY, REPLICAS, RaftRule};
 
 /// Begins the steps of a proof that quote a log.
@@ -32,6 +32,7 @@ struct Issue<'a> {
     report: &'a Report,
     setup: Setup,
     system: Arc<System>,
+    failure: Failure,
     property: &'a Property,
     text: String,
 }
@@ -55,15 +56,19 @@ fn without_folder(text: &str, folder: &str, short: &str) -> String {
     result + &text[done..]
 }
 
-/// Returns the issue in Markdown, and writes its archive into the run's folder.
-pub(crate) fn issue(report: &Report) -> Result<(String, Archive)> {
-    let property = report.results().first(Verdict::Invalid);
-    let property = property.context("this run is not invalid, so there is nothing to report")?;
+/// Returns the issue in Markdown, and writes its archive into the run's folder. By default, it is about the run's
+/// first failure.
+pub(crate) fn issue(report: &Report, failure: Option<Failure>) -> Result<(String, Archive)> {
+    let failure = failure.or_else(|| Failure::of(report.results()));
+    let found = failure.and_then(|it| Some((it.evidence(report.results())?, it)));
+    let (property, failure) =
+        found.context("this run is not invalid, so there is nothing to report")?;
     let (setup, system) = stored::read(report).context("cannot read the run's system file")?;
     let mut issue = Issue {
         report,
         setup,
-        property,
+        failure,
+        property: &property,
         system: Arc::new(system),
         text: String::new(),
     };
@@ -147,9 +152,10 @@ impl Issue<'_> {
         let version = reported.map(String::as_str).or(wanted);
         let server = format!("{} {}", definition.name, version.unwrap_or_default());
         let server = escape(server.trim_end());
-        let finding = self.report.results().finding().unwrap_or_default();
+        let (finding, title) = (property.finding(), self.failure.to_string());
         let finding = match property.name.as_str() {
             REPLICAS => "replicas have different data",
+            _ if self.failure.is_specific() => &title,
             _ => finding.split(": ").next().unwrap_or_default(),
         };
         let promise = match promise_of_workload(&property.name, &property.report.model) {

@@ -8,7 +8,6 @@ use super::Issue;
 use crate::store::record::{RunRecord, Setup};
 use crate::store::{self, RunFolder};
 use crate::verdict::Results;
-use crate::verdict::failure::Failure;
 
 /// The playbook of a run, without its seed.
 fn steps(run: &Path) -> Option<String> {
@@ -54,13 +53,12 @@ impl Issue<'_> {
             names.extend(is_same.then(|| run.name()));
             is_same && subject(run.path()) == own_subject
         });
-        let failure = Failure::of(self.report.results());
         let (mut failed, mut all) = (0, 0);
         for results in runs
             .iter()
             .flat_map(|it| it.read_json::<Results>("results.json"))
         {
-            let has_failed = failure.as_ref().is_some_and(|it| it.is_in(&results));
+            let has_failed = self.failure.is_in(&results);
             failed += usize::from(has_failed);
             all += usize::from(has_failed || results.harness.ok && results.interrupted.is_none());
         }

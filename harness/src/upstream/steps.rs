@@ -93,6 +93,13 @@ impl<'a> Issue<'a> {
     pub(super) fn proven_ns(&self) -> Option<u64> {
         let property = self.property;
         if property.name == CRASHES {
+            if let Some(time) = self
+                .failure
+                .error()
+                .and(self.failure.proven_after(self.report.results()))
+            {
+                return u64::try_from(time.as_nanos()).ok();
+            }
             return Some(
                 property
                     .cited_exit(&self.report.results().figures.daemon_exits)?
@@ -112,10 +119,7 @@ impl<'a> Issue<'a> {
     fn faults(&self) -> Vec<&'a FaultRecord> {
         let proven_ns = self.proven_ns();
         let mut faults: Vec<&FaultRecord> = self.report.results().faults.iter().collect();
-        // A chore that a fault has interrupted is often the trigger.
-        let has_begun =
-            |it: &FaultRecord| it.is_effective() || (it.kind == "chore" && it.start_ns > 0);
-        faults.retain(|it| has_begun(it) && proven_ns.is_none_or(|end| it.start_ns <= end));
+        faults.retain(|it| it.may_have_acted() && proven_ns.is_none_or(|end| it.start_ns <= end));
         faults.sort_by_key(|it| it.start_ns);
         faults
     }
@@ -216,7 +220,7 @@ impl<'a> Issue<'a> {
             ),
         };
         let chore = fault.description.split('`').nth(1);
-        let what = match chore.filter(|_| !fault.is_effective()) {
+        let what = match chore.filter(|_| fault.kind == "chore" && !fault.is_effective()) {
             Some(chore) => format!("the chore `{chore}` began, and did not succeed"),
             None if fault.kind == "partition" => format!("a partition, {}", fault.description),
             None => fault.description.clone(),

@@ -63,6 +63,21 @@ impl Property {
         findings
     }
 
+    /// How a violated property failed, in a few words.
+    pub(crate) fn finding(&self) -> String {
+        if [CRASHES, REPLICAS].contains(&self.name.as_str()) {
+            return self.reason.clone();
+        }
+        match self.violations().first() {
+            Some(first) if is_acknowledged_loss(first) => "acknowledged writes lost".to_owned(),
+            Some(first) if first.kind == Kind::StaleRead && !first.is_anomaly => {
+                "stale reads".to_owned()
+            }
+            Some(_) => self.violation_names().join(", "),
+            None => self.reason.clone(),
+        }
+    }
+
     /// The findings that make the property invalid.
     pub fn violations(&self) -> Vec<Finding> {
         let mut findings = self.findings();
@@ -123,18 +138,7 @@ impl Results {
 
     /// The first violated property in a few words, for a table.
     pub fn finding(&self) -> Option<String> {
-        let violated = self.first(Verdict::Invalid)?;
-        if [CRASHES, REPLICAS].contains(&violated.name.as_str()) {
-            return Some(violated.reason.clone());
-        }
-        Some(match violated.violations().first() {
-            Some(first) if is_acknowledged_loss(first) => "acknowledged writes lost".to_owned(),
-            Some(first) if first.kind == Kind::StaleRead && !first.is_anomaly => {
-                "stale reads".to_owned()
-            }
-            Some(_) => violated.violation_names().join(", "),
-            None => violated.reason.clone(),
-        })
+        self.first(Verdict::Invalid).map(Property::finding)
     }
 }
 

@@ -84,7 +84,10 @@ impl ReportCommand {
             }
         })?;
         if self.upstream {
-            let (issue, archive) = crate::upstream::issue(&report)
+            let name = self.run.to_string_lossy();
+            let finding = crate::findings::is_id(&name).then(|| context.open_finding(&name));
+            let failure = finding.transpose()?.map(|it| it.example.failure);
+            let (issue, archive) = crate::upstream::issue(&report, failure)
                 .map_err(|error| UsageError(format!("{error:#}")))?;
             note(format_args!(
                 "attach {}, and read both before you send them. {archive}",

@@ -250,7 +250,7 @@ fn command(folder: &Folder) -> String {
     words.extend(["--seed".to_owned(), run.seed.to_string()]);
     if let Some(inputs) = folder.compose() {
         add_services(folder, inputs, &mut words);
-    } else if let Some(selector) = run.cluster["selector"].as_str().filter(|it| *it != "lab") {
+    } else if let Some(selector) = folder.selector() {
         words.extend(["--on".to_owned(), selector.to_owned()]);
     }
     let words: Vec<String> = words.iter().map(|word| shell_word(word)).collect();

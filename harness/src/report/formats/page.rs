@@ -139,6 +139,8 @@ impl Report {
             metadata => Serde(rows(&metadata, &["name", "seed", "phases", "playbook"])),
             folder => shell_word(&folder.absolute().to_string_lossy()),
             on => folder.cluster_option(),
+            can_record_messages => folder.can_record_messages(),
+            is_trial => folder.run.purpose.is_some(),
             ..Serde(Summary::new(self))
         };
         render_template(include_str!("templates/page.html"), values)

@@ -162,7 +162,7 @@ impl Rebuilder {
         let mut plan = plan.on(cluster)?;
         let store = tempfile::tempdir()?;
         let folder = RunFolder::create(store.path(), "state")?;
-        plan.save(&folder)?;
+        super::setup::record_plan(&plan, &folder)?;
         let converge = if plan.system.nodes.len() == 1 {
             CONVERGE.0
         } else {

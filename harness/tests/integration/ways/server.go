@@ -52,6 +52,10 @@ func main() {
 	if flaw == "two-panics" && count > 0 {
 		fmt.Printf([]string{"panic: page %d is torn\n", "panic: segment %d is missing\n"}[id%2], count)
 	}
+	if joins && count == 0 {
+		// Its data was deleted, so it skips the IDs that it may have given out.
+		count = 100000
+	}
 	voters := map[string]bool{"n1": true, "n2": true, "n3": true}
 	var lock sync.Mutex
 
