@@ -7,14 +7,13 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail};
 use ordeal_checker::history::segments;
-use ordeal_control::cluster::compose::Inputs;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::NotARun;
 use super::text::{shell_word, text};
-use crate::store::record::{RunRecord, Setup};
+use crate::store::record::{Inputs, RunRecord, Setup};
 use crate::store::{self, read_json};
 use crate::verdict::Results;
 

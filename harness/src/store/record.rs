@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use ordeal_checker::history::Process;
 use ordeal_checker::transactions::NamedLevel;
 use ordeal_checker::{Model, Verdict};
-use ordeal_control::cluster::compose::Inputs;
+pub(crate) use ordeal_control::cluster::compose::Inputs;
 use ordeal_control::names;
 pub(crate) use ordeal_control::secrets::mask;
 use ordeal_system::Node;

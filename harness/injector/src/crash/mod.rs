@@ -9,7 +9,6 @@ mod journal;
 mod ranges;
 mod rebuilder;
 mod survival;
-mod version_1;
 
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ordeal_control::cluster::compose::Inputs;
 use ordeal_control::names::join;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -10,7 +9,7 @@ use serde_json::Value;
 
 use crate::report::folder::Folder;
 use crate::report::text::{clip, many, shell_word, text};
-use crate::store::record::Setup;
+use crate::store::record::{Inputs, Setup};
 use crate::store::{MASK, is_masked};
 use crate::verdict::FaultRecord;
 

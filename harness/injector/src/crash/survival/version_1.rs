@@ -5,7 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Change, Cut, Effect, Id, Kind};
+use super::Cut;
+use crate::crash::{Change, Effect, Id, Kind};
 
 /// The changes that are not durable yet.
 #[derive(Default)]

@@ -1,5 +1,7 @@
 //! Which changes of a recording outlast a crash, by the rules of the [`Journal`].
 
+mod version_1;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
@@ -165,7 +167,7 @@ impl Recording {
             return Survival((1..=self.changes.len()).collect());
         };
         if self.is_of_version_1 {
-            return Survival(super::version_1::survival(&self.changes, cut));
+            return Survival(version_1::survival(&self.changes, cut));
         }
         let mut playback = Playback {
             journal: Journal::new(Positions::default(), cut.is_strict),
