@@ -10,6 +10,7 @@ use std::sync::Arc;
 use anyhow::{Context, Result, ensure};
 use minijinja::value::{Serde, Value};
 use ordeal_control::cluster::compose::CONTAINER;
+use ordeal_control::cluster::compose::VOLUMES;
 use ordeal_control::{Call, Session, secrets};
 
 use crate::client::exec::request_line;
@@ -63,7 +64,12 @@ impl System {
         let mut pairs = Vec::new();
         for path in own {
             // A path that is relative already stays as it is.
-            pairs.extend([path.clone(), format!(".{path}")].map(|old| (old, format!(".{path}"))));
+            let new = if path == VOLUMES {
+                "./volumes".into()
+            } else {
+                format!(".{path}")
+            };
+            pairs.extend([path.clone(), format!(".{path}")].map(|old| (old, new.clone())));
         }
         pairs.extend(
             self.sources
