@@ -69,7 +69,9 @@ fn rebuilt(disk: &Injector, cut: Option<Cut>) -> Tree {
         file.iter().position(|it| *it == b'\n'),
     );
     let copy = [
-        json!([folder]).to_string().as_bytes(),
+        json!({"version": 2, "folders": [folder]})
+            .to_string()
+            .as_bytes(),
         &file[header.unwrap()..],
     ]
     .concat();
