@@ -242,6 +242,13 @@ fn reordered(history: &History, rows: Vec<usize>, note: &str) -> History {
     sorted
 }
 
+/// The history with new indexes, if a reader would otherwise undo its sorting by time: times that count from 0
+/// look like none.
+pub(super) fn for_a_copy(history: &History) -> Option<History> {
+    let is_misleading = history.timing.is_sorted && !has_times(history);
+    is_misleading.then(|| history.renumbered(&Vec::from_iter(0..history.len() as u32)))
+}
+
 /// False if the times are just the numbers that the reader gave to ops without a time.
 fn has_times(history: &History) -> bool {
     let mut times = history.time_column().iter().zip(0..);

@@ -86,7 +86,8 @@ fn write_part(
     format: Format,
     is_first: bool,
 ) -> io::Result<()> {
-    let mut output = BufWriter::new(output);
+    let renumbered = crate::history::order::for_a_copy(part);
+    let (part, mut output) = (renumbered.as_ref().unwrap_or(part), BufWriter::new(output));
     match format {
         Format::Jsonl => jsonl::write(part, &mut output, is_first)?,
         Format::Edn => edn::write(part, &mut output)?,
