@@ -29,6 +29,7 @@ pub use files::segments;
 pub use files::writer::{Writer, write};
 pub use formats::jsonl;
 pub use mapping::Mapping;
+pub(crate) use op::NODE_FIELDS;
 pub use op::{Op, Process, Type};
 pub(crate) use values::name;
 pub use values::{ValueId, Values};

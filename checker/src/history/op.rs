@@ -3,6 +3,9 @@
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use serde_json::Value;
 
+/// Other names for the field `node`. They are also kept as they are, for copies and custom models.
+pub(crate) const NODE_FIELDS: [&str; 2] = ["replica", "server"];
+
 /// The process that performed an op: a client with one operation at a time, or the nemesis.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Process {

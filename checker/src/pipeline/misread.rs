@@ -5,7 +5,7 @@
 
 use serde_json::Value;
 
-use crate::history::{Call, History, Outcome, Process, Type, ValueId};
+use crate::history::{Call, History, NODE_FIELDS, Outcome, Process, Type, ValueId};
 use crate::model::confirmation::{changes, kind};
 use crate::model::{Model, Operation};
 
@@ -131,7 +131,9 @@ fn type_mismatch(model: &Model, history: &History, initial: &Value) -> Option<St
         let may_answer_elsewhere = |row: usize| {
             let op = history.row(row);
             // Names with a question mark are flags.
-            let mut fields = history.ignored_fields().filter(|it| !it.ends_with('?'));
+            let mut fields = history
+                .ignored_fields()
+                .filter(|it| !it.ends_with('?') && !NODE_FIELDS.contains(it));
             op.type_ == Type::Ok && fields.any(|it| history.has_ignored_field(it, row as u32))
         };
         let is_suspicious = !written.is_empty() && client_rows(history).any(may_answer_elsewhere);

@@ -105,7 +105,7 @@ impl Records {
             map.get(*it)
                 .is_some_and(|it| it.is_string() || it.is_number())
         };
-        let field = ["replica", "server"].into_iter().find(is_name)?;
+        let field = crate::history::op::NODE_FIELDS.into_iter().find(is_name)?;
         if self.node_field.replace(field).is_none() {
             history.note(format!("the field {field:?} was taken as the node"));
         }

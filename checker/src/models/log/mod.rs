@@ -251,13 +251,14 @@ fn check_consumers(tally: &mut Tally, log: &Log, polls: &[Poll]) {
     }
 }
 
-/// True if a process has changed its node between two polls, or any of its operations has failed.
+/// True if a process has changed its node between two polls, or any of its operations has failed or timed out.
 /// A client with a new connection need not know its position.
 fn may_have_reconnected(tally: &Tally, earlier: &Poll, later: &Poll) -> bool {
     let process = Process::Client(later.entry.process);
     let between = earlier.entry.ended as usize..later.entry.invoked as usize;
     let mut between = between.map(|row| tally.history.row(row));
-    earlier.node != later.node || between.any(|op| op.process == process && op.type_ == Type::Fail)
+    earlier.node != later.node
+        || between.any(|op| op.process == process && matches!(op.type_, Type::Fail | Type::Info))
 }
 
 /// A poll from the beginning, and the later polls of its process.

@@ -70,6 +70,18 @@ pub(crate) fn minimize(
     goal: Goal,
     budget: &BudgetTracker,
 ) -> Result<Core, String> {
+    // Without phantoms the two levels are the same, and only a search can use ambiguous reads.
+    let is_serial =
+        goal.level == Level::RepeatableRead && table.data() == Data::Registers && !table.has_misses;
+    let (named, level) = (
+        goal.level,
+        if is_serial {
+            Level::Serializable
+        } else {
+            goal.level
+        },
+    );
+    let goal = Goal { level, ..goal };
     let mut minimizer = Minimizer {
         history,
         table,
@@ -103,7 +115,7 @@ pub(crate) fn minimize(
     let writers = Writers::new(&part, &budget)?;
     let replays = any_order_replays(&part, &writers, goal.level, REPLAY_STEPS);
     Ok(Core {
-        level: goal.level,
+        level: named,
         steps: minimizer.steps(&txns),
         ambiguous: minimizer.ambiguous_reads(&txns),
         txns,
