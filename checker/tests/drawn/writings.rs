@@ -117,6 +117,8 @@ pub(super) fn write(calls: &[Call], tick: usize, rng: &mut ChaCha8Rng) -> Writin
                 mapping.set_field(words[0], name).unwrap();
             }
         }
+        // Beside Ordeal's own fields, this one is only a suspect.
+        is_complete &= *name != "Key" || has_rows || has_ids;
         names.insert(words[0], *name);
     }
     let renamed = |(name, value): (&String, &Value)| {
