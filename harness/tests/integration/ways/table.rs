@@ -176,7 +176,11 @@ impl<'a> Way<'a> {
 
     fn shrink(&self, command: &str) {
         let line = format!("{command} --tries 1 --runs 5 --confirm 0");
-        let output = self.site.shell(&line).exits(0).stdout;
+        let output = self.site.shell(&line).attempt();
+        if struck(&self.results).len() == 1 && output.code == Some(2) {
+            return assert_contains(&output.stdout, &["no smaller plan failed: 1 fault"]);
+        }
+        let output = output.exits(0).stdout;
         let smallest = self.repeat(&advice(&output)[0]);
         assert_eq!(struck(&smallest), [r#""power-cut" ["n1"]"#], "{output}");
     }
