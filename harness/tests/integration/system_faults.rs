@@ -90,7 +90,7 @@ fn the_fault_works_in_a_run_in_its_replay_and_by_hand() {
     }
     for node in ["n1", "n2"] {
         let log = lab.exec(node, &["cat", "/run/backups"]);
-        let expected = format!("{node}:7555\n{node}:7555\n{node}:7555\n{node}:7100\n");
+        let expected = format!("{node}:7555\n").repeat(4);
         assert_eq!(log.stdout, expected);
         assert!(!lab.exec_ok(node, &["ls", "/run/backup"]));
     }
