@@ -27,7 +27,8 @@ def store(name, data, in_place=False):
     # Without O_TRUNC, the calls are the same if a kill has left the file behind, so every run can reach them.
     descriptor = os.open(name if in_place else "new.tmp", os.O_RDWR | os.O_CREAT | os.O_TRUNC * in_place)
     with open(descriptor, "r+b", buffering=0) as file:
-        if not in_place:
+        # ext4 flushes a file that is closed after it was emptied, which would hide a missing sync.
+        if not in_place and (FLAW != "no-sync" or os.path.getsize("new.tmp")):
             file.truncate(0)
         if FLAW == "mapped":
             file.truncate(len(data))
