@@ -15,7 +15,7 @@ const WITH_BUGS: &str = "--workspace --features ordeal-node/bugs --test simulati
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Depth {
     Usual,
-    /// `cargo verify all`: more seeds of the simulations, and a lab of 100 nodes.
+    /// `cargo verify all`: more seeds of the simulations, more kinds of hosts, and a lab of 100 nodes.
     All,
 }
 
@@ -39,6 +39,11 @@ pub(crate) fn verify(is_root: bool, depth: Depth) -> bool {
         &mut nextest("--workspace", depth),
         &mut totals,
     ));
+    if depth == Depth::Usual {
+        totals.skipped.insert(
+            "the repetitions that .config/nextest.toml lists: run `cargo verify all`".into(),
+        );
+    }
     if let Some(folder) = recorded_histories() {
         let mut tests = nextest("--workspace --run-ignored only recorded::", depth);
         outcomes.push(test(
@@ -160,7 +165,9 @@ fn nextest(selection: &str, depth: Depth) -> Command {
     let mut command = script("nextest");
     command.arg("run").args(selection.split(' '));
     if depth == Depth::All {
-        command.env("ORDEAL_NODES", "100");
+        command
+            .env("ORDEAL_NODES", "100")
+            .arg("--ignore-default-filter");
     } else if std::env::var_os("ORDEAL_SEEDS").is_none() {
         command.env("ORDEAL_SEEDS", "50");
     }
