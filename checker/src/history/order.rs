@@ -246,7 +246,7 @@ fn reordered(history: &History, rows: Vec<usize>, note: &str) -> History {
 /// look like none.
 pub(super) fn for_a_copy(history: &History) -> Option<History> {
     let is_misleading = history.timing.is_sorted && !has_times(history);
-    is_misleading.then(|| history.renumbered(&Vec::from_iter(0..history.len() as u32)))
+    is_misleading.then(|| history.renumbered(&(0..history.len() as u32).collect::<Vec<_>>()))
 }
 
 /// False if the times are just the numbers that the reader gave to ops without a time.

@@ -105,8 +105,8 @@ fn with_owners(history: &History) -> History {
         if let (Type::Invoke, ValueId::NULL, Process::Client(process)) =
             (op.type_, op.value, op.process)
         {
-            let owner = owned.values_mut().integer(process.into());
-            owned.set_value(row, owner);
+            let name = owned.values_mut().integer(process.into());
+            owned.set_value(row, name);
         }
     }
     owned
@@ -131,7 +131,7 @@ fn check_failures(history: &History, options: &Options, check: Check) -> Report 
                 strict.set_value(row, ValueId::NULL);
             }
             Some(it) if it.refusal.is_none() && it.answer.is_ignored() => {
-                strict.set_type(row, Type::Fail)
+                strict.set_type(row, Type::Fail);
             }
             _ => strict.set_type(row, Type::Ok),
         }

@@ -173,7 +173,7 @@ fn on_ext4(
     let unmount = || {
         injector::wait_until("ext4 is unmounted", || {
             injector::succeeds(place.shell("umount ext4"))
-        })
+        });
     };
     unmount();
     place.run("mount -o loop image ext4");

@@ -39,7 +39,7 @@ pub(crate) fn page_of_history(
             op.time = by_index
                 .get(&(op.index, op.type_ == Type::Invoke))
                 .copied()
-                .unwrap_or(0)
+                .unwrap_or(0);
         };
         let of_anomalies = report.anomalies.iter_mut().flat_map(|it| &mut it.ops);
         report

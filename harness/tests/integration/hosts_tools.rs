@@ -63,7 +63,9 @@ fn install_rust_tools(hosts: &Hosts) {
 }
 
 fn assert_works(hosts: &Hosts) {
-    let checked = hosts.ordeal("doctor test.yaml --on hosts.yaml").exits(0);
+    let checked = hosts
+        .ordeal("doctor test.yaml --on hosts.yaml --json")
+        .exits(0);
     assert_contains(&checked.stdout, &["MB free in /var/lib"]);
     // The verdict is unknown because nothing is written.
     hosts

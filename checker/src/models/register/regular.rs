@@ -88,7 +88,7 @@ impl<'a> Sweep<'a> {
             let is_fresh = |source: &Source| end(*source) >= floor.map(|it| it.invoked);
             match &access.condition {
                 condition if self.best(condition).is_some_and(is_fresh) => {
-                    ready.extend(self.release(access))
+                    ready.extend(self.release(access));
                 }
                 Condition::Is(value) => self.waiting.entry(Some(value)).or_default().push(access),
                 _ => self.waiting.entry(None).or_default().push(access),

@@ -100,8 +100,8 @@ fn logins(folder: &Path) -> Result<String, ClusterError> {
 
 /// The running machines in the output of `vagrant status`. They must be the first ones, because a node's id
 /// is its position.
-fn running(status: &str) -> Result<Vec<&str>, ClusterError> {
-    let states = status
+fn running(output: &str) -> Result<Vec<&str>, ClusterError> {
+    let states = output
         .lines()
         .filter_map(|line| match line.split(',').collect::<Vec<_>>()[..] {
             [_, name, "state", state] => Some((name, state)),

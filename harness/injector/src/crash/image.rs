@@ -108,7 +108,7 @@ impl<'a> Tree<'a> {
                 self.files.entry(*file).and_modify(|it| it.1 = *access);
             }
             Effect::CreateUnnamed { file, access } => {
-                _ = self.files.insert(*file, (&Kind::File, *access))
+                _ = self.files.insert(*file, (&Kind::File, *access));
             }
             Effect::Xattrs { file, all } => _ = self.xattrs.insert(*file, all),
             Effect::Touch { .. }

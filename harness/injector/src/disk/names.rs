@@ -81,10 +81,10 @@ impl Entry {
         match FileType::from_raw_mode(metadata.mode()) {
             FileType::Directory => fs::create_dir(&to)?,
             FileType::RegularFile => {
-                _ = io::copy(&mut File::open(&from)?, &mut File::create_new(&to)?)?
+                _ = io::copy(&mut File::open(&from)?, &mut File::create_new(&to)?)?;
             }
             FileType::Symlink => {
-                rustix::fs::symlink(rustix::fs::readlinkat(removed, "", Vec::new())?, &to)?
+                rustix::fs::symlink(rustix::fs::readlinkat(removed, "", Vec::new())?, &to)?;
             }
             kind => rustix::fs::mknodat(CWD, &to, kind, Mode::empty(), metadata.rdev())?,
         }

@@ -117,7 +117,7 @@ impl Calls {
                 }
             }
             "exchange" => {
-                rustix::fs::renameat_with(CWD, path, CWD, other(), RenameFlags::EXCHANGE)?
+                rustix::fs::renameat_with(CWD, path, CWD, other(), RenameFlags::EXCHANGE)?;
             }
             "link" => fs::hard_link(path, other())?,
             "unlink" => fs::remove_file(path)?,

@@ -20,7 +20,7 @@ use crate::runner::checks::{judge, program};
 use crate::stderr::note;
 use crate::store::record::{Part, RunRecord};
 
-/// Check a recorded history: JSON, CSV, Jepsen's EDN, logs and store folders, and others; gzip or zstd
+/// Check a recorded history: JSON, CSV, Jepsen's EDN, logs and store folders, and others
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  \
     ordeal check latest\n  \

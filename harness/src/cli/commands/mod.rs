@@ -50,8 +50,7 @@ use crate::runtime::runtime;
     version,
     propagate_version = true,
     arg_required_else_help = true,
-    after_help = "Exit codes: 0 success or valid, 1 invalid, 2 unknown or too little coverage, \
-                  3 harness failure, 64 usage error."
+    after_help = "Exit codes: 0 success or valid, 1 invalid, 2 unknown, 3 harness failure, 64 usage error."
 )]
 pub(super) struct Cli {
     #[command(flatten)]

@@ -425,7 +425,8 @@ impl Rebuilder {
                 // The generator of a user's workload can have clients that only read.
                 let have_written = writers.all(|it| round.writers.contains(&(load, it.home)));
                 // A counter that starts again first repeats the IDs of the trial, which are in no history.
-                let needs_more = self.plan.loaded.playbook.workloads[load].kind.name() == "unique-ids";
+                let needs_more =
+                    self.plan.loaded.playbook.workloads[load].kind.name() == "unique-ids";
                 let have_tried = rounds >= ROUNDS_TO_WRITE || (have_written && !needs_more);
                 have_tried
                     && round.written.contains(&load)

@@ -34,7 +34,10 @@ fn listen(engine: &Engine) -> Vec<TcpListener> {
     let host = || {
         unshare(CloneFlags::CLONE_NEWNET).unwrap();
         sh(engine, &link);
-        Vec::from_iter(SERVERS[2..].iter().map(|it| TcpListener::bind(it).unwrap()))
+        SERVERS[2..]
+            .iter()
+            .map(|it| TcpListener::bind(it).unwrap())
+            .collect::<Vec<_>>()
     };
     let mut all = std::thread::scope(|scope| scope.spawn(host).join().unwrap());
     sh(

@@ -28,13 +28,13 @@ impl Steps<'_> {
         mut header: Header,
         options: &Options,
     ) -> Result<(), String> {
-        let cell = Cell {
+        let register = Cell {
             failed_cas_differs: options.failed_cas_differs,
             ..Cell::default()
         };
         let call = Observed::of(history, entry);
         let index = || history.index(entry.invoked as usize);
-        let op = cell
+        let op = register
             .decode(&call)
             .map_err(|_| format!("op {} is not understood", index()))?;
         let key = self.number(Key::new(&history.values().value(entry.key)));
@@ -51,7 +51,7 @@ impl Steps<'_> {
         }
         // A read of what it would have written is an aborted read.
         if header.status == Status::Aborted
-            && let Ok(Some((_, attempt))) = cell.decode(&Observed {
+            && let Ok(Some((_, attempt))) = register.decode(&Observed {
                 outcome: Outcome::Info,
                 ..call
             })

@@ -171,7 +171,7 @@ impl Stack {
                 })?;
             taken.push(new);
             change_texts(&mut recipe.document, &mut |it| {
-                *it = renumber(it, *old, new)
+                *it = renumber(it, *old, new);
             });
             remarks.push(format!("the subnet {old} is in use, so its addresses in the Compose file and in its variables have moved to {new}"));
         }

@@ -134,7 +134,7 @@ impl<'a> Playback<'a> {
         match event {
             Event::Write(_) => pending.cached.entry(file).or_default().push(at),
             Event::Resize(_) | Event::Allocate(_) => {
-                pending.journaled.entry(file).or_default().push(at)
+                pending.journaled.entry(file).or_default().push(at);
             }
             _ => pending.keep(at),
         }
@@ -143,7 +143,7 @@ impl<'a> Playback<'a> {
 
     /// Lets names lead to other files, or to none.
     fn link<const N: usize>(&mut self, at: usize, names: [(&'a Name, Option<Id>); N]) {
-        let named = |file| Named {
+        let entry = |file| Named {
             file,
             is_folder: self.folders.contains(&file),
         };
@@ -152,8 +152,8 @@ impl<'a> Playback<'a> {
             self.names.extend(new.map(|file| (name, file)));
             Slot {
                 folder: name.0,
-                old: old.map(named),
-                new: new.map(named),
+                old: old.map(entry),
+                new: new.map(entry),
             }
         });
         self.journal.change_names(at, &slots);
