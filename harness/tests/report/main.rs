@@ -108,7 +108,7 @@ fn a_fault_that_was_not_installed_is_not_counted() {
         text.contains(&format!("during {installed} faults")),
         "{text}"
     );
-    assert_contains(&text, &[", 1 not installed"]);
+    assert_contains(&text, &[", 1 uncertain (kill"]);
     let page = report(&folder, "html");
     assert!(page.contains("id=\"fault-1\""), "it is in the table");
 }
