@@ -5,7 +5,7 @@ use ordeal::store::{self, RunFolder};
 use serde_json::Value;
 
 use super::site::Site;
-use crate::support::{Lab, Run, assert_contains, finish, has_root, install, signal, wait_until};
+use crate::support::{Lab, Run, assert_contains, finish, has_root, install, signal};
 
 const CLUSTER: &str = r#"
 state: {http: {path: /status}, answer: "[1, json.hash | string]"}
@@ -71,11 +71,10 @@ fn a_rebuilt_state_fails_if_one_node_does_not_serve_or_breaks_an_invariant() {
         let mut sweep = site
             .ordeal(&format!("{SWEEP} --set flaw={flaw} --labs 1"))
             .start();
-        wait_until("a state fails", || {
-            std::thread::sleep(std::time::Duration::from_millis(500));
+        while !rebuilt(&site).contains(reason) {
             assert_eq!(sweep.try_wait().unwrap(), None, "{}", rebuilt(&site));
-            rebuilt(&site).contains(reason)
-        });
+            std::thread::sleep(std::time::Duration::from_millis(500));
+        }
         signal(&sweep, Signal::SIGINT);
         assert!(matches!(finish(sweep).code, Some(1 | 2)));
     }
