@@ -22,11 +22,14 @@ use generator::{draw, history, templates};
 /// Histories of each model. They are the same each time, unless `ORDEAL_SEED` chooses others.
 const ROUNDS: u64 = 250;
 
+/// Seeds whose histories are rare, and have shown bugs.
+const RARE: [u64; 4] = [477, 761, 873, 1131];
+
 /// Runs a property on each history of each model, and reports the first failure of each model.
 fn for_all(mut property: impl FnMut(Model, &[Call], &mut ChaCha8Rng) -> Result<(), String> + Send) {
     let seed: u64 = std::env::var("ORDEAL_SEED").map_or(0, |it| it.parse().unwrap());
     let first_failure = |&model: &Model| {
-        (0..rounds(ROUNDS)).find_map(|round| {
+        (0..rounds(ROUNDS)).chain(RARE).find_map(|round| {
             let rng = &mut ChaCha8Rng::seed_from_u64(seed.wrapping_add(round));
             let calls = draw(model, rng);
             let why = property(model, &calls, rng).err()?;

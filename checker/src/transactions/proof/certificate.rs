@@ -81,7 +81,7 @@ pub(crate) struct Replay<'a> {
 impl<'a> Replay<'a> {
     pub(crate) fn new(table: &'a Table, writers: &'a Writers, level: Level) -> Self {
         let keys = 0..table.key_count() as u32;
-        let has_sessions = level.implies(Level::StrongSessionSnapshotIsolation);
+        let has_sessions = level.implies(Level::Causal);
         Self {
             table,
             writers,
@@ -182,7 +182,15 @@ impl<'a> Replay<'a> {
         let state = self.state[read.key as usize];
         let mut own = read.on_same_key(earlier).filter_map(MicroOp::written);
         match self.table.data() {
-            Data::Registers => own.next_back().unwrap_or(state) == self.table.version_read(read),
+            Data::Registers => {
+                let (table, current) = (self.table, own.next_back().unwrap_or(state));
+                let returned = table.version_read(read);
+                // The source of such a read was chosen by the order of its process, which this level ignores.
+                let may_have_other_source = table.is_of_objects && self.sessions.is_none();
+                current == returned
+                    || may_have_other_source
+                        && table.value_text(current) == table.value_text(returned)
+            }
             Data::Lists => match read.prefix_length() {
                 None => false,
                 Some(length) if length == state => own.next().is_none(),

@@ -389,7 +389,7 @@ impl Minimizer<'_> {
             let in_time = level.implies(Level::StrongSnapshotIsolation)
                 && !from.writes_only
                 && table.completed(from.txn) < table.invoked(to.txn);
-            let in_process = level.implies(Level::StrongSessionSnapshotIsolation)
+            let in_process = level.implies(Level::Causal)
                 && from.txn < to.txn
                 && table.process(from.txn) == table.process(to.txn);
             match (in_time, in_process) {

@@ -60,7 +60,9 @@ impl Reporter<'_> {
                     Data::Lists => Level::ReadUncommitted,
                     Data::Registers => Level::ReadCommitted,
                 };
-                let is_sound = analysis.status(weakest) == LevelStatus::Holds;
+                // The check leaves out aborted writes, although a client that has seen one can miss it later.
+                let is_sound = analysis.status(weakest) == LevelStatus::Holds
+                    && !analysis.findings.counts.contains_key(&AnomalyKind::G1a);
                 (is_sound && self.table.ambiguous().is_none()).then_some(report)
             }
             Outcome::Disagreement => None,
