@@ -21,6 +21,7 @@ use ordeal_checker::history::{Op, segments};
 use ordeal_control::cluster::Cluster;
 use ordeal_control::{Control, secrets};
 use ordeal_injector::crash::{Request, State, Status};
+use ordeal_system::workload::Shared;
 use ordeal_system::{Client, Deployment, Probes};
 use ordeal_yaml::units::Span;
 use regex_lite::Regex;
@@ -333,6 +334,17 @@ impl Rebuilder {
         Ok(Ok(observed))
     }
 
+    /// True if the trial operation of a workload changes data. Trials are in no history, so a counter that starts
+    /// again only shows that after it has repeated their values.
+    fn has_hidden_writes(&self, load: usize) -> bool {
+        let (planned, shared) = (self.plan.loads()[load], Shared::default());
+        let kind = &planned.load.kind;
+        let mut trials = planned
+            .slots()
+            .filter_map(|slot| kind.trial(planned.context(slot, &shared)));
+        trials.any(|it| !kind.is_read_only(&it))
+    }
+
     /// A node that fails the reads or the writes of some workload.
     fn failing(&self, history: &History, access: Access) -> Option<String> {
         let mut loads = 0..self.plan.loaded.playbook.workloads.len();
@@ -424,10 +436,8 @@ impl Rebuilder {
                     .filter(|it| it.workload == load && it.left == 0);
                 // The generator of a user's workload can have clients that only read.
                 let have_written = writers.all(|it| round.writers.contains(&(load, it.home)));
-                // A counter that starts again first repeats the IDs of the trial, which are in no history.
-                let needs_more =
-                    self.plan.loaded.playbook.workloads[load].kind.name() == "unique-ids";
-                let have_tried = rounds >= ROUNDS_TO_WRITE || (have_written && !needs_more);
+                let have_tried =
+                    rounds >= ROUNDS_TO_WRITE || (have_written && !self.has_hidden_writes(load));
                 have_tried
                     && round.written.contains(&load)
                     && round
