@@ -259,12 +259,13 @@ impl Load {
 
     /// A lighter load, for long tests.
     pub(crate) fn on_hosts(hosts: &Hosts, api: Api) -> Self {
+        Self::paced(hosts, api, Duration::from_millis(150))
+    }
+
+    /// Each client waits for `pause` between two writes.
+    pub(crate) fn paced(hosts: &Hosts, api: Api, pause: Duration) -> Self {
         let shared = Arc::new(Shared::default());
-        let (state, start, pause) = (
-            Arc::clone(&shared),
-            Instant::now(),
-            Duration::from_millis(150),
-        );
+        let (state, start) = (Arc::clone(&shared), Instant::now());
         let thread = api.on_control_machine(hosts, async move |nodes| {
             let clients =
                 (0..CLIENTS).map(|process| client(process, api, &nodes, &state, start, pause));
@@ -298,6 +299,17 @@ impl Load {
         acknowledged
             .filter_map(|event| event["value"].as_u64())
             .collect()
+    }
+
+    /// The longest time between two acknowledged writes.
+    pub(crate) fn longest_gap(&self) -> Duration {
+        let history = self.shared.history.lock().expect("no client panicked");
+        let acknowledged = history.iter().filter(|event| event["type"] == "ok");
+        let times: Vec<u64> = acknowledged
+            .filter_map(|event| event["time"].as_u64())
+            .collect();
+        let gaps = times.windows(2).map(|pair| pair[1] - pair[0]);
+        Duration::from_nanos(gaps.max().unwrap_or_default())
     }
 
     /// Checks the history of the writes so far, followed by a read that returned these numbers.

@@ -1,0 +1,85 @@
+//! Measures `cluster status` against a login, and the outage while `members set` moves a whole cluster.
+//!
+//! Needs root and an idle machine. The hosts are namespaces with an sshd each, and share its processors.
+
+#[path = "../tests/support/mod.rs"]
+mod support;
+
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use support::load::{Api, Load};
+use support::{Hosts, Run};
+
+const ROUNDS: usize = 9;
+const MOVES: usize = 5;
+
+fn main() {
+    status();
+    moves();
+}
+
+fn seconds(mut command: Command) -> f64 {
+    let began = Instant::now();
+    command.exits(0);
+    began.elapsed().as_secs_f64()
+}
+
+fn print(what: &str, values: impl Iterator<Item = f64>) {
+    let mut all: Vec<f64> = values.collect();
+    all.sort_by(f64::total_cmp);
+    println!(
+        "| {what} | {:.2} ({:.2} to {:.2}) |",
+        all[all.len() / 2],
+        all[0],
+        all[all.len() - 1]
+    );
+}
+
+fn status() {
+    let hosts = Hosts::up_with(5, &[]).expect("this needs root");
+    hosts.ordeal("cluster deploy --on hosts.yaml").exits(0);
+    let status = || seconds(hosts.ordeal("cluster status --on hosts.yaml"));
+    let login = || {
+        let mut ssh = hosts.command("ssh");
+        ssh.args([
+            "-i",
+            "key",
+            "-oUserKnownHostsFile=login_hosts",
+            "-oStrictHostKeyChecking=accept-new",
+            "root@10.77.0.11",
+            "true",
+        ]);
+        seconds(ssh)
+    };
+    let pairs: Vec<(f64, f64)> = (0..ROUNDS).map(|_| (login(), status())).collect();
+    print("one login, seconds", pairs.iter().map(|it| it.0));
+    print("status of five hosts, seconds", pairs.iter().map(|it| it.1));
+    print("status / login", pairs.iter().map(|it| it.1 / it.0));
+    hosts.sh("n5", "iptables -w -I INPUT -j DROP").exits(0);
+    print(
+        "seconds that a dead host adds",
+        pairs.iter().map(|it| status() - it.1),
+    );
+}
+
+fn moves() {
+    let hosts = Hosts::up_with(6, &[]).expect("this needs root");
+    hosts
+        .ordeal("cluster deploy n1 n2 n3 --on hosts.yaml")
+        .exits(0);
+    let gaps = ["n4 n5 n6", "n1 n2 n3"]
+        .iter()
+        .cycle()
+        .take(MOVES)
+        .map(|voters| {
+            let load = Load::paced(&hosts, Api::RaftNode, Duration::from_millis(10));
+            load.resume();
+            hosts
+                .ordeal(&format!("members set {voters} --retire --on hosts.yaml"))
+                .exits(0);
+            load.resume();
+            load.longest_gap().as_secs_f64()
+        });
+    print("longest gap between writes during a move, seconds", gaps);
+}
