@@ -6,10 +6,10 @@ use ordeal_control::cluster;
 
 use crate::cli::Context;
 use crate::cli::context::block_on;
-use crate::cli::operate::remember_system;
+use crate::cli::operate::{Target, remember_system};
 use crate::consent;
 use crate::exit::{Exit, Refused, UsageError};
-use crate::operator::uninstall::{Removal, uninstall};
+use crate::operator::uninstall::{Removal, objections, uninstall};
 use crate::stderr::note;
 
 /// Remove everything that Ordeal has put on the hosts of a cluster
@@ -37,6 +37,10 @@ pub(super) struct Uninstall {
     /// Also delete the data that was set aside in /var/lib/ordeal
     #[arg(long)]
     delete_set_aside: bool,
+
+    /// Go on even if that harms a cluster with members on other hosts
+    #[arg(long)]
+    force: bool,
 }
 
 impl Uninstall {
@@ -47,6 +51,7 @@ impl Uninstall {
         };
         let cluster = cluster::open(selector)?;
         cluster.enter()?;
+        self.guard(&Target::new(cluster.clone(), None, [].into()))?;
         let approve = |removals: &[Removal]| self.confirm(removals);
         let removals = block_on(uninstall(
             &cluster,
@@ -64,6 +69,19 @@ impl Uninstall {
         } else {
             Exit::Harness
         })
+    }
+
+    /// Hosts with a damaged record, or with several systems, must be removable too.
+    fn guard(&self, target: &Target) -> anyhow::Result<()> {
+        match block_on(objections(target)).map(|it| it.join("; ")) {
+            Ok(why) if why.is_empty() => {}
+            Ok(why) if self.force || self.dry_run => note(format_args!("warning: {why}")),
+            Ok(why) => bail!(Refused(format!("refused: {why}; use --force to override"))),
+            Err(error) => note(format_args!(
+                "warning: cannot tell whether the cluster has other members: {error:#}"
+            )),
+        }
+        Ok(())
     }
 
     fn confirm(&self, removals: &[Removal]) -> anyhow::Result<()> {
