@@ -164,6 +164,10 @@ pub(crate) struct Security {
     /// File with the token that admin requests must carry (authorization: Bearer TOKEN)
     #[arg(long, value_name = "FILE")]
     pub(crate) admin_token_file: Option<PathBuf>,
+    /// If started as root, continue as this user once the keys are read and the ports are open.
+    /// The user must own --data and --secret-file
+    #[arg(long, value_name = "NAME", env = "ORDEAL_DAEMON_USER")]
+    pub(crate) user: Option<String>,
 }
 
 #[derive(Args, Clone, Debug)]

@@ -52,6 +52,7 @@ daemon:
     - {for: flags, args: ["{{ item }}"]}
   log: /var/log/ordeal-node.log
   trace: ORDEAL_NODE_TRACE    # for the flight recorder
+  user: ordeal-node           # in operated clusters
 
 messages:                     # payloads are encrypted and numbered, but each frame's kind is visible
   ports: ["{{ peer_port }}"]

@@ -147,6 +147,7 @@ fn role_of(service: &str, own: Option<RoleDefinition>, serves_by_default: bool) 
         log: format!("/var/lib/ordeal/{service}.log"),
         crash_log: Vec::new(),
         trace: None,
+        user: None,
     });
     role
 }

@@ -91,6 +91,17 @@ fn the_order_names_and_gaps_of_an_inventory_change_nothing() {
         (&done["steps"], &json!("done"))
     );
 
+    let partial = colleague(&hosts, "a=11 b=12", "uninstall --yes").exits(1);
+    assert_contains(
+        &partial.stderr,
+        &["members that the inventory lacks", "--force"],
+    );
+    assert!(
+        hosts
+            .path("n2", "/var/lib/ordeal/data/identity.json")
+            .exists()
+    );
+
     let alone = colleague(&hosts, "b=12", "cluster stop b").exits(1);
     assert_contains(&alone.stderr, &["another operator could act"]);
     hosts.sh_on_each("iptables -w -A INPUT -p tcp --dport 7001 -j REJECT --reject-with tcp-reset");
@@ -106,7 +117,7 @@ fn a_colleague_gets_the_program_parameters_certificates_and_token_from_the_hosts
     let Some(hosts) = Hosts::up_with(3, &[]) else {
         return;
     };
-    hosts.sh_on_each("echo only-for-this-test >/var/lib/token");
+    hosts.sh_on_each("umask 077; echo only-for-this-test >/var/lib/token");
     let system = "{extends: raft-node-tls, name: mine, parameters: {flags: [--admin-token-file, /var/lib/token]}}";
     let file = hosts.folder.write("mine.yaml", system);
     let mut program = std::fs::read(built("ordeal-node")).unwrap();
@@ -262,6 +273,7 @@ fn systemd_starts_a_node_at_boot_unless_it_was_stopped_or_has_no_data() {
             .contains("ordeal-node")
     };
     owner(&hosts, "cluster deploy").exits(0);
+    hosts.sh_on_each("pgrep -x -u ordeal-node ordeal-node");
     assert!(starts_at_boot());
     owner(&hosts, "cluster stop").exits(0);
     assert!(!starts_at_boot());
@@ -274,6 +286,7 @@ fn systemd_starts_a_node_at_boot_unless_it_was_stopped_or_has_no_data() {
     assert!(!starts_at_boot());
 
     owner(&hosts, "uninstall --yes").exits(0);
+    hosts.sh("n1", "id ordeal-node").exits(1);
     assert_eq!(
         hosts
             .sh(

@@ -3,6 +3,7 @@
 mod disk_loss;
 mod restore;
 mod tls;
+mod user;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -52,6 +53,9 @@ impl Server {
         let peer_listener = bind(config.peer, "--peer").await?;
         let metrics = Metrics::install();
         let secrets = Arc::new(secrets(config)?);
+        if let Some(name) = &config.security.user {
+            user::switch_to(name).with_context(|| format!("cannot continue as --user {name}"))?;
+        }
 
         let storage = restore::open(config, &bugs, on_disk_failure)?;
         let wal = storage.wal;

@@ -332,7 +332,7 @@ impl Daemon {
 
     /// Deletes the daemon's log, the record of its exits, and the roles of an earlier deployment.
     pub async fn forget(&self, session: &Session) -> Result<(), ControlError> {
-        let mut files = self.records("roles").to_vec();
+        let mut files = [self.records("roles"), self.records("user")].concat();
         if !self.roles.is_empty() {
             files.extend(self.records("start"));
         }

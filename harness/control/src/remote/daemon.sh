@@ -155,6 +155,20 @@ detach() { # PID
         wait_for 500 is_detached "$1" || fail "cannot outlast the login; set KillUserProcesses=no in /etc/systemd/logind.conf"
 }
 
+# The record of an operated daemon names its user, and then the paths that belong to that user.
+hand_over() {
+    account=${pidfile##*/}
+    account=/var/lib/ordeal/daemons/${account%.pid}.user
+    [ -s "$account" ] || return 0
+    {
+        read -r ORDEAL_DAEMON_USER
+        while IFS= read -r path; do
+            [ ! -e "$path" ] || chown -hR -- "$ORDEAL_DAEMON_USER:" "$(realpath -- "$path")" || exit 1
+        done
+    } <"$account"
+    export ORDEAL_DAEMON_USER
+}
+
 act() {
 case $verb in
 detach) detach "$1" ;; # PID: prints nothing
@@ -188,6 +202,7 @@ start) # LOG CWD ARGV...
         output=$(mktemp /run/ordeal/assertions/daemon.XXXXXXXXXXXXXXXX) && chmod 666 -- "$output" || exit 1
         export ANTITHESIS_SDK_LOCAL_OUTPUT="$output"
     fi
+    hand_over
     detach $$
     cd -- "$cwd" || exit 1
     ulimit -n "$(ulimit -Hn)" 2>/dev/null

@@ -198,6 +198,10 @@ pub struct DaemonDefinition {
     /// The environment variable that tells the daemon where to write its message trace. It is set
     /// for runs with the flight recorder.
     pub trace: Option<String>,
+    /// For an operated cluster on SSH hosts: an account that is created, and gets the data and the secret.
+    /// The daemon starts as root, finds the name in `ORDEAL_DAEMON_USER`, and must switch to it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
 }
 
 /// A check that sends an HTTP request to a node, or runs a command on it.

@@ -242,6 +242,8 @@ keep() {
         else
             mv -T -- "$3" "$to"
         fi || fail "cannot move the files in $3 to $to"
+        # The daemon's user may be deleted, and its number given to another.
+        [ -z "$(recorded user)" ] || chown -h 0:0 -- "$to"
         printf 'aside %s\n' "$to"
     fi
     empty "$@"
@@ -328,6 +330,7 @@ undo() { # KIND PATH
             mv -T -- "$originals$2" "$to" && printf 'kept %s: it is the original of %s\n' "$to" "$2"
         fi
         ;;
+    user) ! id -- "$2" >/dev/null 2>&1 || userdel -- "$2" 2>/dev/null || printf 'kept the user %s: it is in use\n' "$2" ;;
     parent) [ ! -d "$2" ] || rmdir -- "$2" 2>/dev/null || : ;;
     esac
 }

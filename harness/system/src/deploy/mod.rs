@@ -349,7 +349,8 @@ impl Deployment {
             session.write_file(path, secret.as_bytes(), 0o600).await?;
         }
         daemon.forget(session).await?;
-        self.reset(node, &Settings::new(&self.system, node)).await
+        self.reset(node, &Settings::new(&self.system, node)).await?;
+        self.create_user(node).await
     }
 
     /// Copies a system's files to a node, but no folder that is `present`. Returns the paths that changed.

@@ -85,6 +85,30 @@ impl Deployment {
         script(session, verb, name, data).await.map(drop)
     }
 
+    /// Creates the daemon's account for an operated cluster. On a host that cannot have it, the daemon stays root.
+    pub(super) async fn create_user(&self, node: &Node) -> Result<()> {
+        let definition = &self.system.definition;
+        let user = definition.daemon.as_ref().and_then(|it| it.user.as_ref());
+        if let Some(user) = user
+            && !matches!(self.purpose, Purpose::Test)
+            && self.control.kind() == Kind::Inventory
+        {
+            let mut arguments = vec![user.clone()];
+            arguments.extend(definition.data.iter().chain(&definition.secret).cloned());
+            let obstacle = script(
+                self.session(&node.name),
+                "account",
+                &definition.name,
+                &arguments,
+            )
+            .await?;
+            if !obstacle.is_empty() {
+                tracing::warn!("{} runs as root: {}", node.name, obstacle.trim());
+            }
+        }
+        Ok(())
+    }
+
     /// Sets a node's data aside, with an archive of the files that the run is about to replace.
     async fn keep_operated(&self, node: &Node) -> Result<()> {
         let (session, system) = (self.session(&node.name), &self.system);

@@ -6,6 +6,7 @@
 #   save SYSTEM FILE PATH...   packs these paths and all that describes the nodes into FILE
 #   forget SYSTEM              deletes the record of the system's cluster
 #   operate SYSTEM FOLDER...   removes the marks
+#   account SYSTEM USER PATH...   creates a user for the daemon and its paths, or prints what prevents that
 set -eu
 home=/var/lib/ordeal
 clusters=$home/clusters
@@ -54,6 +55,21 @@ operate)
     done <"$tested" >"$tested.new"
     mv -f -- "$tested.new" "$tested"
     sync "$tested" "$clusters"
+    ;;
+account)
+    user=$1
+    shift
+    if ! id -- "$user" >/dev/null 2>&1; then
+        why=$(useradd --system --no-create-home --home-dir / --shell /bin/false -- "$user" 2>&1) || { echo "cannot create the user $user: $why" && exit; }
+        echo "user $user" >>"$home/footprint"
+    fi
+    for path; do
+        folder=$(dirname -- "$(realpath -m -- "$path")")
+        setpriv --reuid "$user" --regid "$(id -g -- "$user")" --clear-groups ls -- "$folder/." >/dev/null 2>&1 ||
+            { echo "the user $user cannot read $folder" && exit; }
+    done
+    mkdir -p "$home/daemons"
+    printf '%s\n' "$user" "$@" >"$home/daemons/$system.user"
     ;;
 *) exit 64 ;;
 esac

@@ -5,7 +5,7 @@
 # when Ordeal wrote it. A line of the ledger is `KIND PATH`, where PATH has no symbolic links before its last name:
 #   data    a data folder                  moved   a folder that was renamed to PATH.before-ordeal
 #   file    a file                         saved   a file or empty folder with a copy in $originals
-#   parent  a folder created for these
+#   parent  a folder created for these     user    in place of a path, an account that was created
 # A proof is a file with the line `data|file|log SINCE IDENTITY`. Nothing in a data folder is older than SINCE.
 set -u
 export LC_ALL=C
