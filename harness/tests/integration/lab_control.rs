@@ -332,3 +332,19 @@ fn connection_errors_are_classified_and_suggest_a_fix() {
         assert_problem(cluster, closed_port, ConnectProblem::Refused, "2222").await;
     });
 }
+
+#[test]
+fn concurrent_starts_leave_one_daemon() {
+    with_node("starts", async |n1| {
+        let daemon = daemon("once", "exec sleep 781");
+        for started in join_all((0..8).map(|_| daemon.start(n1))).await {
+            started.expect("it starts, or runs already");
+        }
+        assert_eq!(
+            stdout(n1, &["pgrep", "-cfx", "(sh -c exec )?sleep 781"])
+                .await
+                .trim(),
+            "1"
+        );
+    });
+}

@@ -169,6 +169,13 @@ hand_over() {
     export ORDEAL_DAEMON_USER
 }
 
+# A start excludes other starts, stops and kills. Otherwise one of them could remove the pidfile of a running daemon.
+take_turn() { # -x|-s
+    command -v flock >/dev/null && [ -d "${pidfile%/*}" ] || return 0
+    exec 7>>"$pidfile.lock"
+    flock "$1" -w 20 7 || fail "another command is starting or stopping the daemon"
+}
+
 act() {
 case $verb in
 detach) detach "$1" ;; # PID: prints nothing
@@ -176,17 +183,19 @@ start) # LOG CWD ARGV...
     log=$1
     cwd=$2
     shift 2
+    mkdir -p -- "$(dirname -- "$pidfile")" || exit 1
+    take_turn -x
     await_runner
     if find_daemon; then
         echo "already $pid"
         exit 0
     fi
-    mkdir -p -- "$(dirname -- "$pidfile")" "$(dirname -- "$log")" "$cwd" || exit 1
+    mkdir -p -- "$(dirname -- "$log")" "$cwd" || exit 1
     # Arguments and logs may contain secrets.
     (umask 077 && printf '%s\0' "$log" "$cwd" "$@" >"$pidfile.start" && : >>"$log") || exit 1
     if [ "${ORDEAL_CONTAINER-}" ] && [ "${pidfile%/*}" = /run/ordeal/daemons ]; then
         rm -f -- "$pidfile" "$pidfile.halt" "$pidfile.fine"
-        setsid "$@" "$pidfile" >>"$log" 2>&1 </dev/null &
+        setsid "$@" "$pidfile" >>"$log" 2>&1 </dev/null 7>&- &
         echo $! >"$pidfile.runner"
         parent=$!
         # Not by its command line, which is empty for a moment whenever it replaces its program.
@@ -228,7 +237,7 @@ start) # LOG CWD ARGV...
         born=$(set -- ${stat##*) }; echo "${20}")
         echo "$$ $born" >"$pidfile.new" && mv -f -- "$pidfile.new" "$pidfile" &&
             ORDEAL_DAEMON=$pidfile${ORDEAL_CONTAINER-} exec "$@"
-    ' "$@" >>"$log" 2>&1 </dev/null &
+    ' "$@" >>"$log" 2>&1 </dev/null 7>&- &
     parent=$!
     wait_for 500 begun_or_ended
     # A program that replaces itself has no command line for a moment.
@@ -263,6 +272,7 @@ activity) # LOG: the milliseconds that its threads have run and have waited for 
         END { printf "%.0f %.0f %d %.0f\n", run / 1e6, wait / 1e6, blocked + (is_timed ? 0 : runnable), news }'
     ;;
 kill)
+    take_turn -s
     await_runner halt
     if ! find_daemon; then
         # A daemon that has crashed may have left children.
@@ -282,6 +292,7 @@ kill)
     echo "killed $pid"
     ;;
 stop) # GRACE, in hundredths of a second
+    take_turn -s
     await_runner halt
     find_daemon || { echo stopped; exit 0; }
     echo "$pid $born" >"$pidfile.told"
