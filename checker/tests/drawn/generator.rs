@@ -15,11 +15,13 @@
 use ordeal_checker::history::generate::{Scheduler, Turn};
 use ordeal_checker::history::{History, Op, Type};
 use ordeal_checker::{Model, Options, check};
-use rand::RngExt;
+use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
+use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
+use crate::references::etcd;
 use crate::references::simulation::{self, Call, draw_outcome};
 
 pub(super) fn templates(model: Model, with_rare: bool) -> Vec<&'static str> {
@@ -154,6 +156,21 @@ fn schedule(keys: &[Value], rng: &mut ChaCha8Rng) -> Vec<Call> {
     calls
 }
 
+/// Revisions are hardly ever right by chance, so a simulated server answers.
+fn ask_etcd(call: &mut Call, store: &mut etcd::Store, rng: &mut ChaCha8Rng) {
+    let mut changed = store.clone();
+    call.argument = etcd::request(&mut StdRng::from_rng(rng));
+    call.f = if call.argument["Type"] == "txn" {
+        "etcd-txn"
+    } else {
+        "etcd-range"
+    };
+    call.answer = etcd::respond(&mut changed, &call.argument);
+    if call.may_have_happened() {
+        *store = changed;
+    }
+}
+
 /// Random answers are nearly always wrong. So in most histories, a call is drawn again if the checker rejects it.
 /// The others do not depend on the checker.
 pub(super) fn draw(model: Model, rng: &mut ChaCha8Rng) -> Vec<Call> {
@@ -177,7 +194,12 @@ pub(super) fn draw(model: Model, rng: &mut ChaCha8Rng) -> Vec<Call> {
         ..Options::new(model)
     };
     let care = *[0.0, 0.7, 1.0].choose(rng).unwrap();
+    let mut store = (1, [].into());
     for at in 0..calls.len() {
+        if model.name == "etcd" && rng.random_bool(care) {
+            ask_etcd(&mut calls[at], &mut store, rng);
+            continue;
+        }
         let before = values.clone();
         for _ in 0..5 {
             values = before.clone();

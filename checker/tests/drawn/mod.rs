@@ -173,9 +173,7 @@ fn no_model_gives_a_wrong_verdict_at_any_level() {
         Ok(())
     });
     println!("valid, invalid and unknown: {counts:?}");
-    // Random revisions are seldom valid. `references::etcd` has a simulated server for that.
-    let one_in = |model| if model == "etcd" { 100 } else { 50 };
-    counts.retain(|(model, _), it| it[0].min(it[1]) < rounds(ROUNDS) / one_in(*model));
+    counts.retain(|_, it| it[0].min(it[1]) < rounds(ROUNDS) / 50);
     assert!(
         counts.is_empty(),
         "too few are valid or invalid: {counts:?}"
