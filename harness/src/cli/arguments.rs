@@ -59,6 +59,19 @@ pub(super) fn json_or_string(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|_| Value::String(text.to_owned()))
 }
 
+#[derive(Debug, clap::Args)]
+pub(super) struct LabCount {
+    /// The most labs that work side by side, while processors are idle [default: six for each, up to 24]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=32))]
+    labs: Option<u8>,
+}
+
+impl From<&LabCount> for crate::experiments::trials::Labs {
+    fn from(count: &LabCount) -> Self {
+        Self::up_to(count.labs)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

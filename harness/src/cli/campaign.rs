@@ -10,6 +10,7 @@ use serde::Serialize;
 use super::{Context, Exit, UsageError};
 use crate::campaign::{CampaignRun, Quantiles, Stored};
 use crate::experiments::campaign::{Campaign, Ran};
+use crate::experiments::trials::Labs;
 use crate::runner::Progress;
 use crate::stderr::note;
 
@@ -17,7 +18,7 @@ use crate::stderr::note;
 pub(super) fn run(
     campaign: Campaign,
     context: &Context,
-    keep: bool,
+    labs: Labs,
     table: fn(&[CampaignRun]) -> Table,
 ) -> anyhow::Result<(Vec<CampaignRun>, Exit)> {
     let (planned, progress) = (campaign.cells.len(), Progress::brief(context.json));
@@ -25,7 +26,7 @@ pub(super) fn run(
         progress.log("this shard has no runs");
         return Ok((Vec::new(), Exit::Valid));
     }
-    let Ran { finished, ended } = campaign.run(&context.place(), keep, progress)?;
+    let Ran { finished, ended } = campaign.run(&context.place(), labs, progress)?;
     context.print(&Summary::of(&finished), table(&finished))?;
     let skipped = planned - finished.len();
     if skipped > 0 {

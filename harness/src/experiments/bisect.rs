@@ -1,15 +1,14 @@
 //! Finds the commit that introduced a failure, even an intermittent one.
 
-use std::process::{Command, Output};
-use std::sync::mpsc;
+use std::process::Command;
 
 use anyhow::{Context as _, bail};
 use ordeal_checker::Verdict;
-use ordeal_control::cluster;
 use serde::Serialize;
 
 use super::failure_rate::{CONFIDENCE, FailureRate};
-use super::launcher::{Launcher, Place};
+use super::launcher::{FinishedRun, Place};
+use super::trials::{Labs, Outcome, Pool, Source};
 use crate::report::many;
 use crate::runner::{Plan, Progress};
 use crate::verdict::Results;
@@ -33,52 +32,12 @@ enum Judgement {
     Skipped,
 }
 
-/// Builds on a thread that was started outside the lab, and therefore still has a network.
-struct Builder {
-    command: String,
-    requests: mpsc::Sender<()>,
-    outputs: mpsc::Receiver<std::io::Result<Output>>,
-}
-
-impl Builder {
-    fn start(argv: Vec<String>) -> Self {
-        let command = argv.join(" ");
-        let (requests, requested) = mpsc::channel();
-        let (done, outputs) = mpsc::channel();
-        std::thread::spawn(move || {
-            for () in requested {
-                let _ = done.send(Command::new(&argv[0]).args(&argv[1..]).output());
-            }
-        });
-        Self {
-            command,
-            requests,
-            outputs,
-        }
-    }
-
-    fn build(&self, commit: &str, progress: &Progress) -> anyhow::Result<()> {
-        progress.log(&format!("building {commit}"));
-        git(&["checkout", "-q", "--detach", commit])?;
-        self.requests.send(())?;
-        let command = &self.command;
-        let output = self
-            .outputs
-            .recv()?
-            .with_context(|| format!("cannot run `{command}`"))?;
-        if !output.status.success() {
-            let stderr = String::from_utf8_lossy(&output.stderr);
-            bail!("`{command}` failed for {commit}: {}", stderr.trim());
-        }
-        Ok(())
-    }
-}
-
 struct Search<'a> {
     plan: &'a Plan,
     runs_max: u32,
-    builder: Builder,
-    launcher: &'a Launcher,
+    /// The command that builds the checkout.
+    build: Vec<String>,
+    pool: &'a Pool,
 }
 
 /// Builds and tests `commits` in the current git checkout, and then checks out its branch again.
@@ -88,25 +47,23 @@ pub(crate) fn bisect(
     commits: &[String],
     build: Vec<String>,
     runs_max: u32,
+    labs: Labs,
     progress: Progress,
 ) -> anyhow::Result<Finding> {
     let here = git(&["symbolic-ref", "--short", "-q", "HEAD"]);
     let here = here.or_else(|_| git(&["rev-parse", "HEAD"]))?;
-    // Without root, this is only possible before the builder starts a second thread.
-    cluster::acquire_privileges(&place.selector)?;
-    let builder = Builder::start(build);
-    let search = |launcher: &Launcher| {
+    let search = |pool: &Pool| {
         let finding = Search {
             plan,
             runs_max,
-            builder,
-            launcher,
+            build,
+            pool,
         }
         .run(commits);
         let back = git(&["checkout", "-q", &here]);
         finding.and_then(|finding| back.map(|_| finding))
     };
-    Launcher::scope(place, [plan], false, progress, search)?.cleanly()
+    Pool::scope(place, [plan], labs, progress, search)?.cleanly()
 }
 
 /// The commits from the good one to the bad one, including both.
@@ -175,7 +132,7 @@ impl Search<'_> {
         let steps = commits.len().ilog2() + 1;
         let is_enough = |passes: &u32| rate.confidence(*passes, steps) >= CONFIDENCE;
         let passed_runs = (1..self.runs_max).find(is_enough).unwrap_or(self.runs_max);
-        self.launcher.progress.log(&format!(
+        self.pool.progress.log(&format!(
             "{failure}: {} of {} runs failed; a good commit must pass {passed_runs}",
             rate.failed, rate.runs
         ));
@@ -183,7 +140,7 @@ impl Search<'_> {
         let commits = first_bad(commits, |commit| {
             let judgement = self.judge(commit, &failure, passed_runs)?;
             good_commits += u32::from(judgement == Judgement::Good);
-            self.launcher
+            self.pool
                 .progress
                 .log(&format!("{commit}: {judgement:?}").to_lowercase());
             Ok(judgement)
@@ -199,19 +156,24 @@ impl Search<'_> {
     /// Finds out how the bad commit fails, and how often.
     fn measure(&self, commit: &str) -> anyhow::Result<(Failure, FailureRate)> {
         const FAILURES_ENOUGH: u32 = 4;
-        self.builder.build(commit, &self.launcher.progress)?;
+        self.build(commit)?;
         let (mut failure, mut failed, mut runs) = (None, 0, 0);
         while failed < FAILURES_ENOUGH && runs < self.runs_max {
-            let results = self.run_once(commit)?;
-            if results.verdict != Verdict::Invalid && !results.harness.ok {
-                bail!(
-                    "cannot test {commit}: {}",
-                    results.harness.errors.join("; ")
-                );
+            for results in self.run_some(
+                commit,
+                (FAILURES_ENOUGH - failed).min(self.runs_max - runs),
+                None,
+            )? {
+                if results.verdict != Verdict::Invalid && !results.harness.ok {
+                    bail!(
+                        "cannot test {commit}: {}",
+                        results.harness.errors.join("; ")
+                    );
+                }
+                failure = failure.or_else(|| Failure::of(&results));
+                failed += u32::from(failure.as_ref().is_some_and(|it| it.is_in(&results)));
+                runs += 1;
             }
-            failure = failure.or_else(|| Failure::of(&results));
-            failed += u32::from(failure.as_ref().is_some_and(|it| it.is_in(&results)));
-            runs += 1;
         }
         let failure = failure.with_context(|| {
             format!("{commit} did not fail in {runs} runs; use --runs for more")
@@ -221,35 +183,70 @@ impl Search<'_> {
 
     /// Only valid runs count in favour of a commit. It gets twice as many attempts as it needs.
     fn judge(&self, commit: &str, failure: &Failure, needed: u32) -> anyhow::Result<Judgement> {
-        if let Err(error) = self.builder.build(commit, &self.launcher.progress) {
-            self.launcher.progress.log(&format!("{error:#}"));
+        if let Err(error) = self.build(commit) {
+            self.pool.progress.log(&format!("{error:#}"));
             return Ok(Judgement::Skipped);
         }
-        let mut passed = 0;
-        for _ in 0..2 * needed {
-            let results = self.run_once(commit)?;
-            if failure.is_in(&results) {
-                return Ok(Judgement::Bad);
-            }
-            passed += u32::from(results.verdict == Verdict::Valid);
-            if passed == needed {
-                return Ok(Judgement::Good);
+        let (mut passed, mut left) = (0, 2 * needed);
+        while passed < needed && left > 0 {
+            for results in self.run_some(commit, left.min(needed - passed), Some(failure))? {
+                match Outcome::of(&results, failure) {
+                    Outcome::Failed => return Ok(Judgement::Bad),
+                    outcome => passed += u32::from(outcome == Outcome::Passed),
+                }
+                left -= 1;
             }
         }
-        Ok(Judgement::Skipped)
+        Ok(if passed == needed {
+            Judgement::Good
+        } else {
+            Judgement::Skipped
+        })
     }
 
-    fn run_once(&self, commit: &str) -> anyhow::Result<Results> {
-        let loaded = self.plan.loaded.clone();
-        let seed = loaded.playbook.seed.unwrap_or_else(rand::random);
-        let mut plan = Plan::of(loaded, seed)?;
-        plan.stop_on_violation = true;
-        plan.purpose = Some(format!("bisect: commit {commit}"));
-        let ran = self.launcher.run(plan)?;
-        if self.launcher.is_interrupted() {
+    fn build(&self, commit: &str) -> anyhow::Result<()> {
+        self.pool.progress.log(&format!("building {commit}"));
+        git(&["checkout", "-q", "--detach", commit])?;
+        let command = self.build.join(" ");
+        let output = Command::new(&self.build[0]).args(&self.build[1..]).output();
+        let output = output.with_context(|| format!("cannot run `{command}`"))?;
+        if !output.status.success() {
+            let stderr = String::from_utf8_lossy(&output.stderr);
+            bail!("`{command}` failed for {commit}: {}", stderr.trim());
+        }
+        Ok(())
+    }
+
+    /// Makes fewer runs if one has the failure.
+    fn run_some(
+        &self,
+        commit: &str,
+        count: u32,
+        failure: Option<&Failure>,
+    ) -> anyhow::Result<Vec<Results>> {
+        let plans = (0..count).map(|_| {
+            let loaded = self.plan.loaded.clone();
+            let seed = loaded.playbook.seed.unwrap_or_else(rand::random);
+            Ok(Plan {
+                stop_on_violation: true,
+                purpose: Some(format!("bisect: commit {commit}")),
+                awaits: failure.cloned(),
+                ..Plan::of(loaded, seed)?
+            })
+        });
+        let has_it = |ran: &FinishedRun| failure.is_some_and(|it| it.is_in(ran.report.results()));
+        let runs = self.pool.run_until(
+            Source::Repeat,
+            &plans.collect::<anyhow::Result<Vec<_>>>()?,
+            has_it,
+        )?;
+        if self.pool.is_closed() {
             bail!("interrupted");
         }
-        Ok(ran.report.results().clone())
+        Ok(runs
+            .values()
+            .map(|it| it.report.results().clone())
+            .collect())
     }
 }
 

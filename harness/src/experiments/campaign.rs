@@ -1,12 +1,13 @@
 //! Campaigns: sequences of runs, which can be resumed and split into shards.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use ordeal_control::cluster::Kind;
 
-use super::launcher::{Launcher, Place, prepare_systems};
+use super::launcher::{Place, prepare_systems};
+use super::trials::{Build, Labs, Pool, Source};
 use crate::campaign::{CampaignRun, Stored};
 use crate::exit::UsageError;
 use crate::playbook::matrix::Cell;
@@ -34,11 +35,11 @@ pub(crate) struct Ran {
 }
 
 impl Campaign {
-    /// Runs all playbooks. With `keep`, a lab that was started for them stays up.
+    /// Runs all playbooks.
     pub(crate) fn run(
         mut self,
         place: &Place,
-        keep: bool,
+        labs: Labs,
         progress: Progress,
     ) -> anyhow::Result<Ran> {
         let plans = distinct_plans(&self.cells, &self.name, self.of)?;
@@ -54,7 +55,7 @@ impl Campaign {
             for plan in &plans {
                 prepare_systems(plan, kind, &progress)?;
             }
-            finished = self.take_recorded(up_to_date(stored, &plans, kind)?);
+            finished = self.take_recorded(up_to_date(stored, &plans, place)?);
             progress.log(&format!(
                 "{} of {planned} runs are already done",
                 finished.len()
@@ -64,8 +65,8 @@ impl Campaign {
         if self.cells.is_empty() {
             progress.finish();
         } else {
-            let run = |launcher: &Launcher| Ok(self.run_all(launcher, &mut finished));
-            let ran = Launcher::scope(place, &plans, keep, progress, run)?;
+            let run = |pool: &Pool| Ok(self.run_all(pool, &mut finished));
+            let ran = Pool::scope(place, &plans, labs, progress, run)?;
             ended = ran.value.and(ran.released);
         }
         Ok(Ran { finished, ended })
@@ -91,26 +92,31 @@ impl Campaign {
         finished
     }
 
-    fn run_all(&self, launcher: &Launcher, finished: &mut Vec<CampaignRun>) -> anyhow::Result<()> {
-        let start = Instant::now();
-        for (at, cell) in self.cells.iter().enumerate() {
-            let eta = humantime::format_duration(time_left(&self.cells, at, start.elapsed()));
-            launcher
-                .progress
-                .set_position(&format!("{}/{} eta {eta}", at + 1, self.cells.len()));
-            let mut plan = Plan::of_cell(cell, &self.name, self.of).map_err(UsageError::wrap)?;
-            plan.stop_on_violation = self.stop_on_violation;
-            let ran = launcher.run(plan)?;
-            let run = CampaignRun::read(&ran.folder, ran.folder.read_json("run.json")?);
-            let run = run.context("the run has no results")?;
-            let is_expected = run.is_as_expected();
-            launcher.progress.log(&self.line(at, &run));
-            finished.push(run);
-            if launcher.is_interrupted() || self.fail_fast && !is_expected {
-                break;
-            }
-        }
-        Ok(())
+    fn run_all(&self, pool: &Pool, finished: &mut Vec<CampaignRun>) -> anyhow::Result<()> {
+        let (start, shared) = (Instant::now(), Mutex::new((0..self.cells.len(), finished)));
+        let state = || shared.lock().expect("no trial panics");
+        pool.each(
+            Source::Campaign,
+            || !state().0.is_empty(),
+            || Ok(state().0.next()),
+            |launcher, at| {
+                let eta = humantime::format_duration(time_left(&self.cells, at, start.elapsed()));
+                pool.progress
+                    .set_position(&format!("{}/{} eta {eta}", at + 1, self.cells.len()));
+                let mut plan = Plan::of_cell(&self.cells[at], &self.name, self.of)
+                    .map_err(UsageError::wrap)?;
+                plan.stop_on_violation = self.stop_on_violation;
+                let ran = launcher.run(plan)?;
+                let run = CampaignRun::read(&ran.folder, ran.folder.read_json("run.json")?);
+                let run = run.context("the run has no results")?;
+                pool.progress.log(&self.line(at, &run));
+                if self.fail_fast && !run.is_as_expected() {
+                    state().0 = 0..0;
+                }
+                state().1.push(run);
+                Ok(())
+            },
+        )
     }
 
     /// A line of output for a finished run.
@@ -145,22 +151,23 @@ pub(crate) fn distinct_plans(cells: &[Cell], name: &str, of: usize) -> anyhow::R
         .collect()
 }
 
-/// Keeps the runs whose playbook, system file and uploaded files have not changed.
+/// Keeps the runs whose playbook, system file and build have not changed.
 fn up_to_date(
     mut runs: Vec<CampaignRun>,
     plans: &[Plan],
-    kind: Kind,
+    place: &Place,
 ) -> anyhow::Result<Vec<CampaignRun>> {
     let (mut current, mut cache) = (BTreeMap::new(), BTreeMap::new());
     for plan in plans {
         let Some(mark) = &plan.mark else { continue };
-        let digests = plan.upload_digests(kind, &mut cache)?;
-        let build: BTreeSet<String> = digests.into_values().collect();
+        let build = Build::of(plan, place, &mut cache)?;
         current.insert(mark.labels.clone(), (mark.plan.clone(), build));
     }
     runs.retain(|run| {
         let wanted = current.get(&run.labels);
-        wanted.is_some_and(|(plan, build)| *plan == run.plan && *build == run.build)
+        wanted.is_some_and(|(plan, build)| {
+            *plan == run.plan && build.change_since(&place.store.join(&run.run)).is_none()
+        })
     });
     Ok(runs)
 }
@@ -173,35 +180,4 @@ fn time_left(cells: &[Cell], done: usize, elapsed: Duration) -> Duration {
     let overhead = elapsed.saturating_sub(planned(past));
     let overhead = overhead.checked_div(done as u32).unwrap_or_default();
     Duration::from_secs((planned(left) + overhead * left.len() as u32).as_secs())
-}
-
-#[cfg(test)]
-mod tests {
-    use std::path::Path;
-
-    use ordeal_checker::Verdict;
-
-    use super::*;
-    use crate::campaign::tests::finished;
-    use crate::playbook::{load, matrix};
-
-    #[test]
-    fn a_run_of_another_build_is_out_of_date() {
-        let folder = tempfile::tempdir().unwrap();
-        let binary = folder.path().join("server");
-        let set = BTreeMap::from([("system.binary".to_owned(), binary.display().to_string())]);
-        let loaded = load(Path::new("quickstart"), &set).unwrap();
-        let cells = matrix::repeated(vec![loaded], 1, 1);
-        let plans = [Plan::of_cell(&cells[0], "nightly", 1).unwrap()];
-        let run = CampaignRun {
-            plan: plans[0].digest(),
-            build: BTreeSet::from([ordeal_control::digest::sha256(b"old")]),
-            ..finished(0, Verdict::Valid)
-        };
-        for (content, kept) in [("old", 1), ("new", 0)] {
-            std::fs::write(&binary, content).unwrap();
-            let runs = up_to_date(vec![run.clone()], &plans, Kind::Lab).unwrap();
-            assert_eq!(runs.len(), kept, "{content}");
-        }
-    }
 }

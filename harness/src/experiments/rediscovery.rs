@@ -5,15 +5,15 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use ordeal_control::cluster;
 use serde::Serialize;
 
 use super::Place;
 use super::hunt::{Goal, Hunter, Options, standard};
+use super::launcher::is_interrupted;
+use super::trials::Budget;
 use crate::exit::UsageError;
 use crate::playbook::matrix::{Cell, SingleRun};
 use crate::runner::{Plan, Progress};
-use crate::runtime::on_new_thread;
 
 /// The result of the search for one bug.
 #[derive(Debug, Serialize)]
@@ -57,15 +57,18 @@ pub(crate) fn hunt(
         }
     }
     hunts.iter().try_for_each(|it| it.1.prepare(progress))?;
-    cluster::acquire_privileges(&place.selector)?;
+
     let (planned, mut results, mut ended) = (hunts.len(), Vec::new(), Ok(()));
     for (cell, mut hunter) in hunts {
         let labels = ["bug", "system", "version"].map(|it| cell.labels.get(it));
         let labels: Vec<String> = labels.into_iter().flatten().cloned().collect();
         let name = labels.join(" ");
         progress.log(&format!("hunt {name}"));
-        let (start, own) = (Instant::now(), progress.beside());
-        if let Err(error) = on_new_thread(|| hunter.search(time, own)).flatten() {
+        let start = Instant::now();
+        if let Err(error) = hunter
+            .search(Budget::new(time, None), progress.clone())
+            .flatten()
+        {
             ended = Err(error.context(name));
         }
         results.push(Hunted {
@@ -76,7 +79,7 @@ pub(crate) fn hunt(
             seconds: start.elapsed().as_secs(),
             failures: hunter.summary.failures().map(ToString::to_string).collect(),
         });
-        if hunter.is_interrupted {
+        if is_interrupted() {
             break;
         }
     }

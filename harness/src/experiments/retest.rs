@@ -1,25 +1,20 @@
 //! Tries a finding on another version or build, until it shows again or chance cannot explain its absence.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use anyhow::{Result, bail};
-use ordeal_checker::Verdict;
-use ordeal_yaml::units::Span;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::doubt::doubt;
 use super::failure_rate::{CONFIDENCE, FailureRate};
-use super::launcher::{Launcher, Place};
+use super::launcher::{FinishedRun, Place};
+use super::trials::{Labs, Outcome, Pool, Source, doubt};
 use crate::exit::UsageError;
 use crate::findings::{self, Finding};
-use crate::report::many;
 use crate::runner::{Plan, Progress};
 use crate::store::record::{RunRecord, Setup};
 use crate::store::{self, RunFolder};
 use crate::verdict::Results;
-use crate::verdict::failure::Failure;
 
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct Retest {
@@ -43,18 +38,22 @@ pub(crate) fn retest(
     finding: &Finding,
     with: BTreeMap<String, Value>,
     runs_max: u32,
+    labs: Labs,
     progress: Progress,
 ) -> Result<Retest> {
     let recorded = RunFolder::open(&place.store, &finding.example.run)?;
     let record: RunRecord = recorded.read_json("run.json")?;
     let (mut plan, results) = Plan::replay_with_results(&recorded)?;
-    let signature = finding.example.failure.signature();
-    let has_it = |results: &Results| {
-        Failure::all(results)
+    // A turn without an effect would never strike in a repetition either.
+    plan.loaded.playbook.faults.keep(|at| {
+        results
+            .faults
             .iter()
-            .any(|it| it.signature() == signature)
-    };
-    let before = rate(place, &plan, (finding, &record), has_it)?;
+            .any(|it| it.entry == Some(at) && it.may_have_acted())
+    });
+    let failure = &finding.example.failure;
+    let has_it = |results: &Results| failure.is_in(results);
+    let before = rate(place, &Plan::replay(&recorded)?, (finding, &record), has_it)?;
     if before.failed == 0 {
         let (replay, build) = (
             place.command_to_repeat("replay", &finding.id),
@@ -75,6 +74,7 @@ pub(crate) fn retest(
     let plan = Plan {
         purpose: Some(format!("retest {}", finding.id)),
         repeats: plan.repeats,
+        awaits: Some(failure.clone()),
         ..planned.map_err(UsageError::wrap)?
     };
     place.check(&plan)?;
@@ -82,62 +82,62 @@ pub(crate) fn retest(
     let needed = (1..runs_max)
         .find(|it| before.confidence(*it, 1) >= CONFIDENCE)
         .unwrap_or(runs_max);
-    let each = Duration::from_secs_f64(record.phases.working_seconds());
     progress.log(&format!(
-        "{} of {} repetitions have failed so far; this takes {}, about {} without their deployments",
-        before.failed, before.runs, many(needed as usize, "run"), Span::seconds((each * needed).as_secs())
+        "{} of {} repetitions have failed so far; {}",
+        before.failed,
+        before.runs,
+        super::estimate(&recorded, needed)?
     ));
-    let work = |launcher: &Launcher| {
-        let mut retest = Retest {
-            before,
-            ..Retest::default()
-        };
-        for _ in 0..runs_max {
-            let ran = launcher.run(plan.clone())?;
-            let again: RunRecord = ran.folder.read_json("run.json")?;
-            retest.build = findings::build(&ran.folder, &again);
-            if has_it(ran.report.results()) {
-                retest.failed_in = Some(ran.folder.name());
-                return Ok(retest);
+    let work = |pool: &Pool| {
+        let (mut retest, mut left) = (
+            Retest {
+                before,
+                ..Retest::default()
+            },
+            runs_max,
+        );
+        while retest.passed < needed && left > 0 && !pool.is_closed() {
+            let count = left.min(needed - retest.passed);
+            left -= count;
+            let is_enough = |ran: &FinishedRun| {
+                has_it(ran.report.results()) || !ran.report.results().harness.ok
+            };
+            for ran in pool
+                .run_until(
+                    Source::Repeat,
+                    &vec![plan.clone(); count as usize],
+                    is_enough,
+                )?
+                .values()
+            {
+                let (name, results) = (ran.folder.name(), ran.report.results());
+                retest.build = findings::build(&ran.folder, &ran.folder.read_json("run.json")?);
+                match Outcome::of(results, failure) {
+                    Outcome::Failed => {
+                        return Ok(Retest {
+                            failed_in: Some(name),
+                            ..retest
+                        });
+                    }
+                    _ if !results.harness.ok => bail!(
+                        "cannot test this build: {}",
+                        results.harness.errors.join("; ")
+                    ),
+                    Outcome::Passed => retest.passed += 1,
+                    Outcome::Interrupted => {
+                        retest.inconclusive.push(format!("{name}: it ended early"));
+                    }
+                    Outcome::Undecided(why) => retest.inconclusive.push(format!("{name}: {why}")),
+                }
             }
-            if let Some(error) = ran.report.results().harness.errors.first() {
-                bail!("cannot test this build: {error}");
-            }
-            match why_inconclusive(&results, ran.report.results()) {
-                Some(why) => retest
-                    .inconclusive
-                    .push(format!("{}: {why}", ran.folder.name())),
-                None => retest.passed += 1,
-            }
-            launcher
-                .progress
+            pool.progress
                 .log(&format!("{} of {needed} runs have passed", retest.passed));
-            if retest.passed == needed || launcher.is_interrupted() {
-                break;
-            }
         }
         retest.confidence = before.confidence(retest.passed, 1);
         retest.is_fixed = retest.confidence >= CONFIDENCE;
         Ok(retest)
     };
-    Launcher::scope(place, [&plan], false, progress, work)?.cleanly()
-}
-
-fn why_inconclusive(original: &Results, again: &Results) -> Option<String> {
-    if again.verdict == Verdict::Invalid {
-        return Failure::of(again).map(|it| format!("another violation: {it}"));
-    }
-    let mut needed = original
-        .faults
-        .iter()
-        .filter(|it| it.entry.is_some() && it.may_have_acted());
-    let missed = needed.find(|turn| {
-        !again
-            .faults
-            .iter()
-            .any(|it| it.entry == turn.entry && it.may_have_acted())
-    });
-    doubt(again).or(missed.map(|it| format!("the fault `{}` did not strike", it.kind)))
+    Pool::scope(place, [&plan], labs, progress, work)?.cleanly()
 }
 
 /// How often the other runs of the same plan on the same build have the finding.

@@ -124,12 +124,6 @@ impl Occurrence {
         occurrences.collect()
     }
 
-    /// The same in every store.
-    fn id(&self) -> String {
-        let signature = format!("{}\n{}", self.system, self.failure.signature());
-        format!("F{:.8}", sha256(signature.as_bytes()))
-    }
-
     fn state(&self, entry: Option<&known::Entry>) -> State {
         let entry = entry.filter(|it| it.faults.iter().all(|kind| self.faults.contains(kind)));
         let started = humantime::parse_rfc3339(&self.started);
@@ -140,6 +134,12 @@ impl Occurrence {
             Some(Some(_)) => State::Back,
         }
     }
+}
+
+/// The ID of a failure of a system. It is the same in every store.
+pub(crate) fn id(system: &str, failure: &Failure) -> String {
+    let signature = format!("{system}\n{}", failure.signature());
+    format!("F{:.8}", sha256(signature.as_bytes()))
 }
 
 /// True if a word has the form of a finding's ID.
@@ -155,7 +155,10 @@ pub(crate) fn group<'a>(
 ) -> Vec<Finding> {
     let mut groups: BTreeMap<String, Vec<&Occurrence>> = BTreeMap::new();
     for occurrence in all {
-        groups.entry(occurrence.id()).or_default().push(occurrence);
+        groups
+            .entry(id(&occurrence.system, &occurrence.failure))
+            .or_default()
+            .push(occurrence);
     }
     let findings = groups.into_iter().filter_map(|(id, mut own)| {
         own.sort_by_key(|it| &it.started);

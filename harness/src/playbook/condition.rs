@@ -43,6 +43,8 @@ pub enum Until {
     Fail(String),
     /// A client's operation with this name ends with an unknown outcome.
     Info(String),
+    /// This many writes have been acknowledged since the wait began, by any nodes.
+    Writes(u64),
 }
 
 fn with_calls(schema: &mut Schema) {
@@ -197,6 +199,7 @@ impl fmt::Display for Until {
             Self::Call(call) => call.fmt(f),
             Self::Message(kind) => write!(f, "the message `{kind}`"),
             Self::Status(expression) => write!(f, "the status `{expression}`"),
+            Self::Writes(count) => write!(f, "{count} more writes"),
             Self::Ok(name) => write!(f, "a successful {name}"),
             Self::Fail(name) => write!(f, "a failed {name}"),
             Self::Info(name) => write!(f, "an indefinite {name}"),

@@ -51,7 +51,8 @@ pub struct When {
     /// Install the fault only with this probability each time it is due.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub chance: Option<Share>,
-    /// Install the fault at most this many times in a run.
+    /// Install the fault at most this many times in a run. With `from: recovery`: repeat it this often, with the
+    /// entries that follow from it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub times: Option<u32>,
     /// When the fault is due, wait for this condition. The fault is skipped if it never holds.
@@ -72,6 +73,9 @@ pub struct When {
     /// With `from`: the clients pause during the fault, and read everything back before they go on.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub read_back: bool,
+    /// With `from: recovery`: decide again which nodes `the-leader`, `the-follower` and `the-rest` are.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub recast: bool,
 }
 
 /// The moment at which the single turn of a fault begins.
@@ -84,6 +88,22 @@ pub enum Cue {
     Previous,
     /// When `time.during` and the earlier entries are over, the system has recovered, and it has taken a write.
     Recovery,
+    /// Just before the previous entry strikes, so that `after` misses nothing that it causes.
+    BeforePrevious,
+    /// The same, just before the previous entry is healed.
+    BeforeHeal,
+}
+
+impl Cue {
+    /// True if it depends on an earlier entry. An *act* is an entry with all that follow from it.
+    pub(crate) fn follows(self) -> bool {
+        self == Cue::Previous || self.is_aside()
+    }
+
+    /// True if later entries pass over it when they refer to the previous one.
+    pub(crate) fn is_aside(self) -> bool {
+        matches!(self, Cue::BeforePrevious | Cue::BeforeHeal)
+    }
 }
 
 impl FaultEntry {
@@ -102,7 +122,7 @@ fn or_one(schema: &mut Schema) {
 }
 
 impl When {
-    pub(crate) const KEYS: [&str; 11] = [
+    pub(crate) const KEYS: [&str; 12] = [
         "every",
         "at",
         "for",
@@ -114,6 +134,7 @@ impl When {
         "from",
         "within",
         "read_back",
+        "recast",
     ];
 
     /// A single occurrence of a fixed duration.
@@ -126,6 +147,10 @@ impl When {
             }),
             ..When::default()
         }
+    }
+
+    pub(crate) fn follows(&self) -> bool {
+        self.from.is_some_and(Cue::follows)
     }
 
     /// The event on a node for which the fault waits, if there is one.
@@ -158,6 +183,7 @@ impl When {
             "from" => self.from = Some(map.next_value()?),
             "within" => self.within = Some(map.next_value()?),
             "read_back" => self.read_back = map.next_value()?,
+            "recast" => self.recast = map.next_value()?,
             _ => unreachable!("the caller checks the key"),
         }
         Ok(())

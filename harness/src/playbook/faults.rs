@@ -61,15 +61,20 @@ impl Faults {
     /// Keeps some entries, by their indexes. An entry with `from: previous` then follows an earlier one of its
     /// chain, or else begins when the system has recovered.
     pub(crate) fn keep(&mut self, is_kept: impl Fn(usize) -> bool) {
-        let mut can_follow = false;
+        let (mut can_follow, mut recast, mut times) = (false, false, None);
         for (at, mut entry) in std::mem::take(&mut self.0).into_iter().enumerate() {
-            if entry.when.from != Some(Cue::Previous) {
-                can_follow = false;
+            let when = &mut entry.when;
+            recast |= when.recast;
+            if !when.follows() {
+                (can_follow, times) = (false, when.from.and(when.times));
             } else if !can_follow {
-                entry.when.from = Some(Cue::Recovery);
+                (when.from, when.times) = (Some(Cue::Recovery), times);
             }
-            can_follow |= is_kept(at);
-            self.0.extend(is_kept(at).then_some(entry));
+            if is_kept(at) {
+                when.recast = when.from == Some(Cue::Recovery) && std::mem::take(&mut recast);
+                can_follow = when.from.is_some();
+                self.0.push(entry);
+            }
         }
     }
 

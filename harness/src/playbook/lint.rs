@@ -8,7 +8,7 @@ use ordeal_system::workload::Load;
 use ordeal_yaml::cursor::Cursor;
 use ordeal_yaml::source::{Source, YamlError, nearest};
 
-use super::{Cue, FaultEntry, Playbook, Until};
+use super::{Cast, Cue, FaultEntry, Playbook, Until};
 
 const NODES_MAX: usize = ordeal_control::cluster::lab::NODES_MAX as usize;
 
@@ -190,7 +190,7 @@ fn check_schedules(playbook: &Playbook, at: &Cursor) -> Result<(), YamlError> {
         let at = at.join(index);
         if when.within.is_some() && (when.from.is_none() || when.after.is_none()) {
             return Err(at.join("within").error("`within` needs `from` and `after`"));
-        } else if when.from.is_some() || when.read_back {
+        } else if when.from.is_some() || when.read_back || when.recast {
             check_single_turn(playbook, index, &at)?;
         } else if let Some(every) = when.every {
             if every.mean.0.as_millis() < 10 {
@@ -219,19 +219,57 @@ fn check_single_turn(playbook: &Playbook, index: usize, at: &Cursor) -> Result<(
         is_of_group,
     } = &playbook.faults[index];
     let Some(cue) = when.from else {
-        return Err(at.join("read_back").error("`read_back` needs `from`"));
+        let key = if when.read_back {
+            "read_back"
+        } else {
+            "recast"
+        };
+        return Err(at.join(key).error(format!("`{key}` needs `from`")));
     };
     let previous = index.checked_sub(1).map(|it| &playbook.faults[it].when);
     let (is_start, is_call) = (
         cue == Cue::Start,
         matches!(when.after, Some(Until::Call(_))),
     );
-    let single = "an entry with `from` has a single turn, of a fixed length";
+    let single = "an entry with `from` has a single turn";
     let mistakes = [
         ("every", when.every.is_some(), single),
-        ("times", when.times.is_some(), single),
+        (
+            "times",
+            when.times.is_some() && cue != Cue::Recovery,
+            single,
+        ),
+        (
+            "times",
+            when.times.is_some_and(|it| !(1..=100).contains(&it)),
+            "expected 1 to 100 times",
+        ),
+        (
+            "recast",
+            when.recast && cue != Cue::Recovery,
+            "`recast` needs `from: recovery`",
+        ),
+        (
+            "from",
+            cue.is_aside() && (when.after.is_none() || !when.at.is_empty()),
+            "this moment needs an event in `after`, and takes no `at`",
+        ),
+        (
+            "from",
+            cue.is_aside() && previous.is_none_or(|it| it.from.is_none()),
+            "this entry must follow one with `from`",
+        ),
+        (
+            "from",
+            is_start && Cast::is_needed_by(&playbook.faults[index]),
+            "no node has a part before the start",
+        ),
         ("chance", when.chance.is_some(), single),
-        ("until", when.until.is_some(), single),
+        (
+            "until",
+            when.until.is_some() && is_start,
+            "there is no condition to wait for before the start",
+        ),
         ("at", when.at.len() > 1, single),
         ("from", *is_of_group, "a group of faults has no single turn"),
         (

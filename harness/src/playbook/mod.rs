@@ -5,6 +5,7 @@
 
 pub mod bundle;
 mod call_event;
+mod cast;
 mod commands;
 mod condition;
 mod entry;
@@ -18,7 +19,9 @@ pub mod operations;
 mod parameters;
 pub(crate) mod programs;
 mod rows;
+pub(crate) mod scenes;
 pub mod schema;
+pub(crate) mod short_form;
 mod system_ref;
 
 use std::collections::BTreeMap;
@@ -29,6 +32,7 @@ use ordeal_yaml::units::Span;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use cast::Cast;
 pub use commands::{TestCommand, Timing};
 pub use condition::Until;
 pub use entry::{Cue, FaultEntry, When};
@@ -91,6 +95,9 @@ pub struct Playbook {
     /// The faults and their schedules: a list, or a group such as `standard`.
     #[serde(default, skip_serializing_if = "Faults::is_empty")]
     pub faults: Faults,
+    /// Situations to bring about after these faults, such as `snapshot` or `election`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub scenes: Vec<String>,
     /// The maximum number of faults at the same time.
     #[serde(default = "one")]
     pub faults_at_once: usize,

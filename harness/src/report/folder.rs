@@ -56,15 +56,14 @@ impl Folder {
         self.setup.as_ref()?.compose.as_ref()
     }
 
-    /// The cluster for a command that repeats the run. None for the default, and for a lab that a search has added.
+    /// The cluster for a command that repeats the run. None for the default.
     pub(crate) fn selector(&self) -> Option<&str> {
-        let is_added = |it: &str| {
-            ["lab:hunt-", "lab:sweep-"]
-                .iter()
-                .any(|start| it.starts_with(start))
-        };
-        let selector = self.run.cluster["selector"].as_str();
-        selector.filter(|it| *it != "lab" && !is_added(it))
+        // In a run without `selected`, only its name shows a lab that a search has added.
+        let is_chosen = |it: &&str| !it.starts_with("lab:hunt-") && !it.starts_with("lab:sweep-");
+        let [selected, used] = ["selected", "selector"].map(|it| self.run.cluster[it].as_str());
+        selected
+            .or(used.filter(is_chosen))
+            .filter(|it| *it != "lab")
     }
 
     /// ` --on CLUSTER`, or nothing.

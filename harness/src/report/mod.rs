@@ -1,6 +1,7 @@
 //! Reports on finished runs: an HTML page, a terminal summary, and Markdown, `JUnit`, JSON and SVG.
 //!
-//! A report is made only from the files in the run's folder, so it can be made again at any time.
+//! A report is made from the files in the run's folder, so it can be made again at any time. Only its marks on
+//! unusual log lines depend on other runs.
 //! Its size is bounded, however long the history is.
 
 mod analysis;
@@ -22,7 +23,8 @@ use analysis::timeline::Timeline;
 use folder::Folder;
 
 pub(crate) use analysis::findings::{Room, paragraphs};
-pub(crate) use analysis::logs::notable as notable_logs;
+pub(crate) use analysis::logs::{notable as notable_logs, since as log_since};
+pub(crate) use analysis::usual_lines::words;
 pub(crate) use formats::axis::Linear;
 pub use formats::json::JsonReport;
 pub(crate) use formats::markdown::escape;

@@ -16,6 +16,7 @@ use ordeal_system::{Deployment, Probes};
 use tokio::sync::watch;
 
 use super::assertions::Collector;
+use super::awaited::Awaited;
 use super::checks::crashes;
 use super::faults::injection::Injection;
 use super::faults::launchers::Launchers;
@@ -64,6 +65,7 @@ pub(super) async fn execute(
         deployment: Arc::clone(&deployment),
         probes,
         tally: Arc::clone(tally),
+        awaited: Arc::new(Awaited::new(plan, &context.ending)),
         assertions: collector.as_ref().map(|it| it.inbox.clone()),
     };
     let installed = context.ending.unless(deployment.install()).await;
@@ -170,7 +172,7 @@ async fn search_for_crashes(
     if seen.began.is_none() {
         // The clients did not start, so nothing has watched the daemons.
         let (_, over) = watch::channel(true);
-        let exits = crashes::watch_exits(Arc::clone(deployment), None, over).await;
+        let exits = crashes::watch_exits(Arc::clone(deployment), None, over, |_| ()).await;
         seen.crashes.exits.extend(exits);
     }
     let patterns = crashes::patterns(&deployment.system().definition.crash_log());

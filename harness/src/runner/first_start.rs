@@ -150,7 +150,7 @@ async fn doubt(
 /// Moves the exits so far from the nodes to the evidence. Returns true if there were any.
 async fn collect_exits(deployed: &Deployed, seen: &mut Observations) -> Result<bool> {
     let (_, over) = watch::channel(true);
-    let exits = crashes::watch_exits(Arc::clone(&deployed.deployment), None, over).await;
+    let exits = crashes::watch_exits(Arc::clone(&deployed.deployment), None, over, |_| ()).await;
     deployed.deployment.forget_exits().await?;
     seen.crashes.exits.extend_from_slice(&exits);
     Ok(!exits.is_empty())

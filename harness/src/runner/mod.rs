@@ -4,6 +4,7 @@
 //! what was recorded. Errors of the harness are collected and never blamed on the system.
 
 mod assertions;
+mod awaited;
 mod bench;
 pub(crate) mod calls;
 pub(crate) mod checks;
@@ -89,6 +90,7 @@ pub(crate) struct Deployed {
     tally: Arc<Tally>,
     /// Set if the run collects assertions.
     assertions: Option<Inbox>,
+    awaited: Arc<awaited::Awaited>,
 }
 
 /// Executes a plan, checks the recorded history, and writes both into the run's folder.

@@ -103,7 +103,17 @@ pub(super) async fn run(
 
     run.enter(phases, "final", Period::Final);
     let commands = commands.finish().await?;
-    if !context.is_taken_over() {
+    let is_settled = deployed.awaited.has_shown()
+        && seen
+            .recovery
+            .as_ref()
+            .is_none_or(|it| !it.problems.is_empty());
+    if is_settled {
+        // Keeps the run from being valid without its final reads.
+        context.ending.add(Cause::Suspicion(
+            "a server has the error that the run was to repeat".into(),
+        ));
+    } else if !context.is_taken_over() {
         let servers = members.servers(context);
         let sources = run.sources(&servers, seen.recovery.as_ref());
         clients
@@ -445,11 +455,18 @@ impl Watchers {
             );
         }
         let (watched, log) = (|| Arc::clone(&deployed.deployment), || Arc::clone(recorder));
-        let faults = plan.loaded.playbook.faults.0.clone();
+        let (faults, awaited) = (
+            plan.loaded.playbook.faults.0.clone(),
+            Arc::clone(&deployed.awaited),
+        );
         Ok(Watchers {
             _live_checks: live_checks,
             invariants: invariants::start(plan, recorder, ending).await?,
-            exits: Monitor::start(|stop| crashes::watch_exits(watched(), Some(log()), stop)),
+            exits: Monitor::start(|stop| {
+                crashes::watch_exits(watched(), Some(log()), stop, move |exit| {
+                    awaited.notice(exit);
+                })
+            }),
             searches: Monitor::start(|stop| crashes::watch_logs(watched(), log(), faults, stop)),
             actions: Monitor::start(|stop| operator_actions::record(registration, log(), stop)),
             membership_log: membership_log::start(context, &deployed.probes, recorder),

@@ -13,7 +13,8 @@ use crate::stderr::{note, printable};
 /// Without a terminal, a run shows its counts after each such number of seconds.
 const COUNTS_EVERY: u64 = 60;
 
-#[derive(Debug)]
+/// Its clones share their line on the terminal.
+#[derive(Debug, Clone)]
 pub struct Progress {
     bar: ProgressBar,
     terminal: bool,
@@ -21,7 +22,7 @@ pub struct Progress {
     /// Show phases only on a terminal.
     brief: bool,
     /// Position in a campaign, such as `3/20`.
-    position: Mutex<String>,
+    position: Arc<Mutex<String>>,
     start: Instant,
 }
 
@@ -40,7 +41,7 @@ impl Progress {
             terminal,
             quiet,
             brief: false,
-            position: Mutex::default(),
+            position: Arc::default(),
             start: Instant::now(),
         }
     }
@@ -50,15 +51,6 @@ impl Progress {
         Progress {
             brief: true,
             ..Progress::new(quiet)
-        }
-    }
-
-    /// Brief progress for another thread, whose lines count their seconds from the same start.
-    #[must_use]
-    pub fn beside(&self) -> Progress {
-        Progress {
-            start: self.start,
-            ..Progress::brief(self.quiet)
         }
     }
 

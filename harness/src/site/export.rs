@@ -27,12 +27,25 @@ pub fn export(store: &Path, folder: &Path) -> Result<usize> {
                     &format!("run/{}/index.html", run.run),
                     report.hosted_html(Hosting::Export)?,
                 )?;
+                let logs = fs::read_dir(run.folder.file("logs"))
+                    .into_iter()
+                    .flatten()
+                    .flatten();
+                for log in logs.filter(|it| run.verdict == "invalid" && it.path().is_file()) {
+                    let name = format!("run/{}/logs/{}", run.run, log.file_name().display());
+                    if log.path().extension().is_some_and(|it| it == "log") {
+                        write(
+                            &name,
+                            String::from_utf8_lossy(&fs::read(log.path())?).into(),
+                        )?;
+                    }
+                }
                 runs.push(run);
             }
             Err(error) => note(format_args!("skipped {}: {error}", run.run)),
         }
     }
-    write("index.html", pages::index(&runs, &Vec::new(), true)?)?;
+    write("index.html", pages::index(&runs, &[], &Vec::new(), true)?)?;
     for (file, overview) in pages::overviews(&runs) {
         write(&file, overview.render(&runs)?)?;
     }

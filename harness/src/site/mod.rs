@@ -6,6 +6,7 @@
 mod campaign;
 mod comparison;
 mod export;
+mod files;
 mod pages;
 mod server;
 mod summary;

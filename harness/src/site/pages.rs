@@ -21,6 +21,8 @@ const TEMPLATES: [(&str, &str); 5] = [
     ("campaign.html", include_str!("templates/campaign.html")),
 ];
 
+const RUNS_PER_PAGE: usize = 200;
+
 /// The values of a query, such as `verdict=invalid`.
 pub(super) type Query = Vec<(String, String)>;
 
@@ -38,7 +40,12 @@ fn render(name: &str, title: &str, values: Value) -> Result<String> {
 
 /// The findings and the runs. `query` can select a `finding`, a `playbook`, a `system` and a `verdict`. A static page has no
 /// forms.
-pub(super) fn index(all: &[RunSummary], query: &Query, is_static: bool) -> Result<String> {
+pub(super) fn index(
+    all: &[RunSummary],
+    searches: &[String],
+    query: &Query,
+    is_static: bool,
+) -> Result<String> {
     let mut links: BTreeMap<&str, BTreeMap<String, &str>> = BTreeMap::new();
     for (file, overview) in overviews(all) {
         let (kind, name) = match overview {
@@ -46,6 +53,15 @@ pub(super) fn index(all: &[RunSummary], query: &Query, is_static: bool) -> Resul
             Overview::Campaign(name) => ("Campaigns", campaign_title(name)),
         };
         links.entry(kind).or_default().insert(file, name);
+    }
+    for file in searches {
+        let name = file
+            .trim_end_matches("/report.html")
+            .trim_end_matches(".html");
+        links
+            .entry("Hunts and sweeps")
+            .or_default()
+            .insert(file.clone(), name);
     }
     let mut choices: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
     for run in all {
@@ -73,6 +89,24 @@ pub(super) fn index(all: &[RunSummary], query: &Query, is_static: bool) -> Resul
     }
     let shown: BTreeSet<&String> = runs.iter().map(|it| &it.run).collect();
     findings.retain(|it| it.runs.iter().any(|run| shown.contains(run)));
+    let (matching, skipped) = (
+        runs.len(),
+        filter
+            .get("skip")
+            .and_then(|it| it.parse().ok())
+            .unwrap_or(0_usize),
+    );
+    let runs: Vec<_> = runs
+        .into_iter()
+        .skip(skipped)
+        .take(if is_static { usize::MAX } else { RUNS_PER_PAGE })
+        .collect();
+    let older = (skipped + runs.len() < matching).then(|| {
+        let mut link = form_urlencoded::Serializer::new(String::new());
+        link.extend_pairs(filter.iter().filter(|it| *it.0 != "skip"))
+            .append_pair("skip", &(skipped + runs.len()).to_string())
+            .finish()
+    });
     let title = if findings.is_empty() {
         "Runs"
     } else {
@@ -83,6 +117,7 @@ pub(super) fn index(all: &[RunSummary], query: &Query, is_static: bool) -> Resul
         overviews => Serde(links),
         runs => Serde(runs),
         total => all.len(),
+        older,
         choices => Serde(choices),
         filter => Serde(filter),
         is_static,

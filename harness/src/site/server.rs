@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
-use http::header::{CONTENT_TYPE, HOST};
+use http::header::{CONTENT_TYPE, HOST, LOCATION};
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::Full;
 use hyper::body::Incoming;
@@ -20,6 +20,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 
+use super::files;
 use super::pages::{self, Query};
 use super::summary::{RunSummary, runs};
 use crate::report::{Hosting, Report, content_security_policy};
@@ -52,6 +53,8 @@ pub async fn serve(
         address,
         rendering: Semaphore::new(PAGES_MAX),
     });
+    // From now on, only new runs are read. The first page shows an error.
+    let _ = runs(&site.store);
     ready(address);
     loop {
         // Fails for clients that have gone already, and if there are too many open files.
@@ -80,6 +83,8 @@ async fn answer(
         .headers()
         .get(HOST)
         .and_then(|host| host.to_str().ok());
+    let (mut response, mut policy, mut is_html) =
+        (Response::builder(), content_security_policy(), false);
     let (status, page) = if !host.is_some_and(|host| is_own(host, site.address)) {
         (StatusCode::MISDIRECTED_REQUEST, "unknown host".to_owned())
     } else if ![Method::GET, Method::HEAD].contains(request.method()) {
@@ -90,9 +95,22 @@ async fn answer(
         let query: Query = form_urlencoded::parse(query).into_owned().collect();
         let _rendering = site.rendering.acquire().await;
         let store = site.store.clone();
-        let rendering = tokio::task::spawn_blocking(move || page(&store, &path, &query));
+        let rendering = tokio::task::spawn_blocking(move || content(&store, &path, &query));
         match rendering.await {
-            Ok(Ok(Some(page))) => (StatusCode::OK, page),
+            Ok(Ok(Some(Content::Page(page)))) => {
+                is_html = true;
+                (StatusCode::OK, page)
+            }
+            Ok(Ok(Some(Content::StoredPage(page)))) => {
+                (is_html, policy) = (true, files::POLICY.into());
+                (StatusCode::OK, page)
+            }
+            Ok(Ok(Some(Content::Text(text)))) => (StatusCode::OK, text),
+            Ok(Ok(Some(Content::Run(name)))) => {
+                let name: String = form_urlencoded::byte_serialize(name.as_bytes()).collect();
+                response = response.header(LOCATION, format!("/run/{name}/index.html"));
+                (StatusCode::FOUND, String::new())
+            }
             Ok(Ok(None)) => (StatusCode::NOT_FOUND, "no such page".to_owned()),
             Ok(Err(error)) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error:#}")),
             Err(_) => (
@@ -101,14 +119,15 @@ async fn answer(
             ),
         }
     };
-    let kind = match status {
-        StatusCode::OK => "text/html; charset=utf-8",
-        _ => "text/plain; charset=utf-8",
+    let kind = if is_html {
+        "text/html; charset=utf-8"
+    } else {
+        "text/plain; charset=utf-8"
     };
-    Response::builder()
+    response
         .status(status)
         .header(CONTENT_TYPE, kind)
-        .header("content-security-policy", content_security_policy())
+        .header("content-security-policy", policy)
         .header("x-content-type-options", "nosniff")
         .header("x-frame-options", "DENY")
         .header("referrer-policy", "no-referrer")
@@ -129,22 +148,53 @@ fn is_own(host: &str, address: SocketAddr) -> bool {
     is_local || ip.is_ok_and(|ip| ip == address.ip() || address.ip().is_unspecified())
 }
 
-/// Renders the page at a path. Returns `None` if there is none.
-fn page(store: &Path, path: &str, query: &Query) -> Result<Option<String>> {
+enum Content {
+    Page(String),
+    StoredPage(String),
+    Text(String),
+    /// The name of the run to go to.
+    Run(String),
+}
+
+/// Neither a name nor a link may lead out of the store.
+fn find_run(store: &Path, name: &str) -> Option<RunFolder> {
+    store::sweeps::find_run(store, name).filter(|run| RunSummary::read(name, run).is_some())
+}
+
+fn content(store: &Path, path: &str, query: &Query) -> Result<Option<Content>> {
     let parts: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
-    // Neither a name nor a link may lead out of the store.
-    let run = |name: &str| {
-        store::sweeps::find_run(store, name).filter(|run| RunSummary::read(name, run).is_some())
-    };
+    let text =
+        |run: &str, file: &str| files::read(&find_run(store, run)?.file(file)).map(Content::Text);
+    let go_to = |run: String| find_run(store, &run).map(|_| Content::Run(run));
+    Ok(match parts[..] {
+        ["run", run, "logs", log] => text(run, &format!("logs/{log}")),
+        [first, ..]
+            if (first.starts_with("hunt-") || first.starts_with("sweep-"))
+                && files::searches(store).contains(&parts.join("/")) =>
+        {
+            files::read(&store.join(parts.join("/"))).map(Content::StoredPage)
+        }
+        // The links of those pages.
+        [run, "report.html"] => go_to(run.into()),
+        [sweep, "runs", run, "report.html"] => go_to(format!("{run}@{sweep}")),
+        [sweep, "runs", run, file @ "playbook.yaml"] => text(&format!("{run}@{sweep}"), file),
+        _ => page(store, &parts, query)?.map(Content::Page),
+    })
+}
+
+/// Renders the page at a path. Returns `None` if there is none.
+fn page(store: &Path, parts: &[&str], query: &Query) -> Result<Option<String>> {
+    let run = |name: &str| find_run(store, name);
+    let index = || pages::index(&runs(store)?, &files::searches(store), query, false).map(Some);
     match parts[..] {
-        [] | ["index.html"] => pages::index(&runs(store)?, query, false).map(Some),
+        [] | ["index.html"] => index(),
         ["compare.html"] => {
             let names = query.iter().filter(|(name, _)| name == "run");
             let selected: Vec<RunFolder> = names.filter_map(|(_, name)| run(name)).collect();
             match &selected[..] {
                 // The list shows the newest run first.
                 [second, first] => pages::comparison(first, second).map(Some),
-                _ => pages::index(&runs(store)?, query, false).map(Some),
+                _ => index(),
             }
         }
         [file] => {

@@ -1,8 +1,10 @@
 //! The summary of each run in the list of runs.
 
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
+use std::time::SystemTime;
 
 use anyhow::Result;
 use ordeal_checker::Verdict;
@@ -44,14 +46,28 @@ pub(super) struct RunSummary {
     pub(super) is_trial: bool,
 }
 
-/// All runs of a store, the newest first.
+/// All runs of a store, the newest first. A finished run is only read again if its results or its folder have changed.
 pub(super) fn runs(store: &Path) -> Result<Vec<RunSummary>> {
-    let runs = store::sweeps::all_runs(store)?;
-    Ok(runs
-        .iter()
+    type Stamps = [Option<SystemTime>; 2];
+    static KNOWN: Mutex<BTreeMap<OsString, (Stamps, RunSummary)>> = Mutex::new(BTreeMap::new());
+    let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut earlier = std::mem::take(&mut *known);
+    let runs = store::sweeps::all_runs(store)?
+        .into_iter()
         .rev()
-        .filter_map(|(name, it)| RunSummary::read(name, it))
-        .collect())
+        .filter_map(|(name, folder)| {
+            let stamps = ["results.json", "."]
+                .map(|it| folder.file(it).metadata().and_then(|it| it.modified()).ok());
+            let kept = earlier
+                .remove(folder.path().as_os_str())
+                .filter(|it| it.0 == stamps && stamps[0].is_some());
+            let run = kept
+                .map(|it| it.1)
+                .or_else(|| RunSummary::read(&name, &folder))?;
+            known.insert(folder.path().into(), (stamps, run.clone()));
+            Some(run)
+        });
+    Ok(runs.collect())
 }
 
 impl RunSummary {
@@ -119,8 +135,12 @@ fn reason(results: Results) -> Option<String> {
     let property = results.first(Verdict::Invalid);
     let property = property.or_else(|| results.first(Verdict::Unknown));
     let reason = property.map(|it| format!("{}: {}", it.name, it.reason));
+    let goal = results
+        .missed_goals()
+        .next()
+        .map(|it| format!("goal not met: {}", it.name));
     let error = results.harness.errors.into_iter().next();
-    reason.or(error).or(results.interrupted)
+    reason.or(error).or(results.interrupted).or(goal)
 }
 
 #[cfg(test)]

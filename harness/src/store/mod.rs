@@ -76,7 +76,7 @@ impl RunFolder {
     /// Points the link `latest` at the run.
     pub fn make_latest(&self) -> Result<()> {
         let latest = self.path.with_file_name("latest");
-        let new = latest.with_file_name(format!(".latest.{}", std::process::id()));
+        let new = latest.with_file_name(format!(".latest.{}", self.name()));
         std::os::unix::fs::symlink(self.name(), &new)
             .and_then(|()| fs::rename(&new, &latest))
             .with_context(|| format!("cannot update the link {}", latest.display()))
@@ -287,7 +287,21 @@ pub fn merge(store: &Path, other: &Path) -> Result<usize> {
     if !other.is_dir() {
         bail!("there is no store at {}", other.display());
     }
-    Ok(merge_runs(store, other)? + sweeps::merge(store, other)?)
+    let merged = merge_runs(store, other)? + sweeps::merge(store, other)?;
+    for page in hunt_pages(other).filter(|it| !store.join(it).exists()) {
+        fs::copy(other.join(&page), store.join(&page))?;
+    }
+    Ok(merged)
+}
+
+/// The file names of the hunts' pages. A link could lead out of the store, and is left out.
+pub(crate) fn hunt_pages(store: &Path) -> impl Iterator<Item = String> {
+    let entries = fs::read_dir(store).into_iter().flatten().flatten();
+    entries
+        .filter(|it| it.file_type().is_ok_and(|it| it.is_file()))
+        .filter(|it| it.path().extension().is_some_and(|it| it == "html"))
+        .filter_map(|it| it.file_name().into_string().ok())
+        .filter(|it| it.starts_with("hunt-"))
 }
 
 fn merge_runs(store: &Path, other: &Path) -> Result<usize> {

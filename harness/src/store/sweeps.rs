@@ -21,7 +21,7 @@ fn is_sweep(folder: &Path) -> bool {
     name.starts_with("sweep-") && is_folder(folder) && is_folder(&folder.join(RUNS))
 }
 
-fn folders(store: &Path) -> impl Iterator<Item = PathBuf> {
+pub(crate) fn folders(store: &Path) -> impl Iterator<Item = PathBuf> {
     let entries = fs::read_dir(store).into_iter().flatten().flatten();
     entries.map(|it| it.path()).filter(|it| is_sweep(it))
 }
@@ -37,6 +37,20 @@ pub(crate) fn all_runs(store: &Path) -> Result<Vec<(String, RunFolder)>> {
     }
     runs.sort_by(|one, other| one.0.cmp(&other.0));
     Ok(runs)
+}
+
+/// The path of a run from its store: its name, or `SWEEP/runs/NAME`.
+pub(crate) fn path_in(store: &Path, run: &RunFolder) -> String {
+    let sweep = run
+        .path()
+        .ancestors()
+        .nth(2)
+        .and_then(Path::file_name)
+        .filter(|it| is_sweep(&store.join(it)));
+    sweep.map_or_else(
+        || run.name(),
+        |it| format!("{}/{RUNS}/{}", it.display(), run.name()),
+    )
 }
 
 /// The run with a name from [`all_runs`]. Never follows a link, and never leaves the store.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use ordeal_checker::{Report, Verdict};
 use serde::{Deserialize, Serialize};
 
-use super::{ASSERTIONS, INVARIANTS, Incident, Property, Results};
+use super::{ASSERTIONS, CRASHES, INVARIANTS, Incident, Property, RECOVERY, Results};
 
 /// A violated property, and how it was violated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -128,7 +128,23 @@ impl Failure {
 
     /// True if a run has the same failure, whatever else went wrong.
     pub fn is_in(&self, results: &Results) -> bool {
-        results.properties.iter().any(|it| self.is_of(it))
+        self.as_in(results).is_some()
+    }
+
+    /// The form that it has in a run: the same error can be a crash in one, and a failed start in another.
+    pub(crate) fn as_in(&self, results: &Results) -> Option<Failure> {
+        if results.properties.iter().any(|it| self.is_of(it)) {
+            return Some(self.clone());
+        }
+        Failure::all(results)
+            .into_iter()
+            .find(|it| it.signature() == self.signature())
+    }
+
+    /// True if a server has crashed or does not recover. Otherwise its data is wrong.
+    pub(crate) fn is_outage(&self) -> bool {
+        [CRASHES, RECOVERY].contains(&self.property())
+            && self.anomaly.as_deref() != Some("lost-data")
     }
 
     /// True if this is how a property failed: it has the same anomaly, and every level that was

@@ -3,6 +3,8 @@
 //! Coverage, the checks of crashes, recovery and availability, and the hunt read nothing else about
 //! what a fault did.
 
+use std::collections::BTreeMap;
+
 use ordeal_nemesis::{Fault, Grudge, Loss, Outage, Strain};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -49,6 +51,9 @@ pub struct FaultRecord {
     /// For a fault on the leader: whether another node took over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leadership: Option<Leadership>,
+    /// For an entry with `recast`: the nodes of each part.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub parts: BTreeMap<String, Vec<String>>,
 }
 
 /// What became of a turn.
@@ -156,6 +161,7 @@ impl FaultRecord {
             affected: None,
             losses: Vec::new(),
             leadership: None,
+            parts: BTreeMap::new(),
         }
     }
 

@@ -38,6 +38,7 @@ pub use compile::compile;
 pub use definition::extends::{Bases, is_complete};
 pub use definition::find::find;
 pub use definition::parameters::check_parameters;
+pub use definition::promises::{Promises, Scene};
 pub use definition::{Argument, Definition};
 pub use deploy::files::{NodeUpload, find_program};
 pub use deploy::{Deployment, disk, injector};

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::cli::arguments::Set;
+use crate::cli::arguments::{LabCount, Set};
 use crate::cli::{Context, Exit, UsageError};
 use crate::experiments::bisect::{bisect, commits};
 use crate::runner::{Plan, Progress};
@@ -36,6 +36,9 @@ pub(super) struct Bisect {
     #[command(flatten)]
     set: Set,
 
+    #[command(flatten)]
+    labs: LabCount,
+
     /// The command that builds a commit
     #[arg(last = true, required = true, value_name = "BUILD COMMAND")]
     build: Vec<String>,
@@ -48,7 +51,15 @@ impl Bisect {
         let plan =
             Plan::read(&self.playbook, &self.set.values(), None).map_err(UsageError::wrap)?;
         let (place, progress) = (context.place(), Progress::brief(context.json));
-        let finding = bisect(&place, &plan, &commits, self.build, self.runs, progress)?;
+        let finding = bisect(
+            &place,
+            &plan,
+            &commits,
+            self.build,
+            self.runs,
+            (&self.labs).into(),
+            progress,
+        )?;
         context.print(&finding, finding.text()?)?;
         Ok(Exit::Valid)
     }

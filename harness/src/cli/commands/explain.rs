@@ -2,6 +2,7 @@
 
 use clap::Args;
 
+use crate::cli::arguments::LabCount;
 use crate::cli::table::table;
 use crate::cli::{Context, Exit};
 use crate::experiments::explain::{self, Experiment, Explanation, list};
@@ -23,13 +24,23 @@ pub(super) struct Explain {
     /// How often to run each variant of the plan
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u32).range(3..=i64::from(explain::TIMES_MAX)))]
     times: u32,
+
+    #[command(flatten)]
+    labs: LabCount,
 }
 
 impl Explain {
     pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
         let (recorded, failure) = context.open_failure("explain", &self.run)?;
         let (place, progress) = (context.place(), Progress::brief(context.json));
-        let explanation = explain::explain(&place, &recorded, &failure, self.times, progress)?;
+        let explanation = explain::explain(
+            &place,
+            &recorded,
+            &failure,
+            self.times,
+            (&self.labs).into(),
+            progress,
+        )?;
         context.print(&explanation, text(&explanation))?;
         Ok(if explanation.is_explained {
             Exit::Valid

@@ -5,7 +5,7 @@ use std::time::SystemTime;
 
 use clap::{Args, Subcommand};
 
-use crate::cli::arguments::Set;
+use crate::cli::arguments::{LabCount, Set};
 use crate::cli::{Context, Exit, UsageError};
 use crate::experiments::retest::{Retest, retest};
 use crate::findings::known::{Fix, Known, Link, Timestamp};
@@ -51,6 +51,8 @@ enum Action {
         /// Maximum number of runs
         #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1_000))]
         runs: u32,
+        #[command(flatten)]
+        labs: LabCount,
     },
 }
 
@@ -71,7 +73,12 @@ impl Findings {
                 )?;
                 Ok(Exit::Valid)
             }
-            Some(Action::Retest { id, set, runs }) => {
+            Some(Action::Retest {
+                id,
+                set,
+                runs,
+                labs,
+            }) => {
                 let (finding, with) =
                     (context.open_finding(&id)?, system_parameters(&set.values()));
                 let result = retest(
@@ -79,6 +86,7 @@ impl Findings {
                     &finding,
                     with,
                     runs,
+                    (&labs).into(),
                     Progress::brief(context.json),
                 )?;
                 if result.is_fixed {

@@ -6,11 +6,12 @@ use anyhow::bail;
 use clap::Args;
 use ordeal_yaml::units::Span;
 
-use crate::cli::arguments::{Set, Shard};
+use crate::cli::arguments::{LabCount, Set, Shard};
 use crate::cli::{Context, Exit, UsageError};
 use crate::experiments::Place;
 use crate::experiments::hunt::standard::{self, Search};
 use crate::experiments::hunt::{Goal, Hunter, Options};
+use crate::experiments::trials::Budget;
 use crate::runner::{Plan, Progress};
 
 /// Search for schedules of faults that break a system, and shrink each failure
@@ -22,18 +23,19 @@ use crate::runner::{Plan, Progress};
     ordeal hunt standard --for 30m\n  \
     ordeal hunt my-test.yaml --for 8h --shard 2/4 --store shard-2\n  \
     ordeal hunt my-test.yaml --for 0s      # only show the findings so far\n\n\
-    The same command continues a hunt. After fixing the system, start a new one with another --seed.")]
+    The same command continues a hunt. A changed system, or another --seed, starts a new one.")]
 pub(super) struct Hunt {
     /// Playbook whose faults and load are varied
     #[arg(required_unless_present = "system", conflicts_with = "system")]
     playbook: Option<PathBuf>,
 
-    /// A system's file or name, instead of a playbook: generate episodes from its workloads, its settings
+    /// A system's file or name, instead of a playbook: search with its workloads, its settings
     /// and the faults that it should survive
     #[arg(long, value_name = "FILE")]
     system: Option<String>,
 
-    /// With --system: vary fixed scenarios, such as `crashes` or `all`, in place of generating episodes
+    /// With --system: only these stages (basics, sweep, scenes, episodes) or scenes (scene:snapshot); or else fixed
+    /// scenarios, such as `crashes` or `all`
     #[arg(
         long,
         value_name = "NAMES",
@@ -48,19 +50,20 @@ pub(super) struct Hunt {
     #[arg(long, value_name = "REGEX", value_parser = |text: &str| regex_lite::Regex::new(text).map(|_| text.to_owned()))]
     known: Vec<String>,
 
-    /// The most labs that search side by side, while processors are idle [default: six for each,
-    /// up to 24]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=32))]
-    labs: Option<u8>,
+    #[command(flatten)]
+    labs: LabCount,
 
-    /// With --system: the number of episodes on each cluster before a new one is deployed, up to 50
-    /// [default: 1]
+    /// With --system: only random episodes, this many on each cluster, up to 50
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=50), requires = "system", conflicts_with_all = ["playbook", "scenario"])]
     episodes: Option<u8>,
 
-    /// Time for searching and shrinking, not counting the runs of --confirm
+    /// Time for searching
     #[arg(long = "for", value_name = "TIME", default_value = "30m")]
     time: Span,
+
+    /// Time after --for in which the last runs must end [default: a quarter of it, and at least 1m]
+    #[arg(long, value_name = "TIME")]
+    overtime: Option<Span>,
 
     /// Stop at the first finding that is not known, and do not shrink it
     #[arg(long)]
@@ -86,8 +89,10 @@ impl Hunt {
     fn search(&self, place: &Place) -> anyhow::Result<Search> {
         let Some(playbook) = &self.playbook else {
             let system = self.system.as_deref().unwrap_or_default();
-            let search =
-                standard::search(system, &self.set.values(), self.seed, &self.scenario, place);
+            let names = self
+                .episodes
+                .map_or_else(|| self.scenario.clone(), |_| vec!["episodes".into()]);
+            let search = standard::search(system, &self.set.values(), self.seed, &names, place);
             return search.map_err(|error| UsageError(format!("{error:#}")).into());
         };
         let plan = Plan::read(playbook, &self.set.values(), Some(self.seed));
@@ -98,20 +103,19 @@ impl Hunt {
             ));
         }
         plan.check_manual_steps(false).map_err(UsageError::wrap)?;
-        Ok(Search {
-            plans: vec![plan],
-            grammar: None,
-            dropped: Vec::new(),
-        })
+        Ok(Search::of_playbooks(vec![plan], Vec::new()))
     }
 
     pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
-        let usual = Options::default();
+        let (usual, budget) = (
+            Options::default(),
+            Budget::new(self.time.0, self.overtime.map(|it| it.0)),
+        );
         let options = Options {
             seed: self.seed,
-            shard: self.shard.number,
+            shard: (self.shard.number, self.shard.of),
             confirm: self.confirm,
-            labs: self.labs.map_or(usual.labs, usize::from),
+            labs: (&self.labs).into(),
             episodes: self.episodes.map_or(usual.episodes, usize::from),
             goal: if self.fail_fast {
                 Goal::First
@@ -120,11 +124,17 @@ impl Hunt {
             },
             known: self.known.clone(),
         };
-        let mut hunter = Hunter::resume(context.place(), self.search(&context.place())?, options)?;
-        let mut result = Ok(());
-        if !self.time.0.is_zero() {
-            result = hunter.search(self.time.0, Progress::brief(context.json))?;
-        }
+        let (place, progress) = (context.place(), Progress::brief(context.json));
+        let mut hunter = Hunter::new(place.clone(), self.search(&place)?, options);
+        let result = if budget.time.is_zero() {
+            hunter.resume(&progress)?;
+            Ok(())
+        } else {
+            // A build can change the files under test.
+            hunter.prepare(&progress)?;
+            hunter.resume(&progress)?;
+            hunter.search(budget, progress)?
+        };
         // A store may be read-only.
         if let Err(error) = hunter.write_page() {
             crate::stderr::note(format_args!("warning: {error:#}"));

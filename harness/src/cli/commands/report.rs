@@ -70,10 +70,13 @@ impl ReportCommand {
             return Ok(Exit::Valid);
         }
         let stored = context.store.join(&self.run);
+        let name = self.run.to_string_lossy();
+        let finding = crate::findings::is_id(&name).then(|| context.open_finding(&name));
+        let example = finding.transpose()?.map(|it| it.example);
         let folder = match [&stored, &self.run].into_iter().find(|it| it.exists()) {
             Some(folder) => folder.clone(),
             None => context
-                .open_run(&self.run.to_string_lossy())?
+                .open_run(example.as_ref().map_or(&name, |it| &it.run))?
                 .path()
                 .to_owned(),
         };
@@ -84,9 +87,7 @@ impl ReportCommand {
             }
         })?;
         if self.upstream {
-            let name = self.run.to_string_lossy();
-            let finding = crate::findings::is_id(&name).then(|| context.open_finding(&name));
-            let failure = finding.transpose()?.map(|it| it.example.failure);
+            let failure = example.map(|it| it.failure);
             let (issue, archive) = crate::upstream::issue(&report, failure)
                 .map_err(|error| UsageError(format!("{error:#}")))?;
             note(format_args!(

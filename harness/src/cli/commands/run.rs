@@ -12,6 +12,7 @@ use crate::cli::show;
 use crate::cli::{Context, Exit, UsageError};
 use crate::experiments::Launcher;
 use crate::experiments::campaign::Campaign;
+use crate::experiments::trials::Labs;
 use crate::playbook::matrix::{self, Cell};
 use crate::playbook::{self, Loaded};
 use crate::runner::{Plan, Progress};
@@ -64,6 +65,10 @@ pub(super) struct Run {
     #[arg(long)]
     fail_fast: bool,
 
+    /// The most runs of a campaign side by side, in further labs; they affect each other's throughput
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=32))]
+    labs: u8,
+
     /// Stop a run as soon as a violation is proven
     #[arg(long)]
     stop_on_violation: bool,
@@ -89,7 +94,15 @@ impl Run {
                 for cell in &mut campaign.cells {
                     cell.loaded.playbook.flight_recorder |= self.flight_recorder;
                 }
-                let (_, exit) = campaign::run(campaign, context, self.keep, campaign::table)?;
+                let (_, exit) = campaign::run(
+                    campaign,
+                    context,
+                    Labs {
+                        keep: self.keep,
+                        ..Labs::up_to(Some(self.labs))
+                    },
+                    campaign::table,
+                )?;
                 Ok(exit)
             }
         }

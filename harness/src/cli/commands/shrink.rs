@@ -2,14 +2,15 @@
 
 use clap::Args;
 
-use super::playbook::timetable;
+use crate::cli::arguments::LabCount;
 use crate::cli::{Context, Exit};
-use crate::experiments::Launcher;
-use crate::experiments::shrink::{SearchLimits, shrink, size};
+use crate::experiments::estimate;
+use crate::experiments::shrink::{RECIPE, SearchLimits, shrink, size};
+use crate::experiments::trials::Pool;
 use crate::runner::{Plan, Progress};
 use crate::verdict::Results;
 
-/// Reduce an invalid run to a smaller plan that fails in the same way
+/// Reduce an invalid run to a short playbook that fails in the same way
 #[derive(Debug, Args)]
 #[command(
     after_help = "Examples:\n  ordeal shrink latest\n  ordeal shrink latest --tries 3 --runs 60"
@@ -30,6 +31,9 @@ pub(super) struct Shrink {
     /// Number of runs of the smallest plan, to measure how often it fails
     #[arg(long, default_value_t = 3)]
     confirm: u32,
+
+    #[command(flatten)]
+    labs: LabCount,
 }
 
 impl Shrink {
@@ -45,9 +49,14 @@ impl Shrink {
             confirm: self.confirm,
             deadline: None,
         };
-        let search = |launcher: &Launcher| shrink(launcher, &recorded, failure, limits);
-        let (shrunk, plan) =
-            Launcher::scope(&context.place(), [&plan], false, progress, search)?.cleanly()?;
+        let place = context.place();
+        progress.log(&estimate(
+            &recorded,
+            self.runs.saturating_add(self.confirm),
+        )?);
+        let search = |pool: &Pool| shrink(pool, &recorded, failure, limits);
+        let shrunk =
+            Pool::scope(&place, [&plan], (&self.labs).into(), progress, search)?.cleanly()?;
         let (run, size) = (&shrunk.run, &shrunk.size);
         let (failed, repeated) = (shrunk.failed, shrunk.repeated);
         let again = format!("it failed again in {failed} of {repeated} runs");
@@ -58,10 +67,11 @@ impl Shrink {
             )?;
             return Ok(Exit::Unknown);
         }
+        let recipe = place.store.join(run).join(RECIPE);
         let text = format!(
             "before: {before}\nafter:  {size}\n{again}; run `{}` to repeat it\n\n{}",
-            context.place().command_to_repeat("replay", run),
-            timetable(&plan)
+            place.command_to_repeat("run", &recipe.to_string_lossy()),
+            std::fs::read_to_string(&recipe)?.trim_end()
         );
         context.print(&shrunk, text)?;
         Ok(Exit::Valid)

@@ -7,8 +7,9 @@ use ordeal_yaml::units::Span;
 
 use crate::cli::arguments::{Set, Shard};
 use crate::cli::{Context, Exit, UsageError};
-use crate::experiments::room;
 use crate::experiments::sweep::{self, Model, Options, playbooks};
+use crate::experiments::trials::{Budget, Labs, labs_max, labs_min};
+use crate::playbook::system_parameters;
 use crate::runner::{Plan, Progress};
 
 /// Crash a system at every call to its disk, and check that it recovers
@@ -44,6 +45,10 @@ pub(super) struct Sweep {
     #[arg(long = "for", value_name = "TIME", default_value = "5m")]
     time: Span,
 
+    /// Time after --for in which the last runs must end [default: a quarter of it, and at least 1m]
+    #[arg(long, value_name = "TIME")]
+    overtime: Option<Span>,
+
     /// Try only one state of each class
     #[arg(long)]
     quick: bool,
@@ -67,12 +72,13 @@ pub(super) struct Sweep {
 
 impl Sweep {
     pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
+        let budget = Budget::new(self.time.0, self.overtime.map(|it| it.0));
         let set = self.set.values();
         let base = match (&self.playbook, &self.system) {
             (Some(file), _) => Plan::read(file, &set, Some(self.seed)).map_err(Into::into),
             (None, system) => playbooks::of_system(
                 system.as_deref().unwrap_or_default(),
-                &set,
+                system_parameters(&set),
                 self.nodes.map(usize::from),
                 self.seed,
             ),
@@ -81,19 +87,19 @@ impl Sweep {
         let plan = plan.map_err(|error| UsageError(format!("{error:#}")))?;
         let options = Options {
             models: self.models.into_iter().collect(),
-            time: self.time.0,
+
             is_quick: self.quick,
             fails_fast: self.fail_fast,
             shard: (self.shard.number, self.shard.of),
-            labs: match self.labs {
-                Some(count) => count.into()..=count.into(),
-                None => room::labs_min()..=room::labs_max(),
-            },
         };
+        let count = self
+            .labs
+            .map_or(labs_min()..=labs_max(), |it| it.into()..=it.into());
         let (mut summary, result) = sweep::run(
             &context.place(),
             &plan,
             options,
+            (Labs { count, keep: false }, budget),
             &Progress::brief(context.json),
         )?;
         summary.place = context.place();

@@ -6,7 +6,7 @@ use anyhow::Result;
 use serde::Serialize;
 
 /// More faults than this are examined by kind, not one by one.
-const SUSPECTS_MAX: usize = 6;
+pub(super) const SUSPECTS_MAX: usize = 6;
 /// A difference counts if chance alone would produce it at most this often.
 const SIGNIFICANCE: f64 = 0.05;
 /// The runs that are called enough show a real difference with this probability.

@@ -7,8 +7,8 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use ordeal_yaml::units::Span;
 
-use super::doubt::doubt;
-use super::launcher::{Launcher, Place, changed};
+use super::launcher::{Place, changed};
+use super::trials::{Labs, Outcome, Pool};
 use crate::playbook::Playbook;
 use crate::runner::{Plan, Progress};
 use crate::store::RunFolder;
@@ -30,6 +30,7 @@ pub(crate) fn explain(
     recorded: &RunFolder,
     failure: &Failure,
     times: u32,
+    labs: Labs,
     progress: Progress,
 ) -> anyhow::Result<Explanation> {
     let name = recorded.name();
@@ -39,33 +40,37 @@ pub(crate) fn explain(
     let proof = failure.proven_after(&results);
     let (suspects, turns) = cut_after(proof.unwrap_or(Duration::MAX), &mut plan, &results);
     progress.log(&format!("looking for the cause of {failure}"));
-    let try_with = |launcher: &Launcher, numbers: &[usize]| {
+    let variants = 2 + 2 * suspects.len().min(inference::SUSPECTS_MAX) as u32;
+    progress.log(&super::estimate(recorded, variants * times)?);
+    let try_with = |pool: &Pool, numbers: &[usize]| {
         let is_kept = suspects.iter().map(|it| numbers.contains(&it.number));
         let variant = changed(&plan, |playbook| {
             keep(playbook, turns.iter().copied().zip(is_kept));
         });
         let mut variant =
             variant.with_context(|| format!("cannot plan faults {}", list(numbers)))?;
-        variant.stop_on_violation = true;
+        (variant.stop_on_violation, variant.awaits) = (true, Some(failure.clone()));
         variant.purpose = Some(format!("explain {name}: faults {}", list(numbers)));
         let mut trials = Trials::default();
-        for _ in 0..times {
-            let ran = launcher.run(variant.clone())?;
-            if launcher.is_interrupted() {
-                bail!("interrupted before the cause was found");
-            }
-            count(&mut trials, ran.report.results(), failure);
+        for ran in pool.repeat(&variant, times)? {
+            *match Outcome::of(ran.report.results(), failure) {
+                Outcome::Failed => &mut trials.failed,
+                Outcome::Passed => &mut trials.passed,
+                Outcome::Interrupted | Outcome::Undecided(_) => &mut trials.inconclusive,
+            } += 1;
         }
-        launcher.progress.log(&format!(
+        if pool.is_closed() {
+            bail!("interrupted before the cause was found");
+        }
+        pool.progress.log(&format!(
             "faults {}: {} of {times} runs failed",
             list(numbers),
             trials.failed
         ));
         Ok(trials)
     };
-    let search =
-        |launcher: &Launcher| inference::explain(&suspects, |numbers| try_with(launcher, numbers));
-    let mut explanation = Launcher::scope(place, [&plan], false, progress, search)?.cleanly()?;
+    let search = |pool: &Pool| inference::explain(&suspects, |numbers| try_with(pool, numbers));
+    let mut explanation = Pool::scope(place, [&plan], labs, progress, search)?.cleanly()?;
     let mut entries = setup.iter().flat_map(|setup| &setup.faults);
     if !explanation.is_explained
         && entries.any(|entry| !entry["after"].is_null() && entry["from"].is_null())
@@ -123,16 +128,6 @@ fn cut_after<'a>(
         .saturating_sub(playbook.time.before.0);
     playbook.time.during = Span(during.max(MARGIN).min(playbook.time.during.0));
     (suspects, turns)
-}
-
-fn count(trials: &mut Trials, results: &Results, failure: &Failure) {
-    if failure.is_in(results) {
-        trials.failed += 1;
-    } else if doubt(results).is_none() && results.faults.iter().all(FaultRecord::may_have_acted) {
-        trials.passed += 1;
-    } else {
-        trials.inconclusive += 1;
-    }
 }
 
 /// The numbers of some faults, for a reader.

@@ -8,9 +8,9 @@ use std::path::Path;
 
 use sha2::{Digest, Sha256};
 
+use crate::report::words;
 use crate::verdict::Results;
 
-const WORDS_MAX: usize = 24;
 /// Limit for logs whose lines do not repeat.
 const BEHAVIOURS_PER_LOG_MAX: usize = 1_000;
 
@@ -38,13 +38,6 @@ fn of_log(log: &str, kinds: &mut BTreeMap<u64, String>) -> BTreeSet<u64> {
         previous = line;
     }
     all
-}
-
-/// The first words of a line, without its times, numbers, addresses and IDs.
-pub(super) fn words(line: &str) -> impl Iterator<Item = &str> {
-    let words = line.split(|c: char| !c.is_alphanumeric());
-    let words = words.filter(|word| !word.is_empty() && !word.contains(char::is_numeric));
-    words.take(WORDS_MAX)
 }
 
 fn template(line: &str) -> u64 {

@@ -10,7 +10,7 @@ use super::schedule::Schedule;
 use crate::verdict::failure::Failure;
 
 /// A run of a hunt.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Attempt {
     pub(crate) schedule: Schedule,
     pub(crate) behaviours: BTreeSet<u64>,

@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use super::behaviours::words;
 use crate::experiments::shrink::Shrunk;
+use crate::report::words;
 use crate::verdict::failure::Failure;
 use crate::verdict::{CRASHES, Property};
 
@@ -84,6 +84,7 @@ impl Findings {
         order.sort_by_key(|at| {
             (
                 self.all[*at].smallest.is_none(),
+                self.all[*at].failure.is_outage(),
                 Reverse(self.all[*at].runs.len()),
             )
         });
@@ -94,6 +95,10 @@ impl Findings {
             causes.extend(cause.is_none().then_some(at));
             self.all[at].symptom_of = cause;
         }
+    }
+
+    pub(super) fn has_run(&self, run: &str) -> bool {
+        self.checked.contains_key(run)
     }
 
     fn explains(&self, cause: &Finding, symptom: &Finding) -> bool {
@@ -125,12 +130,14 @@ impl Findings {
             .filter(move |it| it.symptom_of == Some(cause))
     }
 
-    /// The findings that are still to be shrunk.
+    /// The findings that are still to be shrunk. Wrong data comes before crashes.
     pub(super) fn open(&self) -> Vec<usize> {
         let open = self
             .causes()
             .filter(|(_, it)| it.smallest.is_none() && !it.known);
-        open.map(|it| it.0).collect()
+        let mut open: Vec<usize> = open.map(|it| it.0).collect();
+        open.sort_by_key(|at| self.all[*at].failure.is_outage());
+        open
     }
 }
 

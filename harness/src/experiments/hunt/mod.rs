@@ -1,6 +1,7 @@
 //! The search of `ordeal hunt`.
 //!
-//! With only a system file, a [`grammar`] generates each run, steered by what the hunt has [reached](reach).
+//! With only a system file, it has [`stages`]: each fault alone, sweeps, [`scenes`], and random episodes. A [`grammar`]
+//! generates those, steered by what the hunt has [reached](reach).
 //!
 //! With playbooks, it works like a coverage-guided fuzzer. Each run is reduced to the [`behaviours`] that it
 //! showed. The next schedule is a mutation of an earlier one, chosen by how rare its behaviours are.
@@ -10,49 +11,51 @@
 
 mod behaviours;
 mod corpus;
+mod draws;
 mod findings;
 mod grammar;
-mod labs;
 mod reach;
 mod scenarios;
+mod scenes;
 mod schedule;
+mod sources;
+mod stages;
 pub(crate) mod standard;
 mod subject;
 mod summary;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::bail;
+use ordeal_control::cluster::Kind;
 use ordeal_control::digest::sha256;
-use ordeal_system::generator;
-use ordeal_yaml::units::Span;
-use rand::{Rng, RngExt};
 use serde::{Deserialize, Serialize};
 
-use super::doubt::doubt;
-use super::launcher::{FinishedRun, Launcher, Place, changed};
+use super::launcher::{FinishedRun, Place};
 use super::shrink::Shrunk;
+use super::trials::{Build, Labs, Pool, doubt};
 use crate::exit::Exit;
 use crate::playbook::Playbook;
 use crate::runner::{Plan, Progress};
-use crate::store::{self, RunFolder};
-use crate::verdict::Results;
+use crate::store::{RunFolder, sweeps};
 use crate::verdict::failure::Failure;
+use crate::verdict::{FaultRecord, Results};
 use corpus::{Attempt, Corpus};
-use grammar::{Grammar, Order, Outline};
+use grammar::{Grammar, Outline};
 use reach::Reached;
-use schedule::{Mutator, Schedule};
+use scenes::Scenes;
+use schedule::Schedule;
+use stages::{Row, Stage};
 use standard::Search;
 use summary::Summary;
 
 const FILE: &str = "hunt.json";
-/// One run in this many starts from a new schedule of the playbook.
-const FRESH_EVERY: usize = 5;
 /// The hunt stops if the harness fails this often in a row.
 const HARNESS_FAILURES_MAX: u32 = 3;
 
 /// The contents of [`FILE`].
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 struct Record {
     hunt: String,
     attempt: Attempt,
@@ -64,17 +67,19 @@ struct Record {
     /// True if it takes the place of a run that the hunt's own load has left undecided.
     #[serde(default)]
     is_repetition: bool,
+    /// Its number among the runs with single faults, unless the time was over before its end.
+    basic: Option<usize>,
+    scene: Option<scenes::Account>,
 }
 
 #[derive(Debug, Clone)]
 pub(crate) struct Options {
     pub(crate) seed: u64,
-    /// The number of this shard. Each shard tries different schedules.
-    pub(crate) shard: usize,
+    /// The number of this shard, and of all. Each shard tries different schedules.
+    pub(crate) shard: (usize, usize),
     /// The number of runs of each smallest plan.
     pub(crate) confirm: u32,
-    /// The most labs that search side by side.
-    pub(crate) labs: usize,
+    pub(crate) labs: Labs,
     /// The number of episodes in each generated run.
     pub(crate) episodes: usize,
     /// Regular expressions for the findings that need not be shrunk, and do not fail the hunt.
@@ -86,9 +91,9 @@ impl Default for Options {
     fn default() -> Options {
         Options {
             seed: 1,
-            shard: 1,
+            shard: (1, 1),
             confirm: 0,
-            labs: super::room::labs_max(),
+            labs: Labs::up_to(None),
             episodes: 1,
             known: Vec::new(),
             goal: Goal::All,
@@ -134,27 +139,16 @@ struct Draw {
     schedule: Schedule,
     plan: Plan,
     outline: Outline,
-    is_repetition: bool,
+    part: Part,
 }
 
-impl Track {
-    fn variation(&self, number: usize, random: &mut impl Rng) -> anyhow::Result<(Schedule, Plan)> {
-        let Track { plan, corpus, .. } = self;
-        let fresh = Plan::of(plan.loaded.clone(), random.random::<u32>().into())?;
-        let mut schedule = Schedule::of(&fresh);
-        if let Some(earlier) = corpus.choose(random) {
-            let parent = if number.is_multiple_of(FRESH_EVERY) {
-                &schedule
-            } else {
-                earlier
-            };
-            schedule = Mutator::new(&fresh).mutate(parent, random);
-        }
-        let plan = changed(&fresh, |playbook| schedule.apply(playbook));
-        let plan =
-            plan.context("cannot vary the playbook: it would exceed a limit; use fewer clients")?;
-        Ok((schedule, plan))
-    }
+#[derive(Clone)]
+enum Part {
+    Basic(usize),
+    Scene(scenes::Task),
+    Episode,
+    /// It takes the place of a run that the hunt's own load has left undecided.
+    Repetition,
 }
 
 pub(crate) struct Hunter {
@@ -163,12 +157,18 @@ pub(crate) struct Hunter {
     /// They take turns. There is at least one.
     tracks: Vec<Track>,
     grammar: Option<Grammar>,
+    stages: Vec<Stage>,
+    /// The numbers of the runs with single faults that have not begun, and of those that were made.
+    basics: (BTreeSet<usize>, BTreeSet<usize>),
+    sweeps: Vec<Plan>,
+    /// For each sweep of this command, the classes that were tried, and all.
+    swept: Vec<(usize, usize)>,
+    scenes: Scenes,
     /// The number of latest runs in which the harness failed.
     harness_failures: u32,
     pub(crate) summary: Summary,
     /// The first run that has met the goal.
     pub(crate) found_in: Option<String>,
-    pub(crate) is_interrupted: bool,
 }
 
 impl Hunter {
@@ -178,12 +178,21 @@ impl Hunter {
             plans,
             grammar,
             dropped,
+            stages,
+            mut scenes,
+            sweeps,
         } = search;
+        scenes.shard = options.shard;
+        let basics = (options.shard.0 - 1..grammar.as_ref().map_or(0, Grammar::basics))
+            .step_by(options.shard.1)
+            .collect();
         let playbooks = || plans.iter().map(|plan| &plan.loaded.playbook);
         let entries = playbooks().flat_map(|playbook| playbook.faults.iter());
         let mut summary = Summary {
             dropped,
             place: place.clone(),
+            system: plans[0].system.definition.name.clone(),
+            shrinks: options.goal == Goal::All,
             unmatched: options.known.clone(),
             faults: entries
                 .map(|entry| (entry.fault.kind().into(), 0))
@@ -208,23 +217,80 @@ impl Hunter {
             grammar,
             harness_failures: 0,
             found_in: None,
-            is_interrupted: false,
+            stages,
+            sweeps,
+            swept: Vec::new(),
+            scenes,
+            basics: (basics, BTreeSet::new()),
             summary,
         }
     }
 
-    /// Reads the earlier runs of this hunt from the store.
-    pub(crate) fn resume(place: Place, search: Search, options: Options) -> anyhow::Result<Self> {
-        let mut hunter = Hunter::new(place, search, options);
-        for folder in store::list(&hunter.place.store)? {
+    /// Reads the earlier runs of this hunt from the store, as far as they have tested the current build.
+    pub(crate) fn resume(&mut self, progress: &Progress) -> anyhow::Result<()> {
+        let (build, mut changes) = (
+            Build::of(&self.tracks[0].plan, &self.place, &mut [].into())?,
+            Vec::new(),
+        );
+        for (_, folder) in sweeps::all_runs(&self.place.store)? {
             if let Ok(record) = folder.read_json::<Record>(FILE)
-                && let Some(track) = hunter.tracks.iter().position(|it| it.id == record.hunt)
+                && let Some(track) = self.tracks.iter().position(|it| it.id == record.hunt)
             {
-                hunter.add(track, &folder, record);
-                hunter.tracks[track].begun += 1;
+                if let Some(change) = build.change_since(folder.path()) {
+                    changes.push(change);
+                    continue;
+                }
+                self.add(track, &folder, record);
+                self.tracks[track].begun += 1;
             }
         }
-        Ok(hunter)
+        if let Some(change) = changes.last() {
+            let runs = crate::report::many(changes.len(), "earlier run");
+            progress.log(&format!(
+                "leaving out {runs}: {change} has changed; `ordeal findings` has their findings"
+            ));
+        }
+        self.count_stages();
+        Ok(())
+    }
+
+    fn count_stages(&mut self) {
+        let mut rows = Vec::new();
+        if let Some(grammar) = self
+            .grammar
+            .as_ref()
+            .filter(|_| self.stages.contains(&Stage::Basics))
+        {
+            rows.push(Row {
+                name: "each fault alone".into(),
+                unit: "runs",
+                made: self.basics.1.len(),
+                possible: grammar.basics(),
+                ..Row::default()
+            });
+        }
+        if let all @ 1.. = self.sweeps.len() {
+            let (made, possible) = self
+                .swept
+                .iter()
+                .fold((0, 0), |sum, it| (sum.0 + it.0, sum.1 + it.1));
+            let note = (self.swept.len() < all).then(|| {
+                format!(
+                    "{} of {all} settings not swept by this command",
+                    all - self.swept.len()
+                )
+            });
+            rows.push(Row {
+                name: "sweep".into(),
+                unit: "classes",
+                made,
+                possible,
+                note,
+                ..Row::default()
+            });
+        }
+        rows.extend(self.scenes.rows());
+        self.summary.stages = rows;
     }
 
     /// Its name is the same for all parts of a hunt.
@@ -244,18 +310,19 @@ impl Hunter {
     /// Returns the number of new behaviours.
     fn add(&mut self, track: usize, folder: &RunFolder, record: Record) -> usize {
         let results = folder.read_json::<Results>("results.json").ok();
+        let run = sweeps::path_in(&self.place.store, folder);
         for failure in &record.attempt.failures {
             let property = results.as_ref().and_then(|it| failure.evidence(it));
             let finding = self
                 .summary
                 .finding(failure, property.as_ref(), &self.options.known);
-            finding.runs.push(folder.name());
+            finding.runs.push(run.clone());
             if let Some((_, shrunk)) = record.shrunk.iter().find(|it| it.0 == *failure) {
                 finding.smallest = Some(shrunk.clone());
             }
         }
         let properties = results.iter().flat_map(|it| &it.properties);
-        self.summary.findings.conclude(folder.name(), properties);
+        self.summary.findings.conclude(run.clone(), properties);
         let has_met_goal = match &self.options.goal {
             Goal::All => false,
             Goal::First => self.summary.exit() == Exit::Invalid,
@@ -266,9 +333,14 @@ impl Hunter {
             }),
         };
         if has_met_goal {
-            self.found_in.get_or_insert_with(|| folder.name());
+            self.found_in.get_or_insert(run);
         }
         self.summary.reach.add(record.reached);
+        self.basics.0.retain(|it| Some(*it) != record.basic);
+        self.basics.1.extend(record.basic);
+        if let Some(account) = record.scene {
+            self.scenes.add(account);
+        }
         let new = self.tracks[track].corpus.add(record.attempt);
         let name = &self.tracks[track].plan.loaded.playbook.name;
         self.summary.not_reached.retain(|it| it != name);
@@ -289,57 +361,83 @@ impl Hunter {
         new
     }
 
-    /// The next run, of the track that has had the fewest.
-    fn draw(&mut self) -> anyhow::Result<Draw> {
-        let begun = |track: &usize| self.tracks[*track].begun;
-        let track = (0..self.tracks.len()).min_by_key(begun).unwrap_or_default();
-        let (number, stream) = (begun(&track), format!("hunt {}", self.options.shard));
-        self.tracks[track].begun += 1;
-        let mut random = generator::random(self.options.seed, &stream, number as u64);
-        let (schedule, mut plan, outline) = if let Some(grammar) = &self.grammar {
-            let order = Order {
-                number,
-                episodes: self.options.episodes,
-            };
-            let (plan, outline) = grammar.run(order, &self.summary.reach, &mut random)?;
-            (Schedule::of(&plan), plan, outline)
-        } else {
-            let (schedule, plan) = self.tracks[track].variation(number, &mut random)?;
-            (schedule, plan, Outline::default())
+    /// Records an invalid run of a sweep, unless an earlier command has.
+    fn adopt(&mut self, run: &RunFolder, pool: &Pool) -> anyhow::Result<()> {
+        if self
+            .summary
+            .findings
+            .has_run(&sweeps::path_in(&self.place.store, run))
+        {
+            return Ok(());
+        }
+        let failures = Failure::all(&run.read_json("results.json")?);
+        let outcome = failures
+            .first()
+            .map(ToString::to_string)
+            .unwrap_or_default();
+        let attempt = Attempt {
+            failures,
+            ..Attempt::default()
         };
-        plan.purpose = Some("hunt".into());
-        plan.polls_less = self.grammar.is_some();
-        // The failure of one workload must not cut the others short.
-        plan.stop_on_violation = plan.loaded.playbook.workloads.len() == 1;
-        Ok(Draw {
-            track,
-            schedule,
-            plan,
-            outline,
-            is_repetition: false,
-        })
+        self.store(
+            0,
+            run,
+            Record {
+                attempt,
+                is_decided: true,
+                ..Record::default()
+            },
+            &outcome,
+            pool,
+        )
+    }
+
+    fn store(
+        &mut self,
+        track: usize,
+        run: &RunFolder,
+        mut record: Record,
+        outcome: &str,
+        pool: &Pool,
+    ) -> anyhow::Result<()> {
+        record.hunt.clone_from(&self.tracks[track].id);
+        run.write_json(FILE, &record)?;
+        run.hand_over();
+        let new = self.add(track, run, record);
+        let (number, name) = (self.summary.runs, run.name());
+        pool.progress.log(&format!(
+            "{number:>4} {name}: {outcome}; new behaviours: {new}"
+        ));
+        if self.found_in.is_some() {
+            pool.close();
+        }
+        Ok(())
     }
 
     /// Records a run. Fails if the harness keeps failing.
     fn conclude(
         &mut self,
-        draw: Draw,
+        draw: &Draw,
         ran: &FinishedRun,
         took: Duration,
-        is_interrupted: bool,
-        progress: &Progress,
+        pool: &Pool,
     ) -> anyhow::Result<()> {
         let Draw {
             track,
             schedule,
             plan,
             outline,
-            is_repetition,
+            part,
         } = draw;
         let results = ran.report.results();
         let failures = Failure::all(results);
-        self.is_interrupted |= is_interrupted;
-        if is_interrupted && failures.is_empty() {
+        if results.interrupted.is_some()
+            && failures.is_empty()
+            && !pool.is_open_to(super::trials::Source::Shrink)
+        {
+            self.summary
+                .cut_short
+                .extend((!pool.is_closed()).then(|| ran.folder.name()));
             return Ok(());
         }
         let doubt = doubt(results);
@@ -359,30 +457,42 @@ impl Hunter {
                 &plan.loaded.playbook,
                 ran,
                 &grammar.situations,
-                &outline,
+                outline,
                 &lines,
                 took,
             )
         });
-        let record = Record {
-            hunt: self.tracks[track].id.clone(),
+        let mut record = Record {
             attempt: Attempt {
-                schedule,
+                schedule: schedule.clone(),
                 behaviours,
                 failures,
             },
             is_decided,
-            is_repetition,
-            shrunk: Vec::new(),
             reached: reached.unwrap_or_default(),
+            ..Record::default()
         };
-        ran.folder.write_json(FILE, &record)?;
-        ran.folder.hand_over();
-        let new = self.add(track, &ran.folder, record);
-        let (number, name) = (self.summary.runs, ran.folder.name());
-        progress.log(&format!(
-            "{number:>4} {name}: {outcome}; new behaviours: {new}"
-        ));
+        match part {
+            Part::Basic(number) => {
+                record.basic = results
+                    .faults
+                    .iter()
+                    .all(|it| it.description != FaultRecord::LEFT_OUT)
+                    .then_some(*number);
+            }
+            Part::Scene(task) => {
+                record.scene = Some(self.scenes.account(
+                    task,
+                    plan,
+                    ran,
+                    took,
+                    self.place.kind() == Kind::Lab,
+                ));
+            }
+            Part::Repetition => record.is_repetition = true,
+            Part::Episode => {}
+        }
+        self.store(*track, &ran.folder, record, &outcome, pool)?;
         if let Some(error) = results.harness.errors.first().filter(|_| !is_decided) {
             self.harness_failures += 1;
             if self.harness_failures == HARNESS_FAILURES_MAX {
@@ -393,9 +503,4 @@ impl Hunter {
         }
         Ok(())
     }
-}
-
-fn show_time_left(launcher: &Launcher, left: Duration) {
-    let text = format!("{} left", Span::seconds(left.as_secs()));
-    launcher.progress.set_position(&text);
 }

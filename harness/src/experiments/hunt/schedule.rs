@@ -17,7 +17,7 @@ pub(super) const AT_ONCE: usize = 3;
 const FAULTS_MAX: usize = 64;
 
 /// The parts of a playbook that a hunt varies.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Schedule {
     /// Each has one start time and a fixed duration.
     pub(super) faults: Vec<FaultEntry>,

@@ -1,4 +1,4 @@
-//! The search of a hunt that has only a system file: generated episodes, or scenarios by name.
+//! The search of a hunt that has only a system file: its stages, or scenarios by name.
 
 use std::collections::BTreeMap;
 
@@ -8,8 +8,11 @@ use serde_json::Value;
 
 use super::grammar::{self, Grammar};
 use super::scenarios;
+use super::scenes::Scenes;
+use super::stages::Stage;
 use super::subject::{Dropped, Subject};
 use crate::experiments::launcher::Place;
+use crate::experiments::sweep::playbooks;
 use crate::runner::Plan;
 
 /// What a hunt tries, and what was left out.
@@ -18,9 +21,26 @@ pub(crate) struct Search {
     pub(crate) plans: Vec<Plan>,
     pub(crate) grammar: Option<Grammar>,
     pub(crate) dropped: Vec<Dropped>,
+    pub(super) stages: Vec<Stage>,
+    pub(super) scenes: Scenes,
+    /// The runs to record, one for each variant of the settings.
+    pub(super) sweeps: Vec<Plan>,
 }
 
-/// `set` has values for the system's parameters. Without `scenarios`, the episodes are generated.
+impl Search {
+    pub(crate) fn of_playbooks(plans: Vec<Plan>, dropped: Vec<Dropped>) -> Search {
+        Search {
+            plans,
+            grammar: None,
+            dropped,
+            stages: vec![Stage::Episodes],
+            scenes: Scenes::default(),
+            sweeps: Vec::new(),
+        }
+    }
+}
+
+/// `set` has values for the system's parameters. Without `scenarios`, it has all stages.
 pub(crate) fn search(
     name: &str,
     set: &BTreeMap<String, String>,
@@ -28,13 +48,37 @@ pub(crate) fn search(
     scenarios: &[String],
     place: &Place,
 ) -> Result<Search> {
-    search_of(&Subject::find(name, set, seed)?.at(place)?, scenarios)
+    let mut search = search_of(&Subject::find(name, set, seed)?.at(place)?, scenarios)?;
+    if let Some(grammar) = search
+        .grammar
+        .as_ref()
+        .filter(|_| search.stages.contains(&Stage::Sweep))
+    {
+        let recordings = grammar.variants.iter().map(|variant| {
+            let with = serde_json::from_value(variant.keys["system"]["with"].clone())?;
+            playbooks::recording(playbooks::of_system(name, with, None, seed)?, place)
+        });
+        match recordings.collect::<Result<_>>() {
+            Ok(sweeps) => search.sweeps = sweeps,
+            Err(why) => search
+                .dropped
+                .push(Dropped::whole("the sweep", format!("{why:#}"))),
+        }
+    }
+    Ok(search)
 }
 
 /// Finds the mistakes in what a system file promises. Those that it only inherits matter to nobody until a hunt.
 pub(crate) fn lint(source: &Source, set: &BTreeMap<String, String>) -> Result<()> {
     let keys: Value = source.parse().unwrap_or_default();
-    let checked = ["faults", "checks", "settings", "situations", "except"];
+    let checked = [
+        "faults",
+        "checks",
+        "settings",
+        "situations",
+        "scenes",
+        "except",
+    ];
     if checked.iter().any(|key| !keys["promises"][key].is_null()) {
         search_of(&Subject::of(source.clone(), set, 1)?, &[])?;
     }
@@ -56,12 +100,29 @@ fn search_of(subject: &Subject, names: &[String]) -> Result<Search> {
             .error(&["promises".into(), "except".into()], why)
             .into());
     }
-    if names.is_empty() {
+    let (chosen, others): (Vec<&String>, Vec<&String>) =
+        names.iter().partition(|it| it.starts_with("scene:"));
+    let stages: Option<Vec<Stage>> = others
+        .iter()
+        .map(|name| Stage::ALL.into_iter().find(|it| it.to_string() == **name))
+        .collect();
+    if let Some(named) = stages {
+        let is_wanted = |it: &Stage| {
+            names.is_empty() || named.contains(it) || (*it == Stage::Scenes && !chosen.is_empty())
+        };
+        let stages: Vec<Stage> = Stage::ALL.into_iter().filter(is_wanted).collect();
         let (grammar, dropped) = Grammar::new(subject)?;
+        let chosen: Vec<&str> = chosen.iter().map(|it| &it["scene:".len()..]).collect();
+        let scenes = stages
+            .contains(&Stage::Scenes)
+            .then(|| Scenes::new(subject, &grammar, &chosen));
         return Ok(Search {
             plans: vec![grammar.largest()?],
+            scenes: scenes.transpose()?.unwrap_or_default(),
             grammar: Some(grammar),
             dropped,
+            stages,
+            sweeps: Vec::new(),
         });
     }
     let (mut plans, mut dropped) = scenarios::plans(subject)?;
@@ -73,18 +134,14 @@ fn search_of(subject: &Subject, names: &[String]) -> Result<Search> {
         .collect();
     if let Some(name) = names.iter().find(|it| *it != "all" && !known.contains(it)) {
         bail!(
-            "this system has no scenario `{name}`; expected all, or one of {}",
+            "this system has no scenario `{name}`; expected all, one of {}, or else only stages such as `scenes`",
             known.join(", ")
         );
     }
     let is_chosen = |name: &str| names.iter().any(|it| it == "all" || *it == short(name));
     plans.retain(|it| is_chosen(&it.loaded.playbook.name));
     dropped.retain(|it| is_chosen(&it.scenario));
-    Ok(Search {
-        plans,
-        grammar: None,
-        dropped,
-    })
+    Ok(Search::of_playbooks(plans, dropped))
 }
 
 #[cfg(test)]

@@ -36,6 +36,16 @@ pub(crate) struct Dropped {
     pub(super) reason: String,
 }
 
+impl Dropped {
+    pub(super) fn whole(scenario: &str, reason: String) -> Dropped {
+        Dropped {
+            scenario: scenario.into(),
+            fault: None,
+            reason,
+        }
+    }
+}
+
 /// The workloads of `workloads.yml`.
 pub(super) fn standard_workloads() -> Vec<Value> {
     let (file, text) = ("workloads.yml".into(), include_str!("workloads.yml").into());

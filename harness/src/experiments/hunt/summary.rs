@@ -9,9 +9,10 @@ use serde::Serialize;
 
 use super::findings::{Finding, Findings};
 use super::reach::Reach;
+use super::stages::Row;
 use super::subject::Dropped;
 use crate::exit::Exit;
-use crate::experiments::shrink::Shrunk;
+use crate::experiments::shrink::{RECIPE, Shrunk};
 use crate::experiments::{Place, page};
 use crate::report::{clip, many, plain};
 use crate::verdict::Property;
@@ -41,6 +42,18 @@ pub(crate) struct Summary {
     pub(super) page: Option<PathBuf>,
     #[serde(skip)]
     pub(super) place: Place,
+    #[serde(skip)]
+    pub(super) system: String,
+    #[serde(skip)]
+    pub(super) shrinks: bool,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) stages: Vec<Row>,
+    /// The states of its sweeps that have failed, and that no run has confirmed.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) unconfirmed: Vec<String>,
+    /// The runs that had not ended when the overtime did.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) cut_short: Vec<String>,
 }
 
 impl Summary {
@@ -89,8 +102,8 @@ impl Summary {
         f: &mut fmt::Formatter<'_>,
         smallest: &Shrunk,
         found: &str,
+        shrink: &str,
     ) -> fmt::Result {
-        let shrink = self.place.command_to_repeat("shrink", &smallest.run);
         if smallest.run == found {
             writeln!(f, "  not shrunk: `{shrink}` tries for longer")?;
         } else {
@@ -104,6 +117,13 @@ impl Summary {
             if smallest.is_unfinished {
                 writeln!(f, "  unfinished: `{shrink}` may find a smaller plan")?;
             }
+        }
+        if smallest.has_recipe {
+            writeln!(
+                f,
+                "  recipe:     {}",
+                self.place.store.join(&smallest.run).join(RECIPE).display()
+            )?;
         }
         let (failed, repeated) = (smallest.failed, smallest.repeated);
         if repeated > 0 {
@@ -120,10 +140,39 @@ impl Summary {
         self.failures().any(|it| it.property() == property)
     }
 
+    fn has_swept(&self) -> bool {
+        self.stages
+            .iter()
+            .any(|it| it.name == "sweep" && it.made > 0)
+    }
+
+    /// How far each stage has come, and what is left to do.
+    fn write_rest(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (at, row) in self.stages.iter().enumerate() {
+            write!(f, "{}\n{row}", if at == 0 { "\n" } else { "" })?;
+        }
+        if self.stages.iter().any(|it| it.made < it.possible) {
+            write!(f, "\nthe same command continues the hunt")?;
+        }
+        for state in &self.unconfirmed {
+            write!(f, "\nunconfirmed: {state}")?;
+        }
+        for run in &self.cut_short {
+            write!(
+                f,
+                "\ncut short: `{}` repeats it",
+                self.place.command_to_repeat("replay", run)
+            )?;
+        }
+        Ok(())
+    }
+
     pub(crate) fn exit(&self) -> Exit {
         if self.findings.all.iter().any(|it| !it.known) {
             Exit::Invalid
-        } else if self.undecided > 0 || self.faults.values().all(|turns| *turns == 0) {
+        } else if self.undecided + self.unconfirmed.len() + self.cut_short.len() > 0
+            || (self.faults.values().all(|turns| *turns == 0) && !self.has_swept())
+        {
             Exit::Unknown
         } else {
             Exit::Valid
@@ -157,6 +206,7 @@ impl fmt::Display for Summary {
         let (effective, idle): (Vec<_>, Vec<_>) = faults.partition(|(.., turns)| *turns > 0);
         let effective: Vec<String> = effective.into_iter().map(|it| it.0).collect();
         match &effective[..] {
+            [] if self.has_swept() => {}
             [] if runs == 0 => write!(f, "\nthis hunt has had no run in this store")?,
             [] => write!(
                 f,
@@ -191,6 +241,7 @@ impl fmt::Display for Summary {
             write!(f, "\nno finding matches --known {pattern}")?;
         }
         write!(f, "{}", self.reach)?;
+        self.write_rest(f)?;
         if let Some(page) = &self.page {
             write!(f, "\nreport: {}", page.display())?;
         }
@@ -202,10 +253,16 @@ impl fmt::Display for Summary {
             for Finding { failure, runs, .. } in findings.symptoms_of(at) {
                 writeln!(f, "  with it:    {failure} ({})", many(runs.len(), "run"))?;
             }
-            let mut run = &finding.runs[0];
+            let (mut run, id) = (
+                &finding.runs[0],
+                crate::findings::id(&self.system, &finding.failure),
+            );
+            let shrink = self.place.command_to_repeat("shrink", &id);
             if let Some(smallest) = &finding.smallest {
-                self.write_smallest(f, smallest, run)?;
+                self.write_smallest(f, smallest, run, &shrink)?;
                 run = &smallest.run;
+            } else if self.shrinks && !finding.known {
+                writeln!(f, "  not shrunk: `{shrink}` does that")?;
             }
             writeln!(
                 f,
@@ -215,7 +272,7 @@ impl fmt::Display for Summary {
             write!(
                 f,
                 "  report it:  {} --upstream",
-                self.place.command_to_read("report", run)
+                self.place.command_to_read("report", &id)
             )?;
         }
         Ok(())
@@ -273,17 +330,20 @@ mod tests {
             repeated: 0,
             faults: vec!["kill: n1 killed".into(); 8],
             is_unfinished: true,
+            has_recipe: false,
         });
         assert!(summary.to_string().contains("ordeal replay small\n"));
         summary.place = Place {
             selector: "vagrant".into(),
             store: "my runs".into(),
         };
-        let text = summary.to_string();
+        let text = summary
+            .to_string()
+            .replace(&crate::findings::id("", &crash().0), "ID");
         for part in [
             "kill: n1 killed\n              and 2 more",
-            "unfinished: `ordeal shrink small --store 'my runs' --on vagrant`",
-            "ordeal report small --store 'my runs' --upstream",
+            "unfinished: `ordeal shrink ID --store 'my runs' --on vagrant`",
+            "ordeal report ID --store 'my runs' --upstream",
         ] {
             assert!(text.contains(part), "{text}");
         }

@@ -1,13 +1,15 @@
 //! The [`Launcher`], through which every command starts its runs.
 
+mod kept_data;
 mod services;
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
+use std::time::Instant;
 
 use anyhow::Context as _;
 use ordeal_control::cluster::compose::Stack;
@@ -92,7 +94,7 @@ impl Place {
     }
 
     /// A further lab with the same store. Its name is not in use for any other store.
-    pub(crate) fn sibling(&self, purpose: &str, number: usize) -> Place {
+    pub(super) fn sibling(&self, number: usize) -> Place {
         let store = std::path::absolute(&self.store).unwrap_or_default();
         let name = sha256(
             &[
@@ -102,7 +104,7 @@ impl Place {
             .concat(),
         );
         Place {
-            selector: format!("lab:{purpose}-{name:.8}-{number}"),
+            selector: format!("lab:trial-{name:.8}-{number}"),
             store: self.store.clone(),
         }
     }
@@ -129,7 +131,10 @@ impl Place {
 /// Runs plans on a cluster, which stays locked until the last one has ended.
 #[derive(Debug)]
 pub(crate) struct Launcher {
-    place: Place,
+    /// As the user has chosen it, also in a further lab.
+    pub(super) place: Place,
+    /// The time at which its runs are cut short. It can move.
+    pub(super) limit: Option<watch::Receiver<Instant>>,
     pub(crate) progress: Progress,
     pub(crate) cluster: Cluster,
     /// The lab that was started for the runs, and has to be stopped afterwards.
@@ -139,8 +144,6 @@ pub(crate) struct Launcher {
     services: Option<RunningServices>,
     /// The data folders of the systems that have run so far.
     used_folders: RefCell<BTreeSet<String>>,
-    /// The signal that interrupted the runs.
-    interrupted: watch::Receiver<Option<&'static str>>,
     runtime: Runtime,
 }
 
@@ -152,6 +155,17 @@ pub(crate) struct Launched<T> {
 }
 
 impl<T> Launched<T> {
+    pub(super) fn of(
+        worked: std::thread::Result<anyhow::Result<T>>,
+        released: anyhow::Result<()>,
+    ) -> anyhow::Result<Self> {
+        if let (Err(_) | Ok(Err(_)), Err(error)) = (&worked, &released) {
+            note(format_args!("{error:#}"));
+        }
+        let value = worked.unwrap_or_else(|panic| resume_unwind(panic))?;
+        Ok(Launched { value, released })
+    }
+
     /// For callers whose result is not worth showing if the clean-up has failed.
     pub(crate) fn cleanly(self) -> anyhow::Result<T> {
         self.released.map(|()| self.value)
@@ -170,18 +184,13 @@ impl Launcher {
     ) -> anyhow::Result<Launched<T>> {
         let launcher = Self::prepare(place, plans, keep, progress)?;
         let worked = catch_unwind(AssertUnwindSafe(|| work(&launcher)));
-        let released = launcher.release();
-        if let (Err(_) | Ok(Err(_)), Err(error)) = (&worked, &released) {
-            note(format_args!("{error:#}"));
-        }
-        let value = worked.unwrap_or_else(|panic| resume_unwind(panic))?;
-        Ok(Launched { value, released })
+        Launched::of(worked, launcher.release())
     }
 
     /// Installs what the runs need on this machine, then opens and enters the selected cluster. If it
     /// is a lab that is not running, starts it with enough nodes for all plans, and with disks if any
     /// of them has disk faults.
-    fn prepare<'p>(
+    pub(super) fn prepare<'p>(
         place: &Place,
         plans: impl IntoIterator<Item = &'p Plan>,
         keep: bool,
@@ -280,21 +289,27 @@ impl Launcher {
             progress,
             cluster,
             started_lab: None,
+            limit: None,
             services: None,
             lock,
             used_folders: RefCell::default(),
-            interrupted: INTERRUPT.subscribe(),
+
             runtime,
         })
     }
 
     /// Runs a plan, and writes its results and report to the store.
     pub(crate) fn run(&self, plan: Plan) -> anyhow::Result<FinishedRun> {
+        self.run_in(&self.place.store, plan)
+    }
+
+    pub(crate) fn run_in(&self, store: &Path, plan: Plan) -> anyhow::Result<FinishedRun> {
         let mut plan = plan.on(&self.cluster).map_err(UsageError::wrap)?;
+        plan.selected = (self.cluster.kind == Kind::Lab).then(|| self.place.selector.clone());
         if let Some(services) = &self.services {
             services.begin(&mut plan)?;
         }
-        let folder = RunFolder::create(&self.place.store, &plan.loaded.playbook.name)?;
+        let folder = RunFolder::create(store, &plan.loaded.playbook.name)?;
         if plan.purpose.is_none() {
             folder.make_latest()?;
         }
@@ -317,6 +332,14 @@ impl Launcher {
                 never = self.end_early(ending) => match never {},
             }
         })?;
+        if results.verdict == ordeal_checker::Verdict::Invalid
+            && plan.awaits.is_none()
+            && let Some(Err(error)) =
+                self.until_interrupted(kept_data::fetch(&plan, &self.cluster, &folder))
+        {
+            self.progress
+                .log(&format!("the nodes' data is not kept: {error:#}"));
+        }
         self.progress.phase("report");
         let remarked = self.services.iter().try_for_each(|it| it.end(&folder));
         let mut report = Report::new(folder.path(), record, results)?;
@@ -330,19 +353,41 @@ impl Launcher {
         Ok(FinishedRun { folder, report })
     }
 
-    /// Runs a future with access to the cluster, unless the user interrupts it.
+    /// Runs a future with access to the cluster, unless the user or the limit interrupts it.
     pub(crate) fn until_interrupted<T>(&self, future: impl Future<Output = T>) -> Option<T> {
-        let mut interrupted = self.interrupted.clone();
         self.block_on(async {
             tokio::select! {
-                done = future => Some(done),
-                Ok(_) = interrupted.wait_for(Option::is_some) => None,
+            done = future => Some(done),
+            _ = self.interruption() => None,
             }
         })
     }
 
     pub(crate) fn is_interrupted(&self) -> bool {
-        self.interrupted.borrow().is_some()
+        is_interrupted()
+            || self
+                .limit
+                .as_ref()
+                .is_some_and(|it| *it.borrow() <= Instant::now())
+    }
+
+    /// Waits for a signal or for the limit, and names it.
+    async fn interruption(&self) -> &'static str {
+        let mut signals = INTERRUPT.subscribe();
+        let limit = async {
+            let mut limit = self.limit.clone()?;
+            loop {
+                let time = (*limit.borrow_and_update()).into();
+                match tokio::time::timeout_at(time, limit.changed()).await {
+                    Ok(moved) => moved.ok()?,
+                    Err(_) => return Some("the search ended"),
+                }
+            }
+        };
+        tokio::select! {
+        Ok(signal) = signals.wait_for(Option::is_some) => signal.expect("this was awaited"),
+        Some(name) = limit => name,
+        }
     }
 
     /// Runs a future with access to the cluster.
@@ -352,19 +397,14 @@ impl Launcher {
 
     /// Ends a run when the user interrupts it, or when another command takes the cluster over.
     async fn end_early(&self, ending: Ending) -> Infallible {
-        let mut interrupted = self.interrupted.clone();
-        let interrupt = async {
-            if let Ok(signal) = interrupted.wait_for(Option::is_some).await {
-                ending.add(Cause::Signal(signal.expect("this was awaited")));
-            }
-        };
+        let interrupt = async { ending.add(Cause::Signal(self.interruption().await)) };
         let lose = async { ending.add(Cause::TakenOver(self.lock.lost().await.to_string())) };
         tokio::join!(interrupt, lose);
         std::future::pending().await
     }
 
     /// Stops the lab or the services that `prepare` has started.
-    fn release(self) -> anyhow::Result<()> {
+    pub(super) fn release(self) -> anyhow::Result<()> {
         drop(self.lock);
         if let Some(services) = self.services {
             self.progress.phase("services down");
@@ -377,6 +417,11 @@ impl Launcher {
         self.progress.finish();
         Ok(())
     }
+}
+
+/// True once the user has interrupted this command.
+pub(crate) fn is_interrupted() -> bool {
+    INTERRUPT.borrow().is_some()
 }
 
 /// Applies a change to the playbook. Returns `None` if the result is not valid.

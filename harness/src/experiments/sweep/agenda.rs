@@ -1,14 +1,13 @@
 //! Decides what each lab does next: confirm a cause with a real run, or try a further state.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
-use std::time::{Duration, Instant};
+use std::collections::{BTreeSet, HashSet, VecDeque};
+use std::time::Duration;
 
 use anyhow::Result;
 
 use super::Options;
 use super::outcomes::{Entry, Outcome, Outcomes, causes};
 use super::points::Point;
-use crate::experiments::room::Load;
 use crate::runner::rebuilt::Attempt;
 
 /// A cause that this many real runs have not shown stays unconfirmed.
@@ -16,9 +15,6 @@ const CONFIRMATIONS_MAX: usize = 6;
 
 /// A call that has not occurred in this many real runs is not reached.
 const RUNS_TO_REACH: usize = 3;
-
-/// A state that takes less than this does not count as a hang.
-const STUCK_MIN: Duration = Duration::from_secs(30);
 
 /// A step of a rebuilt state may take this many times as long as is usual, and at least
 /// [`PATIENCE_MIN`].
@@ -31,15 +27,6 @@ pub(super) enum Task {
     Rebuild(usize, Option<Duration>),
     /// Run the state with a real fault. Has the number of earlier runs for it, or for its cause.
     Run(usize, usize),
-}
-
-/// The answer to a lab that asks for work.
-#[derive(Debug, Clone, Copy)]
-pub(super) enum Next {
-    Take(Task),
-    /// The machine is busy, or another lab may yet find something to confirm.
-    Wait,
-    End,
 }
 
 /// The time that the rebuilt states which have passed took.
@@ -60,17 +47,14 @@ pub(super) struct Agenda<'a> {
     /// The states of classes that have failed. They are slow, and seldom show anything new.
     postponed: VecDeque<usize>,
     failed_classes: HashSet<&'a str>,
-    /// The states that labs are working on, and since when.
-    busy: BTreeMap<usize, Instant>,
-    /// The number of labs that have had a task.
-    started: usize,
-    /// The most labs that may work now.
-    width: usize,
+    /// The states that labs are working on.
+    busy: BTreeSet<usize>,
     /// The states that were rebuilt with all the time that the system may take.
     patient: BTreeSet<usize>,
     /// A moving average of the longest step of the states that have passed.
     usual: Duration,
-    deadline: Instant,
+    /// True once a sweep that fails fast has its finding.
+    pub(super) is_closed: bool,
     options: &'a Options,
     /// The classes with a state that has been tried, or is being tried.
     tried_classes: HashSet<&'a str>,
@@ -92,12 +76,10 @@ impl<'a> Agenda<'a> {
             queue: VecDeque::new(),
             postponed: VecDeque::new(),
             failed_classes: HashSet::new(),
-            busy: BTreeMap::new(),
-            started: 0,
-            width: *options.labs.start(),
+            busy: BTreeSet::new(),
             patient: BTreeSet::new(),
             usual: recovery,
-            deadline: Instant::now() + options.time,
+            is_closed: false,
             options,
             tried_classes: HashSet::new(),
         };
@@ -132,62 +114,26 @@ impl<'a> Agenda<'a> {
                 self.failed_classes.insert(class);
             }
         }
-        if self.options.fails_fast && attempts.proof().is_some() {
-            self.close();
-        }
+        self.is_closed |= self.options.fails_fast && attempts.proof().is_some();
     }
 
     pub(super) fn has_work(&self) -> bool {
-        !self.is_closed() && (!self.queue.is_empty() || self.confirmation().is_some())
+        !self.is_closed
+            && (self.queue.len() + self.postponed.len() > 0 || self.confirmation().is_some())
     }
 
-    pub(super) fn is_closed(&self) -> bool {
-        Instant::now() >= self.deadline
-    }
-
-    /// Ends the sweep.
-    pub(super) fn close(&mut self) {
-        self.deadline = Instant::now();
-    }
-
-    /// The number of labs at work, without those that seem to wait for a hanging system.
-    fn working(&self) -> usize {
-        let limit = STUCK_MIN.max(2 * PATIENCE_FACTOR * self.usual);
-        self.busy.values().filter(|it| it.elapsed() < limit).count()
-    }
-
-    /// Lets one more lab work, or one fewer.
-    pub(super) fn adapt(&mut self, load: Load) {
-        match load {
-            Load::Light if self.working() >= self.width => self.width += 1,
-            Load::Full => self.width = (self.width - 1).max(*self.options.labs.start()),
-            Load::Light | Load::Right => {}
+    /// A lab keeps to the kind of its `first` task, because changing it costs a deployment. Every second one begins with runs.
+    pub(super) fn next(&mut self, first: Option<Task>) -> Option<Task> {
+        if self.is_closed {
+            return None;
         }
-    }
-
-    /// The labs are numbered from 0. A further one only starts if all others are busy, because that takes seconds.
-    pub(super) fn next(&mut self, lab: usize) -> Next {
-        if self.is_closed() {
-            return Next::End;
-        }
-        let is_needed = lab < self.started || (lab, self.busy.len()) == (self.started, lab);
-        if !is_needed || self.working() >= self.width {
-            return Next::Wait;
-        }
-        // A lab keeps to one way of trying states, because changing it costs a deployment.
-        let prefers_runs = !lab.is_multiple_of(2);
-        let Some(task) = self.confirmation().or_else(|| self.trial(prefers_runs)) else {
-            if self.busy.is_empty() {
-                self.close();
-            }
-            return Next::Wait;
-        };
+        let prefers_runs = first.map_or(self.busy.len() % 2 == 1, |it| matches!(it, Task::Run(..)));
+        let task = self.confirmation().or_else(|| self.trial(prefers_runs))?;
         let (Task::Rebuild(point, _) | Task::Run(point, _)) = task;
-        self.busy.insert(point, Instant::now());
+        self.busy.insert(point);
         self.patient
             .extend(matches!(task, Task::Rebuild(_, None)).then_some(point));
-        self.started = self.started.max(lab + 1);
-        Next::Take(task)
+        Some(task)
     }
 
     /// The next state that has not been tried.
@@ -201,7 +147,7 @@ impl<'a> Agenda<'a> {
                 &*self.points[point].class,
                 self.outcomes.all[point].rebuilt.is_some(),
             );
-            if is_rebuilt || self.busy.contains_key(&point) {
+            if is_rebuilt || self.busy.contains(&point) {
                 continue;
             }
             if !is_postponed && self.failed_classes.contains(class) {
@@ -253,7 +199,7 @@ impl<'a> Agenda<'a> {
         let (points, all) = (self.points, &self.outcomes.all);
         let open = causes(points, all).into_iter().filter_map(|cause| {
             if let Some(point) = cause.earlier {
-                let is_free = !self.busy.contains_key(&point);
+                let is_free = !self.busy.contains(&point);
                 return is_free.then(|| ((0, false), self.rebuild(point)));
             }
             let weakest = points[cause.points[0]].model;
@@ -267,7 +213,7 @@ impl<'a> Agenda<'a> {
             let is_open = cause
                 .proven(points, all)
                 .is_none_or(|it| points[it].model > weakest)
-                && cause.points.iter().all(|it| !self.busy.contains_key(it));
+                && cause.points.iter().all(|it| !self.busy.contains(it));
             // The machine may only have been busy.
             let was_hasty = |it: &&usize| {
                 runs > 0

@@ -1,5 +1,6 @@
-//! The work of one lab in a sweep. It has a thread of its own, which has entered the lab's network.
+//! The work of one lab in a sweep.
 
+use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
@@ -7,20 +8,25 @@ use anyhow::Result;
 use ordeal_checker::Verdict;
 use ordeal_control::Control;
 
-use super::agenda::{Agenda, Next, Task};
+use super::agenda::{Agenda, Task};
 use super::outcomes::{Entry, Outcome};
 use super::playbooks;
 use super::points::{Model, Point};
-use super::timeline::Timeline;
-use crate::experiments::launcher::{FinishedRun, Launched, Launcher, Place};
+use crate::experiments::launcher::{FinishedRun, Launcher};
+use crate::experiments::timeline::Timeline;
+use crate::experiments::trials::{Pool, Source, doubt_unless};
+use crate::runner::Plan;
 use crate::runner::rebuilt::{self, Rebuilder, Symptom, Trouble};
-use crate::runner::{Plan, Progress};
 use crate::stderr::note;
 use crate::store::RunFolder;
+use crate::verdict::failure::Failure;
 use crate::verdict::{Coverage, FaultRecord, RECOVERY, Results};
 
-/// How often a lab that waits asks for work.
-const IDLE_INTERVAL: Duration = Duration::from_millis(100);
+/// A lab is kept at least this long, so that its deployment pays.
+const SHIFT: Duration = Duration::from_secs(15);
+
+/// Learns of each invalid run of a sweep.
+pub(crate) type Observer<'a> = &'a (dyn Fn(&RunFolder) -> Result<()> + Sync);
 
 /// What all labs share.
 pub(super) struct Work<'a> {
@@ -29,6 +35,8 @@ pub(super) struct Work<'a> {
     pub(super) timeline: &'a Timeline,
     pub(super) points: &'a [Point],
     pub(super) agenda: Mutex<Agenda<'a>>,
+    pub(super) store: PathBuf,
+    pub(super) observer: Observer<'a>,
 }
 
 impl<'a> Work<'a> {
@@ -36,43 +44,39 @@ impl<'a> Work<'a> {
         self.agenda.lock().expect("no lab panics")
     }
 
-    /// Takes tasks until there are none. An error or an interruption ends the work of all labs.
-    pub(super) fn in_lab(&self, place: &Place, lab: usize) -> Result<()> {
-        let Some(first) = self.next(lab) else {
-            return Ok(());
-        };
-        let worked = Launcher::scope(
-            place,
-            [self.plan],
-            false,
-            Progress::brief(true),
-            |launcher| {
-                let mut lane = Lane {
+    /// Takes tasks until there are none. Calls `report` after each.
+    pub(super) fn work(&self, pool: &Pool, report: impl Fn() + Sync) -> Result<()> {
+        let shift = |launcher: &Launcher, first| {
+            let (began, mut lane) = (
+                Instant::now(),
+                Lane {
                     work: self,
                     launcher,
                     rebuilder: None,
-                };
-                let mut tasks = [first]
-                    .into_iter()
-                    .chain(std::iter::from_fn(|| self.next(lab)));
-                let worked = tasks.try_for_each(|task| lane.take(task));
-                launcher.block_on(async { drop(lane) });
-                worked
-            },
-        );
-        let worked = worked.and_then(Launched::cleanly);
-        worked.inspect_err(|_| self.agenda().close())
-    }
-
-    fn next(&self, lab: usize) -> Option<Task> {
-        loop {
-            let next = self.agenda().next(lab);
-            match next {
-                Next::Take(task) => return Some(task),
-                Next::Wait => std::thread::sleep(IDLE_INTERVAL),
-                Next::End => return None,
+                },
+            );
+            let further = std::iter::from_fn(|| {
+                report();
+                let stays = pool.is_open_to(Source::Sweep)
+                    && (began.elapsed() < SHIFT || !pool.should_yield(Source::Sweep));
+                stays.then(|| self.agenda().next(Some(first)))?
+            });
+            let worked = [first]
+                .into_iter()
+                .chain(further)
+                .try_for_each(|task| lane.take(task));
+            launcher.block_on(async { drop(lane) });
+            if self.agenda().is_closed {
+                pool.close();
             }
-        }
+            worked
+        };
+        pool.each(
+            Source::Sweep,
+            || self.agenda().has_work(),
+            || Ok(self.agenda().next(None)),
+            shift,
+        )
     }
 }
 
@@ -90,7 +94,6 @@ impl Lane<'_, '_> {
             Task::Run(point, attempt) => self.run(point, attempt),
         };
         if self.launcher.is_interrupted() {
-            self.work.agenda().close();
             return Ok(());
         }
         done
@@ -137,17 +140,31 @@ impl Lane<'_, '_> {
         let (work, launcher, point) = (self.work, self.launcher, &self.work.points[at]);
         launcher.block_on(async { self.rebuilder = None });
         let (plan, fault) = playbooks::with_fault(work.plan, work.timeline, point, attempt)?;
-        let FinishedRun { folder, report } = launcher.run(plan.clone())?;
-        if launcher.is_interrupted() {
+        let FinishedRun { folder, report } = launcher.run_in(&work.store, plan.clone())?;
+        let failure = Failure::of(report.results());
+        if launcher.is_interrupted() && failure.is_none() {
             return Ok(());
         }
-        let outcome = outcome(report.results(), fault, point.model);
+        let mut outcome = outcome(report.results(), fault, point.model);
         let is_proof = matches!(&outcome, Outcome::Failed(it) if it.symptom != Symptom::Undecided);
-        if is_proof && let Err(error) = self.archive(point, plan, &folder) {
+        if is_proof && let Err(error) = self.archive(point, plan.clone(), &folder) {
             note(format_args!(
                 "warning: {} lacks the nodes' data: {error:#}",
                 folder.name()
             ));
+        }
+        if let Some(failure) = failure {
+            // A crash follows each failing call, and may have done the damage alone.
+            if let (Model::Error, Outcome::Failed(trouble)) = (point.model, &outcome) {
+                let control = Plan {
+                    awaits: Some(failure.clone()),
+                    ..playbooks::without_error(&plan, fault)?
+                };
+                if failure.is_in(launcher.run_in(&work.store, control)?.report.results()) {
+                    outcome = Outcome::FailedElsewhere(trouble.clone());
+                }
+            }
+            (work.observer)(&folder)?;
         }
         let entry = Entry {
             point: at,
@@ -177,7 +194,7 @@ pub(super) fn violation(results: &Results) -> Option<Trouble> {
     results.first(Verdict::Invalid).map(Trouble::of)
 }
 
-/// True for a goal that a run of a few seconds with a few clients can miss by chance: a chore, contention, a
+/// True for a goal that a run of a few seconds with a few clients can miss by chance: contention, a
 /// write before a fault in the first start, and the success of an operation that was tried once or twice.
 fn needs_a_longer_run(goal: &Coverage, results: &Results) -> bool {
     let mut rare = results
@@ -185,30 +202,15 @@ fn needs_a_longer_run(goal: &Coverage, results: &Results) -> bool {
         .functions
         .iter()
         .filter(|(_, it)| it.total() <= 2);
-    goal.is_about_a_fault()
-        || ["contended ", "ok writes before "]
-            .iter()
-            .any(|it| goal.name.starts_with(it))
+    ["contended ", "ok writes before "]
+        .iter()
+        .any(|it| goal.name.starts_with(it))
         || rare.any(|(f, _)| goal.name.starts_with(&format!("ok {f} of ")))
 }
 
 /// Why a run that is not invalid proves nothing.
 pub(super) fn doubt(results: &Results) -> Option<String> {
-    let unknown = results
-        .first(Verdict::Unknown)
-        .map(|it| format!("{}: {}", it.name, it.reason));
-    let error = results
-        .harness
-        .errors
-        .first()
-        .cloned()
-        .or(results.interrupted.clone());
-    let missed = results
-        .missed_goals()
-        .find(|goal| !needs_a_longer_run(goal, results));
-    error
-        .or(unknown)
-        .or(missed.map(|goal| format!("a goal is not met: {}", goal.name)))
+    doubt_unless(results, |goal| needs_a_longer_run(goal, results))
 }
 
 /// `fault` is the index of the entry that the run is about.

@@ -9,7 +9,7 @@ use std::collections::HashMap;
 use ordeal_injector::Call;
 
 use super::points::Point;
-use super::timeline::Timeline;
+use crate::experiments::timeline::Timeline;
 
 /// The place of a state. An earlier field counts more, and less comes first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]

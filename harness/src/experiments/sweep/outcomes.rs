@@ -17,7 +17,7 @@ pub(super) enum Outcome {
     Passed,
     /// The call did not occur in a real run.
     Unreached,
-    /// The same, and yet the run is invalid. That says nothing about the state.
+    /// The run is invalid, but the call did not occur, or its failure was not needed. That says nothing about the state.
     FailedElsewhere(Trouble),
     Failed(Trouble),
 }

@@ -11,10 +11,10 @@ use ordeal_yaml::units::Span;
 use serde_json::{Value, json};
 
 use super::points::{Model, Point};
-use super::timeline::{Lookup, Stage, Timeline};
 use crate::experiments::launcher::Place;
 use crate::experiments::promises::{self, Draft};
-use crate::playbook::{FaultEntry, Faults, Playbook, Time, system_parameters};
+use crate::experiments::timeline::{Lookup, Stage, Timeline};
+use crate::playbook::{FaultEntry, Faults, Playbook, Time};
 use crate::runner::Plan;
 
 /// How long the clients work before the recorded kill.
@@ -36,7 +36,7 @@ const CHORE_TURNS: usize = 2;
 /// A playbook with the workloads that a system promises. `set` has values for its parameters.
 pub(crate) fn of_system(
     name: &str,
-    set: &BTreeMap<String, String>,
+    set: BTreeMap<String, Value>,
     nodes: Option<usize>,
     seed: u64,
 ) -> Result<Plan> {
@@ -45,7 +45,7 @@ pub(crate) fn of_system(
     let promised = &system.definition.promises;
     let mut with = promised.with.clone();
     with.extend(promised.sweep.with.clone());
-    with.extend(system_parameters(set));
+    with.extend(set);
     ordeal_system::check_parameters(&system.definition, &with).map_err(|(_, why)| anyhow!(why))?;
     let nodes = nodes
         .or(promised.sweep.nodes)
@@ -297,4 +297,10 @@ pub(super) fn with_fault(
         );
     })?;
     Ok((plan, index))
+}
+
+/// The same run, in which the failing call of an entry is only a little late.
+pub(super) fn without_error(plan: &Plan, entry: usize) -> Result<Plan> {
+    let harmless = serde_json::from_value(json!({"disk": {"on": "there", "slow": "1ms"}}))?;
+    changed(plan, |playbook| playbook.faults[entry].fault = harmless)
 }

@@ -12,7 +12,7 @@ use ordeal_injector::crash::{Cut, Survival};
 use ordeal_injector::{Call, DiskError};
 use serde::{Deserialize, Serialize};
 
-use super::timeline::{Stage, Timeline};
+use crate::experiments::timeline::{Stage, Timeline};
 
 /// A real run takes seconds, so only this many calls of a class get one.
 const RUNS_PER_CLASS: usize = 2;

@@ -6,7 +6,7 @@ use ordeal_injector::crash::{Cut, Effect};
 use serde::Serialize;
 
 use super::points::{Model, Point};
-use super::timeline::Timeline;
+use crate::experiments::timeline::Timeline;
 
 /// The number of calls that are shown before the crash, and after it.
 const SHOWN: (usize, usize) = (10, 3);

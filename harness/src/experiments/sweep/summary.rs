@@ -130,11 +130,6 @@ pub(super) fn progress(
 ) -> Vec<String> {
     let agenda = work.agenda();
     let all = &agenda.outcomes.all;
-    let end = if agenda.is_closed() {
-        "; waiting for the last runs, or for Ctrl-C"
-    } else {
-        ""
-    };
     let causes = causes(work.points, all);
     let proven: Vec<usize> = causes
         .iter()
@@ -143,7 +138,7 @@ pub(super) fn progress(
     let new = proven.iter().filter(|it| announced.insert(**it));
     let new = new.map(|it| format!("confirmed: {}", work.points[*it].describe(work.timeline)));
     let counts = format!(
-        "{}; findings: {}, candidates: {}{end}",
+        "{}; findings: {}, candidates: {}",
         Counts::of(work.points, all, shard.iter()),
         proven.len(),
         causes.len() - proven.len()
@@ -198,7 +193,7 @@ fn found_elsewhere(folder: &Path, all: &[Attempts]) -> Result<Vec<Finding>> {
     let findings = kinds.into_values().map(|runs| {
         let run = RunFolder::open(&folder.join(RUNS), runs[0])?;
         let finding = Finding {
-            fault: "a run in which the aimed fault did not strike".into(),
+            fault: "a run in which the aimed fault did not strike, or was not needed".into(),
             runs: runs.len(),
             ..Finding::default()
         };
@@ -331,6 +326,18 @@ impl Summary {
         )?;
         store::hand_over(folder);
         Ok(self)
+    }
+
+    /// The classes that were tried, and all of them.
+    pub(crate) fn classes(&self) -> (usize, usize) {
+        (self.total.classes_tried, self.total.classes)
+    }
+
+    /// The failed states that no run has confirmed, each with its page.
+    pub(crate) fn doubts(&self) -> impl Iterator<Item = String> {
+        self.unconfirmed
+            .iter()
+            .map(|it| format!("{}: {}; see {}", it.fault, it.reason, self.page.display()))
     }
 
     pub(crate) fn exit(&self) -> Exit {

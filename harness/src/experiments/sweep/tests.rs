@@ -9,7 +9,7 @@ use super::order;
 use super::outcomes::{Attempts, Entry, Outcome, Outcomes, causes};
 use super::points::{self, Model, Point};
 use super::strip::{self, Mark};
-use super::timeline::{Lookup, Timeline, Write};
+use crate::experiments::timeline::{Lookup, Timeline, Write};
 use crate::runner::rebuilt::{Symptom, Trouble};
 
 /// Each write takes 100 ns: it is sent, makes four calls, and is acknowledged. The folder is never synced.

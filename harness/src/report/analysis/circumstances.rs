@@ -35,6 +35,8 @@ pub(crate) struct Circumstances {
     pub(crate) since_ns: u64,
     /// The time at which the violation was proven.
     pub(crate) proven_ns: u64,
+    #[serde(skip)]
+    has_answers: bool,
 }
 
 impl Circumstances {
@@ -72,6 +74,7 @@ impl Circumstances {
             faults,
             since_ns,
             proven_ns: last.time,
+            has_answers: !finding.is_anomaly && finding.transactions.is_empty(),
         })
     }
 
@@ -94,6 +97,7 @@ impl Circumstances {
             faults: before_proof(faults_since_ns, time_ns, &cluster.faults),
             since_ns: time_ns,
             proven_ns: time_ns,
+            has_answers: false,
         }
     }
 
@@ -117,6 +121,7 @@ impl Circumstances {
             faults: before_proof(since_ns.unwrap_or(0), time_ns, &cluster.faults),
             since_ns: since_ns.unwrap_or(time_ns),
             proven_ns: time_ns,
+            has_answers: false,
         })
     }
 
@@ -127,6 +132,16 @@ impl Circumstances {
             faults: before_proof(time_ns, time_ns, faults),
             since_ns: time_ns,
             proven_ns: time_ns,
+            has_answers: false,
+        }
+    }
+
+    /// The answers that contradict each other, if they can be told in a sentence. Otherwise the checker's `reason`.
+    pub(super) fn summary<'a>(&'a self, reason: &'a str) -> &'a str {
+        if self.has_answers {
+            &self.nodes
+        } else {
+            reason.split("; see ").next().unwrap_or(reason)
         }
     }
 

@@ -6,7 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
 
+use ordeal_control::daemon::Daemon;
+
 use super::excerpt::{Excerpt, Moments};
+use super::usual_lines::UsualLines;
 use crate::report::folder::Folder;
 use crate::report::text::{clip, seconds};
 
@@ -16,49 +19,121 @@ const NOTABLE_MAX: usize = 10;
 /// A timestamp must be within this many bytes of the start of its line.
 const PREFIX_BYTES: usize = 64;
 
-/// Rows of time, node and text. Empty for runs that did not record when their history began.
-pub(crate) fn excerpt(folder: &Folder, moments: &Moments) -> Excerpt {
-    let mut excerpt = Excerpt::new(moments, BYTES_MAX);
-    let began = folder.run.history_began.as_deref();
-    let Some(began) = began.and_then(|it| humantime::parse_rfc3339_weak(it).ok()) else {
-        return excerpt;
-    };
-    let files = std::fs::read_dir(folder.path.join("logs"));
-    for file in files.into_iter().flatten().flatten() {
-        let path = file.path();
-        let node = path.file_stem().unwrap_or_default().to_string_lossy();
-        let Some(offset_ms) = folder.run.clock_offset_ms(&node) else {
-            continue;
+/// The page shows this many of the last lines that have no place on the time axis, for each log.
+const UNTIMED_MAX: usize = 40;
+
+/// The logs of the nodes, for a page.
+pub(crate) struct Logs {
+    /// Rows of time, node, text, and whether passing runs lack such a line.
+    pub(crate) timed: Excerpt,
+    /// The same without the time: lines from before the history, or from a log without timestamps.
+    pub(crate) untimed: Vec<(String, String, bool)>,
+    pub(crate) files: Vec<String>,
+    /// The number of passing runs that were compared.
+    pub(crate) compared: usize,
+}
+
+impl Logs {
+    pub(crate) fn read(folder: &Folder, moments: &Moments) -> Logs {
+        let (usual, nodes) = (UsualLines::beside(folder), names(folder));
+        let mut logs = Logs {
+            timed: Excerpt::new(moments, BYTES_MAX),
+            untimed: Vec::new(),
+            files: Vec::new(),
+            compared: usual.runs,
         };
-        let text = std::fs::read(&path).unwrap_or_default();
-        let mut written = None;
-        for line in String::from_utf8_lossy(&text).lines() {
-            let stamp = timestamp(line.as_bytes()).or_else(|| day_first_timestamp(line));
-            let stamp = stamp.or_else(|| glog_timestamp(line, began));
-            written = stamp.or(written);
-            let caveat = if stamp.is_some() {
-                ""
-            } else {
-                " [no timestamp; can be later]"
-            };
-            let Some(written) = written.filter(|_| !line.is_empty()) else {
-                continue;
-            };
-            let time = match written.duration_since(began) {
-                Ok(after) => after.as_secs_f64(),
-                Err(before) => -before.duration().as_secs_f64(),
-            } - offset_ms / 1e3;
-            if time >= 0.0 {
-                let time_ns = (time * 1e9) as u64;
-                excerpt.offer(
+        for node in &nodes {
+            let mut untimed = Vec::new();
+            each_line(folder, node, |time_ns, has_stamp, line| {
+                let (text, is_unusual) = (clip(line, LINE_BYTES_MAX), usual.lacks(line));
+                let Some(time_ns) = time_ns else {
+                    return untimed.push((node.clone(), text, is_unusual));
+                };
+                let caveat = if has_stamp {
+                    ""
+                } else {
+                    " [no timestamp; can be later]"
+                };
+                logs.timed.offer(
                     [time_ns; 2],
-                    1,
-                    &(seconds(time_ns), &node, clip(line, LINE_BYTES_MAX) + caveat),
+                    if is_unusual { 10 } else { 1 },
+                    &(seconds(time_ns), node, text + caveat, is_unusual),
                 );
-            }
+            });
+            let shown = UNTIMED_MAX / nodes.len().div_ceil(5);
+            logs.untimed
+                .extend(untimed.split_off(untimed.len().saturating_sub(shown)));
+            logs.files.push(format!("{node}.log"));
         }
+        logs
     }
-    excerpt
+}
+
+/// The names of the nodes' logs, without `.log`.
+fn names(folder: &Folder) -> Vec<String> {
+    let files = std::fs::read_dir(folder.path.join("logs"))
+        .into_iter()
+        .flatten()
+        .flatten();
+    let names =
+        files.filter_map(|it| Some(it.file_name().to_str()?.strip_suffix(".log")?.to_owned()));
+    let mut names: Vec<String> = names
+        .filter(|it| folder.run.clock_offset_ms(it).is_some())
+        .collect();
+    names.sort();
+    names
+}
+
+/// Visits each line with its time in the history, if it has one, and whether that is from its own timestamp.
+fn each_line(folder: &Folder, log: &str, mut visit: impl FnMut(Option<u64>, bool, &str)) {
+    let began = folder
+        .run
+        .history_began
+        .as_deref()
+        .and_then(|it| humantime::parse_rfc3339_weak(it).ok());
+    let offset = folder.run.clock_offset_ms(log).unwrap_or_default() / 1e3;
+    let (text, mut written) = (
+        std::fs::read(folder.path.join(format!("logs/{log}.log"))).unwrap_or_default(),
+        None,
+    );
+    for line in String::from_utf8_lossy(&text)
+        .lines()
+        .filter(|it| !it.is_empty())
+    {
+        let stamp = timestamp(line.as_bytes()).or_else(|| day_first_timestamp(line));
+        let stamp = stamp.or_else(|| glog_timestamp(line, began?));
+        written = stamp.or(written);
+        let time = written
+            .zip(began)
+            .map(|(written, began)| match written.duration_since(began) {
+                Ok(after) => after.as_secs_f64() - offset,
+                Err(before) => -before.duration().as_secs_f64() - offset,
+            });
+        visit(
+            time.filter(|it| *it >= 0.0).map(|it| (it * 1e9) as u64),
+            stamp.is_some(),
+            line,
+        );
+    }
+}
+
+/// The lines that a node has logged since a time of the history. Without timestamps, these are all.
+pub(crate) fn since(folder: &Folder, node: &str, since_ns: u64) -> Vec<String> {
+    let logs = names(folder)
+        .into_iter()
+        .filter(|it| Daemon::node_of_log(it) == node);
+    logs.flat_map(|log| {
+        let mut lines = Vec::new();
+        each_line(folder, &log, |time_ns, has_stamp, line| {
+            if has_stamp && time_ns < Some(since_ns) {
+                lines.clear();
+            } else {
+                lines.push(line.to_owned());
+            }
+        });
+        lines
+    })
+    .collect()
 }
 
 /// For each log, its last warnings and errors. Of lines that differ only in numbers, the last one is kept.

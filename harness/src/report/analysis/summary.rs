@@ -10,10 +10,10 @@ use super::circumstances::Circumstances;
 use super::faults::FaultView;
 use super::findings::remarks;
 use super::operation::CONDITION_ERRORS;
-use super::reported;
 use super::series::quantile_text;
 use super::tested::{Fact, Tested};
 use super::timeline::Timeline;
+use super::{reported, story};
 use crate::report::Report;
 use crate::report::text::{clip, count, duration_ns, many, moment_ns, short, text};
 use crate::verdict::{CommandRecord, Coverage, GaugeSummary, Property, Results, STILL_RUNNING};
@@ -21,6 +21,7 @@ use crate::verdict::{CommandRecord, Coverage, GaugeSummary, Property, Results, S
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Summary {
     pub(crate) banner: Banner,
+    pub(crate) story: Vec<story::Event>,
     /// When and where the violation was proven.
     pub(crate) circumstances: Option<Circumstances>,
     /// What was tested.
@@ -107,6 +108,7 @@ impl Summary {
         figures.extend(client_figure(results));
         let tested = Tested::new(&report.folder);
         Self {
+            story: story::of(report),
             facts: tested.facts(&report.folder),
             command: tested.command,
             remarks: remarks(results),

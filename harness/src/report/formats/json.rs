@@ -9,6 +9,7 @@ use crate::report::Report;
 use crate::report::analysis::circumstances::Circumstances;
 use crate::report::analysis::findings::FindingView;
 use crate::report::analysis::series::{Series, quantile_us};
+use crate::report::analysis::story;
 use crate::report::analysis::summary::Summary;
 use crate::report::analysis::tested::Tested;
 use crate::verdict::{AssertionRecord, CommandRecord, Property};
@@ -30,6 +31,8 @@ pub struct JsonReport {
     reason: String,
     /// The usual names of the violations, such as `stale read`.
     violations: Vec<String>,
+    /// For an invalid run: what was done and what went wrong, in at most six lines.
+    story: Vec<story::Event>,
     /// The system with its version, the workloads, the faults, and the command that repeats the run.
     tested: Tested,
     /// Checks that did not happen, anomalies that are no violations, and the checker's notes.
@@ -128,7 +131,10 @@ impl Report {
     pub fn json(&self) -> JsonReport {
         let (results, timeline) = (self.results(), &self.timeline);
         let Summary {
-            banner, remarks, ..
+            banner,
+            remarks,
+            story,
+            ..
         } = Summary::new(self);
         let property = |property: &Property| CheckedProperty {
             name: property.name.clone(),
@@ -164,6 +170,7 @@ impl Report {
             violations: results.violation_names(),
             tested: Tested::new(&self.folder),
             notes: remarks,
+            story,
             properties: results.properties.iter().map(property).collect(),
             coverage: results
                 .coverage

@@ -28,6 +28,13 @@ impl Report {
         let mut lines = vec![format!("## {sign} {}: {name}\n", banner.title)];
         if !banner.violations.is_empty() {
             lines.push(format!("**{}**\n", escape(&banner.violations)));
+            lines.extend(
+                summary
+                    .story
+                    .iter()
+                    .map(|it| format!("- {}: {}", it.time(), escape(&it.text))),
+            );
+            lines.push(String::new());
         }
         lines.push(escape(&banner.sentence()) + "\n");
         lines.extend(summary.circumstances.map(|it| escape(&it.text()) + "\n"));

@@ -46,6 +46,7 @@ const SCRIPT: &str = concat!(
     include_str!("assets/lanes.js"),
     include_str!("assets/messages.js"),
     include_str!("assets/events.js"),
+    include_str!("assets/logs.js"),
     include_str!("assets/proof.js"),
     include_str!("assets/controls.js"),
 );
@@ -116,6 +117,7 @@ impl Report {
             style => STYLE,
             script => SCRIPT,
             data => script_json(&data),
+            log_files => Serde(&data.log_files),
             // For browsers that run no scripts.
             chart => self.svg()?,
             progress => Serde(is_live.then_some(elapsed_and_planned)),

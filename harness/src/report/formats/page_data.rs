@@ -9,11 +9,12 @@ use crate::report::analysis::circumstances::Circumstances;
 use crate::report::analysis::cluster::Role;
 use crate::report::analysis::excerpt::{Excerpt, ExcerptView, script_json};
 use crate::report::analysis::faults::FaultView;
-use crate::report::analysis::logs;
+use crate::report::analysis::logs::Logs;
 use crate::report::analysis::operation::CONDITION_ERRORS;
 use crate::report::analysis::proof::Proof;
 use crate::report::analysis::reported;
 use crate::report::analysis::series::{Columns, Series};
+use crate::report::analysis::story;
 use crate::report::folder::json_lines;
 use crate::report::text::{clip, seconds};
 use crate::store::record::{Membership, Message};
@@ -49,6 +50,11 @@ pub(super) struct PageData<'a> {
     operations: ExcerptView,
     messages: ExcerptView,
     logs: ExcerptView,
+    untimed_logs: Vec<(String, String, bool)>,
+    pub(super) log_files: Vec<String>,
+    /// The number of passing runs whose logs were compared.
+    compared_runs: usize,
+    first_symptom: Option<f64>,
     command_runs: ExcerptView,
 }
 
@@ -79,9 +85,9 @@ impl<'a> PageData<'a> {
             is_truncated |= shown.len() < all.len();
             roles.insert(node.as_str(), shown);
         }
-        let mut logs = logs::excerpt(&report.folder, &report.moments);
+        let mut logs = Logs::read(&report.folder, &report.moments);
         let mut command_runs = Excerpt::new(&report.moments, COMMAND_RUN_BYTES_MAX);
-        reported::offer(&report.folder, &mut logs, &mut command_runs);
+        reported::offer(&report.folder, &mut logs.timed, &mut command_runs);
         Self {
             end: seconds(timeline.end_ns),
             bucket: seconds(timeline.bucket_ns),
@@ -100,7 +106,14 @@ impl<'a> PageData<'a> {
             proofs,
             operations: timeline.operations.view(),
             messages: messages(report).view(),
-            logs: logs.view(),
+            logs: logs.timed.view(),
+            untimed_logs: logs.untimed,
+            log_files: logs.files,
+            compared_runs: logs.compared,
+            first_symptom: story::of(report)
+                .iter()
+                .find(|it| it.is_symptom)
+                .map(|it| seconds(it.time_ns)),
             command_runs: command_runs.view(),
         }
     }

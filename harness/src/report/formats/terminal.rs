@@ -32,7 +32,18 @@ impl Report {
         let sentence = plain(&banner.sentence());
         let mut lines = vec![match banner.violations.as_str() {
             "" => format!("\n{title}  {sentence}\n"),
-            names => format!("\n{title}  {}\n\n{sentence}\n", plain(names)),
+            names => {
+                let story: Vec<String> = summary
+                    .story
+                    .iter()
+                    .map(|it| format!("{:>9}  {}", it.time(), plain(&it.text)))
+                    .collect();
+                format!(
+                    "\n{title}  {}\n\n{}\n\n{sentence}\n",
+                    plain(names),
+                    story.join("\n")
+                )
+            }
         }];
         lines.extend(summary.circumstances.map(|it| plain(&it.text()) + "\n"));
         for fact in &summary.facts {

@@ -7,7 +7,9 @@ use ordeal_nemesis::Strain;
 use super::crashes::{self, Evidence};
 use crate::playbook::Tolerance;
 use crate::runner::tally::Unread;
-use crate::verdict::{Behaviour, FaultRecord, Incident, Property, RECOVERY, Violation, excuses};
+use crate::verdict::{
+    Behaviour, DaemonExit, FaultRecord, Incident, Property, RECOVERY, Violation, excuses,
+};
 
 const NOT_RECOVERED: &str = "not-recovered";
 const LOST: &str = "lost-data";
@@ -160,9 +162,15 @@ impl Case<'_> {
             .iter()
             .filter(|it| problem.node.as_ref() == Some(&it.node));
         let exit = exits
+            .clone()
             .max_by_key(|it| it.time_ns)
             .filter(|_| problem.ailment == Ailment::Exits);
         let error = exit.and_then(|it| it.error.as_ref());
+        let title = |exit: &DaemonExit| (exit.code, exit.error.as_ref().map(|it| it.title.clone()));
+        let first_ns = exits
+            .filter(|it| exit.map(title) == Some(title(it)))
+            .map(|it| it.time_ns)
+            .min();
         let behaviour = match problem.ailment {
             Ailment::Exits => "does not start",
             Ailment::Unready => "does not become ready",
@@ -174,7 +182,7 @@ impl Case<'_> {
             error: error
                 .map(|it| it.title.clone())
                 .or(exit.map(|it| crashes::describe(it.code))),
-            time_ns: Some(problem.time_ns),
+            time_ns: first_ns.or(Some(problem.time_ns)),
             explanation: [
                 vec![text.to_owned()],
                 crashes::quote_error(error, &problem.log),

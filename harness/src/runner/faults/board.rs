@@ -49,8 +49,12 @@ pub(super) enum Stage {
     Cued,
     /// The nodes are being watched for its event.
     Armed,
+    /// It waits for the turns with `from: before-previous` to be armed.
+    Due,
     Striking,
     Installed,
+    /// The same for those with `from: before-heal`.
+    Ending,
     Over,
 }
 
@@ -73,7 +77,7 @@ impl Turn {
     }
 
     pub(super) fn follows_previous(&self) -> bool {
-        self.entry.when.from == Some(Cue::Previous)
+        self.entry.when.follows()
     }
 }
 
@@ -97,6 +101,24 @@ impl Board {
 
     pub(super) fn has_struck(&self, turn: &Turn) -> bool {
         turn.record.is_some_and(|it| self.records[it].has_struck())
+    }
+
+    /// The turn that a turn follows.
+    pub(super) fn previous(&self, at: usize) -> usize {
+        let is_aside = |turn: &Turn| turn.entry.when.from.is_some_and(Cue::is_aside);
+        self.turns[..at]
+            .iter()
+            .rposition(|it| !is_aside(it))
+            .expect("checked when loaded")
+    }
+
+    /// True if a turn must wait for another one with this cue to be armed.
+    pub(super) fn is_held_up(&self, at: usize, cue: Cue) -> bool {
+        let mut aside = self.turns[at + 1..]
+            .iter()
+            .take_while(|it| it.entry.when.from.is_some_and(Cue::is_aside));
+        aside.any(|it| it.entry.when.from == Some(cue) && it.stage < Stage::Armed)
+            && self.previous(at + 1) == at
     }
 
     /// The number of turns that have struck.
@@ -123,7 +145,7 @@ impl Board {
     /// True while a turn lasts, or is about to strike or to be skipped because of the one before it.
     pub(super) fn is_busy(&self) -> bool {
         let has_begun = |at: usize| self.turns[at].stage >= Stage::Striking;
-        let follows = |at: usize| self.turns[at].follows_previous() && has_begun(at - 1);
+        let follows = |at: usize| self.turns[at].follows_previous() && has_begun(self.previous(at));
         let mut turns = self.turns.iter().enumerate();
         turns.any(|(at, it)| it.stage < Stage::Over && (has_begun(at) || follows(at)))
     }

@@ -4,13 +4,14 @@ use std::fmt;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures::future::OptionFuture;
 use ordeal_nemesis::NemesisError;
 use ordeal_system::Members;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::events::Events;
-use crate::playbook::{Until, When};
+use crate::playbook::{Cast, Until, When};
 
 /// How often a fault checks its condition.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -47,6 +48,27 @@ impl Conditions {
             members,
             watching: Arc::default(),
         }
+    }
+
+    /// Gives the parts to the nodes as they are now.
+    pub(super) async fn cast(&self) -> Cast {
+        let Events { system, probes, .. } = &self.events;
+        let members = OptionFuture::from(self.members.as_ref().map(|it| it.configuration()));
+        let (members, leader) = tokio::join!(members, probes.leader());
+        let nodes: Vec<String> = system.nodes.iter().map(|it| it.name.clone()).collect();
+        let mut voters: Vec<String> = system
+            .servers()
+            .iter()
+            .map(|at| nodes[*at].clone())
+            .collect();
+        if let Some(now) = members.flatten() {
+            voters.retain(|it| now.voters.contains(it));
+        }
+        Cast::new(
+            &nodes,
+            if voters.is_empty() { &nodes } else { &voters },
+            leader.as_ref(),
+        )
     }
 
     /// Starts waiting for the `until:` of a fault.

@@ -149,6 +149,17 @@ impl Events {
             Until::Ok(f) => (f, Outcome::Ok),
             Until::Fail(f) => (f, Outcome::Fail),
             Until::Info(f) => (f, Outcome::Info),
+            Until::Writes(count) => {
+                let writes = || {
+                    self.tally
+                        .read(|it| it.workload_writes.values().map(|it| it.ok).sum::<u64>())
+                };
+                let enough = writes().saturating_add(*count);
+                while writes() < enough {
+                    tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+                }
+                return Ok(nodes[0]);
+            }
             Until::Status(expression) => {
                 let status = StatusCondition::new(&self.system, expression)
                     .map_err(NemesisError::BadOptions)?;

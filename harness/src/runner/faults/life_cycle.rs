@@ -16,7 +16,7 @@ use super::conditions::{Condition, Conditions, POLL_INTERVAL};
 use super::events::{Event, Watch};
 use super::launchers::Launchers;
 use super::{chain, effects};
-use crate::playbook::Cue;
+use crate::playbook::{Cast, Cue};
 use crate::runner::recorder::Recorder;
 use crate::verdict::{FaultRecord, Settled, TurnOutcome};
 
@@ -30,6 +30,7 @@ pub(super) struct Shared {
     pub(super) launchers: OnceLock<Launchers>,
     /// Turns of the timetable hold it to install and to heal, so that slow hosts do not change their order.
     pub(super) order: Mutex<()>,
+    pub(super) cast: Mutex<Option<Cast>>,
 }
 
 impl Shared {
@@ -88,12 +89,14 @@ impl<'a> LifeCycle<'a> {
     }
 
     /// `watch` is the wait for its event, if that has begun.
-    pub(super) async fn run(self, mut watch: Option<Watch>) {
+    pub(super) async fn run(mut self, mut watch: Option<Watch>) {
         let mut struck = None;
         if self.await_cue().await
+            && self.take_parts().await
             && let Some(event) = self.await_event(&mut watch).await
         {
             let watched = watch.as_ref().and_then(|it| it.drawn.clone());
+            self.let_arm(Cue::BeforePrevious, Stage::Due).await;
             struck = self.install(event, watched).await;
         }
         if let Some(watch) = watch {
@@ -104,8 +107,40 @@ impl<'a> LifeCycle<'a> {
         if let Some((installed, until)) = struck {
             self.shared.enter(self.at, Stage::Installed);
             let order = self.hold(&installed, until).await;
+            self.let_arm(Cue::BeforeHeal, Stage::Ending).await;
             self.heal(installed, order).await;
         }
+    }
+
+    /// Gives the turns with a cue the time to watch their nodes.
+    async fn let_arm(&self, cue: Cue, stage: Stage) {
+        if self.shared.board.borrow().is_held_up(self.at, cue) {
+            self.shared.enter(self.at, stage);
+            self.shared.wait(|it| !it.is_held_up(self.at, cue)).await;
+        }
+    }
+
+    /// Puts nodes in the place of the parts in its entry. Returns false if the turn is skipped.
+    async fn take_parts(&mut self) -> bool {
+        let (shared, entry) = (self.shared, &mut self.turn.entry);
+        if !entry.when.recast && !Cast::is_needed_by(entry) {
+            return true;
+        }
+        let mut current = shared.cast.lock().await;
+        let cast = match current.take().filter(|_| !entry.when.recast) {
+            Some(cast) => cast,
+            None => shared.conditions.cast().await,
+        };
+        if entry.when.recast {
+            shared.record(self.at, |it, _| it.parts.clone_from(&cast.0));
+        }
+        let filled = current.insert(cast).fill(entry).map(|it| *entry = it);
+        if filled.is_none() {
+            shared.record(self.at, |it, recorder| {
+                effects::record_skipped(it, "no node has its part", recorder);
+            });
+        }
+        filled.is_some()
     }
 
     /// Runs something unless the turn must end first. A turn of the timetable must end at `timed`.
@@ -130,10 +165,20 @@ impl<'a> LifeCycle<'a> {
                 None | Some(Cue::Start) => return true,
                 Some(Cue::Previous) => {
                     shared
-                        .wait(|it| it.turns[at - 1].stage >= Stage::Installed)
+                        .wait(|it| it.turns[it.previous(at)].stage >= Stage::Installed)
                         .await;
                     let board = shared.board.borrow();
-                    board.has_struck(&board.turns[at - 1])
+                    board.has_struck(&board.turns[board.previous(at)])
+                }
+                Some(cue @ (Cue::BeforePrevious | Cue::BeforeHeal)) => {
+                    let stage = if cue == Cue::BeforeHeal {
+                        Stage::Ending
+                    } else {
+                        Stage::Due
+                    };
+                    let previous = shared.board.borrow().previous(at);
+                    shared.wait(|it| it.turns[previous].stage >= stage).await;
+                    shared.board.borrow().turns[previous].stage == stage
                 }
                 Some(Cue::Recovery) => {
                     shared.wait(|it| it.turns[at].stage >= Stage::Cued).await;

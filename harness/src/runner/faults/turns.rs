@@ -30,12 +30,16 @@ pub(crate) struct Turns {
 }
 
 impl Turns {
-    /// Has one turn for each entry with `from`. The timetable adds the others when they are due.
+    /// Has the turns of the entries with `from`. The timetable adds the others when they are due.
     pub(super) fn new(plan: &Plan, conditions: Conditions) -> Turns {
         let mut board = Board::default();
         let entries = plan.loaded.playbook.faults.iter().enumerate();
-        let entries = entries.filter(|(_, entry)| entry.when.from.is_some());
-        for (at, (index, entry)) in entries.enumerate() {
+        let entries: Vec<_> = entries
+            .filter(|(_, entry)| entry.when.from.is_some())
+            .collect();
+        let acts = entries.chunk_by(|_, next| next.1.when.follows());
+        let turns = acts.flat_map(|act| act.repeat(act[0].1.when.times.unwrap_or(1) as usize));
+        for (at, (index, entry)) in turns.enumerate() {
             let seed = generator::random(plan.seed, "single-turn", at as u64).random();
             let lasts = entry.when.lasts.map_or(DEFAULT_DURATION, |lasts| {
                 let (mean, jitter) = (lasts.mean.0, lasts.jitter.0);
@@ -51,6 +55,7 @@ impl Turns {
             recorder: OnceLock::new(),
             launchers: OnceLock::new(),
             order: Mutex::default(),
+            cast: Mutex::default(),
         };
         Turns {
             shared: Arc::new(shared),

@@ -74,7 +74,9 @@ pub(super) fn check_names(
     for (at, entry) in loaded.playbook.faults.iter().enumerate() {
         let check = |key: &str, names: &[String]| {
             let here = ["faults".into(), at.into(), key.into()];
-            let unknown = names.iter().find(|name| is_unknown(name));
+            let unknown = names.iter().find(|name| {
+                is_unknown(name) && !crate::playbook::Cast::PARTS.contains(&name.as_str())
+            });
             unknown.map_or(Ok(()), |it| Err(unknown_node(loaded, system, &here, it)))
         };
         check(entry.fault.kind(), &entry.fault.names())?;

@@ -3,6 +3,7 @@
 
 mod checks;
 mod deadline;
+mod loads;
 mod repeated_faults;
 mod stored_system;
 
@@ -18,9 +19,9 @@ use ordeal_control::cluster::{Cluster, Kind};
 use ordeal_control::digest::sha256;
 use ordeal_control::secrets;
 use ordeal_nemesis::Fault;
-use ordeal_system::generator::{self, Pace, PlannedFault, Schedule, Slot};
+use ordeal_system::generator::{self, PlannedFault, Schedule};
 use ordeal_system::program::Ability;
-use ordeal_system::workload::{GeneratorContext, Load, Shared};
+use ordeal_system::workload::Load;
 use ordeal_system::{Node, Services, System, compile};
 use ordeal_yaml::source::{Source, YamlError};
 use ordeal_yaml::units::JitteredSpan;
@@ -31,8 +32,10 @@ use crate::playbook::{self, FAULTS_MAX, FaultEntry, Loaded, Time};
 use crate::store::RunFolder;
 use crate::store::record::{Mark, Part, Phases, RunRecord};
 use crate::verdict::Results;
+use crate::verdict::failure::Failure;
 use checks::{check_command_files, check_names, founders, is_certainly_unknown, system};
 pub use deadline::Deadline;
+pub(super) use loads::PlannedLoad;
 use stored_system::current_system;
 
 /// Duration of a fault without `for:`.
@@ -62,20 +65,10 @@ pub struct Plan {
     pub repeats: Option<PathBuf>,
     /// The Compose files whose services are the nodes, once these are up.
     pub recipe: Option<Recipe>,
-}
-
-/// A workload and its slots. Each client of a run has a slot.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct PlannedLoad<'a> {
-    pub(super) load: &'a Load,
-    pub(super) number: usize,
-    first_slot: usize,
-    clients: usize,
-    /// Number of clients of all workloads.
-    all_clients: usize,
-    /// Number of clients that only read. They have the last slots.
-    readers: usize,
-    seed: u64,
+    /// The failure that a repetition is about. The run ends as soon as that shows.
+    pub awaits: Option<Failure>,
+    /// The lab that the user has chosen. The run may be in one of its siblings.
+    pub selected: Option<String>,
 }
 
 impl Plan {
@@ -114,7 +107,10 @@ impl Plan {
     }
 
     fn among(mut loaded: Loaded, seed: u64, nodes: Vec<Node>) -> Result<Plan, YamlError> {
-        let system = Arc::new(system(&loaded, nodes)?);
+        let system = Arc::new(system(&loaded, nodes.clone())?);
+        if !loaded.playbook.scenes.is_empty() && system.services != Services::Awaited {
+            return Plan::among(playbook::scenes::expand(&loaded, &system)?, seed, nodes);
+        }
         for load in &mut loaded.playbook.workloads {
             load.fit(&system);
         }
@@ -140,6 +136,8 @@ impl Plan {
             polls_less: false,
             repeats: None,
             recipe: None,
+            awaits: None,
+            selected: None,
         })
     }
 
@@ -414,7 +412,7 @@ impl Plan {
             }),
             workload: workloads.map(|load| load.kind.name().into()).collect(),
             parts: self.parts(),
-            cluster: json!({"selector": cluster.selector, "name": cluster.name, "hosts": hosts}),
+            cluster: json!({"selector": cluster.selector, "selected": self.selected, "name": cluster.name, "hosts": hosts}),
             versions: BTreeMap::from([
                 ("ordeal".to_owned(), env!("CARGO_PKG_VERSION").to_owned()),
                 ("kernel".to_owned(), kernel.trim().to_owned()),
@@ -465,50 +463,6 @@ impl Plan {
             1 => playbook.workloads.iter().any(has_leases),
             _ => true,
         }
-    }
-}
-
-impl<'a> PlannedLoad<'a> {
-    pub(super) fn slots(self) -> impl Iterator<Item = Slot> {
-        (self.first_slot..self.first_slot + self.clients).map(move |number| Slot {
-            number,
-            of: self.all_clients,
-        })
-    }
-
-    /// A slot's position among those of its workload.
-    pub(super) fn own_slot(self, slot: Slot) -> Slot {
-        Slot {
-            number: slot.number - self.first_slot,
-            of: self.clients,
-        }
-    }
-
-    /// The context of a slot's generator.
-    pub(super) fn context(self, slot: Slot, shared: &'a Shared) -> GeneratorContext<'a> {
-        let slot = self.own_slot(slot);
-        GeneratorContext {
-            load: self.load,
-            number: self.number,
-            slot,
-            seed: self.seed,
-            read_only: slot.number + self.readers >= self.clients,
-            shared,
-        }
-    }
-
-    /// The schedule of a slot's operations, if the workload has a rate.
-    pub(super) fn pace(self, slot: Slot) -> Option<Pace> {
-        let rate = self.load.rate?;
-        let random = generator::random(self.seed, "pace", slot.number as u64);
-        Some(Pace::new(rate.0, self.own_slot(slot), random))
-    }
-
-    /// The slot's share of the workload's operations.
-    pub(super) fn operations(self, slot: Slot) -> u64 {
-        let Slot { number, of } = self.own_slot(slot);
-        let share = |all: u64| all / of as u64 + u64::from((number as u64) < all % of as u64);
-        self.load.operations.map_or(u64::MAX, share)
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use ordeal_nemesis::Target;
 use ordeal_yaml::units::Span;
 
-use crate::playbook::{FAULTS_MAX, FaultEntry, Faults, Playbook, When};
+use crate::playbook::{Cast, FAULTS_MAX, FaultEntry, Faults, Playbook, When};
 use crate::verdict::FaultRecord;
 
 /// Replaces the faults of a run's playbook by its turns. The `entry` of each record then refers to the new
@@ -30,6 +30,8 @@ pub(super) fn pin(playbook: &mut Playbook, records: &mut [FaultRecord]) {
         record.entry = Some(playbook.faults.len());
         playbook.faults.push(entry);
     }
+    // An entry may have waited for one that was then skipped.
+    playbook.faults.keep(|_| true);
     let kinds: Vec<&str> = playbook.faults.iter().map(|it| it.fault.kind()).collect();
     let expected = &mut playbook.expect.faults;
     expected.retain(|kind, _| kinds.contains(&kind.as_str()));
@@ -48,16 +50,19 @@ fn repetition(planned: Option<&FaultEntry>, record: &FaultRecord) -> Option<Faul
         return timed;
     };
     if let Some((timed, settled)) = timed.zip(record.settled.as_ref()) {
-        if !entry.fault.targets_there() {
+        if !entry.fault.targets_there() && !Cast::is_needed_by(&entry) {
             entry.fault = timed.fault;
         }
-        entry.when.lasts = entry.when.lasts.and(timed.when.lasts);
+        if entry.when.until.is_none() {
+            entry.when.lasts = entry.when.lasts.and(timed.when.lasts);
+        }
         entry.when.watch = settled
             .watched
             .clone()
             .map(Target::Names)
             .or(entry.when.watch);
     }
+    entry.when.times = None;
     record.has_struck().then_some(entry)
 }
 

@@ -374,7 +374,15 @@ impl<'a> Recovery<'a> {
         let elapsed = self.healed.elapsed();
         let extension = (3 * self.stated).clamp(EXTENSION.0, EXTENSION.1);
         let is_waived = self.context.plan.loaded.playbook.expect.unrecovered == Tolerance::Allowed;
-        if elapsed >= self.service_time() + extension || (is_waived && elapsed >= self.stated) {
+        let is_repeated = self.deployed.awaited.has_shown()
+            && self
+                .members
+                .iter()
+                .any(|it| it.keeps_exiting() && it.state == Some(State::Exited));
+        if is_repeated
+            || elapsed >= self.service_time() + extension
+            || (is_waived && elapsed >= self.stated)
+        {
             return true;
         }
         // The clients of a node that is not ready fail anyway.

@@ -7,7 +7,7 @@ pub(crate) mod find;
 mod messages;
 pub(crate) mod origin;
 pub(crate) mod parameters;
-mod promises;
+pub(crate) mod promises;
 pub(crate) mod roles;
 mod tls;
 

@@ -38,6 +38,9 @@ pub struct Promises {
     /// For a situation such as `snapshot-taken`, a regular expression for the log lines that show it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub situations: BTreeMap<String, String>,
+    /// Situations that a hunt brings about and strikes in, beside the standard ones or in their place.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub scenes: BTreeMap<String, Scene>,
     /// What differs for `ordeal sweep --system`.
     pub sweep: Sweep,
 }
@@ -55,6 +58,23 @@ impl Promises {
         let entry = self.except.iter().find(covers)?;
         Some(format!("`promises.except` has {entry}"))
     }
+}
+
+/// A situation, and how to bring it about.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Scene {
+    /// Lists of faults, written as in a playbook. A hunt takes the first list that works. In each, one entry has
+    /// `steps: start` or `steps: heal`: the steps of the scene begin when that fault does, or when it ends.
+    pub ways: Vec<Vec<serde_json::Map<String, serde_json::Value>>>,
+    /// The nodes whose steps are struck, the more important first: `the-follower`, `the-leader`, or both.
+    pub parts: Vec<String>,
+    /// A situation that the first part must log, unless it makes files of a new kind.
+    pub shows: Option<String>,
+    /// What would enable the scene, if it does not come about.
+    pub needs: Option<String>,
+    /// How much sooner than other scenes it is struck. The default is 1.
+    pub worth: Option<std::num::NonZero<u8>>,
 }
 
 /// The system as a sweep records it.

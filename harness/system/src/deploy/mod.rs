@@ -13,6 +13,7 @@ mod operated;
 pub(crate) mod preparation;
 mod settings;
 mod startup;
+mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -24,7 +25,6 @@ use futures::future::{join_all, try_join_all};
 use ordeal_control::cluster::Kind;
 use ordeal_control::daemon::{Daemon, Exit};
 use ordeal_control::digest::sha256;
-use ordeal_control::packages;
 use ordeal_control::{Call, Control, Session};
 use tokio::sync::{Mutex, OnceCell};
 
@@ -33,7 +33,6 @@ use self::operated::Purpose;
 use self::settings::Settings;
 use crate::definition::{Argument, DaemonDefinition};
 use crate::probe::Probes;
-use crate::sources::Chosen;
 use crate::{Node, System};
 
 /// A daemon is killed if it does not exit within this time.
@@ -155,33 +154,13 @@ impl Deployment {
 
     /// The versions of the system's packages, where available.
     pub async fn package_versions(&self) -> BTreeMap<String, String> {
-        let definition = &self.system.definition;
-        let build = definition.install.build.iter();
-        let mut here: Vec<&String> = build.flat_map(|build| build.packages.keys()).collect();
-        let mut there: Vec<&String> = definition.install.packages.keys().collect();
-        if self.control.kind() == Kind::Lab {
-            here.append(&mut there);
-        }
-        let mut lines = String::new();
-        if !here.is_empty() {
-            lines += &packages::output(&packages::version_query(here.into_iter()));
-        }
-        if !there.is_empty() {
-            let query = Call::new(packages::version_query(there.into_iter()));
-            let first = self.session(&self.system.nodes[0].name);
-            let asked = first.attempt(query).await;
-            lines += &asked.map(|output| output.stdout).unwrap_or_default();
-        }
-        let exec = definition.client.exec.as_ref();
-        let python = exec.into_iter().flat_map(|exec| &exec.python);
-        let python = python.filter_map(|package| package.split_once("=="));
-        let all = python.chain(lines.lines().filter_map(|line| line.split_once(' ')));
-        let all = all.map(|(name, version)| (name.to_owned(), version.to_owned()));
-        let mut versions: BTreeMap<String, String> = all.collect();
-        versions.extend(self.system.sources.iter().filter_map(Chosen::version));
-        let uploads = self.system.all_uploads().unwrap_or_default();
-        for package in uploads.into_iter().filter_map(|upload| upload.package) {
-            versions.extend(package.version().map(|version| (package.name, version)));
+        let mut versions = self.system.local_versions(self.control.kind());
+        if self.control.kind() != Kind::Lab {
+            versions.extend(
+                self.system
+                    .versions_on(self.session(&self.system.nodes[0].name))
+                    .await,
+            );
         }
         versions
     }

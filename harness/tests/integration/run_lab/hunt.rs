@@ -25,7 +25,7 @@ fn a_hunt_finds_a_broken_invariant_and_resumes() {
     };
     let playbook = lab.folder.write("forgetful.yaml", FORGETFUL);
     let hunt = |time: &str| -> Value {
-        let line = format!("hunt --json --confirm 1 --for {time}");
+        let line = format!("hunt --json --confirm 1 --overtime 1h --for {time}");
         lab.ordeal(&line).arg(&playbook).exits(1).json()
     };
     let summary = hunt("1s");
@@ -90,5 +90,43 @@ fn a_generated_episode_passes_on_a_sound_node_and_says_what_it_has_reached() {
     assert_contains(
         &page.expect("the page"),
         &["0 findings in 1 run", "<th>comet</th>", ">never<"],
+    );
+}
+
+const SMALL_LOG: &str = "
+extends: raft-node
+promises:
+  nodes: [3]
+  workloads: [register]
+  settings:
+    reads: [index]
+    sessions, retries: [[false, 0]]
+    flags: [&flags [--snapshot-entries, 100, --keep-entries, 10]]
+  sweep: {with: {flags: *flags}}
+";
+
+#[test]
+fn a_scene_finds_a_planted_bug_and_passes_the_sound_node() {
+    if !built("ordeal-node-bugs").is_file() {
+        return skip("ordeal-node-bugs is not built");
+    }
+    let Some(lab) = Lab::up("scene", 3) else {
+        return;
+    };
+    lab.folder.write("node.yaml", SMALL_LOG);
+    let line =
+        "hunt --system ./node.yaml --scenario scene:snapshot --for 1h --fail-fast --labs 1 --json";
+    let planted = "--set binary=ordeal-node-bugs --set bugs=[partial-snapshot-fatal]";
+    let summary = lab.ordeal(&format!("{line} {planted}")).exits(1).json();
+    assert_contains(&summary["findings"].to_string(), &["snapshot"]);
+    assert!(
+        summary["stages"][0]["made"].as_u64() > Some(0),
+        "{summary:#}"
+    );
+
+    let summary = lab.ordeal(&format!("{line} --shard 1/19")).exits(0).json();
+    assert!(
+        summary["stages"][0]["made"].as_u64() > Some(1),
+        "{summary:#}"
     );
 }

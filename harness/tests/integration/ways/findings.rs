@@ -57,3 +57,40 @@ fn two_panics_are_two_findings_that_become_known_fixed_and_back() {
     assert_contains(&retest("").exits(1).stdout, &["is not fixed"]);
     assert_eq!(field("state", 1), ["known", "back"]);
 }
+
+#[test]
+fn a_playbook_names_a_scene_and_its_failure_gets_data_a_story_and_a_recipe() {
+    let Some(site) = Site::lab_of(2) else { return };
+    let (head, _) = PLAYBOOK.split_once("faults:").unwrap();
+    site.folder()
+        .write("test.yaml", format!("{head}scenes: [sunrise]"));
+    assert_contains(
+        &site.ordeal("run test.yaml").exits(64).stderr,
+        &["unknown scene", "start-after-crash"],
+    );
+    let faults = "faults: [{pause: one, from: recovery, for: 100ms}]\nscenes: [start-after-crash]";
+    site.folder().write("test.yaml", [head, faults].concat());
+    assert_contains(
+        &site.ordeal("run test.yaml").exits(1).stdout,
+        &["Ordeal killed n1, n2", "page N is torn"],
+    );
+    assert_contains(
+        &site
+            .shell("tar tf store/latest/data/n2.tar.gz")
+            .exits(0)
+            .stdout,
+        &["ids/"],
+    );
+
+    let shrunk = site
+        .ordeal("shrink latest --tries 1 --confirm 1")
+        .exits(0)
+        .stdout;
+    let recipe = site.shell("cat store/2*/recipe.yaml").exits(0).stdout;
+    assert!(
+        recipe.lines().count() <= 12 && recipe.contains("kill") && !recipe.contains("pause"),
+        "{recipe}"
+    );
+    site.shell(&format!("{} --set system.flaw=none", advice(&shrunk)[0]))
+        .exits(0);
+}

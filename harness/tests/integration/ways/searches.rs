@@ -34,7 +34,7 @@ fn three_sound_nodes_pass_a_sweep_in_two_labs() {
     site.ordeal(&format!("{SWEEP} --set flaw=none --labs 2"))
         .exits(0);
     let of_second_lab = site
-        .shell("grep -l '\"lab:sweep-' store/sweep-*/runs/*/run.json")
+        .shell("grep -l '\"lab:trial-' store/sweep-*/runs/*/run.json")
         .exits(0)
         .stdout;
     let run = of_second_lab
@@ -47,7 +47,7 @@ fn three_sound_nodes_pass_a_sweep_in_two_labs() {
         .exits(0)
         .stdout;
     assert!(
-        report.contains("ordeal run") && !report.contains("--on lab:sweep-"),
+        report.contains("ordeal run") && !report.contains("--on lab:trial-"),
         "{report}"
     );
 }
@@ -152,7 +152,7 @@ fn a_hunt_of_the_gallery_has_an_episode() {
     }
     let lab = Lab::new("gallery-hunt");
     let output = lab
-        .ordeal("gallery 14370 --hunt 1s --seed 1 --json")
+        .ordeal("gallery 14370 --hunt 1s --scenario episodes --seed 1 --json")
         .attempt();
     let is_found = output.json()[0]["found_in"].is_string();
     output.exits(if is_found { 0 } else { 2 });

@@ -123,7 +123,16 @@ impl<'a> Way<'a> {
                 .stdout
         };
         let (text, page) = (report(""), PathBuf::from(report("--format html").trim()));
-        assert_contains(&text, &["INVALID", SYMPTOM, "power-cut"]);
+        assert_contains(
+            &text,
+            &[
+                "INVALID",
+                SYMPTOM,
+                "power-cut",
+                "n1 lost power",
+                "The clients saw",
+            ],
+        );
         let page = site.folder().path().join(page);
         Way {
             results: read_json(&page.with_file_name("results.json")),
@@ -218,14 +227,25 @@ impl<'a> Way<'a> {
             .read_line(&mut url)
             .unwrap();
         let link = format!("run/{}/index.html", self.name.replace('@', "%40"));
-        let [list, page] = ["", &link].map(|path| {
+        let get = |path: &str| {
             let mut stream = TcpStream::connect(url.split('/').nth(2).unwrap()).unwrap();
             write!(stream, "GET /{path} HTTP/1.0\r\nhost: localhost\r\n\r\n").unwrap();
             let mut page = String::new();
             stream.read_to_string(&mut page).unwrap();
             page
-        });
+        };
+        let [list, page] = ["", &link].map(get);
+        let searches = Regex::new(r"hunt-\w+\.html|sweep-[\w-]+(/|&#x2f;)report\.html").unwrap();
+        let search = searches
+            .find(&list)
+            .map(|it| get(&it.as_str().replace("&#x2f;", "/")));
         kill(&mut server);
+        if self.name.contains("sweep") || self.name.contains("hunt") {
+            assert_contains(
+                &search.expect("a link to the search"),
+                &["200 OK", "finding"],
+            );
+        }
         assert_contains(&list, &[&link, "1 finding, 1 new"]);
         assert_contains(&page, &["200 OK", SYMPTOM, "power-cut"]);
     }

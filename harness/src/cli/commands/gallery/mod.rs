@@ -18,6 +18,7 @@ use crate::campaign::CampaignRun;
 use crate::cli::campaign;
 use crate::cli::{Context, Exit, UsageError, table};
 use crate::experiments::gallery::{Labels, Sheet};
+use crate::experiments::trials::Labs;
 use crate::playbook::matrix::Cell;
 use crate::playbook::named;
 use crate::stderr::note;
@@ -65,7 +66,7 @@ pub(super) struct Gallery {
     #[arg(long, value_name = "TIME", conflicts_with_all = ["list", "recorded", "safe", "repeat", "output"])]
     hunt: Option<Span>,
 
-    /// With --hunt: vary fixed scenarios, such as `all`, in place of generating episodes
+    /// With --hunt: only these stages, scenes or scenarios, as in `ordeal hunt`
     #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "hunt")]
     scenario: Vec<String>,
 
@@ -133,7 +134,7 @@ impl Gallery {
             );
         }
         let campaign = sheet.campaign(&rows, seed, self.repeat);
-        let (finished, exit) = campaign::run(campaign, context, false, rows::table)?;
+        let (finished, exit) = campaign::run(campaign, context, Labs::up_to(Some(1)), rows::table)?;
         self.write(&finished)?;
         Ok(exit)
     }

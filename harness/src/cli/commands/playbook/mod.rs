@@ -16,7 +16,7 @@ use crate::cli::table::table;
 use crate::cli::{Context, Exit, UsageError};
 use crate::experiments::campaign::distinct_plans;
 use crate::experiments::hunt::standard;
-use crate::playbook::{Cue, FaultEntry, matrix, named, operations, schema};
+use crate::playbook::{FaultEntry, matrix, named, operations, schema};
 use crate::runner::Plan;
 
 /// List, copy, check and explain playbooks, and print their JSON schemas
@@ -263,7 +263,7 @@ fn described(entry: &FaultEntry) -> String {
 }
 
 /// A table of the faults of a plan, with start time and duration.
-pub(super) fn timetable(plan: &Plan) -> comfy_table::Table {
+fn timetable(plan: &Plan) -> comfy_table::Table {
     let playbook = &plan.loaded.playbook;
     let mut table = table(["at", "for", "fault"]);
     for due in &plan.faults {
@@ -276,11 +276,12 @@ pub(super) fn timetable(plan: &Plan) -> comfy_table::Table {
     }
     // These have no time until they run.
     for entry in playbook.faults.iter() {
-        let cue = match entry.when.from {
-            Some(Cue::Start) => "start",
-            Some(Cue::Previous) => "previous",
-            Some(Cue::Recovery) => "recovery",
-            None => continue,
+        let Some(cue) = entry
+            .when
+            .from
+            .map(|it| crate::report::text(&serde_json::json!(it)))
+        else {
+            continue;
         };
         let delay = entry.when.at.first().map(|it| format!(" + {it}"));
         let lasts = entry.when.lasts.map(|it| it.mean.to_string());

@@ -7,6 +7,7 @@
 //! The episodes of a run are one playbook with one history, so a failure that needs an earlier episode can be replayed.
 
 mod acts;
+mod basics;
 mod moments;
 mod settings;
 mod shape;
@@ -106,6 +107,8 @@ pub(crate) struct Grammar {
     /// For each size of cluster, the faults that it supports.
     sizes: BTreeMap<usize, Vec<Word>>,
     settings: Settings,
+    /// See [`Settings::variants`]. They have the usual size of cluster.
+    pub(super) variants: Vec<Draft>,
     pub(super) situations: Vec<Situation>,
     calls: Calls,
     rate: Value,
@@ -168,10 +171,22 @@ impl Grammar {
             "`promises.except` leaves no fault to hunt with"
         );
         dropped.dedup();
+        let settings = Settings::of(subject)?;
+        let usual = sizes
+            .keys()
+            .find(|it| **it >= 3)
+            .or(sizes.keys().last())
+            .copied();
+        let time = json!({"before": "1s", "during": "0s", "after": "300ms"});
+        let variants = settings
+            .variants(subject)
+            .into_iter()
+            .map(|it| it.with("nodes", usual).with("time", time.clone()));
         let grammar = Grammar {
+            variants: variants.collect(),
             draft: subject.draft.with("name", NAME),
             sizes,
-            settings: Settings::of(subject)?,
+            settings,
             situations: situations(words.situations, &promises.situations, &subject.source)?,
             calls: words.calls,
             rate: words.rate,

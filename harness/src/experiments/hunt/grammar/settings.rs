@@ -55,6 +55,40 @@ impl Settings {
         Ok(Settings(shapes))
     }
 
+    /// Playbooks that together have each listed value. The first has low values from the ranges, and the parameters of
+    /// a sweep, because these make snapshots and the like frequent.
+    pub(super) fn variants(&self, subject: &Subject) -> Vec<Draft> {
+        let listed = self
+            .0
+            .values()
+            .filter_map(|it| it["any"].as_array().map(Vec::len));
+        let variants = (0..listed.max().unwrap_or(1)).map(|number| {
+            let mut draft = subject.draft.clone();
+            let mut random = ordeal_system::generator::random(draft.seed, "variant", number as u64);
+            for (key, values) in &self.0 {
+                let chosen = match (values["any"].as_array(), shape::range(values)) {
+                    (Some(all), _) => all[number % all.len()].clone(),
+                    (_, Some((from, to))) if number == 0 => {
+                        let low = (from as f64 * (to as f64 / from as f64).cbrt()) as u64;
+                        json!({"from": low, "to": low, "unit": values["unit"]})
+                    }
+                    _ => values.clone(),
+                };
+                set(&mut draft, key, shape::draw(&chosen, &mut random));
+            }
+            draft
+        });
+        let mut variants: Vec<Draft> = variants.collect();
+        variants.insert(0, variants[0].clone());
+        let of_sweep = subject.system.definition.promises.sweep.with.iter();
+        for (name, value) in of_sweep.filter(|it| !subject.fixed.contains(it.0)) {
+            set(&mut variants[0], name, value.clone());
+        }
+        let mut seen = std::collections::BTreeSet::new();
+        variants.retain(|it| seen.insert(it.keys.to_string()));
+        variants
+    }
+
     pub(super) fn draw(&self, draft: &mut Draft, random: &mut impl Rng) {
         for (key, values) in &self.0 {
             set(draft, key, shape::draw(values, random));

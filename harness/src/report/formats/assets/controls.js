@@ -215,6 +215,7 @@ function start() {
     tracks(),
     eventList(),
   );
+  document.getElementById("logs")?.append(logViewer());
   updateView({ ...focusedView(), ...viewInUrl(location) });
   if (run.focus !== null) explorer.scrollIntoView();
   viewListeners.push(saveViewSoon);

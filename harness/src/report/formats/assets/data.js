@@ -44,7 +44,8 @@ const isPartition = (fault) => Object.keys(fault.grudge).length > 0;
 const operations = run.operations.rows.map(toOperation);
 const messages = run.messages.rows.map(toMessage);
 const withoutTimestamp = (line) => line.replace(/^\d{4}-\d\d-\d\d[T ]+[\d:.,]+Z? +/, "");
-const logs = run.logs.rows.map(([start, node, text]) => ({
+const logs = run.logs.rows.map(([start, node, text, isUnusual]) => ({
+  isUnusual,
   start,
   end: start,
   node,
@@ -97,7 +98,7 @@ const NO_FILTERS = Object.fromEntries(FILTERS.map((name) => [name, ""]));
 const INITIAL_VIEW = {
   from: 0,
   to: runEnd,
-  at: run.marks[0]?.time ?? faults[0]?.verified ?? runEnd / 2,
+  at: run.firstSymptom ?? run.marks[0]?.time ?? faults[0]?.verified ?? runEnd / 2,
   by: "node",
   ...NO_FILTERS,
 };

@@ -33,6 +33,7 @@ pub(crate) async fn watch_exits(
     deployment: Arc<Deployment>,
     recorder: Option<Arc<Recorder>>,
     over: watch::Receiver<bool>,
+    notice: impl Fn(&DaemonExit) + Sync,
 ) -> Vec<DaemonExit> {
     let mut watches = Vec::new();
     for (node, daemon) in deployment.daemons() {
@@ -43,6 +44,7 @@ pub(crate) async fn watch_exits(
                 &deployment,
                 recorder.as_deref(),
                 over.clone(),
+                &notice,
             ));
         }
     }
@@ -55,6 +57,7 @@ async fn watch_daemon(
     deployment: &Deployment,
     recorder: Option<&Recorder>,
     mut over: watch::Receiver<bool>,
+    notice: &(dyn Fn(&DaemonExit) + Sync),
 ) -> Vec<DaemonExit> {
     let mut exits = Vec::new();
     loop {
@@ -80,6 +83,7 @@ async fn watch_daemon(
                     code: exit.code,
                     log: exit.log,
                 });
+                notice(&exits[exits.len() - 1]);
             }
             // An unreachable host is reported when its log is read.
             _ if is_over => return exits,

@@ -139,14 +139,12 @@ fn writes(lines: &[Op], parts: &[Part], plan: &Plan) -> Vec<Write> {
 
 impl Timeline {
     /// Without `is_lab`, the nodes have clocks of their own.
-    pub(super) fn read(
-        run: &RunFolder,
-        plan: &Plan,
-        nodes: Vec<String>,
-        is_lab: bool,
-    ) -> Result<Timeline> {
+    pub(super) fn read(run: &RunFolder, plan: &Plan, is_lab: bool) -> Result<Timeline> {
         let (record, results): (RunRecord, Results) =
             (run.read_json("run.json")?, run.read_json("results.json")?);
+        let hosts = record.cluster["hosts"].as_array().into_iter().flatten();
+        let names = hosts.filter_map(|host| host["name"].as_str().map(str::to_owned));
+        let nodes: Vec<String> = names.take(plan.system.nodes.len()).collect();
         let began = record
             .history_began
             .as_deref()

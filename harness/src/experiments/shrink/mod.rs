@@ -1,0 +1,280 @@
+//! Turns a failing run into a *recipe*: a short playbook that fails in the same way, nearly every time.
+//!
+//! Each round has some [`candidates`], the smallest first. They run side by side, and the first that fails is kept.
+
+mod candidates;
+
+use std::time::Instant;
+
+use anyhow::Result;
+use serde::{Deserialize, Serialize};
+
+use super::launcher::FinishedRun;
+use super::trials::{Outcome, Pool, Source};
+use crate::playbook::short_form;
+use crate::report::many;
+use crate::runner::Plan;
+use crate::store::RunFolder;
+use crate::verdict::Results;
+use crate::verdict::failure::Failure;
+use candidates::{Candidate, Failing};
+
+pub(crate) const RECIPE: &str = "recipe.yaml";
+
+/// The limits of a search.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SearchLimits {
+    /// The number of attempts before a smaller plan counts as passing.
+    pub(crate) tries: u32,
+    /// The maximum number of runs during the search.
+    pub(crate) runs: u32,
+    /// The number of runs of the smallest plan, to measure how often it fails.
+    pub(crate) confirm: u32,
+    /// No smaller plan is tried after this time.
+    pub(crate) deadline: Option<Instant>,
+}
+
+/// The smallest run that failed, and how often its plan failed when it was repeated.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Shrunk {
+    pub(crate) run: String,
+    pub(crate) size: String,
+    pub(crate) failed: u32,
+    pub(crate) repeated: u32,
+    /// What the faults of that run did, in their order.
+    #[serde(default)]
+    pub(crate) faults: Vec<String>,
+    /// True if smaller plans were left untried.
+    #[serde(default)]
+    pub(crate) is_unfinished: bool,
+    /// True if the folder of that run has its plan as [`RECIPE`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_recipe: bool,
+}
+
+/// Searches for the smallest plan with a failure of a recorded run.
+pub(crate) fn shrink(
+    pool: &Pool,
+    recorded: &RunFolder,
+    failure: Failure,
+    limits: SearchLimits,
+) -> Result<Shrunk> {
+    let (plan, results) = Plan::replay_with_results(recorded)?;
+    pool.progress
+        .log(&format!("looking for smaller runs with {failure}"));
+    let mut search = Search {
+        pool,
+        limits,
+        is_unfinished: false,
+        purpose: format!("shrink {}", recorded.name()),
+        smallest: Failing {
+            folder: recorded.clone(),
+            plan,
+            results,
+            failure,
+        },
+    };
+    search.reduce()?;
+    let (mut failed, mut repeated) = search.confirm()?;
+    if 5 * failed < 4 * repeated {
+        let before = search.smallest.clone();
+        if search.narrow(before.likelier(&[usize::MAX]))?.is_some() {
+            match search.confirm()? {
+                better if better.0 > failed => (failed, repeated) = better,
+                _ => search.smallest = before,
+            }
+        }
+    }
+    let Failing {
+        folder,
+        plan,
+        results,
+        ..
+    } = &search.smallest;
+    folder.write(RECIPE, &recipe(&search.smallest))?;
+    folder.hand_over();
+    let mut struck: Vec<_> = results
+        .faults
+        .iter()
+        .filter(|it| it.may_have_acted())
+        .collect();
+    struck.sort_by_key(|it| it.start_ns);
+    Ok(Shrunk {
+        run: folder.name(),
+        size: size(plan, results),
+        failed,
+        repeated,
+        faults: struck
+            .iter()
+            .map(|it| format!("{}: {}", it.kind, it.description))
+            .collect(),
+        is_unfinished: search.is_unfinished,
+        has_recipe: true,
+    })
+}
+
+/// It names the user's system file and not the run's copy, so that it tests the next build.
+fn recipe(Failing { plan, failure, .. }: &Failing) -> String {
+    let (mut playbook, file) = (plan.loaded.playbook.clone(), &plan.system.source.file);
+    let is_shipped = ordeal_system::shipped::folder().is_ok_and(|it| file.starts_with(it));
+    playbook.system.name = if is_shipped {
+        plan.system.definition.name.clone()
+    } else {
+        file.display().to_string()
+    };
+    (playbook.name, playbook.seed) = ("recipe".into(), Some(plan.seed));
+    // A `${` would be taken for a parameter.
+    playbook.about = failure.to_string().replace('$', "");
+    let timed = playbook.faults.iter().filter(|it| it.when.from.is_none());
+    playbook.faults_at_once = playbook.faults_at_once.min(timed.count()).max(1);
+    short_form::write(&playbook)
+}
+
+struct Search<'a> {
+    pool: &'a Pool,
+    /// The remaining search budget.
+    limits: SearchLimits,
+    smallest: Failing,
+    purpose: String,
+    is_unfinished: bool,
+}
+
+impl Search<'_> {
+    fn reduce(&mut self) -> Result<()> {
+        let ends = self.smallest.ends();
+        if !ends.is_empty() && self.narrow(ends)?.is_none() {
+            self.narrow(self.smallest.likelier(&[1, 3]))?;
+        }
+        self.remove_faults()?;
+        self.narrow(self.smallest.lighter())?;
+        // Without faults, the load is all that is left to understand.
+        while self.smallest.plan.loaded.playbook.faults.is_empty()
+            && self.narrow(self.smallest.halved())?.is_some()
+        {}
+        Ok(())
+    }
+
+    /// Removes faults: all at once, then half of them, and so on down to single ones.
+    fn remove_faults(&mut self) -> Result<()> {
+        let mut chunk = usize::MAX;
+        let mut end = usize::MAX;
+        loop {
+            let count = self.smallest.plan.loaded.playbook.faults.len();
+            let chunks = std::iter::successors(Some(chunk.min(count)), |it| Some(it / 2))
+                .take_while(|it| *it > 0);
+            let mut gaps = Vec::new();
+            for size in chunks {
+                let ends = (1..=if size == chunk { end.min(count) } else { count })
+                    .rev()
+                    .step_by(size);
+                gaps.extend(ends.map(|end| (size, end.saturating_sub(size)..end)));
+            }
+            // A run without any fault is only tried in the first round.
+            gaps.retain(|(_, gap)| gap.len() < count || chunk == usize::MAX);
+            let tried = gaps
+                .into_iter()
+                .filter_map(|(size, gap)| Some(((size, gap.start), self.smallest.without(gap)?)));
+            let (places, candidates): (Vec<_>, Vec<_>) = tried.unzip();
+            let Some(kept) = self.narrow(candidates)? else {
+                return Ok(());
+            };
+            (chunk, end) = places[kept];
+        }
+    }
+
+    fn trial(&self, plan: &Plan) -> Plan {
+        let failure = &self.smallest.failure;
+        Plan {
+            purpose: Some(self.purpose.clone()),
+            awaits: Some(failure.clone()),
+            stop_on_violation: !failure.is_outage() && plan.loaded.playbook.workloads.len() == 1,
+            ..plan.clone()
+        }
+    }
+
+    /// Keeps the first candidate that fails, and returns its index.
+    fn narrow(&mut self, candidates: Vec<Candidate>) -> Result<Option<usize>> {
+        let (pool, failure, tries) = (
+            self.pool,
+            self.smallest.failure.clone(),
+            self.limits.tries as usize,
+        );
+        let (deadline, wanted) = (self.limits.deadline, candidates.len() * tries);
+        let is_late = || deadline.is_some_and(|it| it < Instant::now());
+        let plans = candidates
+            .iter()
+            .cycle()
+            .take(wanted.min(self.limits.runs as usize))
+            .filter(|_| !is_late());
+        let plans: Vec<Plan> = plans.map(|it| self.trial(&it.plan)).collect();
+        let outcome = |ran: &FinishedRun| Outcome::of(ran.report.results(), &failure);
+        let runs = pool.run_until(Source::Shrink, &plans, |it| {
+            outcome(it) == Outcome::Failed || is_late()
+        })?;
+        self.limits.runs -= runs.len() as u32;
+        let failed = runs
+            .iter()
+            .filter(|it| outcome(it.1) == Outcome::Failed)
+            .map(|(at, ran)| (at % candidates.len(), ran));
+        let Some((at, ran)) = failed.min_by_key(|it| it.0) else {
+            let whole = runs
+                .values()
+                .filter(|it| outcome(it) != Outcome::Interrupted)
+                .count();
+            self.is_unfinished |= whole < wanted;
+            for Candidate { what, .. } in candidates.iter().take(whole) {
+                pool.progress
+                    .log(&format!("did not fail in the same way {what}"));
+            }
+            return Ok(None);
+        };
+        let Candidate { what, plan } = { candidates }.swap_remove(at);
+        pool.progress.log(&format!("failed in the same way {what}"));
+        let results = ran.report.results().clone();
+        self.smallest = Failing {
+            folder: ran.folder.clone(),
+            failure: failure.as_in(&results).unwrap_or(failure),
+            plan,
+            results,
+        };
+        Ok(Some(at))
+    }
+
+    /// The repetitions of the smallest plan that failed, and all that were whole.
+    fn confirm(&self) -> Result<(u32, u32)> {
+        let (times, Failing { plan, failure, .. }) = (self.limits.confirm, &self.smallest);
+        if times > 0 {
+            self.pool.progress.log(&format!(
+                "repeating the smallest plan {}",
+                many(times as usize, "time")
+            ));
+        }
+        let (mut failed, mut repeated) = (0, 0);
+        for ran in self.pool.repeat(&self.trial(plan), times)? {
+            let outcome = Outcome::of(ran.report.results(), failure);
+            failed += u32::from(outcome == Outcome::Failed);
+            repeated += u32::from(outcome != Outcome::Interrupted);
+        }
+        Ok((failed, repeated))
+    }
+}
+
+/// Describes the size of a plan.
+pub(crate) fn size(plan: &Plan, results: &Results) -> String {
+    let playbook = &plan.loaded.playbook;
+    let clients: usize = playbook
+        .workloads
+        .iter()
+        .map(|load| load.clients.on(playbook.nodes))
+        .sum();
+    // Faults that follow a cue take a time of their own.
+    let is_open = playbook.faults.iter().any(|it| it.when.from.is_some());
+    let time = (!is_open).then(|| format!("{}, ", playbook.time.total()));
+    format!(
+        "{}{}, {}, {} operations",
+        time.unwrap_or_default(),
+        many(playbook.faults.len(), "fault"),
+        many(clients, "client"),
+        results.figures.ops,
+    )
+}

@@ -1,0 +1,101 @@
+# The scenes of every replicated system. `promises.scenes` in a system file has the same form.
+#
+# The first entry of a way begins when the system has recovered, and each other one follows the previous, unless it
+# has `from`. A fault with `until` must end by that condition; `for` is only its limit.
+
+catch-up:
+  parts: [the-follower, the-leader]
+  ways:
+    - - {partition: &follower {shape: groups, groups: [[the-follower], [the-leader, the-rest]]}, until: {writes: 10}, for: 15s, steps: heal}
+
+snapshot:
+  parts: [the-follower, the-leader]
+  worth: 3
+  shows: snapshot-installed
+  needs: &snapshots >-
+    a parameter in `promises.settings` that makes it take a snapshot and drop its log within 100 writes, or its
+    log line as `snapshot-installed` in `promises.situations`
+  ways:
+    - - &lag {partition: *follower, from: recovery, until: {writes: 130}, for: 30s, steps: heal}
+    # After a restart, the others have forgotten the entries that they only kept in memory.
+    - - *lag
+      - &forget {kill: [the-leader, the-rest], after: {writes: 110}, within: 30s, for: 50ms}
+    - - {partition: *follower, until: {writes: 1100}, for: 60s, steps: heal}
+      - {kill: [the-leader, the-rest], after: {writes: 1050}, within: 60s, for: 50ms}
+
+snapshot-twice:
+  parts: [the-follower]
+  shows: snapshot-installed
+  needs: *snapshots
+  ways:
+    - [&first {partition: *follower, until: {writes: 130}, for: 30s}, *lag]
+    - [*first, *forget, *lag, *forget]
+
+# Its clients go on writing to the old leader, so it returns with entries that are not committed.
+deposed-by-partition:
+  parts: [the-leader]
+  worth: 2
+  needs: &election an election within 15 s
+  ways:
+    - - &depose {partition: {shape: groups, groups: [[the-leader], [the-follower, the-rest]]}, until: new-leader, for: 15s, steps: heal}
+
+deposed-by-pause:
+  parts: [the-leader]
+  needs: *election
+  ways:
+    - - {pause: the-leader, until: new-leader, for: 15s, steps: heal}
+
+deposed-by-disk:
+  parts: [the-leader]
+  needs: a leader that stops sending heartbeats while its disk stalls
+  ways:
+    - - {disk: {on: the-leader, stall-fsync: 10s}, until: new-leader, for: 10s, steps: heal}
+
+deposed-in-change:
+  parts: [the-leader]
+  needs: *election
+  ways:
+    - [*depose, {membership: {do: remove, on: the-follower, unsafely: true}}]
+
+election:
+  parts: [the-follower]
+  worth: 2
+  needs: *election
+  ways:
+    - - {kill: the-leader, until: new-leader, for: 15s, steps: start}
+
+transfer:
+  parts: [the-follower, the-leader]
+  ways:
+    - - {membership: {do: transfer, on: the-follower}, steps: start}
+
+leave:
+  parts: [the-leader, the-follower]
+  ways:
+    - - {membership: &remove {do: remove, on: the-follower}, steps: start}
+
+join:
+  parts: [the-follower, the-leader]
+  ways:
+    - [{membership: *remove}, {membership: {do: add, on: the-follower}, from: recovery, steps: start}]
+
+replace:
+  parts: [the-follower, the-leader]
+  ways:
+    - [{membership: *remove}, {membership: {do: replace, on: the-leader, with: the-follower}, from: recovery, steps: start}]
+
+start-after-crash:
+  parts: [the-leader]
+  ways:
+    - - {kill: all, for: 50ms, steps: heal}
+
+start-after-stop:
+  parts: [the-leader]
+  ways:
+    - - {stop: all, for: 50ms, steps: heal}
+
+# Only the system file knows a version to upgrade to.
+upgrade:
+  parts: [the-follower]
+  needs: a scene `upgrade` in `promises.scenes`, with the fault `upgrade` on `the-follower`
+  ways: []

@@ -1,0 +1,196 @@
+//! The story of an invalid run: what was done, what the node said, and what the clients saw, up to the first symptom.
+
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use super::circumstances::Circumstances;
+use super::faults::FaultView;
+use crate::report::Report;
+use crate::report::text::{clip, count, duration_ns, many};
+use crate::verdict::failure::Failure;
+use crate::verdict::{Outage, RECOVERY};
+
+const LINES_MAX: usize = 6;
+const LINE_BYTES_MAX: usize = 280;
+
+/// One line of the story of an invalid run.
+#[derive(Clone, Debug, Serialize, JsonSchema)]
+pub(crate) struct Event {
+    pub(crate) time_ns: u64,
+    pub(crate) text: String,
+    /// False for what Ordeal did.
+    pub(crate) is_symptom: bool,
+}
+
+impl Event {
+    pub(crate) fn time(&self) -> String {
+        format!("{:.1} s", self.time_ns as f64 / 1e9)
+    }
+}
+
+/// In order of time. Empty unless the run is invalid.
+pub(crate) fn of(report: &Report) -> Vec<Event> {
+    let mut events = symptoms(report);
+    let Some(first_ns) = events.first().map(|it| it.time_ns) else {
+        return events;
+    };
+    let mut faults: Vec<&FaultView> = report.cluster.faults.iter().collect();
+    faults.retain(|it| (it.installed || it.may_have_acted) && it.start_ns <= first_ns);
+    let room = LINES_MAX - events.len();
+    let done = |time_ns, text| Event {
+        time_ns,
+        text,
+        is_symptom: false,
+    };
+    if faults.is_empty() {
+        events.push(done(
+            0,
+            "The clients began. No fault came before the failure.".into(),
+        ));
+    } else if faults.len() > room {
+        // The last one always stays, and so do those whose damage lasts.
+        let last = faults[faults.len() - 1].number;
+        faults.sort_by_key(|it| (it.number == last, it.harms_data, it.number));
+        let others: Vec<_> = faults.drain(..=faults.len() - room).collect();
+        let kinds: std::collections::BTreeSet<&str> = others.iter().map(|it| &*it.kind).collect();
+        let text = format!(
+            "From here on, {} struck: {}.",
+            many(others.len(), "other fault"),
+            Vec::from_iter(kinds).join(", ")
+        );
+        events.push(done(others[0].start_ns, text));
+    }
+    events.extend(faults.iter().map(|it| done(it.start_ns, plainly(it))));
+    events.sort_by_key(|it| (it.time_ns, it.is_symptom));
+    for event in &mut events {
+        event.text = clip(&event.text, LINE_BYTES_MAX);
+    }
+    events
+}
+
+/// A fault without its counters and patterns.
+fn plainly(fault: &FaultView) -> String {
+    let mut clauses = fault.description.split("; ");
+    let (what, nodes) = (clauses.next().unwrap_or_default(), fault.targets.join(", "));
+    let lasted = duration_ns(fault.end_ns - fault.start_ns);
+    let what = match (&*fault.kind, fault.outage) {
+        ("partition", _) => format!("The network was split for {lasted}: {what}"),
+        ("kill", _) => format!("Ordeal killed {nodes}"),
+        ("power-cut", _) if fault.has_lost_writes => {
+            format!("{nodes} lost power, and with it unsynced writes")
+        }
+        ("power-cut", _) => format!("{nodes} lost power"),
+        (_, Some(Outage::Paused)) => format!("Ordeal paused {nodes} for {lasted}"),
+        (kind, _) => format!("{kind}: {what}"),
+    };
+    let moment = clauses
+        .find_map(|it| it.strip_prefix("after "))
+        .filter(|it| !it.contains(" had "));
+    let moment = moment.map(|it| {
+        format!(
+            ", just as {}",
+            clip(it.split(" (").next().unwrap_or(it), 140)
+        )
+    });
+    let restart = (fault.outage == Some(Outage::Down) && fault.healed)
+        .then(|| format!("; restart after {lasted}"));
+    format!(
+        "{what}{}{}.",
+        moment.unwrap_or_default(),
+        restart.unwrap_or_default()
+    )
+}
+
+/// The first two failures, and what an outage meant for the clients.
+fn symptoms(report: &Report) -> Vec<Event> {
+    let (results, end_ns) = (report.results(), report.timeline.end_ns);
+    let (failures, mut events) = (Failure::all(results), Vec::new());
+    for (at, failure) in failures.iter().enumerate() {
+        // A failed recovery comes after its crash, and says more.
+        let is_last = failures[at + 1..]
+            .iter()
+            .all(|it| it.signature() != failure.signature());
+        let Some(property) = failure.evidence(results).filter(|_| is_last) else {
+            continue;
+        };
+        let circumstances = Circumstances::of(&property, report);
+        let proven_ns = failure.proven_after(results).map(|it| it.as_nanos() as u64);
+        let mut time_ns = proven_ns
+            .or(circumstances.as_ref().map(|it| it.proven_ns))
+            .unwrap_or(end_ns)
+            .min(end_ns);
+        let text = match circumstances {
+            _ if failure.error().is_some() => {
+                let mut words = property.reason.split([' ', '@']);
+                let node = words.find(|it| report.folder.run.clock_offset_ms(it).is_some());
+                format!("{} {failure}", node.unwrap_or("A node"))
+            }
+            Some(it) if !property.is_observed() => {
+                let name = property
+                    .violations()
+                    .first()
+                    .map(|it| format!(" ({})", it.name));
+                format!(
+                    "The clients saw a violation{}: {}",
+                    name.unwrap_or_default(),
+                    it.summary(&property.reason)
+                )
+            }
+            _ => property.reason.clone(),
+        };
+        if failure.property() == RECOVERY && failure.error().is_none() {
+            // It began with the last heal, and not when the wait ran out.
+            let heals = report
+                .cluster
+                .faults
+                .iter()
+                .filter(|it| it.installed)
+                .map(|it| it.end_ns);
+            time_ns = heals.filter(|it| *it <= time_ns).max().unwrap_or(time_ns);
+        }
+        events.push(Event {
+            time_ns,
+            text,
+            is_symptom: true,
+        });
+    }
+    events.sort_by_key(|it| it.time_ns);
+    events.truncate(2);
+    if let Some(last) = events
+        .last()
+        .filter(|_| failures.iter().all(Failure::is_outage) && report.operations() > 0)
+    {
+        let text = match report.timeline.ok_between(last.time_ns, end_ns).round() as u64 {
+            0 => "The clients got no answer from then on.".into(),
+            answers => format!(
+                "The clients got about {} more answers, and none was found to be wrong.",
+                count(answers)
+            ),
+        };
+        events.push(Event {
+            time_ns: end_ns,
+            text,
+            is_symptom: true,
+        });
+    }
+    events
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_fault_is_told_without_its_patterns_and_counters() {
+        let fault = FaultView {
+            kind: "kill".into(),
+            targets: vec!["n2".into()],
+            description: "n2 killed; after n2 began to rename /db/a.tmp (rename number 2 of `*.tmp`); calls affected: 1".into(),
+            ..FaultView::default()
+        };
+        assert_eq!(
+            plainly(&fault),
+            "Ordeal killed n2, just as n2 began to rename /db/a.tmp."
+        );
+    }
+}
