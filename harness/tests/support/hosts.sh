@@ -195,6 +195,7 @@ init() {
     printf 'HostKey /run/hostkey\nUsePAM yes\nPasswordAuthentication no\nAcceptEnv LANG LC_*\n' >/etc/ssh/sshd_config
     # The default key exchange takes more processor time than all the rest of a short session.
     echo 'KexAlgorithms curve25519-sha256' >>/etc/ssh/sshd_config
+    echo 'Ciphers aes128-gcm@openssh.com' >>/etc/ssh/sshd_config
     "$(command -v sshd)" -E /run/sshd.log
     # Somebody else's service. It keeps its log open, and exits if a write fails.
     bash -c 'while echo alive; do read -rt 0.5 <>/dev/ptmx; done' other-service >>/var/log/other-service.log &

@@ -164,7 +164,7 @@ impl Source {
             let message = format!("more than {BRACKETS_MAX} opening brackets");
             return Err(self.at(None, message, Some("use indentation instead".into())));
         }
-        tree::parse(&self.text).map_err(|error| {
+        tree::cached(&self.text).map_err(|error| {
             let place = Some(error.place);
             self.at(place, error.message, self.odd_character(place))
         })

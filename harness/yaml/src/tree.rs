@@ -3,7 +3,8 @@
 //! Aliases and merge keys are resolved here, within a budget: a short text with aliases can describe
 //! a document of any size.
 
-use std::collections::{HashMap, HashSet};
+use std::cell::RefCell;
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::rc::Rc;
 
 use granit_parser::{ErrorKind, Event, Marker, Parser, ScalarStyle, ScanError, Tag};
@@ -16,6 +17,9 @@ const REPEATED_BYTES_MAX: usize = 8 << 20;
 
 /// The size that a value counts for, besides its text.
 const VALUE_BYTES: usize = 16;
+
+/// The number of documents that each thread keeps.
+const CACHED_MAX: usize = 8;
 
 /// Stand-ins for the braces of `${name}`, which the parser would take for those of a map.
 const BRACES: [char; 2] = ['\u{e000}', '\u{e001}'];
@@ -150,6 +154,24 @@ impl Node {
             _ => None,
         }
     }
+}
+
+/// Like [`parse`], for a text that is read again and again. A search plans hundreds of playbooks with one system file.
+pub(crate) fn cached(text: &str) -> Result<Node, Malformed> {
+    thread_local! {
+        /// The most recently used comes first.
+        static RECENT: RefCell<VecDeque<(String, Node)>> = RefCell::default();
+    }
+    RECENT.with_borrow_mut(|recent| {
+        let at = recent.iter().position(|it| it.0 == text);
+        let entry = match at.and_then(|at| recent.remove(at)) {
+            Some(entry) => entry,
+            None => (text.to_owned(), parse(text)?),
+        };
+        recent.push_front(entry);
+        recent.truncate(CACHED_MAX);
+        Ok(recent[0].1.clone())
+    })
 }
 
 /// Parses a text with one document. Empty documents before and after it are ignored.

@@ -295,6 +295,7 @@ fn sshd_config(id: u16) -> String {
          PasswordAuthentication no\n\
          KbdInteractiveAuthentication no\n\
          KexAlgorithms curve25519-sha256\n\
+         Ciphers aes128-gcm@openssh.com\n\
          StrictModes no\n\
          UsePAM no\n\
          UseDNS no\n\
