@@ -13,7 +13,6 @@ use ordeal_control::{Control, names};
 use ordeal_nemesis::Strain;
 use ordeal_system::injector::Layer;
 use ordeal_system::{Deployment, Probes};
-use tokio::sync::watch;
 
 use super::assertions::Collector;
 use super::awaited::Awaited;
@@ -87,7 +86,7 @@ pub(super) async fn execute(
     }
     // A system that never became ready may only be configured wrongly.
     if is_up {
-        search_for_crashes(&deployment, started, seen).await;
+        search_for_crashes(&deployment, started, result.is_ok(), seen).await;
         super::jobs::add_late_exits(&deployment, seen).await;
     }
     seen.collect(deployment.fetch_logs(&folder.file("logs")).await);
@@ -165,20 +164,23 @@ fn notice_reboots(
 }
 
 async fn search_for_crashes(
-    deployment: &Arc<Deployment>,
+    deployment: &Deployment,
     started: Instant,
+    is_complete: bool,
     seen: &mut Observations,
 ) {
-    if seen.began.is_none() {
-        // The clients did not start, so nothing has watched the daemons.
-        let (_, over) = watch::channel(true);
-        let exits = crashes::watch_exits(Arc::clone(deployment), None, over, |_| ()).await;
-        seen.crashes.exits.extend(exits);
-    }
     let patterns = crashes::patterns(&deployment.system().definition.crash_log());
     let errors = seen.collect(deployment.search_logs(&patterns).await);
     seen.crashes.errors = errors.unwrap_or_default();
     let elapsed = seen.began.map(|began| began.elapsed()).unwrap_or_default();
+    // After an error, the exits that the watch has seen are lost, and so are their times.
+    if is_complete || seen.began.is_none() {
+        // Those of the first start come first, have no time, and are forgotten on the nodes.
+        let exits = &mut seen.crashes.exits;
+        let watched = &exits[exits.partition_point(|it| it.time_ns == 0)..];
+        let further = crashes::further_exits(deployment, watched, elapsed.as_nanos() as u64).await;
+        exits.extend(further);
+    }
     for (node, kills) in deployment.memory_kills(started.elapsed()).await {
         let timed = kills
             .into_iter()

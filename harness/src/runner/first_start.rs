@@ -3,11 +3,9 @@
 //! A system that does not come up may only be configured wrongly. So it is blamed for not recovering from
 //! such a fault only if it does come up afterwards, with empty data folders.
 
-use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::{Context, Result};
-use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::Deployed;
@@ -149,8 +147,7 @@ async fn doubt(
 
 /// Moves the exits so far from the nodes to the evidence. Returns true if there were any.
 async fn collect_exits(deployed: &Deployed, seen: &mut Observations) -> Result<bool> {
-    let (_, over) = watch::channel(true);
-    let exits = crashes::watch_exits(Arc::clone(&deployed.deployment), None, over, |_| ()).await;
+    let exits = crashes::further_exits(&deployed.deployment, &[], 0).await;
     deployed.deployment.forget_exits().await?;
     seen.crashes.exits.extend_from_slice(&exits);
     Ok(!exits.is_empty())

@@ -463,7 +463,7 @@ impl Watchers {
             _live_checks: live_checks,
             invariants: invariants::start(plan, recorder, ending).await?,
             exits: Monitor::start(|stop| {
-                crashes::watch_exits(watched(), Some(log()), stop, move |exit| {
+                crashes::watch_exits(watched(), log(), stop, move |exit| {
                     awaited.notice(exit);
                 })
             }),

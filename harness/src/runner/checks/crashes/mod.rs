@@ -13,7 +13,7 @@ use ordeal_checker::{Report, Verdict};
 use ordeal_control::daemon::Daemon;
 
 pub(crate) use signs::{describe, patterns, reports_shortage};
-pub(crate) use watching::{LogSearch, watch_exits, watch_logs};
+pub(crate) use watching::{LogSearch, further_exits, watch_exits, watch_logs};
 
 use crate::playbook::Tolerance;
 use crate::verdict::{

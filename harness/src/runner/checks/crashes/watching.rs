@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use ordeal_control::daemon::Daemon;
+use ordeal_control::daemon::{Daemon, Exit};
 use ordeal_nemesis::Strain;
 use ordeal_system::Deployment;
 use serde_json::json;
@@ -28,67 +28,95 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// The shortest pause between two searches of the logs.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Records the daemons that exit on their own, until the run is over. Without a recorder, they get the time 0.
+/// Records the daemons that exit on their own, until the run is over.
 pub(crate) async fn watch_exits(
     deployment: Arc<Deployment>,
-    recorder: Option<Arc<Recorder>>,
+    recorder: Arc<Recorder>,
     over: watch::Receiver<bool>,
     notice: impl Fn(&DaemonExit) + Sync,
 ) -> Vec<DaemonExit> {
-    let mut watches = Vec::new();
-    for (node, daemon) in deployment.daemons() {
-        for part in daemon.parts() {
-            watches.push(watch_daemon(
-                node,
-                part,
-                &deployment,
-                recorder.as_deref(),
-                over.clone(),
-                &notice,
-            ));
+    let watches = parts(&deployment).map(async |part| {
+        let (mut over, mut exits) = (over.clone(), Vec::new());
+        loop {
+            let is_over = *over.borrow_and_update() || over.has_changed().is_err();
+            let seconds = if is_over { 0 } else { WATCH_SECONDS };
+            let exit = tokio::select! {
+                exit = deployment.exit(part.node, part.daemon, exits.len(), seconds) => exit,
+                _ = over.changed(), if !is_over => continue,
+            };
+            match exit {
+                Ok(Some(exit)) => {
+                    let value = json!({"node": part.node, "exit_code": exit.code, "log": exit.log});
+                    let time_ns = recorder.nemesis("daemon-ended", &value);
+                    let exit = part.explain(&deployment, exits.len(), exit, time_ns).await;
+                    notice(&exit);
+                    exits.push(exit);
+                }
+                // An unreachable host is reported when its log is read.
+                _ if is_over => return exits,
+                Ok(None) => {}
+                Err(_) => sleep(RETRY_INTERVAL).await,
+            }
         }
-    }
-    join_all(watches).await.concat()
+    });
+    join_all(watches.collect::<Vec<_>>()).await.concat()
 }
 
-async fn watch_daemon(
-    node: &str,
-    (role, daemon): (Option<&str>, &Daemon),
+/// The exits so far that are not among those that a watch has `seen`. They all get the same time.
+pub(crate) async fn further_exits(
     deployment: &Deployment,
-    recorder: Option<&Recorder>,
-    mut over: watch::Receiver<bool>,
-    notice: &(dyn Fn(&DaemonExit) + Sync),
+    seen: &[DaemonExit],
+    time_ns: u64,
 ) -> Vec<DaemonExit> {
-    let mut exits = Vec::new();
-    loop {
-        let is_over = *over.borrow_and_update() || over.has_changed().is_err();
-        let seconds = if is_over { 0 } else { WATCH_SECONDS };
-        let exit = tokio::select! {
-            exit = deployment.exit(node, daemon, exits.len(), seconds) => exit,
-            _ = over.changed(), if !is_over => continue,
-        };
-        match exit {
-            Ok(Some(exit)) => {
-                let value = json!({"node": node, "exit_code": exit.code, "log": exit.log});
-                let time_ns = recorder.map_or(0, |it| it.nemesis("daemon-ended", &value));
-                let output = deployment.output(node, daemon, exits.len()).await;
-                let (output, code) = (output.unwrap_or_else(|_| exit.log.clone()), exit.code);
-                // Reading a long log must not hold up the clients.
-                let error = spawn_blocking(move || ServerError::of_exit(&output, code)).await;
-                exits.push(DaemonExit {
-                    node: node.to_owned(),
-                    role: role.map(str::to_owned),
-                    time_ns,
-                    error: error.ok().flatten(),
-                    code: exit.code,
-                    log: exit.log,
-                });
-                notice(&exits[exits.len() - 1]);
-            }
-            // An unreachable host is reported when its log is read.
-            _ if is_over => return exits,
-            Ok(None) => {}
-            Err(_) => sleep(RETRY_INTERVAL).await,
+    let queries = parts(deployment).map(async |part| {
+        let is_own = |it: &&DaemonExit| it.node == part.node && it.role.as_deref() == part.role;
+        let (mut number, mut exits) = (seen.iter().filter(is_own).count(), Vec::new());
+        while let Ok(Some(exit)) = deployment.exit(part.node, part.daemon, number, 0).await {
+            exits.push(part.explain(deployment, number, exit, time_ns).await);
+            number += 1;
+        }
+        exits
+    });
+    join_all(queries.collect::<Vec<_>>()).await.concat()
+}
+
+/// The daemon of a node, or that of one of its roles.
+struct Part<'a> {
+    node: &'a str,
+    role: Option<&'a str>,
+    daemon: &'a Daemon,
+}
+
+fn parts(deployment: &Deployment) -> std::vec::IntoIter<Part<'_>> {
+    let mut parts = Vec::new();
+    for (node, daemon) in deployment.daemons() {
+        for (role, daemon) in daemon.parts() {
+            parts.push(Part { node, role, daemon });
+        }
+    }
+    parts.into_iter()
+}
+
+impl Part<'_> {
+    /// Finds the server's own error in the output of the process that ended.
+    async fn explain(
+        &self,
+        deployment: &Deployment,
+        number: usize,
+        Exit { code, log }: Exit,
+        time_ns: u64,
+    ) -> DaemonExit {
+        let output = deployment.output(self.node, self.daemon, number).await;
+        let output = output.unwrap_or_else(|_| log.clone());
+        // Reading a long log must not hold up the clients.
+        let error = spawn_blocking(move || ServerError::of_exit(&output, code)).await;
+        DaemonExit {
+            node: self.node.to_owned(),
+            role: self.role.map(str::to_owned),
+            time_ns,
+            error: error.ok().flatten(),
+            code,
+            log,
         }
     }
 }
