@@ -87,7 +87,6 @@ impl Sweep {
         let plan = plan.map_err(|error| UsageError(format!("{error:#}")))?;
         let options = Options {
             models: self.models.into_iter().collect(),
-
             is_quick: self.quick,
             fails_fast: self.fail_fast,
             shard: (self.shard.number, self.shard.of),

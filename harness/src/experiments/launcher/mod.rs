@@ -293,7 +293,6 @@ impl Launcher {
             services: None,
             lock,
             used_folders: RefCell::default(),
-
             runtime,
         })
     }
@@ -357,8 +356,8 @@ impl Launcher {
     pub(crate) fn until_interrupted<T>(&self, future: impl Future<Output = T>) -> Option<T> {
         self.block_on(async {
             tokio::select! {
-            done = future => Some(done),
-            _ = self.interruption() => None,
+                done = future => Some(done),
+                _ = self.interruption() => None,
             }
         })
     }
@@ -385,8 +384,8 @@ impl Launcher {
             }
         };
         tokio::select! {
-        Ok(signal) = signals.wait_for(Option::is_some) => signal.expect("this was awaited"),
-        Some(name) = limit => name,
+            Ok(signal) = signals.wait_for(Option::is_some) => signal.expect("this was awaited"),
+            Some(name) = limit => name,
         }
     }
 
