@@ -68,7 +68,7 @@ begin_reboot() { # kernel|clean
 
 # Does to a node of a lab what a reboot would. Without a seed, the daemon has been shut down.
 imitate_reboot() { # PIDFILE FOLDER [SEED]
-    [ -d /run/ordeal-lab ] || fail "this host is no node of a lab"
+    [ -d /run/ordeal-lab ] || fail "this host is not a node of a lab"
     if [ $# = 3 ]; then
         # A machine that is reset does not close its connections.
         chain=ORDEAL-$id

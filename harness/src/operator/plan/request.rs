@@ -48,7 +48,7 @@ impl Request {
         let (is_learner, is_voter) = (now.learners.contains(target), now.voters.contains(target));
         match (self.change, &self.other) {
             (_, Some(old)) if !now.contains(old) && !is_voter => {
-                format!("{old} was removed, and {target} is no voter yet: {again} continues")
+                format!("{old} was removed, and {target} is not a voter yet: {again} continues")
             }
             (_, Some(old)) if !now.contains(old) => {
                 format!("{target} has replaced {old}; `ordeal cluster wipe {old}` retires {old}")

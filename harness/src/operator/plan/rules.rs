@@ -275,7 +275,7 @@ impl Judged<'_> {
             for node in starting.iter().filter(|node| !now.host(node).is_auxiliary) {
                 if !now.is_member(node) {
                     self.risk(Hazard::Split, format!(
-                        "{node} is no member and has no data, so it may found a second cluster (`ordeal \
+                        "{node} is not a member and has no data, so it may form a second cluster (`ordeal \
                          cluster deploy --join {node}` prepares it for this one)"
                     ));
                 } else if system.starts_when_added && !system.notices_wipes {

@@ -61,7 +61,7 @@ impl Table {
             Event::Other => {}
             Event::Unreadable(line) => {
                 self.note_gap(format!(
-                    "{source} wrote a line that is no assertion: {line}"
+                    "{source} wrote a line that is not an assertion: {line}"
                 ));
             }
         }

@@ -287,7 +287,7 @@ impl Service {
         let mut needs = Vec::new();
         for (other, how) in entries(keys.take("depends_on")) {
             if top["services"].get(&other).is_none() {
-                return Err(format!("it depends on `{other}`, which is no service"));
+                return Err(format!("it depends on `{other}`, which is not a service"));
             }
             needs.push((other, text(&how["condition"])));
         }

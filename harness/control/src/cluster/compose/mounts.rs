@@ -103,7 +103,10 @@ impl Mount {
 
     fn check(self) -> Result<Self, String> {
         if !self.target.starts_with('/') {
-            return Err(format!("the target `{}` is no absolute path", self.target));
+            return Err(format!(
+                "the target `{}` is not an absolute path",
+                self.target
+            ));
         }
         if let Some(path) = self.path() {
             match path.metadata() {

@@ -146,7 +146,7 @@ impl Project {
         for Holder { container, .. } in &self.holders {
             let life = self.site.layout.node(container).join("life");
             if life.join("restarted").exists() {
-                remarks.push(format!("{container} was restarted by its policy while the services started, which is no crash"));
+                remarks.push(format!("{container} was restarted by its policy while the services started, which does not count as a crash"));
             }
             if life.join("completed").exists() {
                 remarks.push(format!("{container} ended with code 0, and was not started again; if it is a job, leave it out of `x-ordeal-nodes`"));

@@ -140,7 +140,7 @@ fn what_cannot_be_carried_over_is_refused() {
         ),
         ("{extends: b}", "no service `b`"),
         ("{image: a, depends_on: [a]}", "circle"),
-        ("{image: a, depends_on: [b]}", "which is no service"),
+        ("{image: a, depends_on: [b]}", "which is not a service"),
         (
             "{image: a, scale: 18446744073709551615}",
             "more than 100 containers",
