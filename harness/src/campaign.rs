@@ -70,7 +70,7 @@ impl CampaignRun {
             all.map(|(f, it)| (f.clone(), (it.p50_ms, it.p99_ms)))
                 .collect()
         };
-        for own in ["ordeal", "kernel"] {
+        for own in ["ordeal", "ordeal-commit", "kernel"] {
             record.versions.remove(own);
         }
         let servers = Setup::read(folder.path()).and_then(|setup| setup.servers);

@@ -24,11 +24,8 @@ pub(crate) fn has_user() -> bool {
 
 /// A background job would be stopped if it read from the terminal.
 fn is_in_foreground() -> bool {
-    let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
-    let (_, fields) = stat.rsplit_once(") ").unwrap_or_default();
-    let fields: Vec<&str> = fields.split(' ').collect();
-    // The group of this process, and the foreground group of its terminal.
-    fields.get(2) == fields.get(5)
+    let stat = procfs::process::Process::myself().and_then(|it| it.stat());
+    stat.ok().is_none_or(|it| it.pgrp == it.tpgid)
 }
 
 /// Asks a question that the user answers with yes or no.

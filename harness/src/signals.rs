@@ -44,8 +44,6 @@ pub(crate) async fn until_interrupted<E>(
 
 /// True if this process was started with the signal ignored, as by `nohup`.
 fn is_ignored(kind: SignalKind) -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mask = status.lines().find_map(|it| it.strip_prefix("SigIgn:"));
-    let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    mask.unwrap_or_default() >> (kind.as_raw_value() - 1) & 1 == 1
+    let status = procfs::process::Process::myself().and_then(|it| it.status());
+    status.is_ok_and(|it| it.sigign >> (kind.as_raw_value() - 1) & 1 == 1)
 }

@@ -13,12 +13,8 @@ static ON_EXCESS: OnceLock<fn(&str)> = OnceLock::new();
 
 /// The peak memory of this process. `None` if the kernel does not report it.
 pub fn peak_bytes() -> Option<u64> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let line = status
-        .lines()
-        .find_map(|line| line.strip_prefix("VmHWM:"))?;
-    let kib: u64 = line.trim().strip_suffix(" kB")?.parse().ok()?;
-    Some(kib << 10)
+    let status = procfs::process::Process::myself().ok()?.status().ok()?;
+    Some(status.vmhwm? << 10)
 }
 
 /// Sets the function that gets the message of a [`guard`]. It runs on another thread, while the memory

@@ -2,35 +2,33 @@
 
 use std::fs::{read_dir, read_to_string};
 
-/// A field of `/proc/ID/status`.
-fn status(thread: i32, field: &str) -> Option<String> {
-    let status = read_to_string(format!("/proc/{thread}/status")).ok()?;
-    let value = status.lines().find_map(|line| line.strip_prefix(field))?;
-    Some(value.trim().to_owned())
+use procfs::process::{Process, Status};
+
+fn status(thread: i32) -> Option<Status> {
+    Process::new(thread).ok()?.status().ok()
 }
 
 pub(crate) fn process_of(thread: i32) -> Option<i32> {
-    status(thread, "Tgid:")?.parse().ok()
+    Some(status(thread)?.tgid)
 }
 
-fn is_pending(thread: i32, field: &str, signal: i32) -> bool {
-    let signals = status(thread, field).and_then(|hex| u64::from_str_radix(&hex, 16).ok());
-    signals.is_some_and(|signals| signals >> (signal - 1) & 1 == 1)
+fn has(signals: u64, signal: i32) -> bool {
+    signals >> (signal - 1) & 1 == 1
 }
 
 /// True if a thread will end as soon as its system call returns.
 pub(crate) fn is_killed(thread: i32) -> bool {
-    is_pending(thread, "SigPnd:", libc::SIGKILL)
+    status(thread).is_some_and(|it| has(it.sigpnd, libc::SIGKILL))
 }
 
 /// True if a thread's process has received SIGKILL, also while it exits.
 pub(crate) fn was_killed(thread: i32) -> bool {
-    is_pending(thread, "ShdPnd:", libc::SIGKILL)
+    status(thread).is_some_and(|it| has(it.shdpnd, libc::SIGKILL))
 }
 
 /// True if a thread's process has received SIGSTOP, but no thread has acted on it.
 pub(crate) fn is_stop_pending(thread: i32) -> bool {
-    is_pending(thread, "ShdPnd:", libc::SIGSTOP)
+    status(thread).is_some_and(|it| has(it.shdpnd, libc::SIGSTOP))
 }
 
 /// The process of a daemon, or those of its roles.
@@ -44,9 +42,8 @@ pub(crate) fn daemons(pidfile: &str) -> Vec<i32> {
 fn daemon(pidfile: &str) -> Option<i32> {
     let recorded = read_to_string(pidfile).ok()?;
     let (pid, started) = recorded.trim().split_once(' ')?;
-    let stat = read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    let actual = stat.rsplit_once(") ")?.1.split(' ').nth(19)?;
-    pid.parse().ok().filter(|_| actual == started)
+    let stat = Process::new(pid.parse().ok()?).ok()?.stat().ok()?;
+    (started.parse() == Ok(stat.starttime)).then_some(stat.pid)
 }
 
 /// Stops a process and its descendants. Each thread gets a signal of its own, because a single one

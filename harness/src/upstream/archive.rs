@@ -6,9 +6,8 @@ use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 use ordeal_checker::history::segments;
 use ordeal_system::{System, shipped};
 use serde_json::Value;
@@ -244,15 +243,9 @@ impl Issue<'_> {
 
     pub(super) fn archive(&mut self) -> Result<Archive> {
         let work = tempfile::tempdir()?;
-        let (mut tar, archive) = (Command::new("tar"), self.gather(work.path())?);
-        tar.args(["--owner=0", "--group=0", "--numeric-owner", "-czf"])
-            .arg(&archive.path);
-        let status = tar
-            .arg(".")
-            .current_dir(work.path())
-            .status()
-            .context("cannot run `tar`")?;
-        ensure!(status.success(), "cannot write {}", archive.path.display());
+        let archive = self.gather(work.path())?;
+        ordeal_system::archive::write(work.path(), &archive.path)
+            .with_context(|| format!("cannot write {}", archive.path.display()))?;
         self.paragraph(&format!("## Attachment\n\n`{ARCHIVE}` has these files:"));
         self.block(
             archive

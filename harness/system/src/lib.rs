@@ -8,6 +8,7 @@
 //!
 //! This crate is internal to `ordeal`: any release may change its API.
 
+pub mod archive;
 pub mod child;
 mod client;
 mod compile;

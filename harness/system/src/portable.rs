@@ -4,10 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Component, Path, PathBuf};
-use std::process::Command;
 use std::sync::Arc;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use minijinja::value::{Serde, Value};
 use ordeal_control::cluster::compose::CONTAINER;
 use ordeal_control::cluster::compose::VOLUMES;
@@ -17,7 +16,7 @@ use crate::client::exec::request_line;
 use crate::definition::{Argument, MembersDefinition, Probe, Query, Request};
 use crate::generator::Invocation;
 use crate::sources::Chosen;
-use crate::{Node, Services, System};
+use crate::{Node, Services, System, archive};
 
 /// The folder of an archive that has the scripts of a test.
 const PROGRAMS: &str = "./programs";
@@ -350,18 +349,19 @@ impl System {
         let work = tempfile::tempdir()?;
         let (packed, top) = (work.path().join("data.tar"), work.path().join("files"));
         let data = self.definition.data.iter().map(|it| format!(".{it}"));
-        let pack = ["tar", "--sparse", "-cf", "-", "-C", "/", "--"].map(str::to_owned);
+        let pack = "tar --format=gnu --sparse -cf - -C / --"
+            .split(' ')
+            .map(str::to_owned);
         session
-            .download(Call::new(pack.into_iter().chain(data)), &packed)
+            .download(Call::new(pack.chain(data)), &packed)
             .await?;
         fs::create_dir(&top)?;
-        let keys: Vec<String> = self
-            .certificate_files()
-            .iter()
-            .map(|it| format!("--exclude=.{it}"))
-            .collect();
-        let options = keys.iter().map(String::as_str).chain(["--no-same-owner"]);
-        tar("-xf", &packed, &top, &options.collect::<Vec<_>>())?;
+        let keys = self.certificate_files();
+        archive::unpack(fs::File::open(packed)?, &top, |path| {
+            !keys
+                .iter()
+                .any(|it| Path::new("/").join(path).starts_with(it))
+        })?;
         for (path, text) in self.portable_files(node)? {
             // The server may have rewritten a file among its data.
             let path = top.join(path.trim_start_matches('/'));
@@ -377,23 +377,6 @@ impl System {
             }
         }
         self.copy_scripts(&top)?;
-        tar("-czSf", &std::path::absolute(to)?, &top, &["."])
+        archive::write(&top, to).with_context(|| format!("cannot write {}", to.display()))
     }
-}
-
-fn tar(mode: &str, archive: &Path, folder: &Path, arguments: &[&str]) -> Result<()> {
-    let mut tar = Command::new("tar");
-    let output = tar
-        .arg(mode)
-        .arg(archive)
-        .args(arguments)
-        .current_dir(folder)
-        .output();
-    let output = output.context("cannot run `tar`")?;
-    ensure!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr).trim()
-    );
-    Ok(())
 }

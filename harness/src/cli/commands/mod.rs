@@ -47,7 +47,7 @@ use crate::runtime::runtime;
 #[derive(Debug, Parser)]
 #[command(
     name = "ordeal",
-    version,
+    version = concat!(env!("CARGO_PKG_VERSION"), " (", env!("ORDEAL_COMMIT"), ")"),
     propagate_version = true,
     arg_required_else_help = true,
     after_help = "Exit codes: 0 success or valid, 1 invalid, 2 unknown, 3 harness failure, 64 usage error."

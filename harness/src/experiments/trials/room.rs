@@ -7,6 +7,8 @@ use std::fs::read_to_string;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use procfs::Current as _;
+
 /// There is room for another run while this many processors are idle.
 const IDLE_MIN: f64 = 0.4;
 
@@ -70,7 +72,7 @@ impl Meter {
             .iter()
             .filter_map(|(it, before)| Some(it.processors()? - rate(it.used_seconds(), *before)?));
         let idle = rate(idle_seconds(), self.idle_seconds).map(|idle| unused.fold(idle, f64::min));
-        let of_machine = available_share(&read_to_string("/proc/meminfo").unwrap_or_default());
+        let of_machine = available_share();
         let shares = self.groups.iter().filter_map(|it| it.0.available_share());
         Load::of(idle, shares.chain(of_machine).reduce(f64::min))
     }
@@ -125,16 +127,12 @@ impl Load {
 
 /// The time that all processors have been idle since the boot.
 fn idle_seconds() -> Option<f64> {
-    let uptime = read_to_string("/proc/uptime").ok()?;
-    uptime.split_whitespace().nth(1)?.parse().ok()
+    Some(procfs::Uptime::current().ok()?.idle)
 }
 
-fn available_share(meminfo: &str) -> Option<f64> {
-    let field = |name| {
-        let value = meminfo.lines().find_map(|line| line.strip_prefix(name))?;
-        value.split_whitespace().next()?.parse::<f64>().ok()
-    };
-    Some(field("MemAvailable:")? / field("MemTotal:")?)
+fn available_share() -> Option<f64> {
+    let memory = procfs::Meminfo::current().ok()?;
+    Some(memory.mem_available? as f64 / memory.mem_total as f64)
 }
 
 #[cfg(test)]
@@ -161,8 +159,8 @@ mod tests {
 
     #[test]
     fn idle_processors_make_room_unless_memory_is_short() {
-        let memory =
-            |kib| available_share(&format!("MemTotal:  1000 kB\nMemAvailable: {kib} kB\n"));
+        assert!(available_share().is_some_and(|it| (0.0..=1.0).contains(&it)));
+        let memory = |permille| Some(f64::from(permille) / 1000.0);
         assert_eq!(Load::of(Some(1.5), memory(800)), Load::Light);
         assert_eq!(Load::of(Some(0.2), memory(800)), Load::Right);
         assert_eq!(Load::of(Some(0.0), memory(800)), Load::Full);

@@ -1,6 +1,5 @@
 //! Verifies a backup, and creates a cluster from it.
 
-use std::io::{Seek as _, Write as _};
 use std::path::Path;
 use std::process::Command;
 
@@ -166,20 +165,12 @@ pub(crate) fn verify(file: &Path) -> anyhow::Result<Manifest> {
 /// Unpacks a backup on this machine, and fails unless it has the log of the node that it names.
 fn inspect(backup: &Backup, file: &Path) -> anyhow::Result<Disk> {
     let folder = tempfile::tempdir().context("cannot create a temporary folder")?;
-    let mut archive = tempfile::tempfile().context("cannot create a temporary file")?;
-    archive.write_all(&backup.archive)?;
-    archive.rewind()?;
-    let mut tar = Command::new("tar");
-    let tar = tar
-        .args(["-xzf", "-", "-C"])
-        .arg(folder.path())
-        .stdin(archive);
-    let unpacked = tar.output().context("cannot run tar")?;
     let damaged = |why: &[u8]| {
         let why = String::from_utf8_lossy(why);
         Refused(format!("{} is damaged: {}", file.display(), why.trim()))
     };
-    ensure!(unpacked.status.success(), damaged(&unpacked.stderr));
+    ordeal_system::archive::unpack_compressed(&backup.archive, folder.path())
+        .map_err(|why| damaged(why.to_string().as_bytes()))?;
     let mut node = Command::new(find_program("ordeal-node", Path::new("."), Kind::Lab)?);
     let inspected = node.arg("inspect").arg(folder.path()).output();
     let inspected = inspected.context("cannot run ordeal-node")?;

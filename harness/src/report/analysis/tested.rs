@@ -85,7 +85,9 @@ impl Tested {
         playbook.extend(own.map(|(name, value)| format!("{name}={value}")));
         playbook.push(format!("seed {}", run.seed));
         let by = run.versions.get("ordeal");
-        playbook.extend(by.map(|version| format!("run by Ordeal {version}")));
+        let commit = run.versions.get("ordeal-commit");
+        let commit = commit.map(|it| format!(" ({it})")).unwrap_or_default();
+        playbook.extend(by.map(|version| format!("run by Ordeal {version}{commit}")));
         let facts = [
             ("System", vec![system]),
             ("Parameters", vec![parameters.join(", ")]),
@@ -131,7 +133,7 @@ fn without_version(folder: &Folder) -> String {
     };
     let packages = folder.run.versions.iter();
     let packages: Vec<String> = packages
-        .filter(|(name, _)| !["ordeal", "kernel"].contains(&name.as_str()))
+        .filter(|(name, _)| !["ordeal", "ordeal-commit", "kernel"].contains(&name.as_str()))
         .map(|(name, version)| format!("{name} {version}"))
         .collect();
     if packages.is_empty() {

@@ -415,6 +415,7 @@ impl Plan {
             cluster: json!({"selector": cluster.selector, "selected": self.selected, "name": cluster.name, "hosts": hosts}),
             versions: BTreeMap::from([
                 ("ordeal".to_owned(), env!("CARGO_PKG_VERSION").to_owned()),
+                ("ordeal-commit".to_owned(), env!("ORDEAL_COMMIT").to_owned()),
                 ("kernel".to_owned(), kernel.trim().to_owned()),
             ]),
             clock_offsets_ms: BTreeMap::new(),

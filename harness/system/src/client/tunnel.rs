@@ -7,7 +7,7 @@
 //! relays the data. A refusal is the result of `connect`, as it is without a tunnel. All other
 //! calls proceed unchanged. This needs no privileges.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::fd::AsRawFd;
@@ -118,9 +118,8 @@ fn target_of(call: &Call) -> Option<SocketAddr> {
 
 /// A duplicate of the call's socket, if that is for TCP.
 fn tcp_socket_of(call: &Call) -> Option<Socket> {
-    let status = fs::read_to_string(format!("/proc/{}/status", call.thread)).ok()?;
-    let process = status.lines().find_map(|line| line.strip_prefix("Tgid:"))?;
-    let process = Pid::from_raw(process.trim().parse().ok()?)?;
+    let thread = procfs::process::Process::new(call.thread.try_into().ok()?).ok()?;
+    let process = Pid::from_raw(thread.status().ok()?.tgid)?;
     let process = pidfd_open(process, PidfdFlags::empty()).ok()?;
     let socket = pidfd_getfd(process, call.socket, PidfdGetfdFlags::empty());
     let socket = Socket::from(socket.ok()?);

@@ -5,10 +5,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, bail};
 use ordeal_control::digest::sha256;
 use ordeal_control::{Call, Session};
-use tokio::process::Command;
 use tokio::sync::Semaphore;
 
 use crate::{Node, System};
@@ -62,19 +61,15 @@ impl System {
         mode: u32,
     ) -> Result<()> {
         let _upload = UPLOADS.acquire().await.expect("it is never closed");
-        let mut tar = Command::new("tar");
-        let tar = tar.args(["-cf", "-", "."]).current_dir(from);
-        let archive = tar.output().await.context("cannot run `tar`")?;
-        let errors = String::from_utf8_lossy(&archive.stderr);
-        ensure!(archive.status.success(), "{}", errors.trim());
+        let folder = from.to_owned();
+        let packed = tokio::task::spawn_blocking(move || crate::archive::pack(&folder)).await?;
+        let packed = packed.with_context(|| format!("cannot pack {}", from.display()))?;
         self.empty_folder(session, to).await?;
         // Synced, because a power cut must not lose the system's programs.
         let script = "cd -- \"$1\" && tar --no-same-owner -xmpf - && chmod \"$2\" . &&
             find . -type f -exec sync --data {} +";
         let call = Call::script(script, [to, &format!("{mode:o}")]);
-        session
-            .run_with(call.stdin(archive.stdout).limit(TIMEOUT))
-            .await?;
+        session.run_with(call.stdin(packed).limit(TIMEOUT)).await?;
         Ok(())
     }
 }

@@ -9,6 +9,7 @@ use std::process::Command;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, geteuid};
+use procfs::process::{Process, all_processes};
 
 use super::ClusterError;
 
@@ -69,14 +70,13 @@ pub(super) fn command(step: Step, lab: &str, number: u16) -> Result<Command, Clu
 
 /// All running processes of a lab.
 pub(super) fn of_lab(lab: &str) -> Vec<Init> {
-    pids()
-        .filter_map(|pid| {
-            let line = fs::read_to_string(format!("/proc/{pid}/cmdline")).ok()?;
-            let arguments: Vec<&str> = line.split('\0').collect();
-            let verb = arguments.iter().position(|argument| *argument == VERB)?;
-            match arguments[verb + 1..] {
-                [step, its_lab, number, ..] if its_lab == lab && is_own(&pid) => Some(Init {
-                    pid: pid.parse().ok()?,
+    all()
+        .filter_map(|process| {
+            let line = process.cmdline().ok()?;
+            let verb = line.iter().position(|argument| argument == VERB)?;
+            match &line[verb + 1..] {
+                [step, its_lab, number, ..] if its_lab == lab && is_own(&process) => Some(Init {
+                    pid: process.pid,
                     step: Step::named(step)?,
                     number: number.parse().ok()?,
                 }),
@@ -87,8 +87,8 @@ pub(super) fn of_lab(lab: &str) -> Vec<Init> {
 }
 
 /// True for a process of this user. Other users may have labs of the same name, or pretend to.
-fn is_own(pid: &str) -> bool {
-    fs::metadata(format!("/proc/{pid}")).is_ok_and(|process| process.uid() == geteuid().as_raw())
+fn is_own(process: &Process) -> bool {
+    process.uid().is_ok_and(|it| it == geteuid().as_raw())
 }
 
 /// The process id of the keeper.
@@ -105,26 +105,20 @@ pub(super) fn node(inits: &[Init], id: u16) -> Option<i32> {
 /// Kills SSH connections that a killed harness left behind in the control network. They would keep
 /// the network namespace alive until they time out.
 pub(super) fn end_ssh_masters(inits: &[Init]) {
-    let Some(lab_network) = keeper(inits).and_then(|pid| network(&pid.to_string())) else {
+    let Some(lab_network) = keeper(inits).and_then(network) else {
         return;
     };
-    for pid in pids().filter(|pid| network(pid) == Some(lab_network)) {
-        let name = fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
-        if let ("ssh", Ok(pid)) = (name.trim(), pid.parse()) {
-            let _ = kill(Pid::from_raw(pid), Signal::SIGTERM);
+    for process in all().filter(|it| network(it.pid) == Some(lab_network)) {
+        if process.stat().is_ok_and(|it| it.comm == "ssh") {
+            let _ = kill(Pid::from_raw(process.pid), Signal::SIGTERM);
         }
     }
 }
 
-fn network(pid: &str) -> Option<u64> {
+fn network(pid: i32) -> Option<u64> {
     Some(fs::metadata(format!("/proc/{pid}/ns/net")).ok()?.ino())
 }
 
-pub(super) fn pids() -> impl Iterator<Item = String> {
-    fs::read_dir("/proc")
-        .into_iter()
-        .flatten()
-        .flatten()
-        .filter_map(|entry| entry.file_name().into_string().ok())
-        .filter(|name| name.bytes().all(|byte| byte.is_ascii_digit()))
+pub(super) fn all() -> impl Iterator<Item = Process> {
+    all_processes().into_iter().flatten().flatten()
 }

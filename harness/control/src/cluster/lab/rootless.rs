@@ -172,7 +172,8 @@ fn namespace_name(pid: &str) -> Option<String> {
 /// The namespace that an earlier command recorded, if a process still uses it.
 fn find_namespace(note: &Path, users: &IdMap) -> Option<File> {
     let noted = fs::read_to_string(note).ok()?;
-    processes::pids()
+    processes::all()
+        .map(|process| process.pid.to_string())
         .filter(|pid| namespace_name(pid).as_ref() == Some(&noted))
         // The kernel reuses names.
         .filter(|pid| user_map(pid) == users.numbers())
