@@ -7,9 +7,12 @@ inputs:
   arguments:
     description: More arguments for `ordeal run`, such as `--set nodes=3` or `--matrix nightly.yaml`
     default: ""
+  hunt:
+    description: Arguments for `ordeal hunt`, in place of a playbook. Only findings that are new or back fail the job
+    default: ""
   version:
-    description: Release of Ordeal to install. Not used if `ordeal` is in the PATH
-    default: 0.1.0
+    description: Release of Ordeal to install, by default that of this action. Not used if `ordeal` is in the PATH
+    default: ""
   name:
     description: Name of the artifact and of the comment. Each use in a workflow needs its own
     default: ordeal
@@ -28,10 +31,14 @@ runs:
       env:
         ORDEAL_PLAYBOOK: ${{ inputs.playbook }}
         ORDEAL_ARGUMENTS: ${{ inputs.arguments }}
-        ORDEAL_RELEASE: ${{ github.server_url }}/${{ github.action_repository }}/releases/download/v${{ inputs.version }}
+        ORDEAL_HUNT: ${{ inputs.hunt }}
+        ORDEAL_RELEASES: ${{ github.server_url }}/${{ github.action_repository }}/releases/download
+        ORDEAL_VERSION: ${{ inputs.version }}
         ORDEAL_NAME: ${{ inputs.name }}
         ORDEAL_TOKEN: ${{ inputs.token }}
-      run: '"$GITHUB_ACTION_PATH/run"'
+      run: |
+        own=$(sed -n 's/^version = "\(.*\)"$/\1/p' "$GITHUB_ACTION_PATH/../../../Cargo.toml")
+        ORDEAL_RELEASE=$ORDEAL_RELEASES/v${ORDEAL_VERSION:-$own} "$GITHUB_ACTION_PATH/run"
     - if: always()
       uses: actions/upload-artifact@v4
       with:

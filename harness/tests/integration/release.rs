@@ -67,7 +67,7 @@ fn a_release_works_with_dpkg_github_and_gitlab() {
     check(CHECK_OUT);
     let (api, comments) = serve_comments();
 
-    github_step(folder, &lab, &api).exits(0);
+    github_step(folder, &lab, &api, "").exits(0);
     check(
         "grep -x verdict=valid output && grep short summary && ls ordeal-report/runs/*/report.html",
     );
@@ -83,9 +83,25 @@ fn a_release_works_with_dpkg_github_and_gitlab() {
     assert_eq!(request, "PUT /projects/3/merge_requests/7/notes/42");
     assert_contains(&text, &["Ordeal: invalid"]);
 
+    // A hunt fails the job until its finding is known.
+    check(
+        "echo 'faults: [{pause: one, at: 0s, for: 100ms}]' | sed 's/during: 0s/during: 1s/' test.yaml - >hunt.yaml",
+    );
+    let hunt = format!(
+        "hunt.yaml --for 1m --fail-fast --labs 1 --on {}",
+        lab.selector()
+    );
+    github_step(folder, &lab, &api, &hunt).exits(1);
+    check(
+        r#"grep -F '(new)' summary && ls ordeal-report/runs/*/report.html
+        for id in $(grep -o 'F[0-9a-f]* (new)' summary | cut -c -9); do programs/ordeal findings known $id --store ordeal-store; done"#,
+    );
+    github_step(folder, &lab, &api, &hunt).exits(0);
+    check("grep -F '(known)' summary");
+
     // A damaged download is not used, and earlier runs are not reported in its place.
     check(r#"truncate --size +1 "$RELEASE"/*.tar.gz"#);
-    github_step(folder, &lab, &api).exits(3);
+    github_step(folder, &lab, &api, "").exits(3);
     check("grep -x verdict=error output && rmdir ordeal-report/runs");
 }
 
@@ -114,12 +130,13 @@ fn text(value: &Value) -> &str {
 }
 
 /// The step of the action in a pull request, with its expressions evaluated.
-fn github_step(folder: &Path, lab: &Lab, api: &str) -> Command {
+fn github_step(folder: &Path, lab: &Lab, api: &str, hunt: &str) -> Command {
     let action = read_yaml(".github/actions/ordeal/action.yml");
     let context = json!({
         "inputs": {
             "playbook": "test.yaml",
             "arguments": format!("--seed 1\n--on {}", lab.selector()),
+            "hunt": hunt,
             "version": action["inputs"]["version"]["default"],
             "name": action["inputs"]["name"]["default"],
             "token": "secret",
