@@ -211,6 +211,14 @@ fn assert_round_trip(history: &History) {
     let mut bytes = Vec::new();
     write(history, &mut bytes, Format::Jsonl).unwrap();
     let again = jsonl::read(bytes.as_slice()).expect("we wrote it");
+    // Times that count from 0 look like none, so such a copy keeps its order by getting new indexes.
+    if history.notes().concat().contains("sorted them by time")
+        && history.rows().zip(0..).all(|(op, row)| op.time == row)
+    {
+        let renumbered = history.ops().zip(0..).map(|(op, index)| Op { index, ..op });
+        assert_eq!(ops(&again), renumbered.collect::<Vec<_>>());
+        return assert_round_trip(&again);
+    }
     assert_eq!(ops(&again), ops(history));
 
     // Reading adds the invocations to a history that has none, and EDN then leaves them out.
