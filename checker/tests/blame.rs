@@ -325,6 +325,10 @@ const CALLS: &str = "\
 /// others are right without it.
 #[test]
 fn the_call_that_proves_a_violation_is_blamed() {
+    crate::on_one_thread(blame_planted_calls);
+}
+
+fn blame_planted_calls() {
     let mut rng = StdRng::seed_from_u64(seed());
     for line in CALLS.lines() {
         let (model, templates) = line.trim().split_once(" | ").unwrap();

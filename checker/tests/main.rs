@@ -36,6 +36,12 @@ fn verdict_of_model(report: &Report) -> Verdict {
         .map_or(report.verdict, |_| Verdict::Valid)
 }
 
+/// For thousands of tiny checks, which take less time than other threads need to wake up.
+fn on_one_thread<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+    let pool = rayon::ThreadPoolBuilder::new().num_threads(1).build();
+    pool.unwrap().install(work)
+}
+
 fn ops(history: &History) -> Vec<Op> {
     history.ops().collect()
 }

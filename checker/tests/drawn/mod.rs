@@ -36,13 +36,8 @@ fn for_all(mut property: impl FnMut(Model, &[Call], &mut ChaCha8Rng) -> Result<(
             Some(format!("{model}, round {round}: {why}\n{}", show(&calls)))
         })
     };
-    // Other threads would take longer to wake up than these checks take.
-    let pool = rayon::ThreadPoolBuilder::new()
-        .num_threads(1)
-        .build()
-        .unwrap();
     let failures: Vec<String> =
-        pool.install(|| models::ALL.iter().filter_map(first_failure).collect());
+        crate::on_one_thread(|| models::ALL.iter().filter_map(first_failure).collect());
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
