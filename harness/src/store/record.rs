@@ -67,13 +67,16 @@ impl RunRecord {
 
     /// How far the timestamps of a node are ahead. None if that was not measured.
     pub(crate) fn clock_offset_ms(&self, node: &str) -> Option<f64> {
-        let measured = *self
-            .clock_offsets_ms
-            .get(ordeal_control::daemon::Daemon::node_of_log(node))?;
+        let measured = *self.clock_offsets_ms.get(Self::node_of_log(node))?;
         // The nodes of a lab share one clock, which is more exact than any measurement.
         let selector = self.cluster["selector"].as_str().unwrap_or_default();
         let is_lab = selector == "lab" || selector.starts_with("lab:");
         Some(if is_lab { 0.0 } else { measured })
+    }
+
+    /// The node in the name of a file in `logs/`.
+    pub(crate) fn node_of_log(name: &str) -> &str {
+        ordeal_control::daemon::Daemon::node_of_log(name)
     }
 }
 

@@ -6,12 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
 
-use ordeal_control::daemon::Daemon;
-
 use super::excerpt::{Excerpt, Moments};
 use super::usual_lines::UsualLines;
 use crate::report::folder::Folder;
 use crate::report::text::{clip, seconds};
+use crate::store::record::RunRecord;
 
 const BYTES_MAX: usize = 700_000;
 const LINE_BYTES_MAX: usize = 600;
@@ -121,7 +120,7 @@ fn each_line(folder: &Folder, log: &str, mut visit: impl FnMut(Option<u64>, bool
 pub(crate) fn since(folder: &Folder, node: &str, since_ns: u64) -> Vec<String> {
     let logs = names(folder)
         .into_iter()
-        .filter(|it| Daemon::node_of_log(it) == node);
+        .filter(|it| RunRecord::node_of_log(it) == node);
     logs.flat_map(|log| {
         let mut lines = Vec::new();
         each_line(folder, &log, |time_ns, has_stamp, line| {
