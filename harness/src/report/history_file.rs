@@ -73,7 +73,11 @@ pub(crate) fn page_of_history(
     );
     let notes = reports.iter().flat_map(|it| it.notes.clone()).collect();
     let file = HistoryFile {
-        name: file.display().to_string(),
+        name: if file == Path::new("-") {
+            "standard input".into()
+        } else {
+            file.display().to_string()
+        },
         has_clock,
         notes,
     };

@@ -103,13 +103,14 @@ impl Report {
         let is_live = results.interrupted.as_deref() == Some(STILL_RUNNING);
         let mut node_rows: Vec<_> = timeline.nodes.iter().map(series_row).collect();
         node_rows.sort_by_cached_key(|row| ordeal_control::names::order(&row[0]));
+        let name = file.map_or_else(|| folder.name(), |it| it.name.clone());
         let fault_rows = data.faults.iter().map(|it| fault_row(it, timeline));
         let mut errors = Vec::from_iter(&timeline.errors);
         errors.sort_by_key(|(_, outcomes)| std::cmp::Reverse(outcomes.total()));
         errors.truncate(ERRORS_SHOWN);
         let elapsed_and_planned = [seconds(timeline.end_ns), folder.run.planned_seconds];
         let values = context! {
-            name => file.map_or_else(|| folder.name(), |it| it.name.clone()),
+            name => name.as_str(),
             file => Serde(file),
             version => env!("CARGO_PKG_VERSION"),
             hosting => Serde(hosting),
@@ -119,7 +120,7 @@ impl Report {
             data => script_json(&data),
             log_files => Serde(&data.log_files),
             // For browsers that run no scripts.
-            chart => self.svg()?,
+            chart => self.svg_named(&name)?,
             progress => Serde(is_live.then_some(elapsed_and_planned)),
             seed => folder.run.seed,
             started => folder.run.started_utc(),

@@ -27,6 +27,10 @@ struct Chart {
 impl Report {
     /// Throughput, latency and faults as an image.
     pub fn svg(&self) -> Result<String> {
+        self.svg_named(&self.folder.name())
+    }
+
+    pub(super) fn svg_named(&self, name: &str) -> Result<String> {
         let (timeline, summary) = (&self.timeline, Summary::new(self));
         let x = Linear {
             top: seconds(timeline.end_ns.max(timeline.bucket_ns)),
@@ -47,7 +51,7 @@ impl Report {
             context! { left, right, kind => plain(&fault.kind) }
         });
         let values = context! {
-            title => format!("{}: {}", summary.banner.title, plain(&self.folder.name())),
+            title => format!("{}: {}", summary.banner.title, plain(name)),
             charts => Serde(&charts),
             times => Serde(&x.ticks(10, short)),
             violation => summary.circumstances.as_ref().map(|it| place(it.proven_ns)),
