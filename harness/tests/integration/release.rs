@@ -93,8 +93,8 @@ fn a_release_works_with_dpkg_github_and_gitlab() {
     );
     github_step(folder, &lab, &api, &hunt).exits(1);
     check(
-        r#"grep -F '(new)' summary && ls ordeal-report/runs/*/report.html
-        for id in $(grep -o 'F[0-9a-f]* (new)' summary | cut -c -9); do programs/ordeal findings known $id --store ordeal-store; done"#,
+        r"grep -F '(new)' summary && ls ordeal-report/runs/*/report.html
+        for id in $(grep -o 'F[0-9a-f]* (new)' summary | cut -c -9); do programs/ordeal findings known $id --store ordeal-store; done",
     );
     github_step(folder, &lab, &api, &hunt).exits(0);
     check("grep -F '(known)' summary");

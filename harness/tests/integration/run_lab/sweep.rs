@@ -137,10 +137,10 @@ fn a_server_that_never_starts_after_a_kill_in_its_first_start_fails_on_the_archi
         .arg(lab.folder.join(archive))
         .exits(0)
         .stdout;
-    assert_contains(&listing, &["./programs/files.py"]);
+    assert_contains(&listing, &[" programs/files.py"]);
     let format = listing
         .lines()
-        .find(|it| it.ends_with("./var/lib/files/format"));
+        .find(|it| it.ends_with(" var/lib/files/format"));
     assert_eq!(
         format.and_then(|it| it.split_whitespace().nth(2)),
         Some("0"),
