@@ -50,7 +50,7 @@ pub(super) fn words(field: &str) -> impl Iterator<Item = &str> {
         .flat_map(str::from_utf8)
 }
 
-pub(super) fn has_word(field: &str, list: &str) -> bool {
+pub(crate) fn has_word(field: &str, list: &str) -> bool {
     words(field).any(|word| list.split(' ').any(|it| word.eq_ignore_ascii_case(it)))
 }
 

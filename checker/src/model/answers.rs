@@ -22,10 +22,12 @@ pub enum Answers {
     Length,
     /// For a delete: true if there was a value. This is assumed if any delete answers false.
     Existed,
+    /// For a `cas`, a lock or a set: 1 or `"yes"` stands for true, and 0 or `"no"` for false.
+    Applied,
 }
 
 impl Answers {
-    /// All meanings but [`Answers::Existed`], which is only for deletes.
+    /// All meanings but [`Answers::Existed`] and [`Answers::Applied`], which stand for true or false.
     pub const ALL: [Answers; 5] = [
         Answers::Ignored,
         Answers::OldValue,
@@ -43,6 +45,7 @@ impl Answers {
             Answers::Offset => "offset",
             Answers::Length => "length",
             Answers::Existed => "existed",
+            Answers::Applied => "applied",
         }
     }
 }
@@ -57,7 +60,11 @@ impl FromStr for Answers {
     type Err = String;
 
     fn from_str(name: &str) -> Result<Self, String> {
-        let all = || Self::ALL.into_iter().chain([Answers::Existed]);
+        let all = || {
+            Self::ALL
+                .into_iter()
+                .chain([Answers::Existed, Answers::Applied])
+        };
         let names: Vec<&str> = all().map(Self::name).collect();
         all()
             .find(|it| it.name() == name)

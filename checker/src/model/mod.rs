@@ -218,6 +218,8 @@ impl Model {
             return self
                 .operation("delete")
                 .is_some_and(|it| it.refusal.is_some());
+        } else if answers == Answers::Applied {
+            return self.operations.iter().any(Operation::answers_a_boolean);
         }
         let mut writes = self.operations.iter().filter(|it| it.is_acknowledged);
         writes.any(|it| answers == Answers::Ignored || it.reading(answers).is_some())

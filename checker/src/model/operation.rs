@@ -156,6 +156,17 @@ impl Operation {
         self.readings.iter().find(|it| it.meaning == meaning)
     }
 
+    /// True if it may have no effect, and then answers `false`.
+    pub(crate) fn is_conditional(&self) -> bool {
+        self.is_acknowledged && self.refusal.is_some() && self.names[0] != "delete"
+    }
+
+    /// True if it can answer `false`, and a number has no meaning of its own.
+    pub(crate) fn answers_a_boolean(&self) -> bool {
+        (self.is_acknowledged && self.refusal.is_some())
+            || (self.answer.accepts(&false.into()) && !self.answer.accepts(&0.into()))
+    }
+
     pub(crate) fn checks_answer(&self, json: &[u8]) -> bool {
         self.checked_answers
             .is_some_and(|it| json.starts_with(it.as_bytes()))

@@ -2,7 +2,7 @@
 
 use super::{Model, Operation};
 use crate::linearizability;
-use crate::model::operation::Format;
+use crate::model::operation::{Format, Refusal};
 use crate::objects::lock::Lock;
 
 /// `acquire`, `release`.
@@ -13,11 +13,13 @@ pub const MODEL: Model = Model {
         Operation::new(&["acquire", "lock"])
             .takes(OWNER)
             .answers(CONFIRMED)
-            .acknowledged(),
+            .acknowledged()
+            .refusable(Refusal::Checked),
         Operation::new(&["release", "unlock"])
             .takes(OWNER)
             .answers(CONFIRMED)
-            .acknowledged(),
+            .acknowledged()
+            .refusable(Refusal::Checked),
     ],
     check: |history, options| {
         linearizability::check_objects(&Lock { is_owned: true }, history, options)

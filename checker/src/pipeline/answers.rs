@@ -7,12 +7,15 @@
 //! A meaning that is only guessed can prove a history valid but not invalid: answers that do not
 //! fit it may be revisions, or anything else. The exception is numbers that look like the positions
 //! of a log.
+//!
+//! The answer to a `cas` or a lock may also say that it was refused. A verdict must not depend on that.
 
 use hashbrown::{HashMap, HashSet};
 use serde_json::Value;
 
+use super::booleans;
 use crate::history::operation::abridged;
-use crate::history::{Call, History, Outcome};
+use crate::history::{Call, History, Outcome, Type};
 use crate::model::answers::Answers;
 use crate::model::{Model, Operation, confirmation};
 use crate::report::{NotUnderstood, Report, Verdict};
@@ -34,9 +37,63 @@ struct Writes {
 
 /// Checks a history together with the answers to its writes.
 pub(super) fn check(history: &History, model: &Model, check: Check) -> Report {
-    if let Some(meaning) = model.answers.filter(|it| *it != Answers::Existed) {
+    if let Some(meaning) = model.answers.filter(|it| Answers::ALL.contains(it)) {
         return check_declared(history, model, meaning, check);
     }
+    let report = check_guessed(history, model, check);
+    match possible_refusal(history, model, report.verdict, check) {
+        Some(call) => report.without_verdict(format!(
+            "the verdict depends on whether {} took effect: use --answers applied if 1 or \"yes\" says \
+             so and 0 or \"no\" does not, or --answers ignored if all of them did",
+            describe(history, call)
+        )),
+        None => report,
+    }
+}
+
+/// A call whose answer may be a refusal, if the verdict depends on such calls.
+fn possible_refusal(
+    history: &History,
+    model: &Model,
+    verdict: Verdict,
+    check: Check,
+) -> Option<Call> {
+    let ids = history.value_column();
+    let is_conditional = |function: usize| {
+        let operation = model.operation(&history.functions()[function]);
+        operation.is_some_and(Operation::is_conditional) && history.may_answer(function)
+    };
+    let is_doubtful = |writes: &Writes, call: &Call| {
+        let answer = history.values().value(ids[call.complete as usize]);
+        // Answers that vary are only valid with a meaning.
+        if writes.is_constant {
+            !booleans::is_affirmative(&answer)
+        } else {
+            verdict == Verdict::Invalid
+        }
+    };
+    let writes = all_writes(history, model, &is_conditional);
+    let calls = writes
+        .iter()
+        .flat_map(|it| it.answered.iter().filter(|call| is_doubtful(it, call)));
+    let calls: Vec<Call> = calls.copied().collect();
+    let first = *calls.first()?;
+    let other = match verdict {
+        Verdict::Valid => booleans::with_refused(model, history, &calls),
+        Verdict::Invalid => {
+            let mut uncertain = history.clone();
+            for call in calls {
+                uncertain.set_type(call.complete as usize, Type::Info);
+                uncertain.set_value(call.complete as usize, ids[call.invoke as usize]);
+            }
+            uncertain
+        }
+        Verdict::Unknown => return None,
+    };
+    (check(&other, false).verdict != verdict).then_some(first)
+}
+
+fn check_guessed(history: &History, model: &Model, check: Check) -> Report {
     // This pairs the ops, and so finds out whether any write has an answer.
     let mut report = check(history, true);
     let mut writes = answered_writes(history, model);
@@ -78,7 +135,7 @@ pub(super) fn check(history: &History, model: &Model, check: Check) -> Report {
     }
     if let Some(meaning) = positions.filter(|_| is_always_invalid) {
         let mut report = check_declared(history, model, meaning, check);
-        let note = "if the answers are no positions, use --answers ignored";
+        let note = "if the answers are not positions, use --answers ignored";
         report.notes.push(note.to_owned());
         return report;
     }

@@ -4,10 +4,59 @@ use std::borrow::Cow;
 
 use serde_json::Value;
 
-use crate::history::{History, Type, ValueId};
+use crate::history::mapping::is_one_of;
+use crate::history::{Call, History, Type, ValueId};
 use crate::model::operation::Refusal;
-use crate::model::{Answers, Model};
+use crate::model::{Answers, Model, Operation};
 use crate::report::{Report, Verdict};
+
+/// The truth that a word or a number stands for.
+fn truth(answer: &Value) -> Option<bool> {
+    let word = answer
+        .as_str()
+        .map_or_else(|| answer.to_string(), str::to_owned);
+    [("1 yes true", true), ("0 no false", false)]
+        .into_iter()
+        .find(|(words, _)| words.split(' ').any(|it| word.eq_ignore_ascii_case(it)))
+        .map(|it| it.1)
+}
+
+/// Replaces such words and numbers in answers, if the user has asked for that.
+pub(super) fn spell_out(model: &Model, history: &mut Cow<History>) {
+    if model.answers != Some(Answers::Applied) {
+        return;
+    }
+    let operations = model.operations_of(history);
+    for row in 0..history.len() {
+        let op = history.row(row);
+        if op.type_ == Type::Ok
+            && operations[history.function_of(row)].is_some_and(Operation::answers_a_boolean)
+            && let Some(truth) = truth(&history.values().value(op.value))
+        {
+            let answer = history.to_mut().values_mut().intern(&truth.into());
+            history.to_mut().set_value(row, answer);
+        }
+    }
+}
+
+/// True if an answer says that its operation took effect. 0 is success in C, and false in SQL.
+pub(super) fn is_affirmative(answer: &Value) -> bool {
+    const WORDS: &str = "yes true success succeeded done applied swapped stored acquired granted locked released unlocked";
+    let is_empty = matches!(&*answer.to_string(), "\"\"" | "[]" | "{}");
+    is_empty || answer.as_u64() > Some(0) || answer.as_str().is_some_and(|it| is_one_of(it, WORDS))
+}
+
+/// The history in which these calls were refused.
+pub(super) fn with_refused(model: &Model, history: &History, calls: &[Call]) -> History {
+    let mut refused = history.clone();
+    let no = refused.values_mut().intern(&false.into());
+    for call in calls {
+        refused.set_value(call.complete as usize, no);
+    }
+    let mut refused = Cow::Owned(refused);
+    fail_refused(model, &mut refused);
+    refused.into_owned()
+}
 
 /// Turns the operations that answered `false` into failures, where the model asks for that.
 pub(super) fn fail_refused(model: &Model, history: &mut Cow<History>) {

@@ -24,6 +24,7 @@ pub(super) fn apply<'a>(model: &Model, history: &'a History) -> (Cow<'a, History
             history.to_mut().rename_function(f, "txn");
         }
     }
+    super::booleans::spell_out(model, &mut history);
     super::booleans::fail_refused(model, &mut history);
     let operations = model.operations_of(&history);
     if !has_blanks(&history, &operations) {

@@ -382,7 +382,7 @@ fn objects_that_are_not_named_by_the_key() {
     let report = check_text(&legal);
     assert_misread(
         &report,
-        &["the field \"object\" is unknown", "rename it to \"key\""],
+        &["the field \"object\" is unknown", "--field key=object"],
     );
     let illegal = writes + &field("read", "x", NULL, json!(2));
     let report = check_text(&(illegal + &field("read", "y", NULL, json!(1))));

@@ -283,11 +283,11 @@ fn parse(
     let format = options.format.unwrap_or(Format::detect(input.fill_buf()?));
     let may_be_table = format == Format::Text && options.format.is_none();
     let start = input.fill_buf()?;
-    let delimiter = may_be_table
-        .then(|| table::delimiter(start, mapping))
+    let header = may_be_table
+        .then(|| table::header(start, mapping))
         .flatten();
     let has_fields =
-        delimiter.is_some() || !matches!(format, Format::Text | Format::PolySi | Format::Blocks);
+        header.is_some() || !matches!(format, Format::Text | Format::PolySi | Format::Blocks);
     if mapping.has_fields() && !has_fields {
         return Err(ReadError::at(
             &[],
@@ -300,8 +300,8 @@ fn parse(
         Format::Edn => edn::read(&whole(input)?, limits, mapping)?,
         Format::Json => json::read(&whole(input)?, limits, mapping)?,
         Format::PolySi => polysi::read(input)?,
-        Format::Text => match delimiter {
-            Some(delimiter) => table::read(input, delimiter, mapping)?,
+        Format::Text => match header {
+            Some(header) => table::read(input, header, mapping)?,
             None => text::read(&whole(input)?, limits)?,
         },
         Format::Jepsen => jepsen::read(&whole(input)?, limits, mapping)?,

@@ -16,38 +16,65 @@ use crate::history::{History, Mapping, ReadError, Unexpected};
 /// Excel's first line, before the delimiter.
 const HINT: &[u8] = b"sep=";
 
-/// The delimiter, if a text begins with a header that has two known names.
-pub(crate) fn delimiter(start: &[u8], mapping: &Mapping) -> Option<u8> {
-    let line = start
+/// The most lines above a header, such as a title.
+const TITLE_LINES_MAX: usize = 5;
+
+/// The header of a table.
+#[derive(Clone, Copy)]
+pub(crate) struct Header {
+    delimiter: u8,
+    lines_above: usize,
+}
+
+/// Finds a header at the start of a text. It has two known names, or three if it is below a title.
+pub(crate) fn header(start: &[u8], mapping: &Mapping) -> Option<Header> {
+    let first = start
         .trim_ascii_start()
         .split(|it| b"\r\n".contains(it))
         .next()?;
-    if let Some(&[delimiter]) = line.strip_prefix(HINT) {
-        return Some(delimiter);
+    if let Some(&[delimiter]) = first.strip_prefix(HINT) {
+        return Some(Header {
+            delimiter,
+            lines_above: 1,
+        });
     }
-    let line = String::from_utf8_lossy(line);
-    let is_delimiter = |delimiter: &u8| {
-        let names = line
-            .split(char::from(*delimiter))
-            .map(|it| it.trim_matches([' ', '"']));
-        // Jepsen's lines have keywords such as `:invoke` between tabs.
-        names
-            .filter(|it| !it.starts_with(':') && mapping.knows(it))
-            .count()
-            >= 2
+    let with_names = |line: &[u8], fewest: usize, lines_above: usize| {
+        let line = String::from_utf8_lossy(line);
+        let is_delimiter = |delimiter: &u8| {
+            let names = line
+                .split(char::from(*delimiter))
+                .map(|it| it.trim_matches([' ', '"', '\r']));
+            // Jepsen's lines have keywords such as `:invoke` between tabs.
+            let known = names.filter(|it| !it.starts_with(':') && mapping.knows(it));
+            known.count() >= fewest
+        };
+        let delimiter = b",;\t|".iter().copied().find(is_delimiter)?;
+        Some(Header {
+            delimiter,
+            lines_above,
+        })
     };
-    b",;\t|".iter().copied().find(is_delimiter)
+    let mut below = start
+        .split(|it| *it == b'\n')
+        .enumerate()
+        .skip(1)
+        .take(TITLE_LINES_MAX);
+    with_names(first, 2, 0).or_else(|| below.find_map(|(above, line)| with_names(line, 3, above)))
 }
 
 pub(crate) fn read(
     input: &mut dyn BufRead,
-    delimiter: u8,
+    Header {
+        delimiter,
+        lines_above,
+    }: Header,
     mapping: &Mapping,
 ) -> Result<History, ReadError> {
-    let skipped = u64::from(input.fill_buf()?.starts_with(HINT));
-    if skipped > 0 {
+    let has_title = lines_above > 0 && !input.fill_buf()?.starts_with(HINT);
+    for _ in 0..lines_above {
         input.skip_until(b'\n')?;
     }
+    let skipped = lines_above as u64;
     // Spaces around a value are part of it, unless the header has them too.
     let header = input
         .fill_buf()?
@@ -99,6 +126,12 @@ pub(crate) fn read(
             .map_err(|it| it.on_line(line(), 1))?;
     }
     mapper.finish(&mut history).map_err(in_header)?;
+    if has_title {
+        history.note(format!(
+            "the header is on line {}; what is above it was skipped",
+            skipped + 1
+        ));
+    }
     Ok(history)
 }
 

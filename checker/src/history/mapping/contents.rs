@@ -129,7 +129,7 @@ pub(super) fn ending(
         })?),
     };
     let error = Some(&record[Role::Error])
-        .filter(|it| !it.is_zero())
+        .filter(|it| !it.is_zero() && !matches!(it, Cell::Text("-" | "none")))
         .map(|it| match Word::parse(&it.name()) {
             Some(word @ (Word::Is(Type::Ok) | Word::Absent | Word::Mismatch)) => word,
             _ => Word::Is(Type::Info),
@@ -166,7 +166,7 @@ pub(super) fn flag(record: &Record, role: Role) -> Result<Option<bool>, Unexpect
 
 /// True if an unknown field may say that an operation did not succeed.
 pub(super) fn may_be_outcome(name: &str, value: &Value) -> bool {
-    const WORDS: &str = "err error errors errno fail failed failure status state code ok success timeout timed aborted committed acked";
+    const WORDS: &str = "err error errors errno fail failed failure status state code ok success timeout timed aborted committed acked rejected refused denied dropped cancelled canceled conflict";
     let word = value.as_str().and_then(Word::parse);
     matches!(word, Some(Word::Is(Type::Fail | Type::Info)))
         || (!value.is_null() && crate::history::clock::has_word(name, WORDS))

@@ -90,9 +90,9 @@ impl Mapper {
         let head = self.head(history, record, process, None)?;
         let (start, end) = (&record[Role::Start], &record[Role::End]);
         let has_end = match (start, end) {
-            (_, Cell::Null | Cell::Text("" | "0001-01-01T00:00:00Z") | Cell::Integer(i64::MAX)) => {
-                false
-            }
+            (_, Cell::Null | Cell::Text("") | Cell::Integer(i64::MAX)) => false,
+            // The zero time of Go.
+            (_, Cell::Text(date)) => !date.starts_with("0001-01-01"),
             (Cell::Integer(start), Cell::Integer(end @ -1..=0)) => start <= end,
             _ => true,
         };

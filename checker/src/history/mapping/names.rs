@@ -45,7 +45,7 @@ pub(super) const ROLES: [(Role, &str, &str); 23] = [
     (Role::Id, "id", "opid operationid callid requestid reqid"),
     (Role::F, "f", "op operation optype opname method function func fn action command cmd"),
     (Role::Key, "key", "k"),
-    (Role::Value, "value", "val v"),
+    (Role::Value, "value", "val v ops txn"),
     (Role::Input, "input", "in arg args argument arg1"),
     (Role::Output, "output", "out result res response reply answer ret retval returnvalue"),
     (Role::Old, "old", "oldvalue expected expectedvalue expect from"),

@@ -74,7 +74,7 @@ pub const MODEL: Model = Model {
         ),
         Finding::violation(
             "garbage-event",
-            "{+watch} delivered a {+change} at revision {revision}, which is no change of its keys",
+            "{+watch} delivered a {+change} at revision {revision}, which is not a change of its keys",
         ),
         Finding::violation(
             "watch-rewind",

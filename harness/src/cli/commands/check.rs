@@ -64,7 +64,7 @@ pub(super) struct Check {
     #[arg(long)]
     failed_cas_differs: bool,
 
-    /// What writes answer: old-value, new-value, offset, length, existed (deletes), or ignored if it does not matter
+    /// What writes answer: old-value, new-value, offset, length, existed (deletes), applied (1 or 0 for true or false), or ignored if it does not matter
     /// [default: an acknowledgement, or any of these that makes the history valid]
     #[arg(long, value_name = "MEANING")]
     answers: Option<Answers>,

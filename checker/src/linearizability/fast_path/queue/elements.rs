@@ -128,7 +128,7 @@ pub(super) fn never_empty(number: u32, cover: &[Element<'_>]) -> Contradiction {
     let operations = operations.collect();
     match cover {
         [only] if only.take.is_none() => {
-            let fate = "was never taken, although the object was later found empty";
+            let fate = "had not been taken when the object was found empty";
             Contradiction::loss(operations, only.put, fate).named("lost-write")
         }
         _ => Contradiction::new(operations, "it was found empty while it had elements"),

@@ -112,7 +112,7 @@ impl<'a, 'u> Fifo<'a, 'u> {
         if !self.unknown_takes.is_empty() {
             operations.into()
         } else if pair[0].take.is_none() {
-            let fate = format!("was never taken, but {second} was, which was added later");
+            let fate = format!("had not been taken when {second} was, which was added later");
             Contradiction::loss(operations, pair[0].put, fate).named("out-of-order")
         } else {
             let reason = format!("{first} was added before {second}, but taken after it");
