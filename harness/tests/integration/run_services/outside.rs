@@ -55,7 +55,7 @@ fn the_copy_reaches_only_what_it_may_and_names_the_rest() {
     sh(&engine, "$1 network create --subnet 203.0.113.0/25 other; $1 network create --subnet 203.0.113.128/25 taken
         $1 run --detach --network other --ip 203.0.113.9 localhost/jobs slow");
     let caller = format!(
-        "services:\n  caller: {{<<: *base, command: 'call {}'}}",
+        "services:\n  caller: {{<<: *base, command: 'call {}', extra_hosts: ['machine:host-gateway']}}",
         SERVERS.join(" ")
     );
     // The worker finds the store by a fixed address, in a subnet that is taken.

@@ -342,7 +342,9 @@ impl Site {
             ]);
             let folders = HOLDER_FOLDERS.iter().filter(|it| Path::new(it).exists());
             words.extend(folders.map(|it| format!("--volume={it}:{it}:ro")));
-            words.extend(service.options.network.iter().cloned());
+            for option in &service.options.network {
+                words.push(with_gateway(option, &network, engine)?);
+            }
             words.extend(
                 [
                     "--cap-drop=ALL",
@@ -384,6 +386,19 @@ impl Drop for Site {
             tracing::warn!("{error}; the next run of this Compose file tries again");
         }
     }
+}
+
+/// Podman before 5.3 does not know the address `host-gateway` of `extra_hosts`.
+fn with_gateway(option: &str, network: &str, engine: &Engine) -> Result<String, ClusterError> {
+    let host = option.strip_suffix(":host-gateway");
+    let Some(host) = host.filter(|_| engine.is_podman) else {
+        return Ok(option.to_owned());
+    };
+    let described = engine.inspect("network", network)?;
+    Ok(format!(
+        "{host}:{}",
+        text(&described["subnets"][0]["gateway"])
+    ))
 }
 
 fn write(path: &Path, text: &str) -> Result<(), ClusterError> {
