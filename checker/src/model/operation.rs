@@ -163,8 +163,7 @@ impl Operation {
 
     /// True if it can answer `false`, and a number has no meaning of its own.
     pub(crate) fn answers_a_boolean(&self) -> bool {
-        (self.is_acknowledged && self.refusal.is_some())
-            || (self.answer.accepts(&false.into()) && !self.answer.accepts(&0.into()))
+        (self.is_acknowledged && self.refusal.is_some()) || self.answer.example == "true"
     }
 
     pub(crate) fn checks_answer(&self, json: &[u8]) -> bool {

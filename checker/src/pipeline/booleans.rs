@@ -39,11 +39,14 @@ pub(super) fn spell_out(model: &Model, history: &mut Cow<History>) {
     }
 }
 
-/// True if an answer says that its operation took effect. 0 is success in C, and false in SQL.
+/// True if an answer says that its operation took effect. 0 is success in C and false in SQL, and another
+/// number may be the value that a refused `cas` has found.
 pub(super) fn is_affirmative(answer: &Value) -> bool {
     const WORDS: &str = "yes true success succeeded done applied swapped stored acquired granted locked released unlocked";
     let is_empty = matches!(&*answer.to_string(), "\"\"" | "[]" | "{}");
-    is_empty || answer.as_u64() > Some(0) || answer.as_str().is_some_and(|it| is_one_of(it, WORDS))
+    is_empty
+        || matches!(answer.as_u64(), Some(1 | 200..=204))
+        || answer.as_str().is_some_and(|it| is_one_of(it, WORDS))
 }
 
 /// The history in which these calls were refused.
