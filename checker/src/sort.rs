@@ -67,8 +67,38 @@ pub(crate) fn counting_sort<T: Copy>(
     (sorted, starts)
 }
 
-/// The positions of times in their order, and of equal ones as they are. A radix sort, in linear time.
+/// The positions of times in their order, and of equal ones as they are. Takes linear time.
 pub(crate) fn positions_by_time(times: &[u64]) -> Vec<u32> {
+    by_blocks(times).unwrap_or_else(|| by_radix(times))
+}
+
+/// Sorts blocks that fit into the processor's cache, and merges each with the end of those before it. None
+/// unless most times are near their places.
+fn by_blocks(times: &[u64]) -> Option<Vec<u32>> {
+    const BLOCK: usize = 1 << 14;
+    let (mut order, mut moves) = (Vec::<u32>::with_capacity(times.len()), 0);
+    let time = |at: u32| times[at as usize];
+    for block in times.chunks(BLOCK) {
+        let first = order.len() as u32;
+        let mut later = by_radix(block);
+        later.iter_mut().for_each(|it| *it += first);
+        let earlier = order.split_off(order.partition_point(|&it| time(it) <= time(later[0])));
+        moves += earlier.len();
+        if moves > first as usize + BLOCK {
+            return None;
+        }
+        let mut rest = later.as_slice();
+        for at in earlier {
+            let before = rest.iter().take_while(|&&it| time(it) < time(at)).count();
+            order.extend_from_slice(rest.split_off(..before)?);
+            order.push(at);
+        }
+        order.extend_from_slice(rest);
+    }
+    Some(order)
+}
+
+fn by_radix(times: &[u64]) -> Vec<u32> {
     const BITS: u32 = 11;
     const DIGITS: usize = 1 << BITS;
     let mut order: Vec<u32> = (0..times.len() as u32).collect();
@@ -170,6 +200,18 @@ fn times_of_any_size_are_sorted_stably() {
         let times: Vec<u64> = (0..5_000).map(time).collect();
         let mut expected: Vec<u32> = (0..5_000).collect();
         expected.sort_by_key(|&it| times[it as usize]);
+        assert_eq!(positions_by_time(&times), expected);
+    }
+}
+
+#[test]
+fn times_near_their_places_are_sorted_stably_by_blocks() {
+    for (spread, is_near) in [(1, true), (50, true), (3_000, true), (1 << 30, false)] {
+        let time = |it: u64| it / 3 + (it.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32) % spread;
+        let times: Vec<u64> = (0..100_000).map(time).collect();
+        let mut expected: Vec<u32> = (0..100_000).collect();
+        expected.sort_by_key(|&it| times[it as usize]);
+        assert_eq!(by_blocks(&times).is_some(), is_near, "{spread}");
         assert_eq!(positions_by_time(&times), expected);
     }
 }

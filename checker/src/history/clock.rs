@@ -243,6 +243,13 @@ impl Clock {
         stamp.is_some()
     }
 
+    /// Takes over the stamps of another clock, whose rows begin at `first_row`.
+    pub(super) fn append(&mut self, other: Clock, first_row: usize) {
+        let stamps = other.stamps.into_iter();
+        self.stamps
+            .extend(stamps.map(|(row, it)| (first_row + row, it)));
+    }
+
     /// Converts the times of a history whose every op has one, from these fields.
     pub(super) fn apply_stamps(
         &mut self,

@@ -4,24 +4,13 @@ use std::borrow::Cow;
 
 use serde_json::Value;
 
-use crate::history::mapping::is_one_of;
-use crate::history::{Call, History, Type, ValueId};
+use crate::history::mapping::{is_one_of, truth};
+use crate::history::{Call, History, Type, ValueId, name};
 use crate::model::operation::Refusal;
 use crate::model::{Answers, Model, Operation};
 use crate::report::{Report, Verdict};
 
-/// The truth that a word or a number stands for.
-fn truth(answer: &Value) -> Option<bool> {
-    let word = answer
-        .as_str()
-        .map_or_else(|| answer.to_string(), str::to_owned);
-    [("1 yes true", true), ("0 no false", false)]
-        .into_iter()
-        .find(|(words, _)| words.split(' ').any(|it| word.eq_ignore_ascii_case(it)))
-        .map(|it| it.1)
-}
-
-/// Replaces such words and numbers in answers, if the user has asked for that.
+/// Replaces words and numbers such as `yes` and 0 in answers, if the user has asked for that.
 pub(super) fn spell_out(model: &Model, history: &mut Cow<History>) {
     if model.answers != Some(Answers::Applied) {
         return;
@@ -31,7 +20,7 @@ pub(super) fn spell_out(model: &Model, history: &mut Cow<History>) {
         let op = history.row(row);
         if op.type_ == Type::Ok
             && operations[history.function_of(row)].is_some_and(Operation::answers_a_boolean)
-            && let Some(truth) = truth(&history.values().value(op.value))
+            && let Some(truth) = truth(&name(history.values().value(op.value)))
         {
             let answer = history.to_mut().values_mut().intern(&truth.into());
             history.to_mut().set_value(row, answer);
@@ -42,11 +31,14 @@ pub(super) fn spell_out(model: &Model, history: &mut Cow<History>) {
 /// True if an answer says that its operation took effect. 0 is success in C and false in SQL, and another
 /// number may be the value that a refused `cas` has found.
 pub(super) fn is_affirmative(answer: &Value) -> bool {
-    const WORDS: &str = "yes true success succeeded done applied swapped stored acquired granted locked released unlocked";
+    const WORDS: &str =
+        "success succeeded done applied swapped stored acquired granted locked released unlocked";
     let is_empty = matches!(&*answer.to_string(), "\"\"" | "[]" | "{}");
     is_empty
         || matches!(answer.as_u64(), Some(1 | 200..=204))
-        || answer.as_str().is_some_and(|it| is_one_of(it, WORDS))
+        || answer
+            .as_str()
+            .is_some_and(|it| truth(it) == Some(true) || is_one_of(it, WORDS))
 }
 
 /// The history in which these calls were refused.

@@ -205,11 +205,15 @@ impl History {
         row
     }
 
-    /// Appends the ops of another history, without its notes and ignored fields. None, and no new op, if
-    /// there would be too many ops or names.
+    /// Appends the ops of another history, without its notes. None, and no new op, if there would be too many
+    /// ops or names, or a new ignored field.
     pub(super) fn append(&mut self, other: &History) -> Option<()> {
         let first = self.len();
         (!other.is_empty() && first + other.len() < u32::MAX as usize / 2).then_some(())?;
+        let fields = other
+            .ignored_fields()
+            .map(|name| self.ignored_fields().position(|it| it == name));
+        let fields: Vec<usize> = fields.collect::<Option<_>>()?;
         let functions = other.functions.iter().map(|name| self.function(name));
         let functions: Vec<u16> = functions.collect::<Option<_>>()?;
         let tag = |tag: &u16| functions[usize::from(tag >> 2)] << 2 | tag & 3;
@@ -223,6 +227,10 @@ impl History {
         self.error.append(&other.error, first, &id);
         self.node.append(&other.node, first, &id);
         self.revision.append(&other.revision, first, u64::clone);
+        for (at, (_, field)) in fields.into_iter().zip(&other.ignored_fields) {
+            self.ignored_fields[at].1.append(field, first, &id);
+        }
+        other.doubts.iter().for_each(|&it| self.doubt(it));
         for &row in [0].iter().chain(&other.index.rows) {
             self.set_index(first + row as usize, other.index(row as usize));
         }

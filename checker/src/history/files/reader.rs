@@ -10,7 +10,8 @@ use serde_json::Value;
 use super::segments::{self, Segment};
 use crate::budget::Limits;
 use crate::history::formats::{
-    bincode, blocks, cobra, edn, etcd, jepsen, json, jsonl_pieces, polysi, table, text, tuples,
+    WHOLE_MAX, bincode, blocks, cobra, edn, etcd, jepsen, json, jsonl_pieces, polysi, table, text,
+    tuples, whole,
 };
 use crate::history::order::in_order;
 use crate::history::{History, Mapping, Op, Process, ReadError, Type, steps};
@@ -233,9 +234,6 @@ fn parse_unpacked(
     }
 }
 
-/// The maximum size of unpacked EDN or text, which is read into memory as a whole.
-const WHOLE_MAX: u64 = 4 << 30;
-
 /// The first bytes of files that are not supported, with an explanation.
 const NOT_SUPPORTED: [(&[u8], &str); 5] = [
     (b"PK\x03\x04", "a zip archive: unpack it first"),
@@ -331,15 +329,6 @@ fn parse(
     let mut history = with_invocations(in_order(history));
     tuples::split(&mut history, &mut options.independent);
     Ok((!is_split).then_some(history))
-}
-
-fn whole(input: &mut dyn BufRead) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    if input.take(WHOLE_MAX + 1).read_to_end(&mut bytes)? as u64 > WHOLE_MAX {
-        let large = "only JSONL and blocks may be larger than 4 GiB";
-        return Err(io::Error::new(io::ErrorKind::FileTooLarge, large));
-    }
-    Ok(bytes)
 }
 
 /// Detects UTF-16. True for little-endian.

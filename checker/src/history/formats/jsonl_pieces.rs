@@ -2,26 +2,22 @@
 //!
 //! Each thread scans a piece into a history of its own, up to the first line that is not ordinary.
 //! The reader appends these histories and reads what is left, so the result and the errors are those
-//! of one thread. No thread outlives a call: a process that joins a user namespace may have only one.
+//! of one thread.
 
 use std::io::{BufRead, Read};
-use std::thread;
 
 use super::fields::Records;
 use super::jsonl::{Reader, scan_line};
-use crate::budget::threads_max;
+use super::pieces::{self, PIECE_BYTES};
 use crate::history::{History, Mapping, ReadError};
 
 /// A shorter history is not worth a thread.
 const OPS_MIN: u64 = 20_000;
-const PIECE_BYTES: usize = 1 << 20;
-/// More threads would only wait for the one that reads.
-const THREADS_MAX: usize = 8;
 
 #[derive(Default)]
 pub(crate) struct Pieces {
     reader: Reader,
-    threads: Option<usize>,
+    batch_bytes: Option<usize>,
     bytes: Vec<u8>,
 }
 
@@ -45,8 +41,7 @@ impl Pieces {
     ) -> Result<bool, ReadError> {
         self.bytes.clear();
         if self.reader.ops() >= OPS_MIN && !self.are_mapped() {
-            let threads = self.threads.get_or_insert_with(threads_max);
-            let length = PIECE_BYTES * THREADS_MAX.min(*threads);
+            let length = *self.batch_bytes.get_or_insert_with(pieces::batch_bytes);
             Read::take(&mut *input, length as u64).read_to_end(&mut self.bytes)?;
         }
         if self.bytes.is_empty() {
@@ -67,32 +62,20 @@ impl Pieces {
 
 fn read(
     reader: &mut Reader,
-    mut bytes: &[u8],
+    bytes: &[u8],
     piece_bytes: usize,
     history: &mut History,
 ) -> Result<(), ReadError> {
-    let mut pieces = std::iter::from_fn(|| {
-        let beyond = bytes.get(piece_bytes..).unwrap_or_default();
-        let end = memchr::memchr(b'\n', beyond).map_or(bytes.len(), |at| piece_bytes + at + 1);
-        bytes.split_off(..end).filter(|piece| !piece.is_empty())
-    });
-    thread::scope(|scope| {
-        // The first piece may continue a line.
-        let mut first = pieces.next().unwrap_or_default();
-        let start = |piece| thread::Builder::new().spawn_scoped(scope, move || scan(piece));
-        let others: Vec<_> = pieces.map(|piece| (piece, start(piece).ok())).collect();
-        reader.advance(&mut first, history)?;
-        for (mut rest, helper) in others {
-            let scanned = helper.map(|it| it.join().expect("the scanner does not panic"));
-            if let Some((part, length)) = scanned
-                && history.append(&part).is_some()
-            {
-                reader.skip(part.len() as u64);
-                rest = &rest[length..];
-            }
-            if !rest.is_empty() {
-                reader.advance(&mut rest, history)?;
-            }
+    // The first piece may continue a line.
+    pieces::read(bytes, piece_bytes, scan, |mut rest, scanned| {
+        if let Some((part, length)) = scanned
+            && history.append(&part).is_some()
+        {
+            reader.skip(part.len() as u64);
+            rest = &rest[length..];
+        }
+        if !rest.is_empty() {
+            reader.advance(&mut rest, history)?;
         }
         Ok(())
     })

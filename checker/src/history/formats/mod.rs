@@ -1,5 +1,5 @@
-//! One module for each file format. [`binary`], [`fields`], [`scan`], [`sessions`] and [`tuples`] are
-//! shared by several formats.
+//! One module for each file format. [`binary`], [`fields`], [`pieces`], [`scan`], [`sessions`] and
+//! [`tuples`] are shared by several formats.
 
 mod binary;
 pub(super) mod bincode;
@@ -14,9 +14,24 @@ pub(super) mod jepsen;
 pub(super) mod json;
 pub mod jsonl;
 pub(super) mod jsonl_pieces;
+mod pieces;
 pub(super) mod polysi;
 mod scan;
 mod sessions;
 pub(super) mod table;
 pub(super) mod text;
 pub(super) mod tuples;
+
+use std::io::{self, BufRead, Read};
+
+/// The maximum size of unpacked text that is read into memory as a whole.
+pub(super) const WHOLE_MAX: u64 = 4 << 30;
+
+pub(super) fn whole(input: &mut dyn BufRead) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    if input.take(WHOLE_MAX + 1).read_to_end(&mut bytes)? as u64 > WHOLE_MAX {
+        let large = "only JSONL and blocks may be larger than 4 GiB";
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, large));
+    }
+    Ok(bytes)
+}

@@ -4,12 +4,13 @@
 //! A cell has no type. It is read as JSON if that loses nothing, and otherwise as text. An empty one is null.
 
 use std::borrow::Cow;
-use std::io::BufRead;
+use std::io::{BufRead, Read};
 
-use csv::{ErrorKind, ReaderBuilder, StringRecord, Trim};
+use csv::{ReaderBuilder, StringRecord};
 use serde_json::Value;
 
 use super::jsonl::long_integer;
+use super::pieces::{self, PIECE_BYTES};
 use crate::history::mapping::{Cell, Mapper};
 use crate::history::{History, Mapping, ReadError, Unexpected};
 
@@ -64,90 +65,258 @@ pub(crate) fn header(start: &[u8], mapping: &Mapping) -> Option<Header> {
 
 pub(crate) fn read(
     input: &mut dyn BufRead,
+    header: Header,
+    mapping: &Mapping,
+) -> Result<History, ReadError> {
+    read_in_pieces(input, header, mapping, (pieces::batch_bytes(), PIECE_BYTES))
+}
+
+fn read_in_pieces(
+    input: &mut dyn BufRead,
     Header {
         delimiter,
         lines_above,
     }: Header,
     mapping: &Mapping,
+    (batch_bytes, piece_bytes): (usize, usize),
 ) -> Result<History, ReadError> {
     let has_title = lines_above > 0 && !input.fill_buf()?.starts_with(HINT);
     for _ in 0..lines_above {
         input.skip_until(b'\n')?;
     }
-    let skipped = lines_above as u64;
-    // Spaces around a value are part of it, unless the header has them too.
     let header = input
         .fill_buf()?
         .split(|it| *it == b'\n')
         .next()
         .unwrap_or_default();
-    let is_padded = header
-        .windows(2)
-        .any(|it| it == [delimiter, b' '] || it == [b' ', delimiter]);
-    let trim = if is_padded { Trim::All } else { Trim::Headers };
-    let mut reader = ReaderBuilder::new()
-        .delimiter(delimiter)
-        .trim(trim)
-        .buffer_capacity(1 << 16)
-        .from_reader(input);
-    let (mut history, mut mapper) = (History::new(), Mapper::new(mapping));
-    let in_header = |error: Unexpected| error.on_line(1 + skipped, 1);
-    for (column, name) in reader
-        .headers()
-        .map_err(|it| error(it, skipped))?
-        .iter()
-        .enumerate()
-    {
-        let name = if name.is_empty() {
-            &format!("column {}", column + 1)
-        } else {
-            name
-        };
-        if mapper.field(name).map_err(in_header)? != column {
-            return Err(in_header(Unexpected::new(
-                "each column once",
-                format!("{name:?} twice"),
-            )));
+    let mut table = Table {
+        delimiter,
+        is_padded: header
+            .windows(2)
+            .any(|it| it == [delimiter, b' '] || it == [b' ', delimiter]),
+        columns: None,
+        lines: lines_above as u64,
+        mapper: Mapper::new(mapping),
+        history: History::new(),
+    };
+    // The first piece shows what the columns mean.
+    let (mut bytes, mut wanted) = (Vec::new(), piece_bytes);
+    loop {
+        Read::take(&mut *input, wanted as u64).read_to_end(&mut bytes)?;
+        let lines = memchr::memrchr(b'\n', &bytes).map_or(0, |at| at + 1);
+        let length = table.read_pieces(&bytes[..lines], piece_bytes)?;
+        bytes.drain(..length);
+        if length == 0 || length < lines {
+            break;
         }
+        wanted = batch_bytes;
     }
-    let mut record = StringRecord::new();
-    while reader
-        .read_record(&mut record)
-        .map_err(|it| error(it, skipped))?
-    {
-        if record.as_slice().is_empty() {
-            continue;
-        }
-        let mut cells = Vec::with_capacity(record.len());
-        cells.extend(record.iter().map(|it| cell(it, delimiter)).enumerate());
-        let line = || skipped + record.position().map_or(0, csv::Position::line);
-        mapper
-            .push(&mut history, &cells)
-            .map_err(|it| it.on_line(line(), 1))?;
-    }
-    mapper.finish(&mut history).map_err(in_header)?;
+    bytes.extend(super::whole(input)?);
+    table.read_rows(&bytes, true)?;
+    let Table {
+        mapper,
+        mut history,
+        ..
+    } = table;
+    let line = lines_above as u64 + 1;
+    mapper
+        .finish(&mut history)
+        .map_err(|it| it.on_line(line, 1))?;
     if has_title {
         history.note(format!(
-            "the header is on line {}; what is above it was skipped",
-            skipped + 1
+            "the header is on line {line}; what is above it was skipped"
         ));
     }
     Ok(history)
 }
 
-#[inline]
-fn cell(text: &str, delimiter: u8) -> Cell<'_> {
-    match text.as_bytes().first() {
-        None => Cell::Null,
-        Some(b'0'..=b'9' | b'-') => {
-            integer(text).map_or_else(|| number(text, delimiter), Cell::Integer)
+/// What has been read of a table, or of a piece of it.
+struct Table {
+    delimiter: u8,
+    /// Spaces around a value are part of it, unless the header has them too.
+    is_padded: bool,
+    /// None before the header.
+    columns: Option<usize>,
+    lines: u64,
+    mapper: Mapper,
+    history: History,
+}
+
+impl Table {
+    fn for_a_piece(&self) -> Option<Table> {
+        Some(Table {
+            lines: 0,
+            mapper: self.mapper.for_a_part()?,
+            history: History::new(),
+            ..*self
+        })
+    }
+
+    /// Reads whole lines, up to a row that a line break in a cell continues in the next piece. Returns their length.
+    ///
+    /// A piece in which another thread has met an error is read again, so the errors are those of one thread.
+    fn read_pieces(&mut self, lines: &[u8], piece_bytes: usize) -> Result<usize, ReadError> {
+        let Some(empty) = self.for_a_piece() else {
+            return self.read_rows(lines, false);
+        };
+        let scan = |piece: &[u8]| {
+            let mut part = empty.for_a_piece()?;
+            (part.read_rows(piece, false).ok()? == piece.len()).then_some(part)
+        };
+        let (mut length, mut is_cut) = (0, false);
+        pieces::read(lines, piece_bytes, scan, |piece, part| {
+            if !is_cut {
+                let is_appended = part.flatten().and_then(|it| self.append(it)).is_some();
+                let read = if is_appended {
+                    piece.len()
+                } else {
+                    self.read_rows(piece, false)?
+                };
+                (length, is_cut) = (length + read, read < piece.len());
+            }
+            Ok::<(), ReadError>(())
+        })?;
+        Ok(length)
+    }
+
+    fn append(&mut self, part: Table) -> Option<()> {
+        self.mapper
+            .append(&mut self.history, part.mapper, part.history)?;
+        self.lines += part.lines;
+        Some(())
+    }
+
+    /// Returns the number of bytes that were read. Unless they are the last, a row that may go on is left.
+    fn read_rows(&mut self, bytes: &[u8], are_last: bool) -> Result<usize, ReadError> {
+        if let Some(text) = without_quotes(bytes).filter(|_| !are_last && self.columns.is_some()) {
+            return self.read_plain(text).map(|()| text.len());
         }
-        Some(b'[' | b'{' | b'"') => json(text),
+        let mut reader = ReaderBuilder::new()
+            .delimiter(self.delimiter)
+            .has_headers(false)
+            .flexible(true)
+            .from_reader(bytes);
+        let lines_in = |bytes: &[u8]| memchr::memchr_iter(b'\n', bytes).count() as u64;
+        let mut row = StringRecord::new();
+        let length = loop {
+            let start = reader.position().byte() as usize;
+            let read = reader.read_record(&mut row);
+            let is_at_end = reader.position().byte() == bytes.len() as u64;
+            let pushed = match read {
+                Ok(false) => break bytes.len(),
+                Ok(true) if is_at_end && !are_last && row.as_slice().ends_with('\n') => {
+                    break start;
+                }
+                Ok(true) if self.columns.is_none() => self.name_columns(&row),
+                Ok(true) => self.push(row.iter(), &mut Vec::with_capacity(row.len())),
+                Err(_) => Err(Unexpected::new(
+                    "CSV in UTF-8 or UTF-16",
+                    "another encoding",
+                )),
+            };
+            pushed.map_err(|error| {
+                let breaks = bytes[start..].iter().take_while(|it| b"\r\n".contains(it));
+                let above = lines_in(&bytes[..start + breaks.count()]);
+                error.on_line(self.lines + above + 1, 1)
+            })?;
+        };
+        self.lines += lines_in(&bytes[..length]);
+        Ok(length)
+    }
+
+    /// Reads whole lines that only need to be split, which is faster.
+    fn read_plain(&mut self, text: &str) -> Result<(), ReadError> {
+        let (mut cells, delimiter) = (Vec::new(), self.delimiter);
+        let mut start = 0;
+        for end in memchr::memchr_iter(b'\n', text.as_bytes()) {
+            let line = &text[start..end];
+            let line = line.strip_suffix('\r').unwrap_or(line);
+            (start, self.lines) = (end + 1, self.lines + 1);
+            let mut rest = Some(line);
+            let texts = std::iter::from_fn(|| {
+                let text = rest?;
+                let length = text.bytes().position(|it| it == delimiter);
+                rest = length.map(|it| &text[it + 1..]);
+                Some(length.map_or(text, |it| &text[..it]))
+            });
+            if !line.is_empty() {
+                self.push(texts, &mut cells)
+                    .map_err(|it| it.on_line(self.lines, 1))?;
+            }
+        }
+        Ok(())
+    }
+
+    #[inline]
+    fn push<'a>(
+        &mut self,
+        texts: impl Iterator<Item = &'a str>,
+        cells: &mut Vec<(usize, Cell<'a>)>,
+    ) -> Result<(), Unexpected> {
+        let (columns, mut count, mut is_empty) = (self.columns.unwrap_or_default(), 0, true);
+        cells.extend((cells.len()..columns).map(|it| (it, Cell::Null)));
+        for text in texts {
+            let text = if self.is_padded { text.trim() } else { text };
+            if let Some((_, cell)) = cells.get_mut(count) {
+                parse_into(cell, text, self.delimiter);
+            }
+            (count, is_empty) = (count + 1, is_empty && text.is_empty());
+        }
+        if count != columns {
+            return Err(Unexpected::new(
+                format!("{columns} cells, as in the header"),
+                count,
+            ));
+        }
+        if is_empty {
+            return Ok(());
+        }
+        self.mapper.push(&mut self.history, cells)
+    }
+
+    #[cold]
+    fn name_columns(&mut self, header: &StringRecord) -> Result<(), Unexpected> {
+        for (column, name) in header.iter().map(str::trim).enumerate() {
+            let name = if name.is_empty() {
+                &format!("column {}", column + 1)
+            } else {
+                name
+            };
+            if self.mapper.field(name)? != column {
+                return Err(Unexpected::new(
+                    "each column once",
+                    format!("{name:?} twice"),
+                ));
+            }
+        }
+        self.columns = Some(header.len());
+        Ok(())
+    }
+}
+
+/// The text, if no cell is quoted and all lines end with a line feed.
+fn without_quotes(bytes: &[u8]) -> Option<&str> {
+    let mut special = memchr::memchr2_iter(b'"', b'\r', bytes);
+    special
+        .all(|at| bytes[at..].starts_with(b"\r\n"))
+        .then(|| str::from_utf8(bytes).ok())?
+}
+
+/// To return the cell and then move it would cost as much as to parse it.
+#[inline]
+fn parse_into<'a>(cell: &mut Cell<'a>, text: &'a str, delimiter: u8) {
+    match text.as_bytes().first() {
+        None => *cell = Cell::Null,
+        Some(b'0'..=b'9' | b'-') => match integer(text) {
+            Some(integer) => *cell = Cell::Integer(integer),
+            None => *cell = number(text, delimiter),
+        },
+        Some(b'[' | b'{' | b'"') => *cell = json(text),
         _ => match text {
-            "null" | "NULL" | "nil" | "<nil>" | "None" => Cell::Null,
-            "true" | "True" | "TRUE" => Cell::Boolean(true),
-            "false" | "False" | "FALSE" => Cell::Boolean(false),
-            _ => Cell::Text(text),
+            "null" | "NULL" | "nil" | "<nil>" | "None" => *cell = Cell::Null,
+            "true" | "True" | "TRUE" => *cell = Cell::Boolean(true),
+            "false" | "False" | "FALSE" => *cell = Cell::Boolean(false),
+            _ => *cell = Cell::Text(text),
         },
     }
 }
@@ -155,11 +324,17 @@ fn cell(text: &str, delimiter: u8) -> Cell<'_> {
 /// An integer in its usual spelling.
 #[inline]
 fn integer(text: &str) -> Option<i64> {
-    let is_usual = !matches!(
-        text.as_bytes(),
-        [b'0', _, ..] | [b'-', b'0', ..] | [b'+', ..]
-    );
-    text.parse().ok().filter(|_| is_usual)
+    /// So many digits cannot overflow.
+    const DIGITS_MAX: usize = 18;
+    match text.as_bytes() {
+        [] | [b'0', _, ..] | [b'-', b'0', ..] | [b'+', ..] => None,
+        digits @ [b'0'..=b'9', ..] if digits.len() <= DIGITS_MAX => {
+            digits.iter().try_fold(0, |sum, it| {
+                it.is_ascii_digit().then(|| sum * 10 + i64::from(it - b'0'))
+            })
+        }
+        _ => text.parse().ok(),
+    }
 }
 
 /// Spreadsheets separate cells with semicolons where numbers have a decimal comma.
@@ -194,14 +369,101 @@ fn json(text: &str) -> Cell<'_> {
     Cell::Other(Cow::Owned(value))
 }
 
-fn error(error: csv::Error, skipped: u64) -> ReadError {
-    let line = skipped + error.position().map_or(1, csv::Position::line);
-    match error.into_kind() {
-        ErrorKind::Io(error) => return error.into(),
-        ErrorKind::UnequalLengths {
-            expected_len, len, ..
-        } => Unexpected::new(format!("{expected_len} cells, as in the header"), len),
-        _ => Unexpected::new("CSV in UTF-8 or UTF-16", "another encoding"),
+#[cfg(test)]
+mod tests {
+    use std::fmt::Write as _;
+
+    use rand::seq::IndexedRandom;
+    use rand::{RngExt, SeedableRng};
+    use rand_chacha::ChaCha8Rng;
+
+    use super::*;
+
+    fn table(random: &mut ChaCha8Rng) -> String {
+        let end = *["\n", "\r\n"].choose(random).unwrap();
+        let [has_names, has_fractions, has_quotes] = [(); 3].map(|()| random.random_bool(0.4));
+        let mut text = format!("client,op,key,value,result,ok,error,start,end,node,remark{end}");
+        for row in 0..60 {
+            let mut rare = |usual: &'static str, other| {
+                if random.random_ratio(1, 400) {
+                    other
+                } else {
+                    usual
+                }
+            };
+            let (prefix, extra) = (
+                if has_names {
+                    rare("c", "")
+                } else {
+                    rare("", "c")
+                },
+                rare("", ","),
+            );
+            let (remark, client) = (rare("x", "failed"), random.random_range(0..=row / 4));
+            let fraction = if has_fractions { ".5" } else { "" };
+            let time = row * 10 + random.random_range(0..3);
+            let mut pick = |all: &[&'static str]| *all.choose(random).unwrap();
+            let (f, key) = (
+                pick(&["read", "write", "delete", "add"]),
+                pick(&["a", "b", "7"]),
+            );
+            let (value, result) = (pick(&["", "1", "x", "[1]"]), pick(&["", "0", "y"]));
+            let ok = pick(&["", "", "true", "false"]);
+            let errors = [
+                "",
+                "",
+                "",
+                "",
+                "lost",
+                "a\"b",
+                "\"two\nlines\"",
+                "\"line\n\"",
+            ];
+            let (error, blank) = (
+                pick(&errors[..if has_quotes { 8 } else { 5 }]),
+                pick(&["", "", end]),
+            );
+            let times = format!("{time}{fraction},{}", time + 5);
+            let cells = format!("{f},{key},{value},{result},{ok},{error},{times},n{key},{remark}");
+            write!(text, "{prefix}{client},{cells}{extra}{end}{blank}").unwrap();
+        }
+        text.truncate(text.trim_end().len() + random.random_range(0..2));
+        text
     }
-    .on_line(line, 1)
+
+    #[test]
+    fn an_error_names_its_line_whatever_the_line_breaks() {
+        for end in ["\n", "\r\n"] {
+            let text = ["op,value,start,end", "write,1,2,3", "", "read,1,4", ""].join(end);
+            let mapping = Mapping::default();
+            let header = header(text.as_bytes(), &mapping).unwrap();
+            let error = read(&mut text.as_bytes(), header, &mapping).unwrap_err();
+            assert!(error.to_string().contains("line 4"), "{error}");
+        }
+    }
+
+    #[test]
+    fn pieces_give_the_history_and_the_errors_of_one_thread() {
+        let (mut outcomes, mapping) = ([0, 0], Mapping::default());
+        for seed in 0..400 {
+            let mut random = ChaCha8Rng::seed_from_u64(seed);
+            let text = table(&mut random);
+            let whole = |sizes| {
+                let header = header(text.as_bytes(), &mapping).unwrap();
+                let read = read_in_pieces(&mut text.as_bytes(), header, &mapping, sizes);
+                let history = read.map_err(|it| it.to_string())?;
+                let keyed = history
+                    .keyed_by_ignored_fields()
+                    .map(|it| it.1.ops().collect());
+                let keyed: Vec<Vec<_>> = keyed.collect();
+                let marks = format!("{:?}", History::new().with_metadata_of(&history));
+                Ok::<_, String>((history.ops().collect::<Vec<_>>(), keyed, marks))
+            };
+            let expected = whole((0, 0));
+            let piece = random.random_range(100..400);
+            assert_eq!(whole((3 * piece, piece)), expected, "seed {seed}");
+            outcomes[usize::from(expected.is_ok())] += 1;
+        }
+        assert!(outcomes.iter().all(|count| *count > 50), "{outcomes:?}");
+    }
 }

@@ -47,7 +47,7 @@ impl<'a> Cell<'a> {
         match self {
             Cell::Boolean(it) => Some(*it),
             Cell::Integer(it @ 0..=1) => Some(*it == 1),
-            Cell::Text(it @ ("yes" | "no")) => Some(*it == "yes"),
+            Cell::Text(word) => super::names::truth(word),
             _ => None,
         }
     }

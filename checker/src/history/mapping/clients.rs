@@ -7,7 +7,7 @@ use hashbrown::HashMap;
 
 use super::cell::Cell;
 use crate::history::{Doubt, History, Process, Type, Unexpected, ValueId};
-use crate::sort::positions_by_time;
+use crate::sort::{Sort, positions_by_time};
 
 // The flags are independent.
 #[allow(clippy::struct_excessive_bools)]
@@ -45,11 +45,36 @@ impl Clients {
                     cell.value(),
                 ));
             }
-            _ => {
-                let next = self.numbers.len() as u32;
-                *self.numbers.entry_ref(&*cell.name()).or_insert(next)
-            }
+            _ => self.number_of_name(&cell.name()),
         }))
+    }
+
+    /// False if one has named its clients, and the other has numbered them.
+    pub(super) fn is_like(&self, other: &Clients) -> bool {
+        !(self.has_numbers || other.has_numbers)
+            || (self.numbers.is_empty() && other.numbers.is_empty())
+    }
+
+    /// Takes over the clients of whole operations that begin at `first_row`.
+    pub(super) fn append(&mut self, other: Clients, history: &mut History, first_row: usize) {
+        self.has_numbers |= other.has_numbers;
+        self.is_any_missing |= other.is_any_missing;
+        if other.numbers.is_empty() {
+            return;
+        }
+        let mut names: Vec<_> = other.numbers.into_iter().collect();
+        names.order_by_number(|it| it.1);
+        let numbers: Vec<u32> = names.iter().map(|it| self.number_of_name(&it.0)).collect();
+        for row in first_row..history.len() {
+            if let Some(&number) = numbers.get(history.process_column()[row] as usize) {
+                history.set_process(row, number);
+            }
+        }
+    }
+
+    fn number_of_name(&mut self, name: &str) -> u32 {
+        let next = self.numbers.len() as u32;
+        *self.numbers.entry_ref(name).or_insert(next)
     }
 
     pub(super) fn open(

@@ -108,6 +108,11 @@ pub(super) fn ending(
     kind: Kind,
     layout: &Layout,
 ) -> Result<Option<Ending>, Unexpected> {
+    let is_null = |role| record[role].is_null();
+    let is_plain = matches!(record[Role::Status], Cell::Text("ok"));
+    if is_plain && is_null(Role::Type) && is_null(Role::Unknown) {
+        return Ok(Some(Ending::Is(Type::Ok)));
+    }
     let status =
         match &record[Role::Status] {
             Cell::Null | Cell::Text("") => None,

@@ -95,6 +95,13 @@ pub(in crate::history) type Cells<'a> = [(usize, Cell<'a>)];
 /// The cells of a record by their roles.
 pub(super) struct Record<'a>([&'a Cell<'a>; ROLES.len()]);
 
+impl Record<'_> {
+    pub(super) fn empty() -> Self {
+        static NULL: Cell = Cell::Null;
+        Record([&NULL; ROLES.len()])
+    }
+}
+
 impl<'a> std::ops::Index<Role> for Record<'a> {
     type Output = Cell<'a>;
 
@@ -103,13 +110,17 @@ impl<'a> std::ops::Index<Role> for Record<'a> {
     }
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Layout {
     pub(super) mapping: Mapping,
     numbers: HashMap<String, usize>,
     pub(super) names: Vec<String>,
     /// By field. A field gets its role with the first record that has it.
     pub(super) roles: Vec<Option<Role>>,
+    /// By role: the first field that has it.
+    firsts: [Option<usize>; ROLES.len()],
+    /// True if some field has no role.
+    pub(super) has_unknown: bool,
     /// True if a record is a whole operation, and false if it is an invocation or a completion.
     pub(super) has_rows: bool,
     /// True if an operation is an object within its record, as for Porcupine. Unused fields are then zero.
@@ -141,8 +152,7 @@ impl Layout {
 
     /// The name of the first field with a role.
     pub(super) fn field(&self, role: Role) -> Option<&str> {
-        let at = self.roles.iter().position(|it| *it == Some(role))?;
-        Some(&self.names[at])
+        Some(&self.names[self.firsts[role as usize]?])
     }
 
     /// The fields of an object, and those of the objects in it that are not data.
@@ -216,8 +226,9 @@ impl Layout {
                 self.roles[*field] == Some(Role::Type)
                     && word_of_type(cell) == Some(Word::Is(Type::Invoke))
             };
-            self.has_rows = self.field(Role::Start).is_some() && !cells.iter().any(is_invocation);
-            if !self.has_rows && self.field(Role::Type).is_none() {
+            self.has_rows =
+                self.roles.contains(&Some(Role::Start)) && !cells.iter().any(is_invocation);
+            if !self.has_rows && !self.roles.contains(&Some(Role::Type)) {
                 return Err(self.lacks(
                     "the start and the end of each operation, or the type of each event",
                     "start=NAME,end=NAME",
@@ -234,16 +245,21 @@ impl Layout {
             };
             role.take_if(|_| is_unused);
         }
+        self.firsts = ROLES.map(|(role, ..)| self.roles.iter().position(|it| *it == Some(role)));
+        self.has_unknown = self.roles.contains(&None);
         Ok(())
     }
 
+    /// Fills an empty record.
     #[inline]
-    pub(super) fn record<'a>(&mut self, cells: &'a Cells<'a>) -> Result<Record<'a>, Unexpected> {
-        static NULL: Cell = Cell::Null;
+    pub(super) fn fill<'a>(
+        &mut self,
+        record: &mut Record<'a>,
+        cells: &'a Cells<'a>,
+    ) -> Result<(), Unexpected> {
         if self.roles.len() < self.names.len() {
             self.bind(cells)?;
         }
-        let mut record = Record([&NULL; ROLES.len()]);
         for (field, cell) in cells.iter().filter(|it| !it.1.is_null()) {
             let Some(role) = self.roles[*field] else {
                 continue;
@@ -253,7 +269,7 @@ impl Layout {
                 return Err(self.ambiguous(role));
             }
         }
-        Ok(record)
+        Ok(())
     }
 
     #[cold]

@@ -9,6 +9,7 @@ mod clients;
 mod contents;
 mod layout;
 mod names;
+mod parts;
 
 use serde_json::{Map, Value};
 
@@ -21,8 +22,8 @@ pub(super) use clients::note_on_names;
 use contents::{Ending, flag};
 pub use layout::Mapping;
 use layout::{Cells, Layout, Record, word_of_type};
-pub(crate) use names::is_one_of;
 use names::{Kind, Role, Word};
+pub(crate) use names::{is_one_of, truth};
 
 /// The operations of one name.
 struct Function {
@@ -82,7 +83,8 @@ impl Mapper {
     }
 
     pub(super) fn push(&mut self, history: &mut History, cells: &Cells) -> Result<(), Unexpected> {
-        let record = &self.layout.record(cells)?;
+        let record = &mut Record::empty();
+        self.layout.fill(record, cells)?;
         if !self.layout.has_rows {
             return self.push_event(history, record, cells);
         }
@@ -334,6 +336,12 @@ impl Mapper {
     /// Records the unknown fields of the next op.
     #[inline]
     fn keep_unknown(&mut self, history: &mut History, record: &Record, cells: &Cells) {
+        if self.layout.has_unknown {
+            self.keep_fields(history, record, cells);
+        }
+    }
+
+    fn keep_fields(&mut self, history: &mut History, record: &Record, cells: &Cells) {
         for (field, cell) in cells.iter().filter(|it| self.layout.roles[it.0].is_none()) {
             let (name, value) = (&self.layout.names[*field], cell.value());
             clock::keep_field(history, name, &value);

@@ -76,6 +76,13 @@ pub(crate) fn is_one_of(word: &str, list: &str) -> bool {
         .any(|it| letters().eq(it.bytes()))
 }
 
+/// The truth that a word stands for.
+pub(crate) fn truth(word: &str) -> Option<bool> {
+    let is_in = |list: [&str; 3]| list.iter().any(|it| word.eq_ignore_ascii_case(it));
+    let holds = is_in(["1", "yes", "true"]);
+    (holds || is_in(["0", "no", "false"])).then_some(holds)
+}
+
 impl Role {
     pub(super) fn name(self) -> &'static str {
         ROLES[self as usize].1
