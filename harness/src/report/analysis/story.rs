@@ -126,15 +126,11 @@ fn symptoms(report: &Report) -> Vec<Event> {
                 format!("{} {failure}", node.unwrap_or("A node"))
             }
             Some(it) if !property.is_observed() => {
-                let name = property
-                    .violations()
-                    .first()
-                    .map(|it| format!(" ({})", it.name));
-                format!(
-                    "The clients saw a violation{}: {}",
-                    name.unwrap_or_default(),
-                    it.summary(&property.reason)
-                )
+                let summary = it.summary(&property.reason);
+                let name = property.violations().into_iter().next();
+                let name = name.filter(|it| !summary.starts_with(&it.name));
+                let name = name.map(|it| format!(" ({})", it.name)).unwrap_or_default();
+                format!("The clients saw a violation{name}: {summary}")
             }
             _ => property.reason.clone(),
         };
