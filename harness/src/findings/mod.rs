@@ -142,6 +142,17 @@ pub(crate) fn id(system: &str, failure: &Failure) -> String {
     format!("F{:.8}", sha256(signature.as_bytes()))
 }
 
+/// The signatures of those violations of a run that are known, and not marked as fixed.
+pub(crate) fn known_in(folder: &RunFolder, results: &Results, known: &Known) -> Vec<String> {
+    let all = folder
+        .read_json("run.json")
+        .map(|it| Occurrence::all("", folder, &it, results));
+    let is_known =
+        |it: &Occurrence| it.state(known.entry(&id(&it.system, &it.failure))) == State::Known;
+    let all = all.into_iter().flatten().filter(is_known);
+    all.map(|it| it.failure.signature()).collect()
+}
+
 /// True if a word has the form of a finding's ID.
 pub(crate) fn is_id(word: &str) -> bool {
     let digits = word.strip_prefix('F').unwrap_or_default();

@@ -12,6 +12,7 @@ use crate::experiments::Place;
 use crate::experiments::hunt::standard::{self, Search};
 use crate::experiments::hunt::{Goal, Hunter, Options};
 use crate::experiments::trials::Budget;
+use crate::findings::known::Known;
 use crate::runner::{Plan, Progress};
 
 /// Search for schedules of faults that break a system, and shrink each failure
@@ -123,6 +124,9 @@ impl Hunt {
                 Goal::All
             },
             known: self.known.clone(),
+            listed: Known::read(&Known::file())
+                .map_err(UsageError::wrap)?
+                .into(),
         };
         let (place, progress) = (context.place(), Progress::brief(context.json));
         let mut hunter = Hunter::new(place.clone(), self.search(&place)?, options);

@@ -33,7 +33,7 @@ pub(super) struct Finding {
     /// What tells it from other failures of the same property.
     #[serde(skip)]
     cause: String,
-    /// True if `--known` matches it.
+    /// True if `--known` matches it, or the list of known findings has it.
     pub(super) known: bool,
     pub(super) runs: Vec<String>,
     pub(super) smallest: Option<Shrunk>,

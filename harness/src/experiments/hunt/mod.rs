@@ -25,6 +25,7 @@ mod subject;
 mod summary;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::bail;
@@ -36,6 +37,7 @@ use super::launcher::{FinishedRun, Place};
 use super::shrink::Shrunk;
 use super::trials::{Build, Labs, Pool, doubt};
 use crate::exit::Exit;
+use crate::findings::known::Known;
 use crate::playbook::Playbook;
 use crate::runner::{Plan, Progress};
 use crate::store::{RunFolder, sweeps};
@@ -84,6 +86,8 @@ pub(crate) struct Options {
     pub(crate) episodes: usize,
     /// Regular expressions for the findings that need not be shrunk, and do not fail the hunt.
     pub(crate) known: Vec<String>,
+    /// The same holds for the findings that the team knows.
+    pub(crate) listed: Arc<Known>,
     pub(crate) goal: Goal,
 }
 
@@ -96,6 +100,7 @@ impl Default for Options {
             labs: Labs::up_to(None),
             episodes: 1,
             known: Vec::new(),
+            listed: Arc::default(),
             goal: Goal::All,
         }
     }
@@ -200,7 +205,10 @@ impl Hunter {
             not_reached: playbooks().map(|playbook| playbook.name.clone()).collect(),
             ..Summary::default()
         };
-        let kinds = grammar.iter().flat_map(Grammar::fault_kinds);
+        let kinds = grammar
+            .iter()
+            .filter(|_| stages.contains(&Stage::Basics) || stages.contains(&Stage::Episodes))
+            .flat_map(Grammar::fault_kinds);
         summary
             .faults
             .extend(kinds.map(|kind| (kind.to_owned(), 0)));
@@ -311,11 +319,15 @@ impl Hunter {
     fn add(&mut self, track: usize, folder: &RunFolder, record: Record) -> usize {
         let results = folder.read_json::<Results>("results.json").ok();
         let run = sweeps::path_in(&self.place.store, folder);
+        let listed = results
+            .as_ref()
+            .map(|it| crate::findings::known_in(folder, it, &self.options.listed));
         for failure in &record.attempt.failures {
+            let is_listed = listed.iter().flatten().any(|it| *it == failure.signature());
             let property = results.as_ref().and_then(|it| failure.evidence(it));
-            let finding = self
-                .summary
-                .finding(failure, property.as_ref(), &self.options.known);
+            let finding =
+                self.summary
+                    .finding(failure, property.as_ref(), &self.options.known, is_listed);
             finding.runs.push(run.clone());
             if let Some((_, shrunk)) = record.shrunk.iter().find(|it| it.0 == *failure) {
                 finding.smallest = Some(shrunk.clone());

@@ -63,9 +63,10 @@ impl Summary {
         failure: &Failure,
         property: Option<&Property>,
         known: &[String],
+        is_listed: bool,
     ) -> &mut Finding {
         self.unmatched.retain(|it| !is_known(failure, property, it));
-        let known = known.iter().any(|it| is_known(failure, property, it));
+        let known = is_listed || known.iter().any(|it| is_known(failure, property, it));
         self.findings.entry(failure, property, known)
     }
 
@@ -308,7 +309,7 @@ mod tests {
             ..Summary::default()
         };
         let (failure, property) = crash();
-        let finding = summary.finding(&failure, Some(&property), &known);
+        let finding = summary.finding(&failure, Some(&property), &known, false);
         finding.runs.push("run".into());
         let text = summary.to_string();
         assert!(
@@ -321,7 +322,7 @@ mod tests {
     #[test]
     fn a_finding_names_its_faults_and_commands_for_its_store_and_cluster() {
         let mut summary = Summary::default();
-        let finding = summary.finding(&crash().0, None, &[]);
+        let finding = summary.finding(&crash().0, None, &[], false);
         finding.runs.push("first".into());
         finding.smallest = Some(Shrunk {
             run: "small".into(),
@@ -363,7 +364,7 @@ mod tests {
             let results =
                 crate::verdict::Results::unfinished(false).with_properties(vec![property]);
             let (failure, known) = (Failure::of(&results).unwrap(), ["no space".to_owned()]);
-            summary.finding(&failure, results.properties.first(), &known);
+            summary.finding(&failure, results.properties.first(), &known, false);
             (
                 summary.findings.all.len(),
                 summary.findings.open().len(),
