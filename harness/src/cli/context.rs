@@ -92,7 +92,10 @@ impl Context {
     pub(super) fn open_finding(&self, id: &str) -> anyhow::Result<Finding> {
         let known = Known::read(&Known::file()).map_err(UsageError::wrap)?;
         let (all, _) = findings::of_store(&self.store, &known)?;
-        all.into_iter().find(|it| it.id == id).ok_or_else(|| {
+        let named = all
+            .into_iter()
+            .filter(|it| it.id == id || it.former_ids.contains(id));
+        named.min_by_key(|it| it.id != id).ok_or_else(|| {
             let store = self.store.display();
             UsageError(format!(
                 "no run in {store} has the finding {id}; run `ordeal findings` for a list"

@@ -15,7 +15,7 @@ const FORMAT: u32 = 1;
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Known {
     format: u32,
-    findings: Vec<Entry>,
+    pub(super) findings: Vec<Entry>,
     #[serde(skip)]
     comments: String,
 }
@@ -23,13 +23,13 @@ pub(crate) struct Known {
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Entry {
-    id: String,
+    pub(super) id: String,
     /// Only for people.
     #[serde(default)]
     pub(super) title: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) link: Option<Link>,
-    /// It only covers runs in which all these kinds of faults came before the violation.
+    /// It only covers runs in which all these kinds of faults came before the violation. They are part of the ID.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) faults: BTreeSet<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

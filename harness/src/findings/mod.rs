@@ -1,5 +1,8 @@
 //! The findings of a store: its violations, grouped by their [signatures](Failure::signature).
 //!
+//! Many bugs can have the same anomaly, or die of the same signal. Such violations are also told apart by the kinds of
+//! faults that they *need*: as far as the store shows, the fewest that came before one of them on the same build.
+//!
 //! The list is derived from the runs. Only the team's decisions are stored, in [a file of their own](known).
 
 pub(crate) mod known;
@@ -65,13 +68,21 @@ pub(crate) struct Finding {
     pub(crate) state: State,
     pub(crate) link: Option<String>,
     /// The kinds of faults that came before it in all its runs.
-    pub(crate) faults: BTreeSet<String>,
+    pub(crate) faults: Kinds,
     pub(crate) first: Occurrence,
     pub(crate) last: Occurrence,
     /// The one with the fewest faults, among those that decide the state.
     pub(crate) example: Occurrence,
     pub(crate) runs: Vec<String>,
+    /// The kinds of faults that are part of its ID.
+    #[serde(skip)]
+    needs: Kinds,
+    /// The IDs that it may have had before smaller runs showed what it needs.
+    #[serde(skip)]
+    pub(crate) former_ids: BTreeSet<String>,
 }
+
+type Kinds = BTreeSet<String>;
 
 /// The server's version, and a digest of the uploaded files if there are any.
 pub(crate) fn build(folder: &RunFolder, record: &RunRecord) -> String {
@@ -124,8 +135,29 @@ impl Occurrence {
         occurrences.collect()
     }
 
+    /// The kinds of faults that may tell it from others with its signature.
+    fn kinds(&self) -> Kinds {
+        let faults = self.faults.iter().filter(|_| !self.failure.is_specific());
+        faults.cloned().collect()
+    }
+
+    /// The ID of its finding, if that needs these faults. It is the same in every store.
+    fn id(&self, needs: &Kinds) -> String {
+        let parts = [&self.system, &self.failure.signature()];
+        let lines: Vec<&str> = parts.into_iter().chain(needs).map(String::as_str).collect();
+        format!("F{:.8}", sha256(lines.join("\n").as_bytes()))
+    }
+
+    /// The entry that covers it: the one that is still open, and then the one with the most faults.
+    fn entry<'a>(&self, known: &'a Known) -> Option<&'a known::Entry> {
+        let covers = |it: &&known::Entry| {
+            it.faults.iter().all(|kind| self.faults.contains(kind)) && it.id == self.id(&it.faults)
+        };
+        let entries = known.findings.iter().filter(covers);
+        entries.max_by_key(|it| (it.fixed.is_none(), it.faults.len()))
+    }
+
     fn state(&self, entry: Option<&known::Entry>) -> State {
-        let entry = entry.filter(|it| it.faults.iter().all(|kind| self.faults.contains(kind)));
         let started = humantime::parse_rfc3339(&self.started);
         match entry.map(|it| &it.fixed) {
             None => State::New,
@@ -136,19 +168,12 @@ impl Occurrence {
     }
 }
 
-/// The ID of a failure of a system. It is the same in every store.
-pub(crate) fn id(system: &str, failure: &Failure) -> String {
-    let signature = format!("{system}\n{}", failure.signature());
-    format!("F{:.8}", sha256(signature.as_bytes()))
-}
-
 /// The signatures of those violations of a run that are known, and not marked as fixed.
 pub(crate) fn known_in(folder: &RunFolder, results: &Results, known: &Known) -> Vec<String> {
     let all = folder
         .read_json("run.json")
         .map(|it| Occurrence::all("", folder, &it, results));
-    let is_known =
-        |it: &Occurrence| it.state(known.entry(&id(&it.system, &it.failure))) == State::Known;
+    let is_known = |it: &Occurrence| it.state(it.entry(known)) == State::Known;
     let all = all.into_iter().flatten().filter(is_known);
     all.map(|it| it.failure.signature()).collect()
 }
@@ -164,14 +189,25 @@ pub(crate) fn group<'a>(
     all: impl IntoIterator<Item = &'a Occurrence>,
     known: &Known,
 ) -> Vec<Finding> {
-    let mut groups: BTreeMap<String, Vec<&Occurrence>> = BTreeMap::new();
-    for occurrence in all {
-        groups
-            .entry(id(&occurrence.system, &occurrence.failure))
-            .or_default()
-            .push(occurrence);
+    let mut alike: BTreeMap<(String, &str), BTreeMap<Kinds, Vec<&Occurrence>>> = BTreeMap::new();
+    for it in all {
+        let of_build = alike.entry((it.id(&Kinds::new()), &it.build)).or_default();
+        of_build.entry(it.kinds()).or_default().push(it);
     }
-    let findings = groups.into_iter().filter_map(|(id, mut own)| {
+    let mut groups: BTreeMap<String, (&Kinds, Vec<&Occurrence>)> = BTreeMap::new();
+    for of_build in alike.values() {
+        for (kinds, own) in of_build {
+            let fewer = of_build.keys().filter(|it| it.is_subset(kinds));
+            let needs = own[0].entry(known).map(|it| &it.faults);
+            let needs = needs.or(fewer.min_by_key(|it| it.len())).unwrap_or(kinds);
+            groups
+                .entry(own[0].id(needs))
+                .or_insert((needs, Vec::new()))
+                .1
+                .extend(own);
+        }
+    }
+    let findings = groups.into_iter().filter_map(|(id, (needs, mut own))| {
         own.sort_by_key(|it| &it.started);
         let entry = known.entry(&id);
         let example = *own
@@ -179,7 +215,7 @@ pub(crate) fn group<'a>(
             .min_by_key(|it| (it.state(entry), it.faults.len(), it.ops))?;
         let is_common = |kind: &&String| own.iter().all(|it| it.faults.contains(kind));
         Some(Finding {
-            title: example.failure.to_string(),
+            title: title(&example.failure, needs),
             system: example.system.clone(),
             state: example.state(entry),
             link: entry.and_then(|it| it.link.clone()).map(String::from),
@@ -188,6 +224,8 @@ pub(crate) fn group<'a>(
             last: (*own.last()?).clone(),
             example: example.clone(),
             runs: own.iter().map(|it| it.run.clone()).collect(),
+            former_ids: own.iter().map(|it| it.id(&it.kinds())).collect(),
+            needs: needs.clone(),
             id,
         })
     });
@@ -196,6 +234,14 @@ pub(crate) fn group<'a>(
         (one.state, &other.last.started).cmp(&(other.state, &one.last.started))
     });
     findings
+}
+
+fn title(failure: &Failure, needs: &Kinds) -> String {
+    match Vec::from_iter(needs.iter().map(String::as_str)).join(", ") {
+        _ if failure.is_specific() => failure.to_string(),
+        none if none.is_empty() => format!("{failure}, without faults"),
+        kinds => format!("{failure}, after {kinds}"),
+    }
 }
 
 /// The findings of a store, and the errors of the runs that cannot be read.
@@ -219,19 +265,13 @@ pub(crate) fn of_store(store: &Path, known: &Known) -> Result<(Vec<Finding>, Vec
 }
 
 impl Finding {
-    /// Adds it to the list, or updates its entry. Many bugs can have the same anomaly, so a finding without an
-    /// error of the server is only known after the same kinds of faults.
+    /// Its entry in the list, which is added if there is none.
     pub(crate) fn note_in<'a>(&self, known: &'a mut Known) -> &'a mut known::Entry {
-        let is_listed = known.entry(&self.id).is_some();
         let entry = known.entry_or_new(&self.id);
-        if is_listed {
-            entry.faults.retain(|it| self.faults.contains(it));
-            return entry;
+        if entry.title.is_empty() {
+            entry.title = format!("{}: {}", self.system, self.title);
         }
-        entry.title = format!("{}: {}", self.system, self.title);
-        if !self.example.failure.is_specific() {
-            entry.faults.clone_from(&self.faults);
-        }
+        entry.faults.clone_from(&self.needs);
         entry
     }
 }

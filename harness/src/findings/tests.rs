@@ -87,6 +87,33 @@ fn a_known_anomaly_or_signal_is_new_after_other_faults() {
 }
 
 #[test]
+fn an_anomaly_is_one_finding_for_each_smallest_set_of_faults_on_a_build() {
+    let on = |build: &str, day, faults: &[&str]| Occurrence {
+        build: build.into(),
+        ..seen(day, None, faults)
+    };
+    let all = [
+        on("1", 1, &["pause", "power-cut"]),
+        on("1", 2, &["damage", "stop"]),
+        on("1", 3, &["power-cut", "power-cut"]),
+        on("2", 4, &["power-cut"]),
+        on("3", 5, &["power-cut", "disk"]),
+    ];
+    let findings = group(&all, &Known::default());
+    let shown = findings.iter().map(|it| (&*it.title, it.runs.len()));
+    assert_eq!(
+        Vec::from_iter(shown),
+        [
+            ("lost in set, after disk, power-cut", 1),
+            ("lost in set, after power-cut", 3),
+            ("lost in set, after damage, stop", 1),
+        ]
+    );
+    let before_shrinking = group(&all[..1], &Known::default()).remove(0);
+    assert!(findings[1].former_ids.contains(&before_shrinking.id));
+}
+
+#[test]
 fn the_list_keeps_its_comments_and_shows_a_mistake_at_its_line() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("known.yaml");

@@ -64,11 +64,12 @@ impl Findings {
             None => list(context, &read()?, self.check),
             Some(Action::Known { id, link }) => {
                 let mut known = read()?;
-                let entry = context.open_finding(&id)?.note_in(&mut known);
+                let finding = context.open_finding(&id)?;
+                let (id, entry) = (&finding.id, finding.note_in(&mut known));
                 (entry.link, entry.fixed) = (link.or(entry.link.take()), None);
                 known.write(&file)?;
                 context.print(
-                    &context.open_finding(&id)?,
+                    &context.open_finding(id)?,
                     format!("added {id} to {}; commit that file", file.display()),
                 )?;
                 Ok(Exit::Valid)
@@ -95,7 +96,7 @@ impl Findings {
                     finding.note_in(&mut known).fixed = Some(Fix { build, at });
                     known.write(&file)?;
                 }
-                let (exit, text) = conclusion(&id, &result);
+                let (exit, text) = conclusion(&finding.id, &result);
                 context.print(&result, text)?;
                 Ok(exit)
             }

@@ -140,7 +140,7 @@ impl Hunt {
             hunter.search(budget, progress)?
         };
         // A store may be read-only.
-        if let Err(error) = hunter.write_page() {
+        if let Err(error) = hunter.publish() {
             crate::stderr::note(format_args!("warning: {error:#}"));
         }
         let summary = &hunter.summary;

@@ -28,6 +28,9 @@ pub(super) struct Findings {
 #[derive(Debug, Serialize)]
 pub(super) struct Finding {
     pub(super) failure: Failure,
+    /// That of its smallest run in `ordeal findings`, once the hunt has ended.
+    #[serde(skip)]
+    pub(super) id: Option<String>,
     /// The reason that its first run gives.
     pub(super) reason: String,
     /// What tells it from other failures of the same property.
@@ -60,6 +63,7 @@ impl Findings {
         let at = self.all.iter().position(is_same).unwrap_or_else(|| {
             self.all.push(Finding {
                 failure: failure.clone(),
+                id: None,
                 reason: property.map(|it| it.reason.clone()).unwrap_or_default(),
                 cause,
                 known,
@@ -94,6 +98,25 @@ impl Findings {
             let cause = causes.iter().copied().find(explains);
             causes.extend(cause.is_none().then_some(at));
             self.all[at].symptom_of = cause;
+        }
+    }
+
+    pub(super) fn take_ids(&mut self, of_store: &[crate::findings::Finding]) {
+        for Finding {
+            id,
+            failure,
+            runs,
+            smallest,
+            ..
+        } in &mut self.all
+        {
+            let run = smallest.as_ref().map_or(&runs[0], |it| &it.run);
+            let mut alike = of_store
+                .iter()
+                .filter(|it| it.example.failure.signature() == failure.signature());
+            *id = alike
+                .find(|it| it.runs.contains(run))
+                .map(|it| it.id.clone());
         }
     }
 

@@ -196,7 +196,6 @@ impl Hunter {
         let mut summary = Summary {
             dropped,
             place: place.clone(),
-            system: plans[0].system.definition.name.clone(),
             shrinks: options.goal == Goal::All,
             unmatched: options.known.clone(),
             faults: entries
@@ -301,11 +300,13 @@ impl Hunter {
         self.summary.stages = rows;
     }
 
-    /// Its name is the same for all parts of a hunt.
-    pub(crate) fn write_page(&mut self) -> anyhow::Result<()> {
+    /// Gives the findings their IDs, and writes the page. Its name is the same for all parts of a hunt.
+    pub(crate) fn publish(&mut self) -> anyhow::Result<()> {
         if self.summary.runs == 0 {
             return Ok(());
         }
+        let (of_store, _) = crate::findings::of_store(&self.place.store, &self.options.listed)?;
+        self.summary.findings.take_ids(&of_store);
         let name = format!("hunt-{:.8}.html", sha256(self.tracks[0].id.as_bytes()));
         let system = &self.tracks[0].plan.system.definition.name;
         self.summary.write_page(system, self.place.store.join(name))

@@ -43,8 +43,6 @@ pub(crate) struct Summary {
     #[serde(skip)]
     pub(super) place: Place,
     #[serde(skip)]
-    pub(super) system: String,
-    #[serde(skip)]
     pub(super) shrinks: bool,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) stages: Vec<Row>,
@@ -254,11 +252,9 @@ impl fmt::Display for Summary {
             for Finding { failure, runs, .. } in findings.symptoms_of(at) {
                 writeln!(f, "  with it:    {failure} ({})", many(runs.len(), "run"))?;
             }
-            let (mut run, id) = (
-                &finding.runs[0],
-                crate::findings::id(&self.system, &finding.failure),
-            );
-            let shrink = self.place.command_to_repeat("shrink", &id);
+            let mut run = &finding.runs[0];
+            let id = finding.id.as_ref().unwrap_or(run);
+            let shrink = self.place.command_to_repeat("shrink", id);
             if let Some(smallest) = &finding.smallest {
                 self.write_smallest(f, smallest, run, &shrink)?;
                 run = &smallest.run;
@@ -273,7 +269,7 @@ impl fmt::Display for Summary {
             write!(
                 f,
                 "  report it:  {} --upstream",
-                self.place.command_to_read("report", &id)
+                self.place.command_to_read("report", id)
             )?;
         }
         Ok(())
@@ -338,9 +334,8 @@ mod tests {
             selector: "vagrant".into(),
             store: "my runs".into(),
         };
-        let text = summary
-            .to_string()
-            .replace(&crate::findings::id("", &crash().0), "ID");
+        summary.findings.all[0].id = Some("ID".into());
+        let text = summary.to_string();
         for part in [
             "kill: n1 killed\n              and 2 more",
             "unfinished: `ordeal shrink ID --store 'my runs' --on vagrant`",
