@@ -66,7 +66,7 @@ faults_at_once: 3
 expect: {faults: {kill: 1, membership: 1}}
 ";
 
-/// Installing the first fault takes all the time.
+/// Installing the first fault takes all the time, and as long as the overtime too.
 const SLOW: &str = "\
 name: slow
 system: {use: raft-node}
@@ -77,7 +77,7 @@ faults:
   - command:
       name: slow
       on: n1
-      install: [sh, -c, 'sleep 6; touch /tmp/slow']
+      install: [sh, -c, 'sleep 17; touch /tmp/slow']
       verify: [test, -e, /tmp/slow]
       heal: [rm, /tmp/slow]
     at: 0s

@@ -13,7 +13,8 @@ use tracing::warn;
 use super::reply::Reply;
 use super::{Agent, Boots, PATH};
 
-const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
+/// The heartbeats within one timeout. Each is a command, which can take a second of a slow host's processor.
+const HEARTBEATS: u32 = 5;
 
 /// How long a watchdog waits for a heartbeat before it heals. Remote hosts may be slower to reach.
 fn heartbeat_timeout(kind: Kind) -> Duration {
@@ -43,7 +44,6 @@ impl Watchdogs {
         boots: &Arc<Boots>,
     ) -> Result<(Self, Vec<Vec<Reply>>), ControlError> {
         let factor = u32::from(control.polling_factor());
-        let period = HEARTBEAT_INTERVAL * factor;
         let timeout = heartbeat_timeout(control.kind()) * factor;
         let seconds = timeout.as_secs().to_string();
         let replies = try_join_all(control.sessions().map(async |session| {
@@ -58,7 +58,7 @@ impl Watchdogs {
                     Arc::clone(session),
                     Arc::clone(boots),
                     tag.clone(),
-                    (period, timeout / 2),
+                    (timeout / HEARTBEATS, timeout / 2),
                 )
             })
             .collect();

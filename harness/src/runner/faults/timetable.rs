@@ -1,6 +1,6 @@
 //! Begins the turns of the faults with `every` or `at`, when they are due.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use ordeal_nemesis::Fault;
 use ordeal_system::generator::PlannedFault;
@@ -51,14 +51,15 @@ impl<'a> Timetable<'a> {
     /// Begins the planned turns, until the time is over or the run ends early.
     ///
     /// On slow hosts, time can run out before the goals are met. The phase then goes into
-    /// [overtime](Time::overtime), in which repeated faults keep their schedules.
+    /// [overtime](Time::overtime), in which repeated faults keep their schedules. Until each entry has had its first
+    /// turn, the time that the hosts take to install and heal faults does not count towards it.
     pub(crate) async fn run(mut self) {
         let RunContext { plan, ending, .. } = self.context;
         let during = plan.loaded.playbook.time.during;
         let (lasts, mut spare) = (during.0, plan.spare_faults().into_iter().peekable());
         let mut manual_steps = ManualSteps::new(self.context, self.conditions, self.recorder);
         let mut planned = plan.faults.clone().into_iter().peekable();
-        let mut deadline = lasts;
+        let (mut deadline, mut acting) = (lasts, Duration::ZERO);
         while !ending.is_requested() {
             let now = self.board.borrow_and_update().clock();
             let next_start = planned.peek().map(|fault| fault.at);
@@ -66,17 +67,26 @@ impl<'a> Timetable<'a> {
             let next_poll = is_polling.then(|| now + POLL_INTERVAL);
             let next = [next_start, next_poll].into_iter().flatten();
             let next = next.fold(deadline, Duration::min);
+            let (before, is_acting) = (now, self.turns.is_acting());
             tokio::select! {
                 () = ending.sleep(next.saturating_sub(now)) => {}
                 // The end of a turn can make room for the next.
                 _ = self.board.changed(), if is_polling => {}
             }
             let now = self.board.borrow().clock();
+            if is_acting && is_polling {
+                acting += now.saturating_sub(before);
+            }
             if let Some(due) = planned.next_if(|fault| fault.at <= now) {
                 self.enqueue(due).await;
             }
             if now >= lasts {
-                deadline = lasts + Time::overtime(during);
+                let allowance = if self.owes_a_first_turn(planned.clone()) {
+                    acting
+                } else {
+                    Duration::ZERO
+                };
+                deadline = lasts + Time::overtime(during) + allowance;
                 self.skip_repetitions();
                 if let Some(due) = spare.next_if(|it| it.at <= now)
                     && self.is_wanted(due.entry)
@@ -102,7 +112,9 @@ impl<'a> Timetable<'a> {
                 };
                 self.turns.take_by_hand(turn, step).await;
             } else {
+                let began = Instant::now();
                 self.turns.take(turn).await;
+                acting += began.elapsed();
             }
         }
         if !ending.is_requested() {
@@ -133,6 +145,25 @@ impl<'a> Timetable<'a> {
         let board = self.board.borrow();
         let installed = board.timed().filter(|it| it.stage == Stage::Installed);
         installed.map(|it| it.struck).collect()
+    }
+
+    /// True if the first turn of an entry lasts, or only waits for earlier faults.
+    fn owes_a_first_turn(&self, planned: impl Iterator<Item = PlannedFault>) -> bool {
+        let board = self.board.borrow();
+        let ready = self
+            .waiting
+            .iter()
+            .filter(|it| it.1.is_none())
+            .map(|it| it.0.entry);
+        let lasting = board
+            .timed()
+            .filter(|it| it.stage == Stage::Installed)
+            .map(|it| it.index);
+        let over = || board.turns.iter().filter(|it| it.stage == Stage::Over);
+        ready
+            .chain(lasting)
+            .chain(planned.map(|it| it.entry))
+            .any(|entry| over().all(|it| it.index != entry))
     }
 
     /// The next fault to start, if its condition holds and not too many others are active.

@@ -120,6 +120,11 @@ impl Turns {
             .send_modify(|it| it.zero = Some(Instant::now()));
     }
 
+    /// True while the hosts install or heal one of its faults.
+    pub(super) fn is_acting(&self) -> bool {
+        self.shared.order.try_lock().is_err()
+    }
+
     fn add(&self, turn: Turn) -> usize {
         let at = self.shared.board.borrow().turns.len();
         self.shared.board.send_modify(|it| it.turns.push(turn));
