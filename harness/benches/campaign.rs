@@ -21,9 +21,11 @@ const ROUNDS: usize = 9;
 
 const READ: &str = "cat shard/*/*.json";
 const MERGE: &str = "ordeal runs merge shard --store merged";
+const SERVE: &str = "mkfifo address; ordeal serve --listen 127.0.0.1:0 2>address &
+    read -r url _ <address; rm address; curl -fsS $url >page; kill $!; grep 'of 10000 runs' page";
 
 /// Each step, its command, and its baseline command.
-const STEPS: [[&str; 3]; 6] = [
+const STEPS: [[&str; 3]; 7] = [
     ["plan", "ordeal playbook lint big.yaml", "ordeal --version"],
     [
         "resume",
@@ -32,6 +34,7 @@ const STEPS: [[&str; 3]; 6] = [
     ],
     ["list", "ordeal runs", READ],
     ["summarize", "ordeal runs --campaign big", READ],
+    ["start `serve` and load its first page", SERVE, READ],
     ["merge", MERGE, "cp -r shard copied"],
     [
         "merge again",
@@ -123,8 +126,9 @@ fn write_campaign(folder: &Path) -> Result<()> {
 fn results() -> Value {
     let goal = json!({"name": "operations that succeeded", "wanted": 1, "got": 40, "met": true});
     let coverage = vec![goal; 48];
+    let headline = json!({"throughput": 4.0, "p99_ms": 1.0, "outage_ms": 0.0});
     json!({
         "verdict": "valid", "exit_code": 0, "properties": [], "coverage": coverage, "faults": [],
-        "harness": {"ok": true, "errors": []}, "figures": {"ops": 40},
+        "harness": {"ok": true, "errors": []}, "figures": {"ops": 40, "headline": headline},
     })
 }

@@ -4,7 +4,8 @@
 //! machine, and requires the same keys until the machine is recreated.
 //!
 //! If every machine has an address in 192.168.56.0/21, those are used. Otherwise the addresses are those of
-//! the logins or, with forwarded ports, the first IPv4 address that each machine has for itself.
+//! the logins or, with forwarded ports, the first IPv4 address that each machine has for itself. A machine that does not
+//! answer keeps the addresses that it had, so that its failure does not change those of the others.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -31,14 +32,29 @@ pub(super) fn open() -> Result<Cluster, ClusterError> {
         return Err(failed(NONE_RUNNING));
     }
     let known_hosts = known_hosts(&folder, &machines)?;
-    let provisioned = Some(PROVISIONED_USER);
-    let is_provisioned = run(&machines[0].1, provisioned, &known_hosts, "true").is_some();
-    let ask = |(_, ssh): &(String, Ssh)| {
-        let output = run(ssh, ssh.user.as_deref(), &known_hosts, "hostname -I");
-        let output = output.unwrap_or_default();
-        output.split_whitespace().flat_map(str::parse).collect()
-    };
-    let all: Vec<Vec<IpAddr>> = machines.iter().map(ask).collect();
+    let ask =
+        |at: usize, user: Option<&str>| run(&machines[at].1, user, &known_hosts, "hostname -I");
+    let [answers, provisioned] = std::thread::scope(|scope| {
+        let start =
+            |user: Option<&'static str>| {
+                let machines = machines.iter().enumerate();
+                Vec::from_iter(machines.map(|(at, (_, ssh))| {
+                    scope.spawn(move || ask(at, user.or(ssh.user.as_deref())))
+                }))
+            };
+        let [own, provisioned] = [None, Some(PROVISIONED_USER)].map(start);
+        [own, provisioned]
+            .map(|all| Vec::from_iter(all.into_iter().map(|it| it.join().ok().flatten())))
+    });
+    let is_provisioned = answers
+        .iter()
+        .position(Option::is_some)
+        .is_some_and(|first| provisioned[first].is_some());
+    let all: Vec<Vec<IpAddr>> = machines
+        .iter()
+        .zip(answers)
+        .map(|((name, _), answer)| remembered(&known_hosts, name, answer))
+        .collect();
     let addresses = addresses(&machines, &all)?;
     let mut hosts = Vec::new();
     for (((name, mut ssh), address), id) in machines.into_iter().zip(addresses).zip(1..) {
@@ -175,6 +191,20 @@ fn parse(listing: &str) -> Vec<(String, Ssh)> {
     machines
 }
 
+/// The addresses in a machine's answer, or else in its last one.
+fn remembered(known_hosts: &Path, name: &str, answer: Option<String>) -> Vec<IpAddr> {
+    let mut file = known_hosts.as_os_str().to_owned();
+    file.push(format!(".addresses.{name}"));
+    let last = fs::read_to_string(&file).ok();
+    if let Some(new) = answer.as_ref().filter(|it| last.as_ref() != Some(it))
+        && let Err(error) = fs::write(&file, new)
+    {
+        warn!(%error, "cannot remember the addresses of {name}");
+    }
+    let text = answer.or(last).unwrap_or_default();
+    text.split_whitespace().flat_map(str::parse).collect()
+}
+
 /// The addresses that the machines use to reach each other, out of `all` that each one has.
 ///
 /// The private network of our Vagrantfile comes first, so that all providers behave alike. With port
@@ -182,12 +212,14 @@ fn parse(listing: &str) -> Vec<(String, Ssh)> {
 fn addresses(machines: &[(String, Ssh)], all: &[Vec<IpAddr>]) -> Result<Vec<IpAddr>, ClusterError> {
     let is_unique = |address: &IpAddr| all.iter().filter(|own| own.contains(address)).count() == 1;
     let choose = |is_wanted: fn(&IpAddr) -> bool| -> Option<Vec<IpAddr>> {
-        let of = |own: &Vec<IpAddr>| {
-            own.iter()
+        let of = |((_, ssh), own): (&(String, Ssh), &Vec<IpAddr>)| match &own[..] {
+            [] => inventory::resolve(&ssh.host).ok(),
+            own => own
+                .iter()
                 .copied()
-                .find(|it| is_wanted(it) && is_unique(it))
+                .find(|it| is_wanted(it) && is_unique(it)),
         };
-        all.iter().map(of).collect()
+        machines.iter().zip(all).map(of).collect()
     };
     if let Some(private) = choose(is_private) {
         return Ok(private);
@@ -330,6 +362,23 @@ mod tests {
             chosen([one, two], [[one, "10.1.0.1"], [two, "10.2.0.1"]]),
             two
         );
+    }
+
+    #[test]
+    fn a_machine_that_does_not_answer_changes_no_address() {
+        let folder = tempfile::tempdir().unwrap();
+        let machines = ["192.168.121.7", "192.168.121.9"].map(|it| (String::new(), Ssh::to(it)));
+        let chosen = |second: Option<&str>| {
+            let answers = [("n1", Some("192.168.121.7 192.168.56.101")), ("n2", second)];
+            let all = answers.map(|(name, it)| {
+                remembered(&folder.path().join("keys"), name, it.map(String::from))
+            });
+            format!("{:?}", addresses(&machines, &all).unwrap())
+        };
+        assert_eq!(chosen(None), "[192.168.56.101, 192.168.121.9]");
+        let whole = chosen(Some("192.168.121.9 192.168.56.102"));
+        assert_eq!(whole, "[192.168.56.101, 192.168.56.102]");
+        assert_eq!(chosen(None), whole);
     }
 
     #[test]
