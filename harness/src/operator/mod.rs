@@ -12,6 +12,7 @@ pub(crate) mod apply;
 pub(crate) mod backup;
 mod backup_file;
 mod boot;
+pub(crate) mod bring_back;
 mod connect;
 pub mod daemons;
 mod deploy;

@@ -226,10 +226,18 @@ fn a_run_sets_an_operated_cluster_aside_and_uninstalling_keeps_it() {
         json!([kept])
     );
 
-    // As the manual says.
-    let back = "cd /var/lib/ordeal && rm -rf data daemons /run/ordeal/daemons && mv data.set-aside.1 data &&
-                tar -C / -xf data.set-aside.1.tar && rm data.set-aside.1.tar";
-    lab.exec("n1", &["sh", "-c", back]).exits(0);
+    assert_contains(
+        &lab.ordeal("cluster status").exits(0).stdout,
+        &["cluster bring-back"],
+    );
+    let marks = "/var/lib/ordeal/clusters/tested";
+    lab.exec("n1", &["mv", marks, "/tmp/marks"]).exits(0);
+    let refused = lab.ordeal("cluster bring-back").exits(1).stderr;
+    assert_contains(&refused, &["has data that is not a test run's"]);
+    lab.exec("n1", &["mv", "/tmp/marks", marks]).exits(0);
+    lab.ordeal("cluster bring-back --dry-run").exits(0);
+    lab.ordeal("cluster bring-back").exits(0);
+    lab.ordeal("cluster bring-back").exits(1);
     lab.ordeal("cluster start").exits(0);
     wait_until("the key is back", || {
         lab.ordeal("kv get answer").attempt().stdout == "42\n"
@@ -248,6 +256,28 @@ fn a_run_sets_an_operated_cluster_aside_and_uninstalling_keeps_it() {
             stays
         );
     }
+}
+
+#[test]
+fn bringing_a_cluster_back_takes_the_runs_folder_and_spares_other_hosts() {
+    let Some(lab) = Lab::deployed("back", 3) else {
+        return;
+    };
+    lab.ordeal("kv put answer 42").exits(0);
+    lab.forced("cluster stop").exits(0);
+    let older = "/var/lib/ordeal/data.set-aside.1/older";
+    lab.exec("n1", &["mkdir", "-p", older]).exits(0);
+    let playbook = "{name: short, system: {use: raft-node}, nodes: 1, time: {before: 1s, during: 0s, after: 0s},
+                     workloads: [{kind: register, rate: 20/s}]}";
+    assert_contains(&lab.run(playbook).attempt().stderr, &["data.set-aside.2"]);
+
+    let back = lab.json("cluster bring-back");
+    assert_eq!(back, json!({"hosts": {"n1": ["/var/lib/ordeal/data"]}}));
+    lab.ordeal("cluster start").exits(0);
+    wait_until("the key is back", || {
+        lab.ordeal("kv get answer").attempt().stdout == "42\n"
+    });
+    assert!(lab.exec_ok("n1", &["test", "-e", older]));
 }
 
 #[test]

@@ -93,7 +93,7 @@ fn require_host(now: &Snapshot, node: &str) -> Result<(), Refusal> {
         _ => return Ok(()),
     };
     Err(Refusal::Unavailable(format!(
-        "{node} {why}; name only the other nodes, or remove it without --retire"
+        "{node} {why}; name only the other nodes (`members remove` needs no SSH to it, unless it has --retire)"
     )))
 }
 

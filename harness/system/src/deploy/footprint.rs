@@ -170,9 +170,14 @@ impl System {
 
     /// Like [`empty_data`](Self::empty_data), but moves all files and deletes none.
     pub async fn set_data_aside(&self, session: &Session) -> Result<Vec<String>> {
+        Ok(self.keep_data(session).await?.concat())
+    }
+
+    /// The new places of the folders that were not Ordeal's, and of those that were.
+    pub(super) async fn keep_data(&self, session: &Session) -> Result<[Vec<String>; 2]> {
         let paths = Paths::folders(&self.definition.data);
         let output = paths.change(session, "keep").await?;
-        Ok([lines(&output, "to "), lines(&output, "aside ")].concat())
+        Ok([lines(&output, "to "), lines(&output, "aside ")])
     }
 
     /// Empties a folder that is about to be uploaded.

@@ -112,12 +112,13 @@ impl Deployment {
     /// Sets a node's data aside, with an archive of the files that the run is about to replace.
     async fn keep_operated(&self, node: &Node) -> Result<()> {
         let (session, system) = (self.session(&node.name), &self.system);
-        let places = system.set_data_aside(session).await?;
+        let [others, own] = system.keep_data(session).await?;
+        let places = [&others[..], &own].concat();
         let Some(first) = places.first() else {
             return Ok(());
         };
         tracing::warn!(
-            "{}: the data of an earlier cluster was set aside in {}",
+            "{}: the data of an earlier cluster was set aside in {}; `ordeal cluster bring-back` restores it",
             node.name,
             places.join(", ")
         );
@@ -126,9 +127,32 @@ impl Deployment {
         paths.extend(system.uploads(node)?.into_iter().map(|upload| upload.to));
         paths.extend(definition.files.keys().chain(&definition.secret).cloned());
         paths.extend(system.certificate_files());
-        script(session, "save", &definition.name, &paths)
-            .await
-            .map(drop)
+        script(session, "save", &definition.name, &paths).await?;
+        script(
+            session,
+            "displace",
+            &definition.name,
+            &[&paths[..1], &own].concat(),
+        )
+        .await
+        .map(drop)
+    }
+
+    /// The data folders of a host from which a test run has displaced an operated cluster. Fails if
+    /// [`bring_back`](Self::bring_back) would have to delete other data than a run's.
+    pub async fn displaced(session: &Session) -> Result<Vec<String>> {
+        let folders = script(session, "displaced", "-", &[]).await?;
+        Ok(folders.lines().map(String::from).collect())
+    }
+
+    /// Puts that cluster's data, programs and commands in the place of the run's. Starts nothing.
+    pub async fn bring_back(session: &Session, folders: &[String]) -> Result<()> {
+        for user in script(session, "users", "-", folders).await?.lines() {
+            let daemon = Daemon::named(Daemon::node_of_log(user));
+            daemon.kill(session).await?;
+            daemon.set_aside(session).await?;
+        }
+        script(session, "bring-back", "-", &[]).await.map(drop)
     }
 
     /// Copies a node's programs from another host.

@@ -10,10 +10,12 @@ use ordeal_control::lock::Use;
 use serde_json::json;
 
 use crate::cli::arguments::parameter;
+use crate::cli::context::block_on;
 use crate::cli::operate::{SystemOptions, Terminal, show_plan};
 use crate::cli::table::table;
 use crate::cli::{Context, Exit, UsageError};
 use crate::operator::apply::Outcome;
+use crate::operator::bring_back::bring_back;
 use crate::operator::daemons::Verb;
 use crate::operator::job::{Effects, Founded, Job, quoted};
 use crate::operator::plan::{Renewal, Wish};
@@ -151,6 +153,9 @@ enum Action {
         /// hosts on which the system was started]
         nodes: Vec<String>,
     },
+    /// Put back the cluster that a test run has set aside, in place of the run's data
+    #[command(after_help = "Examples:\n  ordeal cluster bring-back --on hosts.yaml")]
+    BringBack,
     /// Continue with one survivor after a majority is lost for good (raft-node only)
     Recover {
         /// The survivor with the latest data
@@ -208,6 +213,22 @@ impl ClusterCommand {
             _ => {}
         }
         target.cluster.enter()?;
+        if let Action::BringBack = self.action {
+            let hosts = block_on(bring_back(&target.cluster, self.dry_run))?;
+            let (verb, next) = if self.dry_run {
+                ("bring back", "")
+            } else {
+                ("brought back", "\nnow run `ordeal cluster start`")
+            };
+            let lines = hosts
+                .iter()
+                .map(|(host, folders)| format!("{host}: {verb} {}", folders.join(", ")));
+            context.print(
+                &json!({"hosts": hosts}),
+                Vec::from_iter(lines).join("\n") + next,
+            )?;
+            return Ok(Exit::Valid);
+        }
         target.operate(
             self.action.lock().filter(|_| !self.dry_run),
             async |operator, steps| {
@@ -237,6 +258,7 @@ impl ClusterCommand {
             |renewal, it: &Nodes| anyhow::Ok(Wish::Restart(renewal, job.names(&it.nodes)?));
         let shown = |()| Exit::Valid;
         let wish = match &self.action {
+            Action::BringBack => unreachable!("it needs no view of the cluster"),
             Action::Health => return health(context, operator).await,
             Action::Status => {
                 let (result, text) = status(operator).await;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use futures::future::join_all;
 use ordeal_control::cluster::Host;
-use ordeal_system::Configuration;
+use ordeal_system::{Configuration, Deployment};
 use serde_json::{Value, json};
 
 use crate::cli::table::{fit, table};
@@ -76,7 +76,7 @@ pub(super) async fn status(operator: &Operator<'_>) -> (Value, String) {
         &["lag", "disk", "up", "clock"],
     ];
     let mut table = table(columns.concat());
-    let (mut rows, mut notes) = (Vec::new(), Vec::new());
+    let (mut rows, mut notes, mut has_set_aside) = (Vec::new(), Vec::new(), false);
     for (host, (node, facts)) in operator.cluster.hosts.iter().zip(hosts) {
         let (name, presence) = (&host.name, seen.host(&host.name).presence);
         let Facts {
@@ -105,6 +105,7 @@ pub(super) async fn status(operator: &Operator<'_>) -> (Value, String) {
             (BTreeMap::new(), None)
         });
         if !set_aside.is_empty() {
+            has_set_aside = true;
             notes.push(format!(
                 "{name} has data that was set aside: {}",
                 set_aside.join(", ")
@@ -142,7 +143,19 @@ pub(super) async fn status(operator: &Operator<'_>) -> (Value, String) {
     }
     fit(&mut table, &OPTIONAL);
     notes.splice(..0, summary(&seen));
-    notes.extend(operator.advice(&seen).await);
+    let displaced = operator
+        .control
+        .sessions()
+        .map(|it| Deployment::displaced(it));
+    let displaced = join_all(displaced.filter(|_| has_set_aside)).await;
+    if displaced.iter().flatten().any(|it| !it.is_empty()) {
+        notes.push(
+            "a test run has replaced a cluster; `ordeal cluster bring-back` restores that one"
+                .into(),
+        );
+    } else {
+        notes.extend(operator.advice(&seen).await);
+    }
     notes.extend(operator.site.unreachable.clone());
     let result = json!({"cluster": operator.cluster.name, "system": system.name,
                         "leader": seen.leader, "nodes": rows, "notes": notes});
