@@ -230,7 +230,11 @@ impl Session {
                 if let Some(other) = other {
                     let old = self.member(world, other)?;
                     touched.insert(old);
-                    world.change(Change::Remove, old)?;
+                    // Both halves of a replacement are one change, which needs a quorum only before and after.
+                    if !world.members.voters.remove(&old) {
+                        return Err(format!("{other} is replaced, but is no voter"));
+                    }
+                    world.forget(old);
                 }
                 if matches!(change, Change::Add | Change::AddLearner)
                     && world.system.starts_when_added

@@ -200,6 +200,15 @@ impl World {
         machine.daemon = Presence::Running;
     }
 
+    /// What becomes of a node that was removed.
+    pub(super) fn forget(&mut self, at: usize) {
+        let machine = &mut self.machines[at];
+        machine.has_lost_vote = false;
+        if self.system.starts_when_added && machine.daemon.is_up() {
+            machine.daemon = Presence::Stopped;
+        }
+    }
+
     /// Makes a change as the system would. An error if it would refuse.
     pub(super) fn change(&mut self, change: Change, at: usize) -> Result<(), String> {
         let is_healthy = self.members.voters.iter().all(|at| self.works(*at));
@@ -226,14 +235,11 @@ impl World {
                 Change::Transfer => works && voters.contains(&at),
                 Change::Readmit => self.machines[at].has_lost_vote,
             };
-        let machine = &mut self.machines[at];
         match change {
             Change::Transfer => self.leader = Some(at),
-            Change::Remove | Change::Readmit => machine.has_lost_vote = false,
+            Change::Remove => self.forget(at),
+            Change::Readmit => self.machines[at].has_lost_vote = false,
             _ => {}
-        }
-        if change == Change::Remove && self.system.starts_when_added && machine.daemon.is_up() {
-            machine.daemon = Presence::Stopped;
         }
         is_accepted
             .then_some(())
