@@ -178,9 +178,16 @@ impl Judged<'_> {
         }
     }
 
+    /// A cluster that Ordeal has not deployed is changed through its API alone.
+    fn needs_lock(&mut self, members: &Configuration) {
+        if self.now.hosts.values().any(|it| it.presence.is_deployed()) {
+            self.needs_most_hosts(members);
+        }
+    }
+
     /// Two commands exclude each other only if they lock a common host. So each needs more than half of the
     /// voters, or the half with the lowest id.
-    fn needs_lock(&mut self, members: &Configuration) {
+    fn needs_most_hosts(&mut self, members: &Configuration) {
         let now = self.now;
         let is_locked = |node: &&String| now.host(node).presence.has_ssh();
         let (locked, all) = (
@@ -188,8 +195,7 @@ impl Judged<'_> {
             members.voters.len(),
         );
         let first = members.voters.iter().min_by_key(|node| now.host(node).id);
-        let is_deployed = now.hosts.values().any(|host| host.presence.is_deployed());
-        if is_deployed && 2 * locked + usize::from(first.as_ref().is_some_and(is_locked)) <= all {
+        if 2 * locked + usize::from(first.as_ref().is_some_and(is_locked)) <= all {
             self.risk(Hazard::Unlocked, format!(
                 "SSH reaches only {locked} of {all} voters, so another operator could act at the same \
                  time (list more of them in the inventory)"
@@ -395,6 +401,10 @@ impl Judged<'_> {
         // Only a working cluster knows which ids are free.
         self.needs_quorum(nodes);
         let waits = self.now.system.starts_when_added;
+        // Only the record on its hosts has the ids of nodes that have not joined.
+        if let Some(members) = self.now.members.as_ref().filter(|_| !waits) {
+            self.needs_most_hosts(members);
+        }
         for node in nodes {
             self.after.set(
                 node,

@@ -23,6 +23,9 @@ use crate::operator::record::Pending;
 
 const WISHES_PER_SEQUENCE: usize = 8;
 
+/// A join that reaches no record, and a replacement by a learner that has lost its data.
+const RARE_SEEDS: [u64; 2] = [97_262, 81_579];
+
 /// A wish about machines, which each operator has other names for.
 #[derive(Clone, Debug)]
 struct Intent {
@@ -386,7 +389,7 @@ fn random_wishes_break_no_rule_and_safe_ones_are_granted() {
     let (first, rounds) = (number("ORDEAL_SEED", 0), number("ORDEAL_ROUNDS", 1500));
     let systems = ["raft-node", "etcd", "zookeeper"].map(abilities);
     let (mut counts, mut failures) = (BTreeMap::new(), BTreeMap::new());
-    for seed in first..first + rounds {
+    for seed in (first..first + rounds).chain(RARE_SEEDS) {
         let mut random = StdRng::seed_from_u64(seed);
         let mut world = World::new(systems[seed as usize % systems.len()].clone(), &mut random);
         world.tick(&mut random);
