@@ -116,8 +116,6 @@ await_runner() { # [halt]
 
 # Suspends all processes of the daemon, and sets `all`. Repeated until no new ones appear.
 freeze() {
-    # At once, because the search is slow on a host that the daemon keeps busy.
-    [ "$pid" = none ] || kill -s STOP -- "$pid" "-$pid" 2>/dev/null
     until now=$(processes) && [ "$now" = "$all" ]; do
         all=$now
         kill -s STOP $all 2>/dev/null
