@@ -48,7 +48,8 @@ pub(super) async fn fetch(plan: &Plan, cluster: &Cluster, run: &RunFolder) -> Re
             bytes < bytes_max,
             "{node} has more than its share of {megabytes} MiB; set {VARIABLE} for more"
         );
-        file.persist(run.file(&format!("data/{node}.tar.gz")))?;
+        let name = file.path().with_file_name(format!("{node}.tar.gz"));
+        file.persist(name)?;
         Ok(())
     });
     join_all(fetching).await.into_iter().collect()
