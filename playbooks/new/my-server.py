@@ -11,7 +11,8 @@ import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 ADDRESS, PORT = sys.argv[sys.argv.index("--listen") + 1].rsplit(":", 1)
-PRIMARY = ADDRESS.rsplit(".", 1)[0] + ".1"
+# In a lab, the first node's address ends with 1.
+PRIMARY = sys.argv[sys.argv.index("--primary") + 1] if "--primary" in sys.argv else ADDRESS.rsplit(".", 1)[0] + ".1"
 LOG = "/var/lib/my-system/data/log"
 
 values, lock = {}, threading.Lock()

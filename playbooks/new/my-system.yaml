@@ -5,7 +5,7 @@ install:
     - {from: ./my-server, to: /var/lib/my-system/my-server}
 data: [/var/lib/my-system/data] # created, and emptied before each run
 daemon:                         # runs as root, without a shell
-  argv: [/var/lib/my-system/my-server, --listen, "{{ node.address }}:{{ port }}"]
+  argv: [/var/lib/my-system/my-server, --primary, "{{ nodes[0].address }}", --listen, "{{ node.address }}:{{ port }}"]
   log: /var/log/my-system.log
 ready: {http: {path: /ready}, answer: status == 200}
 leader: {http: {path: /status}, answer: json.leader}    # optional; a node's name, id or address
