@@ -23,7 +23,7 @@ static VALUES: RwLock<BTreeSet<String>> = RwLock::new(BTreeSet::new());
 /// Masks a value from now on. Returns an error if it cannot be recognised reliably.
 pub fn add(value: &str) -> Result<(), String> {
     if value == MASK {
-        let hint = "pass the value again, such as with --set NAME=VALUE";
+        let hint = "pass the value again, such as with --set NAME=VALUE or --set system.NAME=VALUE";
         return Err(format!("the value was masked when it was stored; {hint}"));
     }
     if value.len() < LEN_MIN || value.bytes().all(|byte| byte.is_ascii_digit()) {
