@@ -80,8 +80,7 @@ fn by_blocks(times: &[u64]) -> Option<Vec<u32>> {
     let time = |at: u32| times[at as usize];
     for block in times.chunks(BLOCK) {
         let first = order.len() as u32;
-        let mut later = by_radix(block);
-        later.iter_mut().for_each(|it| *it += first);
+        let later: Vec<u32> = by_radix(block).into_iter().map(|it| first + it).collect();
         let earlier = order.split_off(order.partition_point(|&it| time(it) <= time(later[0])));
         moves += earlier.len();
         if moves > first as usize + BLOCK {

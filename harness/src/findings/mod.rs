@@ -237,7 +237,7 @@ pub(crate) fn group<'a>(
 }
 
 fn title(failure: &Failure, needs: &Kinds) -> String {
-    match Vec::from_iter(needs.iter().map(String::as_str)).join(", ") {
+    match ordeal_control::names::join(needs, ", ") {
         _ if failure.is_specific() => failure.to_string(),
         none if none.is_empty() => format!("{failure}, without faults"),
         kinds => format!("{failure}, after {kinds}"),

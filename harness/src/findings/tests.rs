@@ -102,7 +102,7 @@ fn an_anomaly_is_one_finding_for_each_smallest_set_of_faults_on_a_build() {
     let findings = group(&all, &Known::default());
     let shown = findings.iter().map(|it| (&*it.title, it.runs.len()));
     assert_eq!(
-        Vec::from_iter(shown),
+        shown.collect::<Vec<_>>(),
         [
             ("lost in set, after disk, power-cut", 1),
             ("lost in set, after power-cut", 3),

@@ -35,16 +35,17 @@ pub(super) fn open() -> Result<Cluster, ClusterError> {
     let ask =
         |at: usize, user: Option<&str>| run(&machines[at].1, user, &known_hosts, "hostname -I");
     let [answers, provisioned] = std::thread::scope(|scope| {
-        let start =
-            |user: Option<&'static str>| {
-                let machines = machines.iter().enumerate();
-                Vec::from_iter(machines.map(|(at, (_, ssh))| {
-                    scope.spawn(move || ask(at, user.or(ssh.user.as_deref())))
-                }))
-            };
-        let [own, provisioned] = [None, Some(PROVISIONED_USER)].map(start);
-        [own, provisioned]
-            .map(|all| Vec::from_iter(all.into_iter().map(|it| it.join().ok().flatten())))
+        let start = |user: Option<&'static str>| -> Vec<_> {
+            let users = machines.iter().map(|(_, ssh)| user.or(ssh.user.as_deref()));
+            users
+                .enumerate()
+                .map(|(at, user)| scope.spawn(move || ask(at, user)))
+                .collect()
+        };
+        [None, Some(PROVISIONED_USER)].map(start).map(|all| {
+            let answers = all.into_iter().map(|it| it.join().ok().flatten());
+            answers.collect::<Vec<_>>()
+        })
     });
     let is_provisioned = answers
         .iter()

@@ -225,7 +225,7 @@ impl ClusterCommand {
                 .map(|(host, folders)| format!("{host}: {verb} {}", folders.join(", ")));
             context.print(
                 &json!({"hosts": hosts}),
-                Vec::from_iter(lines).join("\n") + next,
+                lines.collect::<Vec<_>>().join("\n") + next,
             )?;
             return Ok(Exit::Valid);
         }

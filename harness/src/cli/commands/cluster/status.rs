@@ -53,6 +53,16 @@ async fn facts(operator: &Operator<'_>, host: &Host) -> Facts {
     }
 }
 
+/// The usual advice would be about a test run's nodes, if those have replaced a cluster.
+async fn advice(operator: &Operator<'_>, seen: &Snapshot, has_set_aside: bool) -> Vec<String> {
+    let sessions = operator.control.sessions().filter(|_| has_set_aside);
+    let displaced = join_all(sessions.map(|it| Deployment::displaced(it))).await;
+    if displaced.iter().flatten().all(Vec::is_empty) {
+        return operator.advice(seen).await;
+    }
+    vec!["a test run has replaced a cluster; `ordeal cluster bring-back` restores that one".into()]
+}
+
 /// Queries every node and every host. Returns the result as JSON and as a table.
 pub(super) async fn status(operator: &Operator<'_>) -> (Value, String) {
     let system = &operator.system.definition;
@@ -143,19 +153,7 @@ pub(super) async fn status(operator: &Operator<'_>) -> (Value, String) {
     }
     fit(&mut table, &OPTIONAL);
     notes.splice(..0, summary(&seen));
-    let displaced = operator
-        .control
-        .sessions()
-        .map(|it| Deployment::displaced(it));
-    let displaced = join_all(displaced.filter(|_| has_set_aside)).await;
-    if displaced.iter().flatten().any(|it| !it.is_empty()) {
-        notes.push(
-            "a test run has replaced a cluster; `ordeal cluster bring-back` restores that one"
-                .into(),
-        );
-    } else {
-        notes.extend(operator.advice(&seen).await);
-    }
+    notes.extend(advice(operator, &seen, has_set_aside).await);
     notes.extend(operator.site.unreachable.clone());
     let result = json!({"cluster": operator.cluster.name, "system": system.name,
                         "leader": seen.leader, "nodes": rows, "notes": notes});
