@@ -231,8 +231,8 @@ impl Session {
                     let old = self.member(world, other)?;
                     touched.insert(old);
                     // Both halves of a replacement are one change, which needs a quorum only before and after.
-                    if !world.members.voters.remove(&old) {
-                        return Err(format!("{other} is replaced, but is no voter"));
+                    if !(world.members.voters.remove(&old) || world.members.learners.remove(&old)) {
+                        return Err(format!("{other} is replaced, but is not a member"));
                     }
                     world.forget(old);
                 }
