@@ -85,10 +85,10 @@ fn a_release_works_with_dpkg_github_and_gitlab() {
 
     // A hunt fails the job until its finding is known.
     check(
-        "echo 'faults: [{pause: one, at: 0s, for: 100ms}]' | sed 's/during: 0s/during: 1s/' test.yaml - >hunt.yaml",
+        "echo 'faults: [{pause: one, at: 0s, for: 100ms}]' | sed 's/before: [0-9a-z]*/before: 0s/; s/during: 0s/during: 1s/' test.yaml - >hunt.yaml",
     );
     let hunt = format!(
-        "hunt.yaml --for 1m --fail-fast --labs 1 --on {}",
+        "hunt.yaml --for 15s --fail-fast --labs 1 --on {}",
         lab.selector()
     );
     github_step(folder, &lab, &api, &hunt).exits(1);
