@@ -59,43 +59,6 @@ impl fmt::Display for DaemonState {
     }
 }
 
-/// Prints the bytes in the folders `$2` and following, and the age of the daemon with the pidfile
-/// `$1`.
-const GAUGES: &str = "\
-pidfile=$1
-shift
-[ ! -s \"$pidfile.roles\" ] || pidfile=$(tail -n 1 \"$pidfile.roles\")
-echo \"$(du -sbc -- \"$@\" 2>/dev/null | tail -n 1 | cut -f 1)\"
-read -r pid _ <\"$pidfile\" && ps -o etime= -p \"$pid\"";
-
-/// The bytes in the data folders of a daemon, and how long it has been running, such as `02:11`.
-pub async fn gauges(
-    session: &Session,
-    system: &str,
-    data: &[String],
-) -> (Option<u64>, Option<String>) {
-    let pidfile = Daemon::pidfile_of(system);
-    let arguments = [pidfile].into_iter().chain(data.iter().cloned());
-    let Ok(output) = session.attempt(Call::script(GAUGES, arguments)).await else {
-        return (None, None);
-    };
-    let mut lines = output.stdout.lines().map(str::trim);
-    let bytes = lines.next().and_then(|bytes| bytes.parse().ok());
-    (bytes, lines.next().map(str::to_owned))
-}
-
-/// The folders with the data that was set aside on a host.
-pub async fn set_aside(session: &Session, data: &[String]) -> Vec<String> {
-    let script = "for folder; do
-            for kept in \"$(realpath -m -- \"$folder\")\".set-aside.[0-9]*; do [ ! -d \"$kept\" ] || echo \"$kept\"; done
-        done";
-    let found = session.attempt(Call::script(script, data)).await;
-    found
-        .iter()
-        .flat_map(|it| it.stdout.lines().map(str::to_owned))
-        .collect()
-}
-
 /// The length of a daemon's log.
 pub async fn log_bytes(session: &Session, daemon: &Daemon) -> u64 {
     let size = session.attempt(Call::new(["stat", "-c", "%s", "--", &daemon.log]));

@@ -47,6 +47,7 @@ use ordeal_system::{Deployment, Members, Node, Observation, Probes, System};
 
 use self::daemons::{DaemonState, Verb};
 use self::identity::Standing;
+pub(crate) use self::observe::Facts;
 use self::site::Site;
 
 /// How long a daemon may take to stop: it may transfer leadership first.
@@ -126,22 +127,7 @@ impl<'a> Operator<'a> {
 
     /// The state of the system's daemon on a host. With roles, it is up if any of them is.
     pub async fn state(&self, host: &Host) -> anyhow::Result<DaemonState> {
-        self.state_of(host, &self.system.definition.name).await
-    }
-
-    /// The state of each role's daemon on a host.
-    pub async fn role_states(&self, host: &Host) -> Vec<(&str, DaemonState)> {
-        let mut states = Vec::new();
-        for role in &self.node(host).roles {
-            let name = format!("{}@{role}", self.system.definition.name);
-            let state = self.state_of(host, &name).await;
-            states.extend(state.ok().map(|state| (role.as_str(), state)));
-        }
-        states
-    }
-
-    async fn state_of(&self, host: &Host, name: &str) -> anyhow::Result<DaemonState> {
-        let session = self.session(host)?;
+        let (session, name) = (self.session(host)?, &self.system.definition.name);
         let daemon = Daemon::named(name);
         let (state, started) = tokio::join!(daemon.status(session), Daemon::recall(session, name));
         Ok(match state? {

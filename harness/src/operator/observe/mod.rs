@@ -2,7 +2,9 @@
 
 mod commands;
 mod discovery;
+mod facts;
 mod state;
 mod survey;
 
 pub(crate) use self::discovery::discover;
+pub(crate) use self::facts::Facts;

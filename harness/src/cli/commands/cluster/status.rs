@@ -3,55 +3,18 @@
 use std::collections::BTreeMap;
 
 use futures::future::join_all;
-use ordeal_control::cluster::Host;
 use ordeal_system::{Configuration, Deployment};
 use serde_json::{Value, json};
 
 use crate::cli::table::{fit, table};
 use crate::cli::{Context, Exit};
-use crate::clock::clock_offset_ms;
 use crate::operator::plan::{Presence, Snapshot};
-use crate::operator::{Operator, daemons};
+use crate::operator::{Facts, Operator};
 
 /// Columns that are hidden on a narrow terminal, starting with the least important one.
 const OPTIONAL: [&str; 7] = [
     "clock", "address", "up", "disk", "applied", "term", "version",
 ];
-
-/// What only SSH can tell about a host.
-#[derive(Default)]
-struct Facts {
-    daemon: Option<String>,
-    roles: Vec<(String, String)>,
-    disk: Option<u64>,
-    uptime: Option<String>,
-    clock: Option<f64>,
-    set_aside: Vec<String>,
-}
-
-async fn facts(operator: &Operator<'_>, host: &Host) -> Facts {
-    let (Ok(session), system) = (operator.session(host), &operator.system.definition) else {
-        return Facts::default();
-    };
-    let (state, roles, (disk, uptime), clock, set_aside) = tokio::join!(
-        operator.state(host),
-        operator.role_states(host),
-        daemons::gauges(session, &system.name, &system.data),
-        clock_offset_ms(session),
-        daemons::set_aside(session, &system.data)
-    );
-    Facts {
-        daemon: Some(state.map_or_else(|error| error.to_string(), |state| state.to_string())),
-        roles: roles
-            .into_iter()
-            .map(|(role, state)| (role.into(), state.to_string()))
-            .collect(),
-        disk,
-        uptime,
-        clock,
-        set_aside,
-    }
-}
 
 /// The usual advice would be about a test run's nodes, if those have replaced a cluster.
 async fn advice(operator: &Operator<'_>, seen: &Snapshot, has_set_aside: bool) -> Vec<String> {
@@ -72,7 +35,7 @@ pub(super) async fn status(operator: &Operator<'_>) -> (Value, String) {
             let version = operator.probes.version(operator.node(host)).await;
             Ok::<_, String>((gauges, version.and_then(Result::ok)))
         };
-        tokio::join!(node, Box::pin(facts(operator, host)))
+        tokio::join!(node, Box::pin(operator.facts(host)))
     });
     let (seen, hosts) = tokio::join!(operator.snapshot(), join_all(hosts));
 
