@@ -14,6 +14,9 @@ use super::record::FOLDER;
 
 /// Only to hosts on which Ordeal has deployed something. The line break ends a line that a crash has cut.
 const APPEND: &str = "umask 077; [ ! -d \"$1\" ] || printf '\\n%s' \"$2\" >>\"$1/history.jsonl\"";
+/// Likewise, but only to hosts that an operator has changed before.
+const CONTINUE: &str =
+    "[ ! -e \"$1/history.jsonl\" ] || printf '\\n%s' \"$2\" >>\"$1/history.jsonl\"";
 const READ: &str = "[ ! -e \"$1/history.jsonl\" ] || tail -n \"$2\" \"$1/history.jsonl\"";
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -42,17 +45,31 @@ impl Change {
         }
     }
 
-    /// A full disk must not keep an operator from acting, so a failure is only a warning.
     pub(super) async fn append(&self, control: &Control) {
+        self.write(APPEND, control).await;
+    }
+
+    /// A full disk must not keep an operator from acting, so a failure is only a warning.
+    async fn write(&self, script: &'static str, control: &Control) {
         let line = serde_json::to_string(self).expect("a change is plain data");
         let line = secrets::mask(&line);
         let calls = control
             .sessions()
-            .map(|it| it.run_with(Call::script(APPEND, [FOLDER, &line])));
+            .map(|it| it.run_with(Call::script(script, [FOLDER, &line])));
         for error in join_all(calls).await.into_iter().filter_map(Result::err) {
             tracing::warn!("cannot write the cluster's history: {error}");
         }
     }
+}
+
+/// Records that this command takes hosts for its test runs, which replace an operated cluster.
+pub(crate) async fn note_tests(control: &Control) {
+    let change = Change {
+        steps: vec!["take the hosts for test runs".into()],
+        outcome: Some("done".into()),
+        ..Change::begin()
+    };
+    change.write(CONTINUE, control).await;
 }
 
 /// The latest changes that any host knows, oldest first.

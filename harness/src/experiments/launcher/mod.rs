@@ -24,6 +24,7 @@ use tokio::sync::watch;
 use self::services::RunningServices;
 use crate::doctor;
 use crate::exit::{Exit, UsageError};
+use crate::operator::history;
 use crate::playbook::{FaultEntry, Playbook};
 use crate::report::{Report, shell_word};
 use crate::runner::{self, Cause, Ending, Plan, Progress, RunContext};
@@ -278,10 +279,12 @@ impl Launcher {
         let lock = runtime.block_on(async {
             let control = Arc::new(Control::connect(&used).await?);
             let lock = ClusterLock::acquire(&control, Use::Run).await;
-            lock.map_err(|error| match error {
+            let lock = lock.map_err(|error| match error {
                 LockError::InUse { .. } => ClusterInUse(error.to_string()).into(),
                 _ => anyhow::Error::msg(error),
-            })
+            })?;
+            history::note_tests(&control).await;
+            anyhow::Ok(lock)
         })?;
         runtime.spawn(listen());
         Ok(Self {
