@@ -91,6 +91,8 @@ fn the_order_names_and_gaps_of_an_inventory_change_nothing() {
         (&done["steps"], &json!("done"))
     );
 
+    let planned = colleague(&hosts, "a=11 b=12", "uninstall --dry-run").exits(0);
+    assert_contains(&planned.stderr, &["refused without --force"]);
     let partial = colleague(&hosts, "a=11 b=12", "uninstall --yes").exits(1);
     assert_contains(
         &partial.stderr,
@@ -271,6 +273,9 @@ fn bringing_a_cluster_back_takes_the_runs_folder_and_spares_other_hosts() {
                      workloads: [{kind: register, rate: 20/s}]}";
     assert_contains(&lab.run(playbook).attempt().stderr, &["data.set-aside.2"]);
 
+    let history = lab.json("cluster history --limit 1");
+    assert_eq!(history[0]["steps"], json!(["take the hosts for test runs"]));
+
     let back = lab.json("cluster bring-back");
     assert_eq!(back, json!({"hosts": {"n1": ["/var/lib/ordeal/data"]}}));
     lab.ordeal("cluster start").exits(0);
@@ -307,7 +312,10 @@ fn systemd_starts_a_node_at_boot_unless_it_was_stopped_or_has_no_data() {
     assert!(starts_at_boot());
     owner(&hosts, "cluster stop").exits(0);
     assert!(!starts_at_boot());
+    // As after a new installation of the operating system.
+    hosts.sh_on_each("userdel ordeal-node");
     owner(&hosts, "cluster start").exits(0);
+    hosts.sh_on_each("pgrep -x -u ordeal-node ordeal-node");
     hosts.sh_on_each("logrotate -f -s /run/rotated /etc/logrotate.d/ordeal-*; test -s /var/log/ordeal-node.log.1.gz");
     // As the fault `reboot` does.
     hosts.sh_on_each("touch /var/lib/ordeal/clusters/raft-node.held");

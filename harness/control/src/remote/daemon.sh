@@ -162,6 +162,10 @@ hand_over() {
     [ -s "$account" ] || return 0
     {
         read -r ORDEAL_DAEMON_USER
+        # The host may have got a new operating system, and kept its data.
+        id -- "$ORDEAL_DAEMON_USER" >/dev/null 2>&1 ||
+            useradd --system --no-create-home --home-dir / --shell /bin/false -- "$ORDEAL_DAEMON_USER" >&2 ||
+            fail "cannot create the user $ORDEAL_DAEMON_USER"
         while IFS= read -r path; do
             [ ! -e "$path" ] || chown -hR -- "$ORDEAL_DAEMON_USER:" "$(realpath -- "$path")" || exit 1
         done

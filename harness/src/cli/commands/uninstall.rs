@@ -75,7 +75,8 @@ impl Uninstall {
     fn guard(&self, target: &Target) -> anyhow::Result<()> {
         match block_on(objections(target)).map(|it| it.join("; ")) {
             Ok(why) if why.is_empty() => {}
-            Ok(why) if self.force || self.dry_run => note(format_args!("warning: {why}")),
+            Ok(why) if self.force => note(format_args!("warning: {why}")),
+            Ok(why) if self.dry_run => note(format_args!("refused without --force: {why}")),
             Ok(why) => bail!(Refused(format!("refused: {why}; use --force to override"))),
             Err(error) => note(format_args!(
                 "warning: cannot tell whether the cluster has other members: {error:#}"
