@@ -34,6 +34,8 @@ pub(crate) struct Occurrence {
     #[serde(skip)]
     pub(crate) failure: Failure,
     #[serde(skip)]
+    title: String,
+    #[serde(skip)]
     system: String,
     #[serde(skip)]
     ops: u64,
@@ -74,6 +76,8 @@ pub(crate) struct Finding {
     /// The one with the fewest faults, among those that decide the state.
     pub(crate) example: Occurrence,
     pub(crate) runs: Vec<String>,
+    /// The findings that all its runs have too. It may be only a symptom of these.
+    pub(crate) only_with: Vec<String>,
     /// The kinds of faults that are part of its ID.
     #[serde(skip)]
     needs: Kinds,
@@ -115,15 +119,14 @@ impl Occurrence {
             let mut faults = Vec::from_iter(&results.faults);
             faults.retain(|it| it.may_have_acted() && it.start_ns <= proof_ns);
             faults.sort_by_key(|it| it.start_ns);
+            let evidence = failure.evidence(results);
             Occurrence {
+                title: failure.title(evidence.as_ref()),
                 run: name.to_owned(),
                 started: record.started.clone(),
                 build: build(folder, record),
                 faults: faults.iter().map(|it| it.kind.clone()).collect(),
-                reason: failure
-                    .evidence(results)
-                    .map(|it| it.reason)
-                    .unwrap_or_default(),
+                reason: evidence.map(|it| it.reason).unwrap_or_default(),
                 system: record.system["name"]
                     .as_str()
                     .unwrap_or_default()
@@ -143,15 +146,21 @@ impl Occurrence {
 
     /// The ID of its finding, if that needs these faults. It is the same in every store.
     fn id(&self, needs: &Kinds) -> String {
-        let parts = [&self.system, &self.failure.signature()];
-        let lines: Vec<&str> = parts.into_iter().chain(needs).map(String::as_str).collect();
+        self.id_with(&self.failure.signature(), needs)
+    }
+
+    fn id_with(&self, signature: &str, needs: &Kinds) -> String {
+        let parts = [self.system.as_str(), signature].into_iter();
+        let lines: Vec<&str> = parts.chain(needs.iter().map(String::as_str)).collect();
         format!("F{:.8}", sha256(lines.join("\n").as_bytes()))
     }
 
     /// The entry that covers it: the one that is still open, and then the one with the most faults.
     fn entry<'a>(&self, known: &'a Known) -> Option<&'a known::Entry> {
+        let signatures = self.failure.signatures();
         let covers = |it: &&known::Entry| {
-            it.faults.iter().all(|kind| self.faults.contains(kind)) && it.id == self.id(&it.faults)
+            let mut ids = signatures.iter().map(|own| self.id_with(own, &it.faults));
+            it.faults.iter().all(|kind| self.faults.contains(kind)) && ids.any(|id| id == it.id)
         };
         let entries = known.findings.iter().filter(covers);
         entries.max_by_key(|it| (it.fixed.is_none(), it.faults.len()))
@@ -195,27 +204,34 @@ pub(crate) fn group<'a>(
         of_build.entry(it.kinds()).or_default().push(it);
     }
     let mut groups: BTreeMap<String, (&Kinds, Vec<&Occurrence>)> = BTreeMap::new();
-    for of_build in alike.values() {
+    for ((_, build), of_build) in &alike {
         for (kinds, own) in of_build {
-            let fewer = of_build.keys().filter(|it| it.is_subset(kinds));
-            let needs = own[0].entry(known).map(|it| &it.faults);
-            let needs = needs.or(fewer.min_by_key(|it| it.len())).unwrap_or(kinds);
-            groups
-                .entry(own[0].id(needs))
-                .or_insert((needs, Vec::new()))
-                .1
-                .extend(own);
+            let (first, mut choices) = (own[0], Vec::new());
+            for signature in first.failure.signatures() {
+                let seen = alike.get(&(first.id_with(&signature, &Kinds::new()), *build));
+                let seen = seen.into_iter().flat_map(BTreeMap::keys);
+                let fewer = seen.filter(|it| it.is_subset(kinds));
+                choices.extend(fewer.map(|it| (first.id_with(&signature, it), it)));
+            }
+            let listed = first.entry(known).map(|it| (it.id.clone(), &it.faults));
+            let (id, needs) = listed
+                .or(choices.into_iter().min_by_key(|it| it.1.len()))
+                .expect("its own faults are a choice");
+            let group = groups.entry(id).or_insert((needs, Vec::new()));
+            group.1.extend(own);
         }
     }
     let findings = groups.into_iter().filter_map(|(id, (needs, mut own))| {
         own.sort_by_key(|it| &it.started);
         let entry = known.entry(&id);
+        // A repetition of the milder form recognises both.
+        let is_gravest = |it: &Occurrence| it.failure.signatures().len() == 1;
         let example = *own
             .iter()
-            .min_by_key(|it| (it.state(entry), it.faults.len(), it.ops))?;
+            .min_by_key(|it| (it.state(entry), it.faults.len(), is_gravest(it), it.ops))?;
         let is_common = |kind: &&String| own.iter().all(|it| it.faults.contains(kind));
         Some(Finding {
-            title: title(&example.failure, needs),
+            title: title(example, needs),
             system: example.system.clone(),
             state: example.state(entry),
             link: entry.and_then(|it| it.link.clone()).map(String::from),
@@ -224,6 +240,7 @@ pub(crate) fn group<'a>(
             last: (*own.last()?).clone(),
             example: example.clone(),
             runs: own.iter().map(|it| it.run.clone()).collect(),
+            only_with: Vec::new(),
             former_ids: own.iter().map(|it| it.id(&it.kinds())).collect(),
             needs: needs.clone(),
             id,
@@ -233,14 +250,29 @@ pub(crate) fn group<'a>(
     findings.sort_by(|one, other| {
         (one.state, &other.last.started).cmp(&(other.state, &one.last.started))
     });
+    note_companions(&mut findings);
     findings
 }
 
-fn title(failure: &Failure, needs: &Kinds) -> String {
+fn note_companions(findings: &mut [Finding]) {
+    let mut of_run: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for Finding { id, runs, .. } in &*findings {
+        for run in runs {
+            of_run.entry(run.clone()).or_default().push(id.clone());
+        }
+    }
+    for it in findings {
+        let is_in_all = |id: &&String| it.runs.iter().all(|run| of_run[run].contains(id));
+        let others = of_run[&it.example.run].iter().filter(|id| **id != it.id);
+        it.only_with = others.filter(is_in_all).cloned().collect();
+    }
+}
+
+fn title(Occurrence { failure, title, .. }: &Occurrence, needs: &Kinds) -> String {
     match ordeal_control::names::join(needs, ", ") {
-        _ if failure.is_specific() => failure.to_string(),
-        none if none.is_empty() => format!("{failure}, without faults"),
-        kinds => format!("{failure}, after {kinds}"),
+        _ if failure.is_specific() => title.clone(),
+        none if none.is_empty() => format!("{title}, without faults"),
+        kinds => format!("{title}, after {kinds}"),
     }
 }
 

@@ -15,13 +15,15 @@ fn seen(day: u8, error: Option<&str>, faults: &[&str]) -> Occurrence {
         }
         None => json!({"property": "set", "broken": [], "anomaly": "lost"}),
     };
+    let failure: Failure = serde_json::from_value(failure).unwrap();
     Occurrence {
+        title: failure.title(None),
         run: format!("day-{day}"),
         started: time(day),
         build: format!("1.{day}"),
         faults: faults.iter().map(ToString::to_string).collect(),
         reason: String::new(),
-        failure: serde_json::from_value(failure).unwrap(),
+        failure,
         system: "db".into(),
         ops: 0,
     }
@@ -46,6 +48,8 @@ fn runs_with_one_error_are_one_finding_with_the_smallest_as_its_example() {
         [&torn.first.build, &torn.example.build, &torn.last.build],
         ["1.1", "1.2", "1.3"]
     );
+    assert!(torn.only_with.is_empty());
+    assert_eq!(other.only_with, std::slice::from_ref(&torn.id));
     // Teams keep IDs in their repositories.
     assert_eq!(torn.id, "F1e95521e");
 }
@@ -111,6 +115,37 @@ fn an_anomaly_is_one_finding_for_each_smallest_set_of_faults_on_a_build() {
     );
     let before_shrinking = group(&all[..1], &Known::default()).remove(0);
     assert!(findings[1].former_ids.contains(&before_shrinking.id));
+}
+
+#[test]
+fn stale_reads_join_a_graver_violation_with_their_faults_but_never_hide_it() {
+    let register = |day, broken: &[&str], faults: &[&str]| Occurrence {
+        build: "1".into(),
+        failure: serde_json::from_value(json!({"property": "register", "broken": broken})).unwrap(),
+        ..seen(day, None, faults)
+    };
+    let all = [
+        register(1, &[], &["power-cut"]),
+        register(2, &["causal"], &["power-cut"]),
+        register(3, &[], &["partition"]),
+    ];
+    let runs = |known: &Known| -> Vec<_> {
+        let findings = group(&all, known).into_iter();
+        findings.map(|it| (it.state, it.runs.join(" "))).collect()
+    };
+    let (new, listed) = (
+        |runs: &str| (State::New, runs.to_owned()),
+        |runs: &str| (State::Known, runs.to_owned()),
+    );
+    assert_eq!(runs(&Known::default()), [new("day-3"), new("day-1 day-2")]);
+    for (run, expected) in [
+        (0, vec![new("day-3"), new("day-2"), listed("day-1")]),
+        (1, vec![new("day-3"), listed("day-1 day-2")]),
+    ] {
+        let mut known = Known::default();
+        group([&all[run]], &known)[0].note_in(&mut known);
+        assert_eq!(runs(&known), expected);
+    }
 }
 
 #[test]

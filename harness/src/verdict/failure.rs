@@ -9,6 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{ASSERTIONS, CRASHES, INVARIANTS, Incident, Property, RECOVERY, Results};
 
+const CAUSAL: &str = "causal";
+
 /// A violated property, and how it was violated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failure {
@@ -69,6 +71,27 @@ impl Failure {
         of_server.cloned().unwrap_or_else(|| self.heading())
     }
 
+    /// The signatures of the findings that it can belong to, the gravest first. A bug that breaks even causal
+    /// consistency in some runs causes only stale reads in others.
+    pub(crate) fn signatures(&self) -> Vec<String> {
+        let mut graver = self.clone();
+        graver.broken.insert(CAUSAL.into());
+        let mut all = vec![graver.signature(), self.signature()];
+        all.dedup();
+        all
+    }
+
+    /// Like its [`Display`](fmt::Display), but with the symptom in this run if the model has no anomalies.
+    pub(crate) fn title(&self, evidence: Option<&Property>) -> String {
+        let is_unnamed = self.anomaly.is_none() && self.behaviour.is_none();
+        let violations = evidence.filter(|_| is_unnamed).map(Property::violations);
+        match violations.as_ref().and_then(|it| it.first()) {
+            Some(first) if evidence.is_some_and(Property::is_observed) => first.name.clone(),
+            Some(first) => self.heading_with(&format!("{} in", first.id)),
+            None => self.to_string(),
+        }
+    }
+
     /// The server's own error.
     pub(crate) fn error(&self) -> Option<&str> {
         self.error.as_deref()
@@ -84,10 +107,15 @@ impl Failure {
     pub(crate) fn heading(&self) -> String {
         match &self.anomaly {
             Some(anomaly) => format!("{anomaly} in {}", self.property),
-            None if self.broken.contains("causal") => {
-                format!("a violation of {} (not even causal)", self.property)
-            }
-            None => format!("a violation of {}", self.property),
+            None => self.heading_with("a violation of"),
+        }
+    }
+
+    fn heading_with(&self, start: &str) -> String {
+        if self.broken.contains(CAUSAL) {
+            format!("{start} {} (not even causal)", self.property)
+        } else {
+            format!("{start} {}", self.property)
         }
     }
 
