@@ -15,11 +15,14 @@ use tracing_subscriber::{fmt, prelude::*};
 
 use super::{Exit, UsageError};
 use crate::experiments::Place;
+use crate::experiments::launcher::lab_name;
 use crate::findings::known::Known;
 use crate::findings::{self, Finding};
+use crate::report::shell_word;
 use crate::runtime::runtime;
-use crate::stderr::{labelled_note, printable};
+use crate::stderr::{labelled_note, note, printable};
 use crate::store::RunFolder;
+use crate::store::record::{RunRecord, Setup};
 use crate::verdict::failure::Failure;
 
 /// The only control sequences that reach a terminal: our colours.
@@ -173,6 +176,25 @@ impl Context {
             selector: self.run_selector().to_owned(),
             store: self.store.clone(),
         }
+    }
+
+    /// The cluster and the store for repeating a run. Its hosts are never used unasked, so the user learns if
+    /// it moves to a lab.
+    pub(super) fn place_to_repeat(&self, run: &RunFolder) -> anyhow::Result<Place> {
+        let cluster = run.read_json::<RunRecord>("run.json")?.cluster;
+        let was_on_compose = Setup::read(run.path()).is_some_and(|it| it.compose.is_some());
+        if let Some(selector) = cluster["selector"].as_str()
+            && self.on.is_none()
+            && lab_name(selector).is_none()
+            && !was_on_compose
+        {
+            note(format_args!(
+                "{} ran on other hosts, and is repeated in a lab; add `--on {}` to use them again",
+                run.name(),
+                shell_word(selector)
+            ));
+        }
+        Ok(self.place())
     }
 
     /// The value of `--on`.

@@ -32,7 +32,8 @@ pub(super) struct Explain {
 impl Explain {
     pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
         let (recorded, failure) = context.open_failure("explain", &self.run)?;
-        let (place, progress) = (context.place(), Progress::brief(context.json));
+        let place = context.place_to_repeat(&recorded)?;
+        let progress = Progress::brief(context.json);
         let explanation = explain::explain(
             &place,
             &recorded,

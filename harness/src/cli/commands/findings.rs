@@ -83,7 +83,7 @@ impl Findings {
                 let (finding, with) =
                     (context.open_finding(&id)?, system_parameters(&set.values()));
                 let result = retest(
-                    &context.place(),
+                    &context.place_to_repeat(&context.open_run(&finding.example.run)?)?,
                     &finding,
                     with,
                     runs,
@@ -142,6 +142,13 @@ fn describe(finding: &Finding) -> String {
     let mut seen = when(&finding.first);
     if when(&finding.last) != seen {
         seen = format!("first {seen}, last {}", when(&finding.last));
+    }
+    if !finding.only_with.is_empty() {
+        let others = finding.only_with.join(", ");
+        let _ = write!(
+            seen,
+            "\n            only together with {others}, which may be the same bug"
+        );
     }
     let faults = if example.faults.is_empty() {
         "no fault".into()

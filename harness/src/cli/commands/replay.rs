@@ -26,7 +26,8 @@ impl Replay {
         let progress = Progress::new(context.json);
         let plan = Plan::replay(&recorded)?;
         let replay = |launcher: &Launcher| self.replay(context, &plan, launcher);
-        let replayed = Launcher::scope(&context.place(), [&plan], false, progress, replay)?;
+        let place = context.place_to_repeat(&recorded)?;
+        let replayed = Launcher::scope(&place, [&plan], false, progress, replay)?;
         context.conclude(replayed.value, replayed.released)
     }
 

@@ -49,7 +49,7 @@ impl Shrink {
             confirm: self.confirm,
             deadline: None,
         };
-        let place = context.place();
+        let place = context.place_to_repeat(&recorded)?;
         progress.log(&estimate(
             &recorded,
             self.runs.saturating_add(self.confirm),
