@@ -106,6 +106,15 @@ pub fn folder() -> io::Result<PathBuf> {
     }
 }
 
+/// True for a file in that folder, or in that of another release.
+pub fn contains(file: &Path) -> bool {
+    let is_unpacked = |it: &Path| {
+        let name = it.file_name().unwrap_or_default().to_string_lossy();
+        name.starts_with("playbooks-") && it.parent() == Some(&user_state::cache_folder())
+    };
+    file.ancestors().any(is_unpacked) || folder().is_ok_and(|it| file.starts_with(it))
+}
+
 /// The folder that has the Python modules.
 pub(crate) fn python_modules() -> io::Result<PathBuf> {
     unpack("modules", PYTHON_MODULES)

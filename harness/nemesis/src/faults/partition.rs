@@ -180,7 +180,9 @@ impl FaultKind for Partition {
             let from = view.addresses_for(node, &grudge[node])?;
             Ok(Action::Drop { from, share: 1.0 })
         })?;
-        if !self.needs_leader() {
+        let is_named = matches!(self.shape, Shape::Groups | Shape::Link)
+            && between(&self.groups, self.one_way) == grudge;
+        if !self.needs_leader() && !is_named {
             self.grudge.clone_from(&grudge);
         }
         Ok(Plan {

@@ -59,21 +59,18 @@ impl Shrink {
             Pool::scope(&place, [&plan], (&self.labs).into(), progress, search)?.cleanly()?;
         let (run, size) = (&shrunk.run, &shrunk.size);
         let (failed, repeated) = (shrunk.failed, shrunk.repeated);
-        let again = format!("it failed again in {failed} of {repeated} runs");
-        if *run == recorded.name() {
-            context.print(
-                &shrunk,
-                format!("no smaller plan failed: {before}\n{again}"),
-            )?;
-            return Ok(Exit::Unknown);
-        }
+        let (exit, sizes) = if *run == recorded.name() {
+            (Exit::Unknown, format!("no smaller plan failed: {before}"))
+        } else {
+            (Exit::Valid, format!("before: {before}\nafter:  {size}"))
+        };
         let recipe = place.store.join(run).join(RECIPE);
         let text = format!(
-            "before: {before}\nafter:  {size}\n{again}; run `{}` to repeat it\n\n{}",
+            "{sizes}\nit failed again in {failed} of {repeated} runs; run `{}` to repeat it\n\n{}",
             place.command_to_repeat("run", &recipe.to_string_lossy()),
             std::fs::read_to_string(&recipe)?.trim_end()
         );
         context.print(&shrunk, text)?;
-        Ok(Exit::Valid)
+        Ok(exit)
     }
 }

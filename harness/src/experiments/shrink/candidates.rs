@@ -71,6 +71,9 @@ impl Failing {
         playbook.faults.keep(|at| kept.contains(&at));
 
         let Playbook { time, faults, .. } = playbook;
+        if faults.is_empty() {
+            time.during.0 += std::mem::take(&mut time.before.0);
+        }
         let enough = symptom.saturating_add(MARGIN).saturating_sub(time.before.0);
         if enough < (time.during.0 + time.after.0).saturating_sub(MARGIN) {
             time.after = Span(
@@ -97,18 +100,26 @@ impl Failing {
     pub(super) fn ends(&self) -> Vec<Candidate> {
         distinct([1, 2, 4, 8, usize::MAX].into_iter().filter_map(|acts| {
             let candidate = self.candidate("", |it| self.keep_end(it, acts))?;
-            let faults = many(candidate.plan.loaded.playbook.faults.len(), "fault");
-            Some(Candidate {
-                what: format!("with only {faults} before the first symptom"),
-                ..candidate
-            })
+            let what = match candidate.plan.loaded.playbook.faults.len() {
+                0 => "up to the first symptom".into(),
+                count => format!(
+                    "with only {} before the first symptom",
+                    many(count, "fault")
+                ),
+            };
+            Some(Candidate { what, ..candidate })
         }))
     }
 
     /// The last acts, again and again. The clients read everything back after each crash, before a write can repair it.
     pub(super) fn likelier(&self, acts: &[usize]) -> Vec<Candidate> {
+        let what = if self.plan.loaded.playbook.faults.is_empty() {
+            "in a longer run"
+        } else {
+            "with its last faults repeated"
+        };
         distinct(acts.iter().filter_map(|acts| {
-            self.candidate("with its last faults repeated", |playbook| {
+            self.candidate(what, |playbook| {
                 if *acts < usize::MAX {
                     self.keep_end(playbook, *acts);
                 }
@@ -146,7 +157,19 @@ impl Failing {
         } = &self.plan.loaded.playbook;
         let half = |count: Count| Count::of((count.on(*nodes) / 2).max(1));
         let ops = self.results.figures.ops / workloads.len().max(1) as u64;
-        let clients = self.candidate("with half of the clients", |playbook| {
+        // A lighter load that needs much longer to fail is no gain.
+        let symptom = self.failure.proven_after(&self.results);
+        let limit = symptom.map_or(Duration::MAX, |it| (it + MARGIN) * REPETITIONS);
+        let lighter = |what, change: &dyn Fn(&mut Playbook)| {
+            let candidate = self.candidate(what, change)?;
+            let plan = changed(&candidate.plan, |playbook| {
+                let time = &mut playbook.time;
+                time.during.0 = limit.min(time.during.0 + std::mem::take(&mut time.before.0));
+                round_times(playbook);
+            })?;
+            Some(Candidate { plan, ..candidate })
+        };
+        let clients = lighter("with half of the clients", &|playbook| {
             for load in playbook
                 .workloads
                 .iter_mut()
@@ -155,14 +178,14 @@ impl Failing {
                 (load.clients, load.readers) = (half(load.clients), load.readers.map(half));
             }
         });
-        let keys = self.candidate("with half of the keys", |playbook| {
+        let keys = lighter("with half of the keys", &|playbook| {
             for load in &mut playbook.workloads {
                 load.keys = Some(load.keys.unwrap_or(load.kind.keys()) / 2)
                     .filter(|it| *it > 0)
                     .or(load.keys);
             }
         });
-        let operations = self.candidate("with half of the operations", |playbook| {
+        let operations = lighter("with half of the operations", &|playbook| {
             for load in playbook.workloads.iter_mut().filter(|_| ops >= 20) {
                 load.operations = Some(load.operations.unwrap_or(ops).min(ops) / 2);
             }

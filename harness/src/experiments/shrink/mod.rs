@@ -75,16 +75,9 @@ pub(crate) fn shrink(
         },
     };
     search.reduce()?;
-    let (mut failed, mut repeated) = search.confirm()?;
-    if 5 * failed < 4 * repeated {
-        let before = search.smallest.clone();
-        if search.narrow(before.likelier(&[usize::MAX]))?.is_some() {
-            match search.confirm()? {
-                better if better.0 > failed => (failed, repeated) = better,
-                _ => search.smallest = before,
-            }
-        }
-    }
+    let unhalved = search.smallest.clone();
+    search.halve()?;
+    let (failed, repeated) = search.make_reliable(unhalved)?;
     let Failing {
         folder,
         plan,
@@ -116,8 +109,7 @@ pub(crate) fn shrink(
 /// It names the user's system file and not the run's copy, so that it tests the next build.
 fn recipe(Failing { plan, failure, .. }: &Failing) -> String {
     let (mut playbook, file) = (plan.loaded.playbook.clone(), &plan.system.source.file);
-    let is_shipped = ordeal_system::shipped::folder().is_ok_and(|it| file.starts_with(it));
-    playbook.system.name = if is_shipped {
+    playbook.system.name = if ordeal_system::shipped::contains(file) {
         plan.system.definition.name.clone()
     } else {
         file.display().to_string()
@@ -146,12 +138,42 @@ impl Search<'_> {
             self.narrow(self.smallest.likelier(&[1, 3]))?;
         }
         self.remove_faults()?;
-        self.narrow(self.smallest.lighter())?;
-        // Without faults, the load is all that is left to understand.
+        self.narrow(self.smallest.lighter()).map(drop)
+    }
+
+    /// Without faults, the load is all that is left to understand.
+    fn halve(&mut self) -> Result<()> {
         while self.smallest.plan.loaded.playbook.faults.is_empty()
             && self.narrow(self.smallest.halved())?.is_some()
         {}
         Ok(())
+    }
+
+    /// [Confirms](Self::confirm) the smallest plan. If it fails too seldom, tries it with more repetitions, and then
+    /// with the load that it had before.
+    fn make_reliable(&mut self, unhalved: Failing) -> Result<(u32, u32)> {
+        let is_rare = |(failed, repeated)| 5 * failed < 4 * repeated;
+        let is_halved = unhalved.folder.name() != self.smallest.folder.name();
+        let (mut best, mut rate) = (self.smallest.clone(), self.confirm()?);
+        for other in [None]
+            .into_iter()
+            .chain(is_halved.then_some(Some(unhalved)))
+        {
+            if !is_rare(rate) {
+                break;
+            }
+            match other {
+                Some(unhalved) => self.smallest = unhalved,
+                None if self.narrow(best.likelier(&[usize::MAX]))?.is_some() => {}
+                None => continue,
+            }
+            let own = self.confirm()?;
+            if own.0 > rate.0 {
+                (best, rate) = (self.smallest.clone(), own);
+            }
+        }
+        self.smallest = best;
+        Ok(rate)
     }
 
     /// Removes faults: all at once, then half of them, and so on down to single ones.
