@@ -23,11 +23,22 @@ pub(crate) fn write(playbook: &Playbook) -> String {
     lines.collect()
 }
 
-/// Removes each key below a JSON pointer without which the playbook still means `whole`.
+/// Removes each key below a JSON pointer without which the playbook still means `whole`, and the quotes of numbers.
 fn prune(short: &mut Value, pointer: &str, whole: &Value) {
     let children: Vec<String> = match short.pointer(pointer) {
         Some(Value::Object(keys)) => keys.keys().cloned().collect(),
         Some(Value::Array(items)) => (0..items.len()).map(|it| it.to_string()).collect(),
+        Some(Value::String(text)) => {
+            let number = text.parse::<u64>().ok();
+            let mut plain = short.clone();
+            if let Some((number, it)) = number.zip(plain.pointer_mut(pointer)) {
+                *it = number.into();
+                if means(&plain, whole) {
+                    *short = plain;
+                }
+            }
+            return;
+        }
         _ => return,
     };
     for key in children {
@@ -35,15 +46,16 @@ fn prune(short: &mut Value, pointer: &str, whole: &Value) {
         let removed = shorter
             .pointer_mut(pointer)
             .and_then(|it| it.as_object_mut()?.remove(&key));
-        if removed.is_some()
-            && serde_json::from_value::<Playbook>(shorter.clone())
-                .is_ok_and(|it| json!(it) == *whole)
-        {
+        if removed.is_some() && means(&shorter, whole) {
             *short = shorter;
         } else {
             prune(short, &format!("{pointer}/{key}"), whole);
         }
     }
+}
+
+fn means(short: &Value, whole: &Value) -> bool {
+    serde_json::from_value::<Playbook>(short.clone()).is_ok_and(|it| json!(it) == *whole)
 }
 
 fn ordered(object: &Value) -> Vec<(&String, &Value)> {
@@ -88,7 +100,7 @@ mod tests {
 
     #[test]
     fn the_short_form_has_no_defaults_and_means_the_same() {
-        let text = "name: a\nsystem: {use: etcd, with: {version: \"3.10\"}}\nworkloads:\n  - {kind: register, rate: 5/s}\n\
+        let text = "name: a\nsystem: {use: etcd, with: {version: \"3.10\"}}\nworkloads:\n  - {kind: register, clients: 4, rate: 5/s}\n\
             faults:\n  - {kill: there, from: recovery, after: {rename: \"*.tmp\", nth: 2}, for: 1s}\n";
         assert_eq!(write(&ordeal_yaml::parse(text).unwrap()), text);
         for name in [

@@ -120,6 +120,9 @@ pub struct Settled {
     /// Nanoseconds since the start of the fault phase.
     pub at_ns: u64,
     pub lasts_ns: u64,
+    /// When a turn of the timetable began to wait for its event, like `at_ns`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub due_ns: Option<u64>,
     /// The nodes that were watched for its event, if they were chosen at random.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub watched: Option<Vec<String>>,

@@ -54,6 +54,13 @@ impl Failing {
         })
     }
 
+    /// The time to allow a fault with `at` for its event: twice the longest wait in this run.
+    fn event_wait(&self) -> Duration {
+        let turns = self.results.faults.iter().flat_map(|it| &it.settled);
+        let waits = turns.filter_map(|it| it.at_ns.checked_sub(it.due_ns?));
+        2 * Duration::from_nanos(waits.max().unwrap_or(0))
+    }
+
     /// Keeps the last acts before the first symptom, and the time from just before them until just after it.
     fn keep_end(&self, playbook: &mut Playbook, acts: usize) {
         let symptom = self
@@ -83,7 +90,7 @@ impl Failing {
             );
             time.during = Span(enough.min(time.during.0));
         }
-        if let Some(span) = timed_span(faults).filter(|_| acts < usize::MAX) {
+        if let Some(span) = timed_span(faults, self.event_wait()).filter(|_| acts < usize::MAX) {
             let idle = span.start.saturating_sub(MARGIN);
             time.during.0 = time.during.0.min(span.end + MARGIN).saturating_sub(idle);
             for at in faults
@@ -123,7 +130,7 @@ impl Failing {
                 if *acts < usize::MAX {
                     self.keep_end(playbook, *acts);
                 }
-                repeat(playbook, !self.failure.is_outage());
+                repeat(playbook, !self.failure.is_outage(), self.event_wait());
             })
         }))
     }
@@ -212,21 +219,22 @@ fn distinct(candidates: impl Iterator<Item = Candidate>) -> Vec<Candidate> {
 }
 
 /// From the start of the first fault with `at` to the end of the last.
-fn timed_span(faults: &[FaultEntry]) -> Option<Range<Duration>> {
+fn timed_span(faults: &[FaultEntry], event_wait: Duration) -> Option<Range<Duration>> {
     let timed = faults
         .iter()
         .map(|it| &it.when)
         .filter(|it| it.from.is_none());
     let turns = timed.flat_map(|when| {
-        when.at
-            .iter()
-            .map(|at| at.0..at.0 + when.lasts.unwrap_or_default().mean.0)
+        let wait = when.event().map_or(Duration::ZERO, |_| event_wait);
+        let length = wait + when.lasts.unwrap_or_default().mean.0;
+        when.at.iter().map(move |at| at.0..at.0 + length)
     });
     turns.reduce(|all, it| all.start.min(it.start)..all.end.max(it.end))
 }
 
-fn repeat(playbook: &mut Playbook, reads_back: bool) {
-    let period = timed_span(&playbook.faults).map(|it| it.end.saturating_sub(it.start) + CALM);
+fn repeat(playbook: &mut Playbook, reads_back: bool, event_wait: Duration) {
+    let period =
+        timed_span(&playbook.faults, event_wait).map(|it| it.end.saturating_sub(it.start) + CALM);
     let is_repeated = playbook.faults.iter().any(|it| it.when.at.len() > 1);
     if playbook.faults.is_empty() {
         playbook.time.during.0 *= REPETITIONS;
@@ -302,7 +310,7 @@ mod tests {
     fn a_rare_failure_gets_its_faults_again_and_is_read_back_after_each_crash() {
         let text = "{name: a, system: etcd, time: {during: 4s}, faults: [{pause: n1, at: 1s, for: 1s}, {kill: n2, from: recovery}]}";
         let mut playbook: Playbook = ordeal_yaml::parse(text).unwrap();
-        repeat(&mut playbook, true);
+        repeat(&mut playbook, true, Duration::ZERO);
         let [timed, cued] = [0, 1].map(|at| &playbook.faults[at].when);
         assert_eq!(timed.at, [1, 5, 9, 13, 17].map(Span::seconds));
         assert_eq!(

@@ -161,6 +161,7 @@ mod tests {
                 fault,
                 at_ns: 0,
                 lasts_ns: 1,
+                due_ns: None,
                 watched: None,
             });
             let healed = Healed {

@@ -80,12 +80,20 @@ pub(super) struct LifeCycle<'a> {
     /// Its index on the board.
     at: usize,
     turn: Turn,
+    /// The time of the timetable at which it began.
+    due: Duration,
 }
 
 impl<'a> LifeCycle<'a> {
     pub(super) fn new(shared: &'a Shared, at: usize) -> Self {
         let turn = shared.board.borrow().turns[at].clone();
-        LifeCycle { shared, at, turn }
+        let due = shared.board.borrow().clock();
+        LifeCycle {
+            shared,
+            at,
+            turn,
+            due,
+        }
     }
 
     /// `watch` is the wait for its event, if that has begun.
@@ -256,6 +264,8 @@ impl<'a> LifeCycle<'a> {
             fault,
             at_ns: struck.as_nanos() as u64,
             lasts_ns: self.turn.lasts.as_nanos() as u64,
+            due_ns: (self.turn.is_timed() && entry.when.event().is_some())
+                .then_some(self.due.as_nanos() as u64),
             watched,
         });
         shared.record(at, |it, _| it.settled = settled);

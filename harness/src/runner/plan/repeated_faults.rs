@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ordeal_nemesis::Target;
+use ordeal_nemesis::{Fault, Target};
 use ordeal_yaml::units::Span;
 
 use crate::playbook::{Cast, FAULTS_MAX, FaultEntry, Faults, Playbook, When};
@@ -14,6 +14,7 @@ pub(super) fn pin(playbook: &mut Playbook, records: &mut [FaultRecord]) {
     let mut turns = Vec::new();
     for record in records {
         let planned = record.entry.take().and_then(|it| playbook.faults.get(it));
+        recall_due_time(planned, record);
         turns.extend(repetition(planned, record).map(|entry| (entry, record)));
     }
     turns.sort_by_key(|(entry, _)| entry.when.from.is_some());
@@ -37,23 +38,49 @@ pub(super) fn pin(playbook: &mut Playbook, records: &mut [FaultRecord]) {
     expected.retain(|kind, _| kinds.contains(&kind.as_str()));
 }
 
-/// The entry that repeats a turn without any random choice. A turn of the timetable gets its recorded time.
-/// One with `from` keeps its cue and its event.
+/// Earlier releases did not record when a turn began to wait for its event. Its entry tells, if it has `at`.
+fn recall_due_time(planned: Option<&FaultEntry>, record: &mut FaultRecord) {
+    if let (Some(FaultEntry { when, fault, .. }), Some(settled)) = (planned, &mut record.settled)
+        && when.from.is_none()
+        && when.event().is_some()
+        && !matches!(fault, Fault::Manual(_))
+    {
+        let times = when.at.iter().map(|it| it.0.as_nanos() as u64);
+        let planned = times.filter(|it| *it <= settled.at_ns).max();
+        settled.due_ns = planned.or(settled.due_ns);
+    }
+}
+
+/// The entry that repeats a turn without any random choice. It keeps its cue and its event, because no time would
+/// hit the same moment. Any other turn gets its recorded time.
 fn repetition(planned: Option<&FaultEntry>, record: &FaultRecord) -> Option<FaultEntry> {
     let span = |nanos| Span(Duration::from_nanos(nanos));
     let timed = record.settled.as_ref().map(|it| FaultEntry {
         fault: it.fault.clone(),
-        when: When::once(span(it.at_ns), span(it.lasts_ns)),
+        when: When::once(span(it.due_ns.unwrap_or(it.at_ns)), span(it.lasts_ns)),
         is_of_group: false,
     });
-    let Some(mut entry) = planned.filter(|it| it.when.from.is_some()).cloned() else {
+    let has_waited = record
+        .settled
+        .as_ref()
+        .is_some_and(|it| it.due_ns.is_some());
+    let Some(mut entry) = planned
+        .filter(|it| it.when.from.is_some() || has_waited)
+        .cloned()
+    else {
         return timed;
     };
     if let Some((timed, settled)) = timed.zip(record.settled.as_ref()) {
         if !entry.fault.targets_there() && !Cast::is_needed_by(&entry) {
             entry.fault = timed.fault;
         }
-        if entry.when.until.is_none() {
+        if has_waited {
+            entry.when = When {
+                after: entry.when.after,
+                watch: entry.when.watch,
+                ..timed.when
+            };
+        } else if entry.when.until.is_none() {
             entry.when.lasts = entry.when.lasts.and(timed.when.lasts);
         }
         entry.when.watch = settled
@@ -83,8 +110,11 @@ mod tests {
             fault,
             at_ns: 3_000_000_000,
             lasts_ns: 1_000_000_000,
+            due_ns: (planned.when.every.is_some() && planned.when.event().is_some())
+                .then_some(2_500_000_000),
             watched: planned.when.watch.as_ref().map(|_| vec!["n2".into()]),
         });
+        recall_due_time(Some(&planned), &mut record);
         json!(repetition(Some(&planned), &record))
     }
 
@@ -103,6 +133,21 @@ mod tests {
             );
         }
         assert!(repeated(timed, Skipped).is_null() && repeated(cued, Skipped).is_null());
+    }
+
+    #[test]
+    fn a_turn_of_the_timetable_waits_for_its_event_again() {
+        for (key, times, due) in [
+            ("every", json!("1s"), "2s500ms"),
+            ("at", json!(["1s", "2s", "4s"]), "2s"),
+        ] {
+            let planned =
+                json!({"kill": "there", key: times, "after": {"log": "x"}, "watch": "one"});
+            assert_eq!(
+                repeated(planned, Effective),
+                json!({"kill": "there", "at": [due], "for": "1s", "after": {"log": "x"}, "watch": ["n2"]})
+            );
+        }
     }
 
     #[test]
