@@ -30,6 +30,8 @@ pub(crate) struct Occurrence {
     pub(crate) build: String,
     /// The kinds of the faults before it, in order of time.
     pub(crate) faults: Vec<String>,
+    /// The same in words: `after disk, power-cut ×5`.
+    pub(crate) circumstances: String,
     pub(crate) reason: String,
     #[serde(skip)]
     pub(crate) failure: Failure,
@@ -69,6 +71,8 @@ pub(crate) struct Finding {
     pub(crate) system: String,
     pub(crate) state: State,
     pub(crate) link: Option<String>,
+    /// The build on which `retest` has found it fixed.
+    pub(crate) fixed_in: Option<String>,
     /// The kinds of faults that came before it in all its runs.
     pub(crate) faults: Kinds,
     pub(crate) first: Occurrence,
@@ -99,6 +103,17 @@ pub(crate) fn build(folder: &RunFolder, record: &RunRecord) -> String {
     }
 }
 
+fn circumstances(faults: &[String]) -> String {
+    let series = faults.chunk_by(PartialEq::eq).map(|it| match it.len() {
+        1 => it[0].clone(),
+        count => format!("{} ×{count}", it[0]),
+    });
+    match series.reduce(|all, it| all + ", " + &it) {
+        Some(all) => format!("after {all}"),
+        None => "without faults".into(),
+    }
+}
+
 impl Occurrence {
     /// The violations of a run, each signature once.
     pub(crate) fn all(
@@ -119,13 +134,15 @@ impl Occurrence {
             let mut faults = Vec::from_iter(&results.faults);
             faults.retain(|it| it.may_have_acted() && it.start_ns <= proof_ns);
             faults.sort_by_key(|it| it.start_ns);
+            let faults: Vec<String> = faults.iter().map(|it| it.kind.clone()).collect();
             let evidence = failure.evidence(results);
             Occurrence {
                 title: failure.title(evidence.as_ref()),
                 run: name.to_owned(),
                 started: record.started.clone(),
                 build: build(folder, record),
-                faults: faults.iter().map(|it| it.kind.clone()).collect(),
+                circumstances: circumstances(&faults),
+                faults,
                 reason: evidence.map(|it| it.reason).unwrap_or_default(),
                 system: record.system["name"]
                     .as_str()
@@ -235,6 +252,7 @@ pub(crate) fn group<'a>(
             system: example.system.clone(),
             state: example.state(entry),
             link: entry.and_then(|it| it.link.clone()).map(String::from),
+            fixed_in: entry.and_then(|it| Some(it.fixed.as_ref()?.build.clone())),
             faults: example.faults.iter().filter(is_common).cloned().collect(),
             first: (*own.first()?).clone(),
             last: (*own.last()?).clone(),

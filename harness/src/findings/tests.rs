@@ -22,6 +22,7 @@ fn seen(day: u8, error: Option<&str>, faults: &[&str]) -> Occurrence {
         started: time(day),
         build: format!("1.{day}"),
         faults: faults.iter().map(ToString::to_string).collect(),
+        circumstances: String::new(),
         reason: String::new(),
         failure,
         system: "db".into(),
@@ -69,6 +70,7 @@ fn a_finding_is_new_then_known_then_fixed_then_back() {
     assert_eq!(group(&all[..1], &known)[0].state, State::Fixed);
     let back = group(&all, &known).remove(0);
     assert_eq!((back.state, &*back.example.run), (State::Back, "day-3"));
+    assert_eq!(back.fixed_in.as_deref(), Some("1.2"));
 }
 
 #[test]

@@ -92,6 +92,10 @@ impl Failure {
         }
     }
 
+    pub(crate) fn anomaly(&self) -> Option<&str> {
+        self.anomaly.as_deref()
+    }
+
     /// The server's own error.
     pub(crate) fn error(&self) -> Option<&str> {
         self.error.as_deref()

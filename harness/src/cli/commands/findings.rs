@@ -143,6 +143,9 @@ fn describe(finding: &Finding) -> String {
     if when(&finding.last) != seen {
         seen = format!("first {seen}, last {}", when(&finding.last));
     }
+    if let Some(build) = &finding.fixed_in {
+        let _ = write!(seen, "; not on build {build}");
+    }
     if !finding.only_with.is_empty() {
         let others = finding.only_with.join(", ");
         let _ = write!(
@@ -150,21 +153,16 @@ fn describe(finding: &Finding) -> String {
             "\n            only together with {others}, which may be the same bug"
         );
     }
-    let faults = if example.faults.is_empty() {
-        "no fault".into()
-    } else {
-        example.faults.join(", ")
-    };
     let link = finding
         .link
         .as_ref()
         .map(|it| format!("  link:     {it}\n"));
     format!(
-        "{id} ({}) {system}: {title}\n  seen:     in {}, {seen}\n  smallest: {} after {}\n            {}\n{}\n",
+        "{id} ({}) {system}: {title}\n  seen:     in {}, {seen}\n  smallest: {} {}\n            {}\n{}\n",
         <&str>::from(finding.state),
         many(finding.runs.len(), "run"),
         example.run,
-        clip(&faults, 80),
+        clip(&example.circumstances, 80),
         clip(&example.reason, 200),
         link.unwrap_or_default()
     )

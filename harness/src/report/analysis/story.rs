@@ -8,7 +8,7 @@ use super::faults::FaultView;
 use crate::report::Report;
 use crate::report::text::{clip, count, duration_ns, many};
 use crate::verdict::failure::Failure;
-use crate::verdict::{Outage, RECOVERY};
+use crate::verdict::{Outage, Property, RECOVERY, ServerError};
 
 const LINES_MAX: usize = 6;
 const LINE_BYTES_MAX: usize = 280;
@@ -54,8 +54,8 @@ pub(crate) fn of(report: &Report) -> Vec<Event> {
         let others: Vec<_> = faults.drain(..=faults.len() - room).collect();
         let kinds: std::collections::BTreeSet<&str> = others.iter().map(|it| &*it.kind).collect();
         let text = format!(
-            "From here on, {} struck: {}.",
-            many(others.len(), "other fault"),
+            "Left out here: {} ({}).",
+            many(others.len(), "fault"),
             Vec::from_iter(kinds).join(", ")
         );
         events.push(done(others[0].start_ns, text));
@@ -87,10 +87,8 @@ fn plainly(fault: &FaultView) -> String {
         .find_map(|it| it.strip_prefix("after "))
         .filter(|it| !it.contains(" had "));
     let moment = moment.map(|it| {
-        format!(
-            ", just as {}",
-            clip(it.split(" (").next().unwrap_or(it), 140)
-        )
+        let it = with_message_only(it.split(" (").next().unwrap_or(it));
+        format!(", just as {}", clip(&it, 140))
     });
     let restart = (fault.outage == Some(Outage::Down) && fault.healed)
         .then(|| format!("; restart after {lasted}"));
@@ -99,6 +97,23 @@ fn plainly(fault: &FaultView) -> String {
         moment.unwrap_or_default(),
         restart.unwrap_or_default()
     )
+}
+
+/// Reduces a quoted line of JSON to its message.
+fn with_message_only(event: &str) -> String {
+    let line = r#"logged "\{.*?\\"@?(?:msg|message)\\":\s*\\"([^"\\]+).*?"(, and then|$)"#;
+    let line = regex_lite::Regex::new(line).expect("a valid pattern");
+    line.replace(event, r#"logged "$1"$2"#).into_owned()
+}
+
+/// The failure of a server, in the server's own words.
+fn as_logged(failure: &Failure, title: &str, evidence: &Property) -> String {
+    let lines = evidence.report.explanation.iter();
+    let log: Vec<&str> = lines.filter_map(|it| it.strip_prefix("log: ")).collect();
+    let logged = ServerError::as_logged(&log.join("\n"), title);
+    failure
+        .to_string()
+        .replacen(title, logged.as_deref().unwrap_or(title), 1)
 }
 
 /// The first two failures, and what an outage meant for the clients.
@@ -119,15 +134,17 @@ fn symptoms(report: &Report) -> Vec<Event> {
             .or(circumstances.as_ref().map(|it| it.proven_ns))
             .unwrap_or(end_ns)
             .min(end_ns);
-        let text = match circumstances {
-            _ if failure.error().is_some() => {
+        let text = match (failure.error(), circumstances) {
+            (Some(title), _) => {
                 let mut words = property.reason.split([' ', '@']);
                 let node = words.find(|it| report.folder.run.clock_offset_ms(it).is_some());
-                format!("{} {failure}", node.unwrap_or("A node"))
+                let what = as_logged(failure, title, &property);
+                format!("{} {what}", node.unwrap_or("A node"))
             }
-            Some(it) if !property.is_observed() => {
+            (_, Some(it)) if !property.is_observed() => {
                 let summary = it.summary(&property.reason);
-                let name = property.violations().into_iter().next();
+                let violations = property.violations().into_iter();
+                let name = violations.min_by_key(|it| Some(&*it.id) != failure.anomaly());
                 let name = name.filter(|it| !summary.starts_with(&it.name));
                 let name = name.map(|it| format!(" ({})", it.name)).unwrap_or_default();
                 format!("The clients saw a violation{name}: {summary}")
@@ -187,6 +204,34 @@ mod tests {
         assert_eq!(
             plainly(&fault),
             "Ordeal killed n2, just as n2 began to rename /db/a.tmp."
+        );
+    }
+
+    #[test]
+    fn a_line_of_json_is_told_by_its_message() {
+        let line = r#"{"level":"info","msg":"applying snapshot","index":10"#;
+        for rest in ["", ", and then began to sync /db/wal"] {
+            assert_eq!(
+                with_message_only(&format!("n3 logged {line:?}{rest}")),
+                format!("n3 logged \"applying snapshot\"{rest}")
+            );
+        }
+    }
+
+    #[test]
+    fn an_error_is_told_with_its_numbers() {
+        let title = "commit N is out of range";
+        let failure = serde_json::json!({"property": "crashes", "broken": [], "behaviour": "crashes", "error": title});
+        let failure = serde_json::from_value(failure).unwrap();
+        let mut evidence = Property::new("crashes", ordeal_checker::Verdict::Invalid, None);
+        assert_eq!(
+            as_logged(&failure, title, &evidence),
+            format!("crashes: {title}")
+        );
+        evidence.report.explanation = vec!["log: panic: commit 1059 is out of range".into()];
+        assert_eq!(
+            as_logged(&failure, title, &evidence),
+            "crashes: commit 1059 is out of range"
         );
     }
 }

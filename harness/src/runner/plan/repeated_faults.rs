@@ -54,7 +54,8 @@ fn recall_due_time(planned: Option<&FaultEntry>, record: &mut FaultRecord) {
 /// The entry that repeats a turn without any random choice. It keeps its cue and its event, because no time would
 /// hit the same moment. Any other turn gets its recorded time.
 fn repetition(planned: Option<&FaultEntry>, record: &FaultRecord) -> Option<FaultEntry> {
-    let span = |nanos| Span(Duration::from_nanos(nanos));
+    // Rounding down never makes two turns overlap.
+    let span = |nanos: u64| Span(Duration::from_millis(nanos / 1_000_000));
     let timed = record.settled.as_ref().map(|it| FaultEntry {
         fault: it.fault.clone(),
         when: When::once(span(it.due_ns.unwrap_or(it.at_ns)), span(it.lasts_ns)),

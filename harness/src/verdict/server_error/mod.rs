@@ -64,6 +64,15 @@ impl ServerError {
         (!entries.is_empty()).then(|| ServerError::new(&entries))
     }
 
+    /// The title of an excerpt with its numbers and paths. None unless the excerpt has this title.
+    pub(crate) fn as_logged(excerpt: &str, title: &str) -> Option<String> {
+        let entries = entry::parse(excerpt);
+        let first = entries.first().filter(|it| title::of(it) == title)?;
+        let (message, place) = title::parts(first);
+        let place = place.map(|it| format!(" ({it})")).unwrap_or_default();
+        Some(message + &place)
+    }
+
     fn new(entries: &[Entry<'_>]) -> ServerError {
         let lines = entries
             .iter()

@@ -9,16 +9,21 @@ const CHARS_MAX: usize = 160;
 
 /// If many places in a program can have the same message, the title also names the place.
 pub(super) fn of(entry: &Entry<'_>) -> String {
-    let (message, trace) = (entry.message.trim_end(), entry.lines.join("\n"));
-    let (message, place) = rust(&trace)
-        .or_else(|| python(message, &trace))
-        .or_else(|| java(message, &trace))
-        .unwrap_or_else(|| go(message, &trace));
+    let (message, place) = parts(entry);
     let title = generalise(&message);
     match place {
         Some(place) => format!("{title} ({place})"),
         None => title,
     }
+}
+
+/// The message as it was logged, and its place.
+pub(super) fn parts(entry: &Entry<'_>) -> Parts {
+    let (message, trace) = (entry.message.trim_end(), entry.lines.join("\n"));
+    rust(&trace)
+        .or_else(|| python(message, &trace))
+        .or_else(|| java(message, &trace))
+        .unwrap_or_else(|| go(message, &trace))
 }
 
 type Parts = (String, Option<String>);
