@@ -89,6 +89,16 @@ impl<'a> Member<'a> {
         self.restarts >= RESTARTS_MIN && !(self.is_ready() && self.is_settled())
     }
 
+    /// True if it has just been seen to exit, after enough starts.
+    pub(super) fn has_failed_enough_starts(&self) -> bool {
+        match self.state {
+            Some(State::Exited) => self.restarts >= RESTARTS_MIN,
+            // A daemon that is slow to fail is started again as soon as its exit is seen.
+            None => self.restarts > RESTARTS_MIN,
+            _ => false,
+        }
+    }
+
     /// Starts the daemon if it has exited on its own, as a supervisor would. Returns true if it had.
     pub(super) async fn supervise(&mut self, deployed: &Deployed, may_start: bool) -> bool {
         self.supervised = Instant::now();

@@ -375,10 +375,7 @@ impl<'a> Recovery<'a> {
         let extension = (3 * self.stated).clamp(EXTENSION.0, EXTENSION.1);
         let is_waived = self.context.plan.loaded.playbook.expect.unrecovered == Tolerance::Allowed;
         let is_repeated = self.deployed.awaited.has_shown()
-            && self
-                .members
-                .iter()
-                .any(|it| it.keeps_exiting() && it.state == Some(State::Exited));
+            && self.members.iter().any(Member::has_failed_enough_starts);
         if is_repeated
             || elapsed >= self.service_time() + extension
             || (is_waived && elapsed >= self.stated)
