@@ -44,7 +44,10 @@ const RARE: [(&str, &[&str]); 4] = [
             "independent",
         ],
     ),
-    ("gallery", &["recorded", "hunt", "scenario"]),
+    (
+        "gallery",
+        &["recorded", "hunt", "planted", "scenario", "resume"],
+    ),
     ("hunt", &["scenario", "episodes", "shard", "confirm"]),
     ("run", &["shard", "only", "flight-recorder", "keep"]),
 ];

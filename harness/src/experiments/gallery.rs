@@ -9,13 +9,15 @@ use crate::playbook::matrix::{self, Cell, LoadedMatrix};
 
 pub(crate) type Labels = BTreeMap<String, String>;
 
-/// One of the two campaigns of the gallery.
+/// One of the campaigns of the gallery.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Sheet {
     /// Systems in safe and unsafe settings.
     Settings,
     /// Published bugs, each with its controls. They have the same label `bug`.
     Bugs,
+    /// The bugs of our own node, which are only for hunts.
+    Planted,
 }
 
 impl Sheet {
@@ -24,6 +26,7 @@ impl Sheet {
         match self {
             Sheet::Settings => "gallery",
             Sheet::Bugs => "record",
+            Sheet::Planted => "planted",
         }
     }
 
@@ -32,6 +35,7 @@ impl Sheet {
         match self {
             Sheet::Settings => &["system", "version", "setting", "promise"],
             Sheet::Bugs => &["bug", "system", "version", "setting", "report"],
+            Sheet::Planted => &["bug", "setting"],
         }
     }
 
@@ -75,6 +79,7 @@ impl Sheet {
         texts.any(|text| match self {
             Sheet::Settings => text.contains(word),
             Sheet::Bugs => text == word || text.split([' ', '-']).any(|part| part == word),
+            Sheet::Planted => text == word,
         })
     }
 }

@@ -1,13 +1,16 @@
-//! Measures which published bugs the standard search finds.
+//! Measures which published or planted bugs the standard search finds.
 //!
 //! The search gets a row's system file and the values of its `set`. It knows nothing of the playbook.
 
 use std::collections::BTreeMap;
+use std::io::Write as _;
 use std::time::{Duration, Instant};
 
-use serde::Serialize;
+use anyhow::Context as _;
+use serde::{Deserialize, Serialize};
 
 use super::Place;
+use super::gallery::Sheet;
 use super::hunt::{Goal, Hunter, Options, standard};
 use super::launcher::is_interrupted;
 use super::trials::Budget;
@@ -15,12 +18,33 @@ use crate::exit::UsageError;
 use crate::playbook::matrix::{Cell, SingleRun};
 use crate::runner::{Plan, Progress};
 
-/// The result of the search for one bug.
-#[derive(Debug, Serialize)]
-pub(crate) struct Hunted {
+/// In the store: one line for each search that has come to its end.
+const FILE: &str = "rediscoveries.jsonl";
+
+/// How to search for each bug.
+pub(crate) struct Series<'a> {
+    pub(crate) time: Duration,
+    pub(crate) scenarios: &'a [String],
+    /// Leaves out the searches that the store has from this commit of Ordeal.
+    pub(crate) resume: bool,
+}
+
+/// Searches with equal conditions can stand in for each other.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Conditions {
     pub(crate) labels: BTreeMap<String, String>,
     seed: u64,
-    /// The first run that has the published symptom.
+    limit_seconds: f64,
+    scenarios: Vec<String>,
+    commit: String,
+}
+
+/// The result of the search for one bug.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Hunted {
+    #[serde(flatten)]
+    pub(crate) conditions: Conditions,
+    /// The first run that has the published symptom, or any violation if the bug is planted.
     pub(crate) found_in: Option<String>,
     pub(crate) runs: usize,
     pub(crate) seconds: u64,
@@ -35,50 +59,77 @@ pub(crate) struct Rediscovery {
     pub(crate) ended: anyhow::Result<()>,
 }
 
-/// Hunts the bugs among `cells`, which were made from `rows`, for `time` each.
+/// Hunts the bugs among `cells`, which are rows of `sheet`.
 pub(crate) fn hunt(
     place: &Place,
-    rows: &[SingleRun],
-    cells: &[Cell],
-    (time, scenarios): (Duration, &[String]),
+    (sheet, cells): (Sheet, &[Cell]),
+    series: &Series,
     progress: &Progress,
 ) -> anyhow::Result<Rediscovery> {
-    let mut hunts = Vec::new();
+    let (rows, mut hunts) = (sheet.matrix()?.runs(), Vec::new());
+    let stored = if series.resume {
+        stored(place)
+    } else {
+        Vec::new()
+    };
     for cell in cells {
         let row = rows.iter().find(|row| row.labels == cell.labels);
-        if let Some((row, symptom)) = row.zip(cell.symptom.as_deref()) {
-            let options = Options {
-                seed: cell.seed,
-                goal: Goal::symptom_of(&cell.loaded.playbook, symptom),
-                ..Options::default()
-            };
-            let search = search(row, cell, scenarios, place)?;
-            hunts.push((cell, Hunter::new(place.clone(), search, options)));
-        }
-    }
-    hunts.iter().try_for_each(|it| it.1.prepare(progress))?;
-
-    let (planned, mut results, mut ended) = (hunts.len(), Vec::new(), Ok(()));
-    for (cell, mut hunter) in hunts {
-        let labels = ["bug", "system", "version"].map(|it| cell.labels.get(it));
-        let labels: Vec<String> = labels.into_iter().flatten().cloned().collect();
-        let name = labels.join(" ");
-        progress.log(&format!("hunt {name}"));
-        let start = Instant::now();
-        if let Err(error) = hunter
-            .search(Budget::new(time, None), progress.clone())
-            .flatten()
-        {
-            ended = Err(error.context(name));
-        }
-        results.push(Hunted {
+        let (set, goal) = match row.zip(cell.symptom.as_deref()) {
+            _ if sheet == Sheet::Planted => (system_of(cell), Goal::First),
+            Some((row, symptom)) => (
+                set_of(row),
+                Goal::symptom_of(&cell.loaded.playbook, symptom),
+            ),
+            None => continue,
+        };
+        let conditions = Conditions {
             labels: cell.labels.clone(),
             seed: cell.seed,
+            limit_seconds: series.time.as_secs_f64(),
+            scenarios: series.scenarios.to_vec(),
+            commit: env!("ORDEAL_COMMIT").into(),
+        };
+        let options = Options {
+            seed: cell.seed,
+            goal,
+            ..Options::default()
+        };
+        let search = search(&set, cell, series.scenarios, place)?;
+        let earlier = stored.iter().rfind(|it| it.conditions == conditions);
+        hunts.push((
+            conditions,
+            earlier,
+            Hunter::new(place.clone(), search, options),
+        ));
+    }
+    let mut open = hunts.iter().filter(|it| it.1.is_none());
+    open.try_for_each(|it| it.2.prepare(progress))?;
+
+    let (planned, mut results, mut ended) = (hunts.len(), Vec::new(), Ok(()));
+    for (conditions, earlier, mut hunter) in hunts {
+        if let Some(earlier) = earlier {
+            results.push(earlier.clone());
+            continue;
+        }
+        let labels = ["bug", "system", "version"].map(|it| conditions.labels.get(it));
+        let labels: Vec<String> = labels.into_iter().flatten().cloned().collect();
+        let name = labels.join(" ");
+        progress.log(&format!("hunt {} of {planned}: {name}", results.len() + 1));
+        let start = Instant::now();
+        let searched = hunter.search(Budget::new(series.time, None), progress.clone());
+        let hunted = Hunted {
+            conditions,
             found_in: hunter.found_in,
             runs: hunter.summary.runs,
             seconds: start.elapsed().as_secs(),
             failures: hunter.summary.failures().map(ToString::to_string).collect(),
-        });
+        };
+        match searched.flatten() {
+            Err(error) => ended = Err(error.context(name)),
+            Ok(()) if is_interrupted() => {}
+            Ok(()) => ended = ended.and(keep(place, &hunted)),
+        }
+        results.push(hunted);
         if is_interrupted() {
             break;
         }
@@ -90,17 +141,46 @@ pub(crate) fn hunt(
     })
 }
 
+/// A line that a crash has cut is left out, so its search is repeated.
+fn stored(place: &Place) -> Vec<Hunted> {
+    let text = std::fs::read_to_string(place.store.join(FILE)).unwrap_or_default();
+    text.lines().flat_map(serde_json::from_str).collect()
+}
+
+fn keep(place: &Place, hunted: &Hunted) -> anyhow::Result<()> {
+    let (path, line) = (place.store.join(FILE), serde_json::to_string(hunted)?);
+    let file = std::fs::File::options()
+        .create(true)
+        .append(true)
+        .open(&path);
+    file.and_then(|mut it| it.write_all(format!("\n{line}").as_bytes()))
+        .with_context(|| format!("cannot write {}", path.display()))
+}
+
+type Set = BTreeMap<String, String>;
+
+fn set_of(row: &SingleRun) -> Set {
+    let set = row.set.iter();
+    set.map(|(name, value)| (name.clone(), value.to_string()))
+        .collect()
+}
+
+/// The parameters that the playbook gives its system.
+fn system_of(cell: &Cell) -> Set {
+    let with = cell.loaded.playbook.system.with.iter();
+    with.map(|(name, value)| (name.clone(), value.to_string()))
+        .collect()
+}
+
 fn search(
-    row: &SingleRun,
+    set: &Set,
     cell: &Cell,
     scenarios: &[String],
     place: &Place,
 ) -> anyhow::Result<standard::Search> {
     let plan = Plan::of(cell.loaded.clone(), cell.seed).map_err(UsageError::wrap)?;
     let file = plan.system.source.file.to_string_lossy();
-    let set = row.set.iter();
-    let set = set.map(|(name, value)| (name.clone(), value.to_string()));
-    standard::search(&file, &set.collect(), cell.seed, scenarios, place)
+    standard::search(&file, set, cell.seed, scenarios, place)
 }
 
 #[cfg(test)]
@@ -125,6 +205,18 @@ mod tests {
     }
 
     #[test]
+    fn the_hunt_for_a_planted_bug_gets_only_its_name() {
+        let cells = Sheet::Planted.cells(1).unwrap();
+        let is_wanted = |it: &&Cell| it.labels["bug"] == "stale-reads";
+        let cell = cells.iter().find(is_wanted).unwrap();
+        let search = search(&system_of(cell), cell, &[], &Place::default()).unwrap();
+        assert_eq!(
+            serde_json::json!(search.plans[0].loaded.playbook.system.with),
+            serde_json::json!({"binary": "ordeal-node-bugs", "bugs": ["stale-reads"]})
+        );
+    }
+
+    #[test]
     fn a_hunt_gets_the_settings_of_a_row_but_not_those_of_its_playbook() {
         let record = matrix::read(Path::new("campaigns/record")).unwrap();
         let rows = record.runs();
@@ -136,7 +228,7 @@ mod tests {
             selector: "lab".into(),
             store: "store".into(),
         };
-        let plans = search(&rows[at], cell, &[], &place).unwrap().plans;
+        let plans = search(&set_of(&rows[at]), cell, &[], &place).unwrap().plans;
         let with = serde_json::json!(plans[0].loaded.playbook.system.with);
         assert_eq!(
             with,

@@ -5,7 +5,9 @@ use ordeal::store::{self, RunFolder};
 use serde_json::Value;
 
 use super::site::Site;
-use crate::support::{Lab, Run, assert_contains, finish, has_root, install, signal};
+use crate::support::{
+    Lab, Run, assert_contains, built, finish, has_root, install, read, signal, skip,
+};
 
 const CLUSTER: &str = r#"
 state: {http: {path: /status}, answer: "[1, json.hash | string]"}
@@ -163,4 +165,23 @@ fn a_hunt_of_the_gallery_has_an_episode() {
     );
     assert_eq!(hunt["reached"]["has_no_episode"], false, "{hunt}");
     assert!(results["faults"].as_array().unwrap().len() > 1, "{results}");
+}
+
+#[test]
+fn a_series_of_hunts_finds_a_planted_bug_and_is_resumed() {
+    if !has_root() {
+        return;
+    }
+    if !built("ordeal-node-bugs").is_file() {
+        return skip("ordeal-node-bugs is not built");
+    }
+    let lab = Lab::new("gallery-planted");
+    let line = "gallery --planted local-clock --hunt 3m --scenario basics --seed 1 --resume --output table.md --json";
+    let first = lab.ordeal(line).exits(0).json();
+    let run = first[0]["found_in"].as_str().unwrap();
+    assert_contains(
+        &read(&lab.folder.join("table.md")),
+        &["| local-clock |", run],
+    );
+    assert_eq!(lab.ordeal(line).exits(0).json(), first);
 }

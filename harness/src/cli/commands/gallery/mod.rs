@@ -5,11 +5,11 @@ mod hunts;
 mod rows;
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use clap::Args;
-use comfy_table::presets;
+use comfy_table::{Table, presets};
 use ordeal_checker::Verdict;
 use ordeal_yaml::units::Span;
 use serde_json::json;
@@ -18,9 +18,11 @@ use crate::campaign::CampaignRun;
 use crate::cli::campaign;
 use crate::cli::{Context, Exit, UsageError, table};
 use crate::experiments::gallery::{Labels, Sheet};
+use crate::experiments::rediscovery::{self, Series};
 use crate::experiments::trials::Labs;
 use crate::playbook::matrix::Cell;
 use crate::playbook::named;
+use crate::runner::Progress;
 use crate::stderr::note;
 
 /// Test real databases, and compare the results with their promises or their published bugs
@@ -31,6 +33,7 @@ use crate::stderr::note;
     ordeal gallery 14370                 # a published bug and its control, by number or version\n  \
     ordeal gallery --bugs --list\n  \
     ordeal gallery 14370 --hunt 10m      # find it without the playbook that was written for it\n  \
+    ordeal gallery --planted --hunt 10m --seed 1 --resume --output planted.md\n  \
     ordeal gallery --repeat 3 --output gallery.html\n  \
     ordeal gallery --safe --repeat 20\n  \
     ordeal gallery --recorded --output gallery.md\n\n\
@@ -46,8 +49,12 @@ pub(super) struct Gallery {
     #[arg(long)]
     bugs: bool,
 
+    /// With --hunt or --list: the bugs that are planted in ordeal-node-bugs
+    #[arg(long, conflicts_with = "bugs", requires = "without_playbooks")]
+    planted: bool,
+
     /// Show the rows without running anything
-    #[arg(long, conflicts_with_all = ["recorded", "output"])]
+    #[arg(long, group = "without_playbooks", conflicts_with_all = ["recorded", "output"])]
     list: bool,
 
     /// Show the stored runs, without running anything
@@ -62,13 +69,17 @@ pub(super) struct Gallery {
     #[arg(long, conflicts_with = "safe")]
     broken: bool,
 
-    /// Search for each published bug for this long as `ordeal hunt --system` does, without its playbook
-    #[arg(long, value_name = "TIME", conflicts_with_all = ["list", "recorded", "safe", "repeat", "output"])]
+    /// Search for each bug for this long as `ordeal hunt --system` does, without its playbook
+    #[arg(long, value_name = "TIME", group = "without_playbooks", conflicts_with_all = ["recorded", "safe", "repeat"])]
     hunt: Option<Span>,
 
     /// With --hunt: only these stages, scenes or scenarios, as in `ordeal hunt`
     #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "hunt")]
     scenario: Vec<String>,
+
+    /// With --hunt and --seed: keep the results that the store has from the same command and build
+    #[arg(long, requires_all = ["hunt", "seed"])]
+    resume: bool,
 
     /// Run each row N times, with consecutive seeds
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=1_000))]
@@ -108,9 +119,10 @@ impl Gallery {
         self.select(sheet, &mut rows, |cell| (&cell.labels, cell.expected));
         if rows.is_empty() {
             let message = format!(
-                "no {} has the word {}; run `ordeal gallery --list`, or `ordeal gallery --bugs --list`",
+                "no {} has the word {}; run `ordeal gallery --list`, also with --bugs or --planted",
                 match (sheet, self.safe) {
                     (Sheet::Bugs, _) => "published bug",
+                    (Sheet::Planted, _) => "planted bug",
                     (Sheet::Settings, true) => "safe row",
                     (Sheet::Settings, false) => "row",
                 },
@@ -123,15 +135,7 @@ impl Gallery {
             return Ok(Exit::Valid);
         }
         if let Some(time) = self.hunt {
-            if time.0.is_zero() {
-                return Err(UsageError("expected a time above 0 for --hunt".into()).into());
-            }
-            return hunts::run(
-                &sheet.matrix()?.runs(),
-                &rows,
-                (time.0, &self.scenario),
-                context,
-            );
+            return self.hunt(time, (sheet, &rows), context);
         }
         let campaign = sheet.campaign(&rows, seed, self.repeat);
         let (finished, exit) = campaign::run(campaign, context, Labs::up_to(Some(1)), rows::table)?;
@@ -139,8 +143,38 @@ impl Gallery {
         Ok(exit)
     }
 
+    fn hunt(&self, time: Span, rows: (Sheet, &[Cell]), context: &Context) -> anyhow::Result<Exit> {
+        if time.0.is_zero() {
+            return Err(UsageError("expected a time above 0 for --hunt".into()).into());
+        }
+        if self.output.as_deref().is_some_and(is_page) {
+            return Err(UsageError("with --hunt, --output must end in .md".into()).into());
+        }
+        let series = Series {
+            time: time.0,
+            scenarios: &self.scenario,
+            resume: self.resume,
+        };
+        let progress = Progress::brief(context.json);
+        let hunted = rediscovery::hunt(&context.place(), rows, &series, &progress)?;
+        let table = hunts::table(rows.0, &hunted.results);
+        context.print(&hunted.results, &table)?;
+        if let Some(file) = &self.output {
+            write(file, &markdown(table))?;
+        }
+        let exit = if hunted.has_found_all {
+            Exit::Valid
+        } else {
+            Exit::Unknown
+        };
+        context.conclude(exit, hunted.ended)
+    }
+
     /// The sheet that the words mean, with all its rows.
     fn sheet(&self, seed: u64) -> anyhow::Result<(Sheet, Vec<Cell>)> {
+        if self.planted {
+            return Ok((Sheet::Planted, Sheet::Planted.cells(seed)?));
+        }
         if self.bugs || self.hunt.is_some() {
             return Ok((Sheet::Bugs, Sheet::Bugs.cells(seed)?));
         }
@@ -182,19 +216,26 @@ impl Gallery {
     }
 
     fn write(&self, finished: &[CampaignRun]) -> anyhow::Result<()> {
-        let Some(file) = &self.output else {
-            return Ok(());
-        };
-        let text = if file.extension().is_some_and(|it| it == "html") {
-            rows::page(finished)?
-        } else {
-            let mut table = rows::table(finished);
-            table.load_style(presets::ASCII_MARKDOWN);
-            table.set_content_arrangement(comfy_table::ContentArrangement::Disabled);
-            format!("{table}\n")
-        };
-        std::fs::write(file, text).with_context(|| format!("cannot write {}", file.display()))
+        match &self.output {
+            None => Ok(()),
+            Some(file) if is_page(file) => write(file, &rows::page(finished)?),
+            Some(file) => write(file, &markdown(rows::table(finished))),
+        }
     }
+}
+
+fn is_page(file: &Path) -> bool {
+    file.extension().is_some_and(|it| it == "html")
+}
+
+fn markdown(mut table: Table) -> String {
+    table.load_style(presets::ASCII_MARKDOWN);
+    table.set_content_arrangement(comfy_table::ContentArrangement::Disabled);
+    format!("{table}\n")
+}
+
+fn write(file: &Path, text: &str) -> anyhow::Result<()> {
+    std::fs::write(file, text).with_context(|| format!("cannot write {}", file.display()))
 }
 
 fn list(sheet: Sheet, cells: &[Cell], context: &Context) -> anyhow::Result<()> {
