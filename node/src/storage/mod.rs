@@ -57,8 +57,9 @@ pub(crate) struct Storage {
 impl Storage {
     /// For the bug `partial-snapshot-fatal`.
     pub(crate) fn has_partial_snapshot(dir: &Path) -> bool {
-        let partial = file::list_files(&snapshots_dir(dir), "new");
-        partial.is_ok_and(|files| !files.is_empty())
+        let has = |kind| file::list_files(&snapshots_dir(dir), kind).is_ok_and(|it| !it.is_empty());
+        // Its own, or one that it was receiving.
+        has("new") || has("part")
     }
 
     /// Opens or creates a data directory: recovers the log and starts its thread.
