@@ -139,13 +139,24 @@ fn begin_history(
     record: &mut RunRecord,
     seen: &mut Observations,
 ) -> Result<Arc<Recorder>> {
-    let began = *seen.began.insert(Instant::now());
+    let (began, on_wall_clock) = both_clocks();
+    seen.began = Some(began);
     let recorder = Recorder::create(context.folder.path(), began);
     let recorder = recorder.context("cannot create the history")?;
-    let now = humantime::format_rfc3339_micros(SystemTime::now());
-    record.history_began = Some(now.to_string());
+    record.history_began = Some(humantime::format_rfc3339_micros(on_wall_clock).to_string());
     let client_hosts = context.plan.loaded.playbook.client_hosts.len();
     Ok(Arc::new(recorder.merging(client_hosts)))
+}
+
+/// One moment on both clocks. A sweep orders the nodes' calls and the clients' operations by these, and a busy
+/// machine can pause this thread between two readings. So this is the closest of several pairs.
+fn both_clocks() -> (Instant, SystemTime) {
+    let pairs = (0..5).map(|_| {
+        let (before, wall) = (Instant::now(), SystemTime::now());
+        (before.elapsed(), before, wall)
+    });
+    let (_, instant, wall) = pairs.min().expect("there are five");
+    (instant, wall)
 }
 
 /// A run whose history has begun.
