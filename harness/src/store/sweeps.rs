@@ -53,6 +53,14 @@ pub(crate) fn path_in(store: &Path, run: &RunFolder) -> String {
     )
 }
 
+/// The name in [`all_runs`] of the run with a path from [`path_in`].
+pub(crate) fn name_of(path: &str) -> String {
+    match path.split_once(&format!("/{RUNS}/")) {
+        Some((sweep, run)) => format!("{run}@{sweep}"),
+        None => path.to_owned(),
+    }
+}
+
 /// The run with a name from [`all_runs`]. Never follows a link, and never leaves the store.
 pub(crate) fn find_run(store: &Path, name: &str) -> Option<RunFolder> {
     find(store, name).or_else(|| {

@@ -11,6 +11,7 @@ use serde::Serialize;
 
 use crate::experiments::shrink::Shrunk;
 use crate::report::words;
+use crate::store::sweeps;
 use crate::verdict::failure::Failure;
 use crate::verdict::{CRASHES, Property};
 
@@ -111,11 +112,12 @@ impl Findings {
         } in &mut self.all
         {
             let run = smallest.as_ref().map_or(&runs[0], |it| &it.run);
+            let (name, gravest) = (sweeps::name_of(run), failure.signatures().remove(0));
             let mut alike = of_store
                 .iter()
-                .filter(|it| it.example.failure.signature() == failure.signature());
+                .filter(|it| it.example.failure.signatures()[0] == gravest);
             *id = alike
-                .find(|it| it.runs.contains(run))
+                .find(|it| it.runs.contains(&name))
                 .map(|it| it.id.clone());
         }
     }
