@@ -12,11 +12,9 @@ use serde::{Deserialize, Serialize};
 
 use super::record::FOLDER;
 
-/// Only to hosts on which Ordeal has deployed something. The line break ends a line that a crash has cut.
-const APPEND: &str = "umask 077; [ ! -d \"$1\" ] || printf '\\n%s' \"$2\" >>\"$1/history.jsonl\"";
-/// Likewise, but only to hosts that an operator has changed before.
-const CONTINUE: &str =
-    "[ ! -e \"$1/history.jsonl\" ] || printf '\\n%s' \"$2\" >>\"$1/history.jsonl\"";
+/// Only if the path `$3` exists in the folder. The line break ends a line that a crash has cut.
+const APPEND: &str =
+    "umask 077; [ ! -e \"$1/$3\" ] || printf '\\n%s' \"$2\" >>\"$1/history.jsonl\"";
 const READ: &str = "[ ! -e \"$1/history.jsonl\" ] || tail -n \"$2\" \"$1/history.jsonl\"";
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -45,17 +43,18 @@ impl Change {
         }
     }
 
+    /// Only to hosts on which Ordeal has deployed something.
     pub(super) async fn append(&self, control: &Control) {
-        self.write(APPEND, control).await;
+        self.append_if_exists(".", control).await;
     }
 
     /// A full disk must not keep an operator from acting, so a failure is only a warning.
-    async fn write(&self, script: &'static str, control: &Control) {
+    async fn append_if_exists(&self, path: &str, control: &Control) {
         let line = serde_json::to_string(self).expect("a change is plain data");
         let line = secrets::mask(&line);
         let calls = control
             .sessions()
-            .map(|it| it.run_with(Call::script(script, [FOLDER, &line])));
+            .map(|it| it.run_with(Call::script(APPEND, [FOLDER, &line, path])));
         for error in join_all(calls).await.into_iter().filter_map(Result::err) {
             tracing::warn!("cannot write the cluster's history: {error}");
         }
@@ -69,7 +68,8 @@ pub(crate) async fn note_tests(control: &Control) {
         outcome: Some("done".into()),
         ..Change::begin()
     };
-    change.write(CONTINUE, control).await;
+    // Other hosts have never been operated.
+    change.append_if_exists("history.jsonl", control).await;
 }
 
 /// The latest changes that any host knows, oldest first.
