@@ -76,11 +76,14 @@ wait_for() {
     shift
     IFS=. read -r uptime _ </proc/uptime
     deadline=$((uptime + (left > 1500 ? left / 100 : 15)))
+    quick=30
     until "$@"; do
         IFS=. read -r uptime _ </proc/uptime
         [ "$left" -gt 0 ] && [ "$uptime" -le "$deadline" ] || return 1
-        left=$((left - 1))
-        sleep 0.01
+        # Each check starts processes, so a long wait checks less often.
+        step=$((quick > 0 ? 1 : 8)) quick=$((quick - 1))
+        left=$((left - step))
+        sleep "0.0$step"
     done
 }
 
