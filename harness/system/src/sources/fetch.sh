@@ -67,7 +67,8 @@ fetch_go() {
 }
 
 build_go() {
-    export GO111MODULE=on GOWORK=off CGO_ENABLED=0
+    # The module proxy has the toolchains that are newer than any package.
+    export GO111MODULE=on GOWORK=off CGO_ENABLED=0 GOTOOLCHAIN="${GOTOOLCHAIN:-auto}"
     go mod init ordeal/server 2>/dev/null
     go get "$@"
     if [ "$main" ]; then cp -- "$main" main.go && set -- .; fi
