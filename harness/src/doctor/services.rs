@@ -10,7 +10,7 @@ pub(crate) fn examine_services(stack: &Stack) -> Finding {
         return Finding::good(
             place,
             subject,
-            "the files, the engine and the tools are fit for it",
+            "the files, the engine and the tools meet the requirements",
         );
     };
     let (found, fix) = error

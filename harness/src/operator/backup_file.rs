@@ -130,7 +130,7 @@ fn separate_manifest(file: &Path) -> Result<Manifest, BackupError> {
     manifest.map_err(|why| BackupError::Foreign {
         file: file.to_owned(),
         why: format!(
-            "it has no manifest, and {} is none either: {why}",
+            "it has no manifest, and {} is not a manifest: {why}",
             beside.display()
         ),
     })

@@ -243,7 +243,7 @@ fn in_order(mut waiting: Vec<Service>) -> Result<Vec<Service>, String> {
             .iter()
             .position(|it| !it.needs.iter().any(|(name, _)| is_waiting(name)));
         let next = next.ok_or(format!(
-            "service `{}`: its dependencies form a circle",
+            "service `{}`: its dependencies form a cycle",
             first.name
         ))?;
         ordered.push(waiting.remove(next));

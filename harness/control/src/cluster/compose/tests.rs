@@ -139,7 +139,7 @@ fn what_cannot_be_carried_over_is_refused() {
             "a socket or a device",
         ),
         ("{extends: b}", "no service `b`"),
-        ("{image: a, depends_on: [a]}", "circle"),
+        ("{image: a, depends_on: [a]}", "cycle"),
         ("{image: a, depends_on: [b]}", "which is not a service"),
         (
             "{image: a, scale: 18446744073709551615}",

@@ -87,7 +87,7 @@ impl Reader {
             return Err(invalid(
                 file,
                 format!(
-                    "`include` or `extends` forms a circle, or has more than {DEPTH_MAX} levels"
+                    "`include` or `extends` forms a cycle, or has more than {DEPTH_MAX} levels"
                 ),
             ));
         }

@@ -77,7 +77,7 @@ services:
     assert_eq!(recipe.order, ["web", "api", "db"]);
     for text in ["include: [compose.yaml]", "services: {a: {extends: a}}"] {
         let error = read(folder.path(), &[("compose.yaml", text)], 1).unwrap_err();
-        assert!(error.to_string().contains("circle"), "{error}");
+        assert!(error.to_string().contains("cycle"), "{error}");
     }
 }
 
