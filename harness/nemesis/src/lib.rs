@@ -259,9 +259,11 @@ impl Nemesis {
         self.prepare().await?;
         let kind = fault.as_kind();
         kind.check_options().map_err(NemesisError::BadOptions)?;
-        let mut view = self
-            .view(kind.needs_leader(), kind.needs_members(), rng)
-            .await;
+        // The daemon at the event is frozen, so a question about the members would wait for its timeout.
+        let is_plain = |it: &Target| matches!(it, Target::There | Target::All);
+        let is_aimed = kind.targets_there() && kind.targets().into_iter().all(is_plain);
+        let needs_members = kind.needs_members() || (self.members_change && !is_aimed);
+        let mut view = self.view(kind.needs_leader(), needs_members, rng).await;
         view.there = there;
         let role = kind.target().and_then(Target::role);
         let role = role.filter(|_| fault.properties().acts_on_role);
@@ -453,9 +455,7 @@ impl Nemesis {
         }
         view.partly_down
             .retain(|host, _| view.down.insert(host.clone()));
-        if let Some(members) = &self.members
-            && (self.members_change || needs_members)
-        {
+        if let Some(members) = self.members.as_ref().filter(|_| needs_members) {
             view.members = members.configuration().await;
         }
         if needs_leader {

@@ -15,7 +15,7 @@ impl Nemesis {
         target: &Target,
         rng: &mut impl Rng,
     ) -> Result<Vec<String>, NemesisError> {
-        let needs_members = *target.nodes() == Target::Learners;
+        let needs_members = self.members_change || *target.nodes() == Target::Learners;
         let view = self.view(target.needs_leader(), needs_members, rng).await;
         target.choose(&view, rng)
     }
