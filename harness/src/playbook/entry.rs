@@ -88,7 +88,7 @@ pub enum Cue {
     Previous,
     /// When `time.during` and the earlier entries are over, the system has recovered, and it has taken a write.
     Recovery,
-    /// Just before the previous entry strikes, so that `after` misses nothing that it causes.
+    /// Just before the previous entry strikes, so that this one misses nothing that it causes.
     BeforePrevious,
     /// The same, just before the previous entry is healed.
     BeforeHeal,

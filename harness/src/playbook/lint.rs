@@ -251,8 +251,8 @@ fn check_single_turn(playbook: &Playbook, index: usize, at: &Cursor) -> Result<(
         ),
         (
             "from",
-            cue.is_aside() && (when.after.is_none() || !when.at.is_empty()),
-            "this moment needs an event in `after`, and takes no `at`",
+            cue.is_aside() && !when.at.is_empty(),
+            "this moment takes no `at`",
         ),
         (
             "from",

@@ -112,12 +112,17 @@ impl Board {
             .expect("checked when loaded")
     }
 
-    /// True if a turn must wait for another one with this cue to be armed.
+    /// True if a turn must wait for another one with this cue to be armed, or to be installed if it has no event.
     pub(super) fn is_held_up(&self, at: usize, cue: Cue) -> bool {
         let mut aside = self.turns[at + 1..]
             .iter()
             .take_while(|it| it.entry.when.from.is_some_and(Cue::is_aside));
-        aside.any(|it| it.entry.when.from == Some(cue) && it.stage < Stage::Armed)
+        let awaited = |it: &Turn| match &it.entry {
+            entry if entry.when.after.is_some() => Stage::Armed,
+            entry if entry.fault.installs_in_background() => Stage::Striking,
+            _ => Stage::Installed,
+        };
+        aside.any(|it| it.entry.when.from == Some(cue) && it.stage < awaited(it))
             && self.previous(at + 1) == at
     }
 
@@ -154,6 +159,36 @@ impl Board {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_heal_waits_until_the_turn_before_it_is_armed_or_else_installed() {
+        let is_held_up = |has_event: bool, stage| {
+            let mut later = serde_json::json!({"kill": "all", "from": "before-heal"});
+            if has_event {
+                later["after"] = serde_json::json!({"log": "elected"});
+            }
+            let entries = [
+                serde_json::json!({"partition": "one", "from": "recovery"}),
+                later,
+            ];
+            let turns = entries.map(|entry| Turn {
+                stage,
+                ..Turn::new(
+                    0,
+                    &serde_json::from_value(entry).unwrap(),
+                    0,
+                    Duration::ZERO,
+                )
+            });
+            let board = Board {
+                turns: turns.into(),
+                ..Board::default()
+            };
+            board.is_held_up(0, Cue::BeforeHeal)
+        };
+        assert!(is_held_up(true, Stage::Waiting) && !is_held_up(true, Stage::Armed));
+        assert!(is_held_up(false, Stage::Striking) && !is_held_up(false, Stage::Installed));
+    }
 
     #[test]
     fn the_followers_of_a_skipped_turn_are_awaited_until_they_are_skipped_too() {

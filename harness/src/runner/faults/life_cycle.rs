@@ -16,7 +16,7 @@ use super::conditions::{Condition, Conditions, POLL_INTERVAL};
 use super::events::{Event, Watch};
 use super::launchers::Launchers;
 use super::{chain, effects};
-use crate::playbook::{Cast, Cue};
+use crate::playbook::{Cast, Cue, Until};
 use crate::runner::recorder::Recorder;
 use crate::verdict::{FaultRecord, Settled, TurnOutcome};
 
@@ -245,7 +245,10 @@ impl<'a> LifeCycle<'a> {
         let order = self.keep_order(entry.when.event().is_none()).await;
         // A change of members is slow, so other faults go on meanwhile.
         let _order = order.filter(|_| !entry.fault.installs_in_background());
-        let until = shared.conditions.until(&entry.when, *seed).await;
+        // Only writes during the fault count. Any other event may follow from it at once.
+        let counts_writes = matches!(entry.when.until, Some(Until::Writes(_)));
+        let await_end = || shared.conditions.until(&entry.when, *seed);
+        let mut until = OptionFuture::from((!counts_writes).then(await_end)).await;
         events.tally.fault_begins();
         let struck = shared.board.borrow().clock();
         shared.board.send_modify(|board| {
@@ -275,6 +278,9 @@ impl<'a> LifeCycle<'a> {
             }));
         });
         let installed = installed.ok()?;
+        if until.is_none() {
+            until = Some(await_end().await);
+        }
         let survivors = match shared.launchers.get() {
             Some(launchers) => launchers.survivors(&installed, &events.probes).await,
             None => Vec::new(),
@@ -282,7 +288,7 @@ impl<'a> LifeCycle<'a> {
         shared.record(at, |it, recorder| {
             effects::record_start(it, &installed, &survivors, recorder);
         });
-        Some((installed, until))
+        Some((installed, until.flatten()))
     }
 
     /// Waits until the time of the fault is over, its `until` holds, or the turn must end.
