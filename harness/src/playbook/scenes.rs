@@ -22,6 +22,10 @@ pub(crate) struct Way {
 }
 
 impl Way {
+    pub(crate) fn has_upgrade(&self) -> bool {
+        self.entries.iter().any(|it| it.fault.kind() == "upgrade")
+    }
+
     fn parse(written: &[Map<String, Value>]) -> Result<Way, String> {
         let (mut entries, mut marks) = (Vec::new(), Vec::new());
         for (at, mut keys) in written.iter().cloned().enumerate() {

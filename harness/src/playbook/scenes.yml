@@ -16,20 +16,44 @@ snapshot:
     a parameter in `promises.settings` that makes it take a snapshot and drop its log within 100 writes, or its
     log line as `snapshot-installed` in `promises.situations`
   ways:
-    - - &lag {partition: *follower, from: recovery, until: {writes: 130}, for: 30s, steps: heal}
-    # After a restart, the others have forgotten the entries that they only kept in memory.
+    - - &lag {partition: *follower, from: recovery, until: {writes: 120}, for: 30s, steps: heal}
+    # After a restart, the others have forgotten the entries that they only kept in memory. They also restart at the
+    # beginning, or the follower would get these entries from the buffers of its old connections.
     - - *lag
-      - &forget {kill: [the-leader, the-rest], after: {writes: 110}, within: 30s, for: 50ms}
-    - - {partition: *follower, until: {writes: 1100}, for: 60s, steps: heal}
-      - {kill: [the-leader, the-rest], after: {writes: 1050}, within: 60s, for: 50ms}
+      - &forget {kill: &others [the-leader, the-rest], from: before-heal, for: 50ms}
+      - &reset {kill: *others, for: 50ms}
+    - [{partition: *follower, until: {writes: 1100}, for: 60s, steps: heal}, *forget]
 
 snapshot-twice:
   parts: [the-follower]
   shows: snapshot-installed
   needs: *snapshots
   ways:
-    - [&first {partition: *follower, until: {writes: 130}, for: 30s}, *lag]
-    - [*first, *forget, *lag, *forget]
+    - [&first {partition: *follower, until: {writes: 120}, for: 30s}, *lag]
+    - [*first, *forget, *reset, *lag, *forget, *reset]
+
+# It learns of a change of members only from the snapshot.
+snapshot-with-change:
+  parts: [the-follower]
+  shows: snapshot-installed
+  needs: *snapshots
+  ways:
+    - [*lag, &change {membership: {do: demote, on: the-follower}}]
+    - [*lag, *forget, *reset, *change]
+
+# It lacks entries, and is the only node that can ask for votes.
+stale-candidate:
+  parts: [the-follower]
+  ways:
+    - - {kill: the-follower, until: {writes: 10}, for: 15s, steps: heal}
+      - {kill: the-leader, from: before-heal, for: 2s}
+      - {pause: the-rest, from: before-heal, for: 800ms}
+
+# Every write needs both the leader and the follower.
+bare-majority:
+  parts: [the-leader, the-follower]
+  ways:
+    - - {partition: &rest {shape: groups, groups: [[the-rest], [the-leader, the-follower]]}, until: {writes: 40}, for: 15s, steps: start}
 
 # Its clients go on writing to the old leader, so it returns with entries that are not committed.
 deposed-by-partition:
@@ -37,13 +61,21 @@ deposed-by-partition:
   worth: 2
   needs: &election an election within 15 s
   ways:
-    - - &depose {partition: {shape: groups, groups: [[the-leader], [the-follower, the-rest]]}, until: new-leader, for: 15s, steps: heal}
+    - - &depose {partition: &leader {shape: groups, groups: [[the-leader], [the-follower, the-rest]]}, until: new-leader, for: 15s, steps: heal}
+
+# It returns to a third leader, which has never seen its entries.
+deposed-twice:
+  parts: [the-leader]
+  needs: *election
+  ways:
+    - - {partition: *leader, until: {writes: 20}, for: 15s, steps: heal}
+      - {kill: [the-follower, the-rest], from: before-heal, for: 50ms}
 
 deposed-by-pause:
   parts: [the-leader]
   needs: *election
   ways:
-    - - {pause: the-leader, until: new-leader, for: 15s, steps: heal}
+    - - {pause: the-leader, until: {writes: 5}, for: 15s, steps: heal}
 
 deposed-by-disk:
   parts: [the-leader]
@@ -83,6 +115,13 @@ replace:
   parts: [the-follower, the-leader]
   ways:
     - [{membership: *remove}, {membership: {do: replace, on: the-leader, with: the-follower}, from: recovery, steps: start}]
+
+# The leader reaches only a member without a vote.
+learner:
+  parts: [the-leader]
+  ways:
+    - [*change, &alone {partition: *rest, from: recovery, for: 1500ms, steps: start}]
+    - [{membership: *remove}, {membership: {do: add-learner, on: the-follower}, from: recovery}, *alone]
 
 start-after-crash:
   parts: [the-leader]

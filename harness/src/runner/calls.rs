@@ -8,6 +8,7 @@ use ordeal_control::Control;
 use ordeal_injector::crash::Recording;
 use ordeal_system::injector;
 
+use super::plan::CallsFor;
 use crate::store::RunFolder;
 
 /// For each node whose data differs from the end of its recording, a path at which it does.
@@ -17,11 +18,12 @@ pub(super) fn file(folder: &RunFolder, node: &str) -> PathBuf {
     folder.file("calls").join(format!("{node}.calls"))
 }
 
-pub(super) async fn fetch(control: &Control, folder: &RunFolder) -> Result<()> {
+pub(super) async fn fetch(control: &Control, folder: &RunFolder, purpose: CallsFor) -> Result<()> {
     std::fs::create_dir_all(folder.file("calls"))?;
     let mut differences = BTreeMap::new();
     for session in control.sessions() {
-        let fetched = injector::fetch_recording(session, &file(folder, session.name())).await;
+        let (local, compares) = (file(folder, session.name()), purpose == CallsFor::States);
+        let fetched = injector::fetch_recording(session, &local, compares).await;
         let difference =
             fetched.with_context(|| format!("cannot fetch the recording of {}", session.name()))?;
         differences.extend(difference.map(|path| (session.name(), path)));

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, bail};
 use futures::FutureExt;
@@ -28,6 +28,9 @@ use crate::store::record::RunRecord;
 
 const NOT_DEPLOYED: &str = "cannot deploy the system";
 
+/// The time for a clean stop after a run that has been judged without it. A leader may wait seconds for a successor.
+const BRIEF_STOP: Duration = Duration::from_millis(100);
+
 /// Deploys the system, runs the workloads and faults, and stops the system again.
 pub(super) async fn execute(
     context: &RunContext<'_>,
@@ -49,7 +52,7 @@ pub(super) async fn execute(
     let mut deployment = Deployment::new(Arc::clone(&plan.system), Arc::clone(&control))?;
     let messages = FlightRecorder::start(plan, &mut deployment).await?;
     let mut layers = plan.loaded.playbook.faults.layers();
-    layers.extend(plan.records_calls.then_some(Layer::Recording));
+    layers.extend(plan.records_calls.map(|_| Layer::Recording));
     let deployment = Arc::new(deployment.with_layers(layers));
     record.digests = plan.upload_digests(control.kind(), &mut deployment.digests.clone())?;
     let probes = Probes::new(Arc::clone(&plan.system), Arc::clone(&control));
@@ -91,9 +94,16 @@ pub(super) async fn execute(
     }
     seen.collect(deployment.fetch_logs(&folder.file("logs")).await);
     seen.collect(messages.finish(context, &deployment, record).await);
-    seen.collect(deployment.down().await);
-    if plan.records_calls && result.is_ok() && seen.errors.is_empty() {
-        seen.collect(calls::fetch(&control, folder).await);
+    seen.collect(if plan.is_frugal {
+        deployment.down_within(BRIEF_STOP).await
+    } else {
+        deployment.down().await
+    });
+    if let Some(purpose) = plan.records_calls
+        && result.is_ok()
+        && seen.errors.is_empty()
+    {
+        seen.collect(calls::fetch(&control, folder, purpose).await);
     }
     if let Some(collector) = collector {
         let judged = collector.finish(&plan.loaded, seen.began).await;

@@ -44,7 +44,7 @@ pub use bench::{BenchFigures, BenchOptions, bench};
 pub use clients::serve_as_worker;
 pub use ending::{Cause, Ending};
 pub(crate) use plan::placeholders;
-pub use plan::{Deadline, Plan};
+pub use plan::{CallsFor, Deadline, Plan};
 pub use progress::Progress;
 pub use trial::{TriedOperation, try_operations};
 

@@ -7,6 +7,7 @@ use ordeal_system::generator;
 use rand::{Rng, RngExt};
 
 use super::grammar::{Order, Outline};
+use super::scenes::Task;
 use super::schedule::{Mutator, Schedule};
 use super::stages::Stage;
 use super::{Draw, Hunter, Part, Track};
@@ -24,7 +25,7 @@ impl Draw {
             (&self.outline, self.plan.loaded.playbook.faults.len());
         match self.part {
             Part::Basic(_) => 1..all,
-            Part::Scene(_) if self.plan.records_calls => 0..0,
+            Part::Scene(Task::Rehearsal(_)) => 0..0,
             Part::Scene(_) => 1..all - 1,
             _ if is_first => *starts.get(1).unwrap_or(end)..*end,
             _ => 1..*end,
@@ -89,7 +90,7 @@ impl Hunter {
             track: 0,
             schedule: Schedule::default(),
             plan: Plan {
-                polls_less: true,
+                is_frugal: true,
                 ..plan
             },
             outline: Outline::default(),
@@ -116,7 +117,7 @@ impl Hunter {
             (schedule, plan, Outline::default())
         };
         plan.purpose = Some("hunt".into());
-        plan.polls_less = self.grammar.is_some();
+        plan.is_frugal = self.grammar.is_some();
         // The failure of one workload must not cut the others short.
         plan.stop_on_violation = plan.loaded.playbook.workloads.len() == 1;
         Ok(Draw {

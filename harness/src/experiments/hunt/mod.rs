@@ -71,7 +71,8 @@ struct Record {
     is_repetition: bool,
     /// Its number among the runs with single faults, unless the time was over before its end.
     basic: Option<usize>,
-    scene: Option<scenes::Account>,
+    #[serde(default)]
+    scenes: Vec<scenes::Account>,
 }
 
 #[derive(Debug, Clone)]
@@ -351,7 +352,7 @@ impl Hunter {
         self.summary.reach.add(record.reached);
         self.basics.0.retain(|it| Some(*it) != record.basic);
         self.basics.1.extend(record.basic);
-        if let Some(account) = record.scene {
+        for account in record.scenes {
             self.scenes.add(account);
         }
         let new = self.tracks[track].corpus.add(record.attempt);
@@ -494,13 +495,9 @@ impl Hunter {
                     .then_some(*number);
             }
             Part::Scene(task) => {
-                record.scene = Some(self.scenes.account(
-                    task,
-                    plan,
-                    ran,
-                    took,
-                    self.place.kind() == Kind::Lab,
-                ));
+                record.scenes =
+                    self.scenes
+                        .account(task, plan, ran, took, self.place.kind() == Kind::Lab);
             }
             Part::Repetition => record.is_repetition = true,
             Part::Episode => {}

@@ -194,7 +194,7 @@ pub(crate) fn recording(base: Plan, place: &Place) -> Result<Plan> {
         playbook.expect.available = None;
     })?;
     Ok(Plan {
-        records_calls: true,
+        records_calls: Some(crate::runner::CallsFor::States),
         ..plan
     })
 }

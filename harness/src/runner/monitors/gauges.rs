@@ -31,7 +31,7 @@ pub(crate) fn start(
         probes: Arc::clone(probes),
         recorder: Arc::clone(recorder),
         series: Mutex::default(),
-        interval: if context.plan.polls_less {
+        interval: if context.plan.is_frugal {
             Duration::from_nanos(RECORD_INTERVAL_NS)
         } else {
             POLL_INTERVAL

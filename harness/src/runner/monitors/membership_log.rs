@@ -25,7 +25,7 @@ pub(crate) fn start(
 ) -> Monitor<()> {
     let plan = context.plan;
     let members = Members::new(Arc::clone(&plan.system), Arc::clone(probes), None);
-    let interval = if plan.members_change() && !plan.polls_less {
+    let interval = if plan.members_change() && !plan.is_frugal {
         POLL_INTERVAL
     } else {
         IDLE_POLL_INTERVAL

@@ -41,6 +41,15 @@ use stored_system::current_system;
 /// Duration of a fault without `for:`.
 pub(super) const DEFAULT_DURATION: Duration = Duration::from_secs(5);
 
+/// Why a run records the calls to the disks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CallsFor {
+    /// To list the steps of a scene.
+    Steps,
+    /// To rebuild the states of a sweep. Each node then also compares its data with the recording, which can take seconds.
+    States,
+}
+
 #[derive(Debug, Clone)]
 pub struct Plan {
     pub loaded: Loaded,
@@ -55,12 +64,13 @@ pub struct Plan {
     pub purpose: Option<String>,
     /// Set if the run is part of a campaign.
     pub mark: Option<Mark>,
-    /// Record all changes to the data folders, for a sweep.
-    pub records_calls: bool,
+    /// Record all changes to the data folders.
+    pub records_calls: Option<CallsFor>,
     /// Leaves out faults with `from: recovery` once the time of a search is over.
     pub deadline: Option<Deadline>,
-    /// Ask the nodes less often for what only the report shows, to leave the processors to other labs.
-    pub polls_less: bool,
+    /// Leave the processors to other labs: ask less often for what only the report shows, and do not wait for a slow
+    /// shutdown after the run.
+    pub is_frugal: bool,
     /// The folder of the run that this plan repeats.
     pub repeats: Option<PathBuf>,
     /// The Compose files whose services are the nodes, once these are up.
@@ -131,9 +141,9 @@ impl Plan {
             stop_on_violation: false,
             purpose: None,
             mark: None,
-            records_calls: false,
+            records_calls: None,
             deadline: None,
-            polls_less: false,
+            is_frugal: false,
             repeats: None,
             recipe: None,
             awaits: None,

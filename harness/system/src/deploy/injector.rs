@@ -163,15 +163,23 @@ pub(super) async fn sync(session: &Session) -> Result<()> {
     Ok(())
 }
 
-/// Moves the recording of a stopped node to this machine. Returns a path at which the real data differs
-/// from the end of the recording, if there is one.
-pub async fn fetch_recording(session: &Session, local: &Path) -> Result<Option<String>> {
-    let compared = session
-        .run([PROGRAM_PATH, "compare", RECORDING_PATH])
-        .await?;
+/// Moves the recording of a stopped node to this machine. If it `compares`, it returns a path at which the
+/// real data differs from the end of the recording, if there is one.
+pub async fn fetch_recording(
+    session: &Session,
+    local: &Path,
+    compares: bool,
+) -> Result<Option<String>> {
+    let mut difference = None;
+    if compares {
+        let output = session
+            .run([PROGRAM_PATH, "compare", RECORDING_PATH])
+            .await?;
+        difference = output.stdout.lines().next().map(str::to_owned);
+    }
     let moving = Call::script("cat -- \"$1\" && rm -f -- \"$1\"", [RECORDING_PATH]);
     session.download(moving, local).await?;
-    Ok(compared.stdout.lines().next().map(str::to_owned))
+    Ok(difference)
 }
 
 /// Starts the program that rebuilds the states of a recording on a node. It replaces the node's data.

@@ -270,10 +270,15 @@ impl Deployment {
 
     /// Stops all daemons. Returns the first error after trying all of them.
     pub async fn down(&self) -> Result<()> {
+        self.down_within(STOP_GRACE).await
+    }
+
+    /// The same, with another time for a clean stop.
+    pub async fn down_within(&self, grace: Duration) -> Result<()> {
         let stopping = self.daemons.iter().map(|(node, daemon)| async move {
             let session = self.session(node);
             // A daemon that does not exit in time is killed.
-            let stopped = match daemon.stop(session, STOP_GRACE).await {
+            let stopped = match daemon.stop(session, grace).await {
                 Ok(()) => Ok(()),
                 Err(_) => daemon.kill(session).await.map(drop),
             };

@@ -1,4 +1,5 @@
-//! The first runs of a hunt: one without faults, and then each fault alone, on the leader and on a follower.
+//! The first runs of a hunt: one without faults, then each fault alone, on the leader and on a follower, and
+//! at last one in which the cluster grows.
 
 use anyhow::Result;
 use rand::Rng;
@@ -25,10 +26,30 @@ impl Grammar {
 
     /// The number of these runs.
     pub(in super::super) fn basics(&self) -> usize {
+        self.single_faults() + usize::from(self.growth().is_some())
+    }
+
+    fn single_faults(&self) -> usize {
         (1 + self.basic_words().len().div_ceil(FAULTS_PER_RUN)).max(self.variants.len())
     }
 
+    /// A node joins that no member has heard of. In all other runs, each node is a founder.
+    fn growth(&self) -> Option<Plan> {
+        let draft = self.variants[0].with("name", "hunt-basics");
+        let draft = draft.with("founders", self.usual_size() - 1);
+        let words = self.sizes[&self.usual_size()].iter();
+        let mut joins = [json!({"do": "add", "join": "vote-at-once"}), json!("add")].into_iter();
+        let plan = joins.find_map(|join| {
+            let faults = json!([{"membership": join, "from": "recovery"}]);
+            draft.with("faults", faults).plan().ok()
+        });
+        plan.filter(|_| words.map(Word::kind).any(|it| it == "membership"))
+    }
+
     pub(in super::super) fn basic(&self, number: usize, random: &mut impl Rng) -> Result<Plan> {
+        if let Some(plan) = self.growth().filter(|_| number == self.single_faults()) {
+            return Ok(plan);
+        }
         let mut draft = self.variants[number % self.variants.len()].with("name", "hunt-basics");
         let (all, nodes, mut entries) = (self.basic_words(), self.usual_size(), Vec::new());
         let words = number
@@ -47,10 +68,11 @@ impl Grammar {
                 }
                 (entry["from"], entry["recast"]) = ("recovery".into(), true.into());
                 if word.role != Role::Step {
-                    entry["for"] = if word.role == Role::Absence {
-                        "3s"
-                    } else {
-                        "1s"
+                    entry["for"] = match (word.role, part) {
+                        // Sessions and leases outlast several elections.
+                        (Role::Absence, "the-leader") => "6s",
+                        (Role::Absence, _) => "2s",
+                        _ => "1s",
                     }
                     .into();
                 }

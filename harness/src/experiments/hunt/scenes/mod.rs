@@ -1,19 +1,21 @@
 //! The stage of a hunt that brings each [scene](crate::playbook::scenes) about, and strikes at each of its steps.
 //!
 //! A *rehearsal* is a recorded run of the scene alone. It shows whether the system has the scene, and its [`steps`].
-//! Each later run has the scene several times on one cluster, each time with another of the [`strikes`].
+//! Each later run has several scenes on one cluster, each with one of the [`strikes`].
 
 mod playbooks;
+mod staging;
 mod steps;
 mod strikes;
+#[cfg(test)]
+mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Result, bail};
 use ordeal_system::Scene;
 use regex_lite::Regex;
-use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::grammar::Grammar;
@@ -22,17 +24,16 @@ use super::subject::Subject;
 use crate::experiments::launcher::FinishedRun;
 use crate::experiments::timeline::Timeline;
 use crate::playbook::Cast;
-use crate::playbook::scenes::{self, Way};
+use crate::playbook::scenes;
 use crate::runner::Plan;
 use crate::verdict::FaultRecord;
 use playbooks::Playbooks;
+pub(super) use staging::Account;
+use staging::{Rehearsal, Staging, Tried};
 use steps::{Calls, Step};
-use strikes::{Blow, Strike};
+use strikes::Strike;
 
-const STRIKES_PER_RUN: usize = 6;
-
-/// A strike that has not landed in this many runs is given up.
-const ATTEMPTS_MAX: u32 = 3;
+const STRIKES_PER_RUN: usize = 8;
 
 #[derive(Default)]
 pub(super) struct Scenes {
@@ -46,73 +47,23 @@ pub(super) struct Scenes {
     pub(super) shard: (usize, usize),
 }
 
-/// A scene under one variant of the settings.
-struct Staging {
-    name: String,
-    variant: usize,
-    scene: Scene,
-    /// The first is in use. None is left if the scene does not come about.
-    ways: Vec<Way>,
-    /// Why the last way has failed.
-    obstacle: Option<String>,
-    is_rehearsed: bool,
-    /// The strikes that are left, each with its attempts so far.
-    left: Vec<(Strike, u32)>,
-    possible: usize,
-    made: usize,
-    missed: usize,
-    /// The runs that had a violation. They take long, and mostly show the same again.
-    failed: u32,
-    /// The time of its runs, and how often they had the scene.
-    spent: (f64, usize),
-}
-
 /// A run that has begun.
 #[derive(Clone)]
-pub(super) struct Task {
+pub(super) enum Task {
+    /// Has the index of its staging.
+    Rehearsal(usize),
+    Strikes(Vec<Attempt>),
+}
+
+/// A strike in a run.
+#[derive(Clone)]
+pub(super) struct Attempt {
     staging: usize,
-    /// Each with its attempts so far and its entry. Empty for a rehearsal.
-    strikes: Vec<(Strike, u32, usize)>,
-}
-
-/// What a run has added to a scene. It is stored with the run.
-#[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Account {
-    scene: String,
-    variant: usize,
-    /// The number of ways that were left, with this one.
-    ways: usize,
-    seconds: f64,
-    has_failed: bool,
-    rehearsal: Option<Result<Vec<Step>, String>>,
-    /// Each with its attempts so far, and whether it landed. None if its turn never came.
-    strikes: Vec<(Strike, u32, Option<bool>)>,
-}
-
-impl Staging {
-    fn cost_of(&self, (strike, attempts): &(Strike, u32)) -> f64 {
-        let of_part = if strike.step.part == self.scene.parts[0] {
-            1.0
-        } else {
-            2.5
-        };
-        strike.cost() * of_part * f64::from(1 + attempts)
-    }
-
-    /// That of its next run, if it has one. The lowest comes first.
-    fn cost(&self) -> Option<f64> {
-        self.ways.first()?;
-        let own = if self.is_rehearsed {
-            self.left
-                .iter()
-                .map(|it| self.cost_of(it))
-                .reduce(f64::min)?
-        } else {
-            1.0
-        };
-        let worth = self.scene.worth.map_or(1, u8::from);
-        Some(own * (1 + 2 * self.variant) as f64 * f64::from(2 + self.failed) / f64::from(worth))
-    }
+    strike: Strike,
+    /// The number of earlier attempts.
+    earlier: u32,
+    /// Its index among the faults of the run.
+    entry: usize,
 }
 
 impl Scenes {
@@ -150,19 +101,9 @@ impl Scenes {
                 needs: scene.needs.filter(|_| obstacle.is_none()),
                 ..scene
             };
-            all.extend((0..playbooks.drafts.len()).map(|variant| Staging {
-                name: name.clone(),
-                variant,
-                scene: scene.clone(),
-                ways: ways.clone(),
-                obstacle: obstacle.clone(),
-                is_rehearsed: false,
-                left: Vec::new(),
-                possible: 0,
-                made: 0,
-                missed: 0,
-                failed: 0,
-                spent: (0.0, 0),
+            all.extend((0..playbooks.drafts.len()).map(|variant| {
+                let key = (name.clone(), variant);
+                Staging::new(key, scene.clone(), ways.clone(), obstacle.clone())
             }));
         }
         let signs = grammar
@@ -191,71 +132,76 @@ impl Scenes {
             .iter()
             .filter(|it| it.variant == 0)
             .flat_map(|it| &it.ways);
-        ways.filter(|way| way.entries.iter().any(|it| it.fault.kind() == "upgrade"))
+        ways.filter(|way| way.has_upgrade())
             .filter_map(|it| self.playbooks.rehearsal(0, it).ok())
     }
 
-    /// Other settings are only tried on a scene that has come about.
-    fn next(&self) -> Option<usize> {
-        let all = self
-            .all
-            .iter()
-            .enumerate()
-            .filter(|(at, it)| it.variant == 0 || self.all[at - it.variant].possible > 0);
-        let costs = all.filter_map(|(at, it)| Some((at, it.cost()?)));
-        costs
-            .min_by(|one, other| one.1.total_cmp(&other.1))
-            .map(|it| it.0)
+    /// The cheapest rehearsal that is due, with its cost. Other settings are only tried on a scene that has come about.
+    fn next_rehearsal(&self) -> Option<(f64, usize)> {
+        let all = self.all.iter().enumerate();
+        all.filter(|(at, it)| {
+            it.variant == 0 || self.all[at - it.variant].rehearsal == Rehearsal::Done
+        })
+        .filter_map(|(at, it)| Some((it.cost_of_rehearsal()?, at)))
+        .min_by(|one, other| one.0.total_cmp(&other.0))
+    }
+
+    /// The cheapest strike of some stagings: its cost, its staging, and its index there.
+    fn next_strike(&self, is_wanted: impl Fn(&Staging) -> bool) -> Option<(f64, usize, usize)> {
+        let all = self.all.iter().enumerate().filter(|it| is_wanted(it.1));
+        all.flat_map(|(at, it)| {
+            it.costs()
+                .zip(0..)
+                .map(move |(cost, index)| (cost, at, index))
+        })
+        .min_by(|one, other| one.0.total_cmp(&other.0))
     }
 
     pub(super) fn has_task(&self) -> bool {
-        self.next().is_some()
+        self.next_rehearsal().is_some() || self.next_strike(|_| true).is_some()
     }
 
     pub(super) fn draw(&mut self) -> Result<Option<(Task, Plan)>> {
-        let Some(at) = self.next() else {
-            return Ok(None);
-        };
-        let (own, mut strikes) = (&mut self.all[at], Vec::new());
-        let mut plan = if std::mem::replace(&mut own.is_rehearsed, true) {
-            let mut left = std::mem::take(&mut own.left);
-            left.sort_by(|one, other| own.cost_of(one).total_cmp(&own.cost_of(other)));
-            // A node can only be upgraded once.
-            let is_single = own.ways[0]
-                .entries
-                .iter()
-                .any(|it| it.fault.kind() == "upgrade");
-            own.left = left.split_off(left.len().min(if is_single { 1 } else { STRIKES_PER_RUN }));
-            let chosen: Vec<Strike> = left.iter().map(|it| it.0.clone()).collect();
-            let (plan, entries) =
-                self.playbooks
-                    .with_strikes(own.variant, self.drawn, &own.ways[0], &chosen)?;
-            strikes.extend(
-                left.into_iter()
-                    .zip(entries)
-                    .map(|((strike, attempts), entry)| (strike, attempts, entry)),
-            );
-            self.drawn += 1;
-            plan
-        } else {
-            self.playbooks.rehearsal(own.variant, &own.ways[0])?
-        };
-        plan.purpose = Some(format!(
-            "hunt: {} {}",
-            if strikes.is_empty() {
-                "rehearsal of"
-            } else {
-                "scene"
-            },
-            own.name
-        ));
-        Ok(Some((
-            Task {
-                staging: at,
-                strikes,
-            },
-            plan,
-        )))
+        let strike = self.next_strike(|_| true);
+        let rehearsal = self.next_rehearsal();
+        if let Some((_, at)) = rehearsal.filter(|it| strike.is_none_or(|other| it.0 <= other.0)) {
+            let own = &mut self.all[at];
+            own.rehearsal = Rehearsal::Running;
+            let plan = Plan {
+                purpose: Some(format!("hunt: rehearsal of {}", own.name)),
+                ..self.playbooks.rehearsal(own.variant, &own.ways[0])?
+            };
+            return Ok(Some((Task::Rehearsal(at), plan)));
+        }
+        strike.map(|it| self.draw_strikes(it.1)).transpose()
+    }
+
+    /// The cheapest strikes that can share a cluster with those of a staging.
+    fn draw_strikes(&mut self, first: usize) -> Result<(Task, Plan)> {
+        let (variant, is_single) = (self.all[first].variant, self.all[first].is_single());
+        let fits = |it: &Staging| it.variant == variant && it.is_single() == is_single;
+        let mut chosen = Vec::new();
+        while chosen.len() < if is_single { 1 } else { STRIKES_PER_RUN }
+            && let Some((_, at, index)) = self.next_strike(fits)
+        {
+            chosen.push((at, self.all[at].left.remove(index)));
+        }
+        let acts = chosen.iter();
+        let acts: Vec<_> = acts
+            .map(|(at, (strike, _))| (&self.all[*at].ways[0], strike))
+            .collect();
+        let (mut plan, entries) = self.playbooks.with_strikes(variant, self.drawn, &acts)?;
+        self.drawn += 1;
+        let names: BTreeSet<&str> = chosen.iter().map(|it| &*self.all[it.0].name).collect();
+        plan.purpose = Some(format!("hunt: scene {}", Vec::from_iter(names).join(", ")));
+        let strikes = chosen.into_iter().zip(entries);
+        let strikes = strikes.map(|((staging, (strike, earlier)), entry)| Attempt {
+            staging,
+            strike,
+            earlier,
+            entry,
+        });
+        Ok((Task::Strikes(strikes.collect()), plan))
     }
 
     pub(super) fn account(
@@ -265,39 +211,47 @@ impl Scenes {
         ran: &FinishedRun,
         took: Duration,
         is_in_lab: bool,
-    ) -> Account {
-        let (own, results) = (&self.all[task.staging], ran.report.results());
-        let strikes = task
-            .strikes
+    ) -> Vec<Account> {
+        let (results, mut blamed) = (ran.report.results(), BTreeSet::new());
+        let mut account = |at: usize, share: usize, result| Account {
+            scene: self.all[at].name.clone(),
+            variant: self.all[at].variant,
+            seconds: took.as_secs_f64() / share as f64,
+            has_failed: results.verdict == ordeal_checker::Verdict::Invalid && blamed.insert(at),
+            result,
+        };
+        let strikes = match task {
+            Task::Strikes(strikes) => strikes,
+            Task::Rehearsal(at) => {
+                let own = &self.all[*at];
+                let (ways, steps) = (own.ways.len(), self.steps(own, plan, ran, is_in_lab));
+                return vec![account(*at, 1, Tried::Rehearsal { ways, steps })];
+            }
+        };
+        let has_come = |entry: usize| {
+            let cause = results.faults.get(entry - 1);
+            cause.is_some_and(FaultRecord::has_struck)
+        };
+        let share = strikes
             .iter()
-            .enumerate()
-            .map(|(at, (strike, attempts, entry))| {
-                let turn = results.faults.get(*entry);
-                let has_come = results
-                    .faults
-                    .get(entry - 1)
-                    .is_some_and(FaultRecord::has_struck);
-                // The first one always counts, or a scene that no longer comes about would be tried for ever.
-                let counts = has_come
-                    || (at == 0 && turn.is_none_or(|it| it.description != FaultRecord::LEFT_OUT));
-                (
-                    strike.clone(),
-                    attempts + u32::from(counts),
-                    has_come.then(|| turn.is_some_and(FaultRecord::is_effective)),
-                )
-            });
-        Account {
-            scene: own.name.clone(),
-            variant: own.variant,
-            ways: own.ways.len(),
-            seconds: took.as_secs_f64(),
-            has_failed: results.verdict == ordeal_checker::Verdict::Invalid,
-            rehearsal: task
-                .strikes
-                .is_empty()
-                .then(|| self.steps(own, plan, ran, is_in_lab)),
-            strikes: strikes.collect(),
-        }
+            .filter(|it| has_come(it.entry))
+            .count()
+            .max(1);
+        let strikes = strikes.iter().zip(0..);
+        let accounts = strikes.map(|(attempt, number)| {
+            let (turn, has_come) = (results.faults.get(attempt.entry), has_come(attempt.entry));
+            let is_left_out = turn.is_some_and(|it| it.description == FaultRecord::LEFT_OUT);
+            // Without any failure, only the scene itself can be why its turn never came. It must not be tried for ever.
+            let may_be_hindered = number > 0 && results.verdict == ordeal_checker::Verdict::Invalid;
+            let counts = has_come || !(is_left_out || may_be_hindered);
+            let result = Tried::Strike {
+                strike: attempt.strike.clone(),
+                attempts: attempt.earlier + u32::from(counts),
+                has_landed: has_come.then(|| turn.is_some_and(FaultRecord::is_effective)),
+            };
+            account(attempt.staging, share, result)
+        });
+        accounts.collect()
     }
 
     /// The steps of a rehearsal, or why the scene did not come about.
@@ -312,7 +266,7 @@ impl Scenes {
         let began_ns = steps::beginning(&own.ways[0], turns)?;
         let timeline = plan
             .records_calls
-            .then(|| Timeline::read(&ran.folder, plan, is_in_lab))
+            .map(|_| Timeline::read(&ran.folder, plan, is_in_lab))
             .transpose();
         let timeline = timeline
             .map_err(|why| format!("{why:#}"))?
@@ -367,46 +321,28 @@ impl Scenes {
 
     /// Takes the account of a run, also of an earlier command or of another shard.
     pub(super) fn add(&mut self, account: Account) {
-        let is_own = |it: &&mut Staging| {
-            (&it.name, it.variant, it.ways.len()) == (&account.scene, account.variant, account.ways)
-        };
-        let Some(own) = self.all.iter_mut().find(is_own) else {
+        let is_own = |it: &Staging| (&it.name, it.variant) == (&account.scene, account.variant);
+        let Some(at) = self.all.iter().position(is_own) else {
             return;
         };
-        own.failed += u32::from(account.has_failed);
-        match account.rehearsal.filter(|_| own.possible == 0) {
-            Some(Ok(steps)) => {
-                let all = steps.iter().flat_map(|step| {
-                    Blow::ALL.map(|blow| Strike {
-                        step: step.clone(),
-                        blow,
-                    })
-                });
-                let allowed = all.filter(|it| self.playbooks.allows(&own.ways[0], it));
-                own.left = allowed
-                    .skip(self.shard.0 - 1)
-                    .step_by(self.shard.1)
-                    .map(|it| (it, 0))
-                    .collect();
-                (own.possible, own.is_rehearsed, own.spent) =
-                    (own.left.len(), true, (account.seconds, 1));
-            }
-            Some(Err(why)) => {
-                own.ways.remove(0);
-                (own.obstacle, own.is_rehearsed) = (Some(why), false);
-            }
-            None => own.spent.0 += account.seconds,
+        let Some(steps) = self.all[at].add(account) else {
+            return;
+        };
+        let (playbooks, (shard, shards)) = (&self.playbooks, self.shard);
+        let (ways, variants) = (self.all[at].ways.clone(), playbooks.drafts.len());
+        let allowed = Strike::at_each(&steps).filter(|it| playbooks.allows(&ways[0], it));
+        self.all[at].plan(allowed.skip(shard - 1).step_by(shards));
+        if self.all[at].variant > 0 {
+            return;
         }
-        for (strike, attempts, has_landed) in account.strikes {
-            own.left.retain(|(it, _)| {
-                (it.blow, &it.step.part, &it.step.event)
-                    != (strike.blow, &strike.step.part, &strike.step.event)
-            });
-            own.spent.1 += usize::from(has_landed.is_some());
-            own.made += usize::from(has_landed == Some(true));
-            own.missed += usize::from(has_landed == Some(false));
-            own.left.extend(
-                (has_landed != Some(true) && attempts < ATTEMPTS_MAX).then_some((strike, attempts)),
+        // This strike needs no steps, so it need not wait for the rehearsals with other settings.
+        let slow = Some(Strike::slow(&steps)).filter(|it| playbooks.allows(&ways[0], it));
+        for (other, number) in self.all[at..at + variants].iter_mut().zip(at..) {
+            other.ways.clone_from(&ways);
+            other.plan(
+                slow.iter()
+                    .filter(|_| number % shards == shard - 1)
+                    .cloned(),
             );
         }
     }
@@ -435,9 +371,11 @@ impl Scenes {
                             .join("; ")
                     ))
                 } else {
-                    match sum(|it| usize::from(it.possible == 0 && !it.ways.is_empty())) {
+                    match sum(|it| {
+                        usize::from(it.rehearsal != Rehearsal::Done && !it.ways.is_empty())
+                    }) {
                         0 => None,
-                        _ if first.possible == 0 => Some("not rehearsed yet".into()),
+                        _ if first.rehearsal != Rehearsal::Done => Some("not rehearsed yet".into()),
                         more => Some(format!(
                             "{more} of {} settings not rehearsed yet",
                             all.len()
@@ -450,9 +388,7 @@ impl Scenes {
                     made: sum(|it| it.made),
                     possible: sum(|it| it.possible),
                     missed: sum(|it| it.missed),
-                    seconds_left: Some(sum(|it| {
-                        (it.spent.0 / it.spent.1.max(1) as f64 * it.left.len() as f64) as usize
-                    }) as u64),
+                    seconds_left: Some(sum(|it| it.seconds_left() as usize) as u64),
                     note,
                 }
             })

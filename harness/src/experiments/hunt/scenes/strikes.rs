@@ -1,14 +1,19 @@
-//! What can happen to a node at a step.
+//! What can happen to a scene: a blow to one node at a step, or slowness at all steps.
+
+use std::ops::RangeInclusive;
 
 use ordeal_injector::Call;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::steps::Step;
-use crate::playbook::Cue;
+use crate::playbook::{Cast, Cue};
 
 /// A strike waits this much longer for its step than twice the time that the rehearsal took to get there.
 const PATIENCE_MS: u64 = 3000;
+
+/// How long slowness outlasts the last step of the rehearsal, and the limits of its time.
+const SLOW_MS: (u64, RangeInclusive<u64>) = (1500, 2500..=8000);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -22,14 +27,76 @@ pub(super) enum Blow {
     LostLink,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Strike {
-    pub(super) step: Step,
-    pub(super) blow: Blow,
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Strike {
+    At {
+        step: Step,
+        blow: Blow,
+    },
+    /// All disks and links are slow, which widens the races between any two steps.
+    Slow {
+        lasts_ms: u64,
+    },
+}
+
+impl Strike {
+    pub(super) fn at_each(steps: &[Step]) -> impl Iterator<Item = Strike> {
+        steps.iter().flat_map(|step| {
+            Blow::ALL.map(|blow| Strike::At {
+                step: step.clone(),
+                blow,
+            })
+        })
+    }
+
+    pub(super) fn slow(steps: &[Step]) -> Strike {
+        let last_ms = steps.iter().map(|it| it.after_ms).max().unwrap_or_default();
+        Strike::Slow {
+            lasts_ms: (last_ms + SLOW_MS.0).clamp(*SLOW_MS.1.start(), *SLOW_MS.1.end()),
+        }
+    }
+
+    /// Each shard has a rehearsal of its own, whose times differ.
+    pub(super) fn is_same(&self, other: &Strike) -> bool {
+        let key = |strike: &Strike| match strike {
+            Strike::At { step, blow } => Some((*blow, step.part.clone(), step.event.clone())),
+            Strike::Slow { .. } => None,
+        };
+        key(self) == key(other)
+    }
+
+    /// Strikes with a lower cost come first. A crash at a sync or a rename leaves an update half done.
+    pub(super) fn cost(&self) -> f64 {
+        let Strike::At { step, blow } = self else {
+            return 0.6;
+        };
+        let of_blow = [1.0, 1.3, 1.3, 1.6, 3.0, 3.0][*blow as usize];
+        let of_call = match step.call {
+            Some((Call::Fsync | Call::Rename, _)) => 1.0,
+            Some(_) => 1.5,
+            None => 2.0,
+        };
+        of_blow
+            * of_call
+            * if step.is_usual { 1.5 } else { 1.0 }
+            * (1.0 + step.position as f64 / 30.0)
+    }
+}
+
+/// The entries that make all nodes slow.
+pub(super) fn slowness(cue: Cue, lasts_ms: u64, nodes: u64) -> [Value; 2] {
+    // `all` would leave out a node that the scene has stopped.
+    let all = &Cast::PARTS[..if nodes > 1 { 3 } else { 1 }];
+    let lasts = format!("{lasts_ms}ms");
+    [
+        json!({"disk": {"on": all, "stall-fsync": "150ms"}, "from": cue, "for": lasts}),
+        json!({"delay": {"on": all, "by": "40ms"}, "from": cue, "for": lasts}),
+    ]
 }
 
 impl Blow {
-    pub(super) const ALL: [Blow; 6] = [
+    const ALL: [Blow; 6] = [
         Blow::Kill,
         Blow::PowerCut,
         Blow::Delay,
@@ -41,33 +108,17 @@ impl Blow {
     pub(super) fn restarts(self) -> bool {
         matches!(self, Blow::Kill | Blow::PowerCut | Blow::Stop)
     }
-}
 
-impl Strike {
-    /// Strikes with a lower cost come first. A crash at a sync or a rename leaves an update half done.
-    pub(super) fn cost(&self) -> f64 {
-        let of_blow = [1.0, 1.3, 1.3, 1.6, 3.0, 3.0][self.blow as usize];
-        let of_call = match self.step.call {
-            Some((Call::Fsync | Call::Rename, _)) => 1.0,
-            Some(_) => 1.5,
-            None => 2.0,
-        };
-        of_blow
-            * of_call
-            * if self.step.is_usual { 1.5 } else { 1.0 }
-            * (1.0 + self.step.position as f64 / 30.0)
-    }
-
-    /// Its entry for a playbook. None if the blow does not apply to the step.
-    pub(super) fn entry(&self, cue: Cue) -> Option<Value> {
+    /// Its entry for a playbook. None if it does not apply to the step.
+    pub(super) fn entry(self, step: &Step, cue: Cue) -> Option<Value> {
         let Step {
             part,
             event,
             call,
             after_ms,
             ..
-        } = &self.step;
-        let mut entry = match (self.blow, call) {
+        } = step;
+        let mut entry = match (self, call) {
             (Blow::Kill, _) => json!({"kill": "there", "for": "50ms"}),
             (Blow::Stop, _) => json!({"stop": "there", "for": "50ms"}),
             (Blow::PowerCut, _) => json!({"power-cut": {"on": "there"}, "for": "50ms"}),

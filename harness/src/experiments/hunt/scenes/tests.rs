@@ -1,0 +1,111 @@
+use ordeal_injector::Call;
+
+use super::*;
+
+fn scenes(system: &str, shard: (usize, usize)) -> Scenes {
+    let subject = Subject::find(system, &BTreeMap::new(), 1).unwrap();
+    let (grammar, _) = Grammar::new(&subject).unwrap();
+    let chosen = ["snapshot", "election", "learner"];
+    Scenes {
+        shard,
+        ..Scenes::new(&subject, &grammar, &chosen).unwrap()
+    }
+}
+
+/// Draws until nothing is left. Each rehearsal shows one step. Returns the plans with strikes, and all accounts.
+fn exhaust(scenes: &mut Scenes, has_landed: bool) -> (Vec<Plan>, Vec<String>) {
+    let (mut plans, mut stored) = (Vec::new(), Vec::new());
+    while let Some((task, plan)) = scenes.draw().unwrap() {
+        let results = match task {
+            Task::Rehearsal(at) => {
+                let step = Step {
+                    part: scenes.all[at].scene.parts[0].clone(),
+                    event: json!({"fsync": "log"}),
+                    call: Some((Call::Fsync, "log".into())),
+                    is_usual: false,
+                    position: 0,
+                    after_ms: 0,
+                };
+                let (ways, steps) = (scenes.all[at].ways.len(), Ok(vec![step]));
+                vec![(at, Tried::Rehearsal { ways, steps })]
+            }
+            Task::Strikes(attempts) => {
+                let results = attempts.into_iter().map(|it| {
+                    let cue = plan.loaded.playbook.faults[it.entry].when.from;
+                    assert_eq!(cue, Some(scenes.all[it.staging].ways[0].cue));
+                    let result = Tried::Strike {
+                        strike: it.strike,
+                        attempts: it.earlier + 1,
+                        has_landed: Some(has_landed),
+                    };
+                    (it.staging, result)
+                });
+                let results = results.collect();
+                plans.push(plan);
+                results
+            }
+        };
+        for (at, result) in results {
+            let account = Account {
+                scene: scenes.all[at].name.clone(),
+                variant: scenes.all[at].variant,
+                seconds: 1.0,
+                has_failed: false,
+                result,
+            };
+            stored.push(json!(account).to_string());
+            scenes.add(account);
+        }
+    }
+    (plans, stored)
+}
+
+/// The strikes that were made, missed and possible.
+fn totals(scenes: &Scenes) -> [usize; 3] {
+    scenes.rows().fold([0; 3], |[made, missed, all], it| {
+        [made + it.made, missed + it.missed, all + it.possible]
+    })
+}
+
+/// For three scenes and four variants of the settings: six blows, and slowness.
+const POSSIBLE: usize = 3 * 4 * 7;
+
+#[test]
+fn each_strike_is_made_once_and_a_resumed_hunt_knows_that() {
+    let mut first = scenes("raft-node", (1, 1));
+    let (plans, stored) = exhaust(&mut first, true);
+    assert_eq!(totals(&first), [POSSIBLE, 0, POSSIBLE]);
+    let is_shared = |it: &Plan| it.purpose.as_ref().unwrap().contains(", ");
+    assert!(plans.iter().any(is_shared));
+
+    let mut resumed = scenes("raft-node", (1, 1));
+    for account in stored {
+        assert!(resumed.has_task());
+        resumed.add(serde_json::from_str(&account).unwrap());
+    }
+    assert!(!resumed.has_task());
+    assert_eq!(totals(&resumed), totals(&first));
+}
+
+#[test]
+fn shards_divide_the_strikes_and_give_up_those_that_never_land() {
+    let [one, other] = [1, 2].map(|shard| {
+        let mut own = scenes("raft-node", (shard, 2));
+        exhaust(&mut own, false);
+        totals(&own)
+    });
+    let sum = [0, 1, 2].map(|at| one[at] + other[at]);
+    assert_eq!(sum, [0, 3 * POSSIBLE, POSSIBLE]);
+}
+
+#[test]
+fn no_scene_has_a_fault_that_the_system_need_not_survive() {
+    let has = |system, kind| {
+        let (plans, _) = exhaust(&mut scenes(system, (1, 1)), true);
+        assert!(!plans.is_empty());
+        let mut entries = plans.iter().flat_map(|it| it.loaded.playbook.faults.iter());
+        entries.any(|it| it.fault.kind() == kind)
+    };
+    assert!(has("etcd", "power-cut") && has("etcd", "delay"));
+    assert!(!has("patroni", "power-cut"));
+}
