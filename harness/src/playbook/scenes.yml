@@ -120,8 +120,10 @@ replace:
 learner:
   parts: [the-leader]
   ways:
-    - [*change, &alone {partition: *rest, from: recovery, for: 1500ms, steps: start}]
-    - [{membership: *remove}, {membership: {do: add-learner, on: the-follower}, from: recovery}, *alone]
+    - - *change
+      - &alone {partition: *rest, from: recovery, for: 1500ms, steps: start}
+      - &promote {membership: {do: promote, on: the-follower}, at: 2s}
+    - [{membership: *remove}, {membership: {do: add-learner, on: the-follower}, from: recovery}, *alone, *promote]
 
 start-after-crash:
   parts: [the-leader]

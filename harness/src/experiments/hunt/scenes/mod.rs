@@ -184,7 +184,7 @@ impl Scenes {
         while chosen.len() < if is_single { 1 } else { STRIKES_PER_RUN }
             && let Some((_, at, index)) = self.next_strike(fits)
         {
-            chosen.push((at, self.all[at].left.remove(index)));
+            chosen.push((at, self.all[at].take(index)));
         }
         let acts = chosen.iter();
         let acts: Vec<_> = acts
@@ -335,15 +335,13 @@ impl Scenes {
         if self.all[at].variant > 0 {
             return;
         }
-        // This strike needs no steps, so it need not wait for the rehearsals with other settings.
-        let slow = Some(Strike::slow(&steps)).filter(|it| playbooks.allows(&ways[0], it));
+        // These strikes need no steps, so they need not wait for the rehearsals with other settings.
+        let lasting = Strike::throughout(&steps, &self.all[at].scene.parts[0]);
         for (other, number) in self.all[at..at + variants].iter_mut().zip(at..) {
             other.ways.clone_from(&ways);
-            other.plan(
-                slow.iter()
-                    .filter(|_| number % shards == shard - 1)
-                    .cloned(),
-            );
+            let is_own =
+                |it: &&Strike| number % shards == shard - 1 && playbooks.allows(&ways[0], it);
+            other.plan(lasting.iter().filter(is_own).cloned());
         }
     }
 

@@ -4,7 +4,7 @@ use anyhow::{Result, bail};
 use ordeal_system::Promises;
 use serde_json::{Value, json};
 
-use super::strikes::{Blow, Strike, slowness};
+use super::strikes::{Blow, Strike, lag, slowness};
 use crate::experiments::promises::Draft;
 use crate::playbook::scenes::Way;
 use crate::playbook::{Cue, FaultEntry};
@@ -119,6 +119,9 @@ impl Playbooks {
                     .into_iter()
                     .zip(self.can_slow);
                 return all.filter_map(|(it, can)| can.then_some(it)).collect();
+            }
+            Strike::Behind { part, lasts_ms } => {
+                return Vec::from_iter(self.can_slow[0].then(|| lag(way.cue, *lasts_ms, part)));
             }
         };
         let is_promised = |entry: &Value| {

@@ -10,6 +10,9 @@ use crate::playbook::scenes::Way;
 /// A strike that has not landed in this many runs is given up.
 const ATTEMPTS_MAX: u32 = 3;
 
+/// After this many blows of one kind, the next costs twice as much, so that a short hunt has all kinds.
+const BLOWS_PER_DOUBLING: f64 = 8.0;
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Rehearsal {
     Due,
@@ -27,7 +30,9 @@ pub(super) struct Staging {
     pub(super) obstacle: Option<String>,
     pub(super) rehearsal: Rehearsal,
     /// The strikes that are left, each with its attempts so far.
-    pub(super) left: Vec<(Strike, u32)>,
+    left: Vec<(Strike, u32)>,
+    /// For each kind of blow, how many have left that list.
+    drawn: [u32; 6],
     pub(super) possible: usize,
     pub(super) made: usize,
     pub(super) missed: usize,
@@ -79,6 +84,7 @@ impl Staging {
             obstacle,
             rehearsal: Rehearsal::Due,
             left: Vec::new(),
+            drawn: [0; 6],
             possible: 0,
             made: 0,
             missed: 0,
@@ -107,13 +113,15 @@ impl Staging {
         left.filter(|_| !self.ways.is_empty())
             .map(move |(strike, attempts)| {
                 let factor = match strike {
-                    Strike::Slow { .. } => 1.0 + variant / 2.0,
+                    Strike::Slow { .. } | Strike::Behind { .. } => 1.0 + variant / 2.0,
                     Strike::At { step, .. } if step.part == self.scene.parts[0] => {
                         1.0 + 2.0 * variant
                     }
                     Strike::At { .. } => 2.5 * (1.0 + 2.0 * variant),
                 };
-                self.weigh(strike.cost() * factor * f64::from(1 + attempts))
+                let repeated = strike.blow().map_or(0, |it| self.drawn[it as usize]);
+                let of_repetition = 1.0 + f64::from(repeated) / BLOWS_PER_DOUBLING;
+                self.weigh(strike.cost() * factor * of_repetition * f64::from(1 + attempts))
             })
     }
 
@@ -126,6 +134,14 @@ impl Staging {
         let before = self.left.len();
         self.left.extend(strikes.map(|it| (it, 0)));
         self.possible += self.left.len() - before;
+    }
+
+    /// Takes one of the strikes that are left.
+    pub(super) fn take(&mut self, index: usize) -> (Strike, u32) {
+        if let Some(blow) = self.left[index].0.blow() {
+            self.drawn[blow as usize] += 1;
+        }
+        self.left.remove(index)
     }
 
     /// Returns the steps, if it is the account of the first rehearsal that has worked.
@@ -149,7 +165,9 @@ impl Staging {
                 attempts,
                 has_landed,
             } => {
-                self.left.retain(|(it, _)| !it.is_same(&strike));
+                if let Some(index) = self.left.iter().position(|it| it.0.is_same(&strike)) {
+                    self.take(index);
+                }
                 if let Some(has_landed) = has_landed {
                     self.spent = (self.spent.0 + account.seconds, self.spent.1 + 1);
                     self.made += usize::from(has_landed);

@@ -1,5 +1,6 @@
 //! What can happen to a scene: a blow to one node at a step, or slowness at all steps.
 
+use std::mem::discriminant;
 use std::ops::RangeInclusive;
 
 use ordeal_injector::Call;
@@ -38,6 +39,11 @@ pub(super) enum Strike {
     Slow {
         lasts_ms: u64,
     },
+    /// The disk of one part is very slow, so the others get ahead of each of its steps.
+    Behind {
+        part: String,
+        lasts_ms: u64,
+    },
 }
 
 impl Strike {
@@ -50,26 +56,40 @@ impl Strike {
         })
     }
 
-    pub(super) fn slow(steps: &[Step]) -> Strike {
+    /// The strikes that last throughout a scene. `part` is its most important one.
+    pub(super) fn throughout(steps: &[Step], part: &str) -> [Strike; 2] {
         let last_ms = steps.iter().map(|it| it.after_ms).max().unwrap_or_default();
-        Strike::Slow {
-            lasts_ms: (last_ms + SLOW_MS.0).clamp(*SLOW_MS.1.start(), *SLOW_MS.1.end()),
+        let lasts_ms = (last_ms + SLOW_MS.0).clamp(*SLOW_MS.1.start(), *SLOW_MS.1.end());
+        let behind = Strike::Behind {
+            part: part.to_owned(),
+            lasts_ms: lasts_ms + SLOW_MS.0,
+        };
+        [Strike::Slow { lasts_ms }, behind]
+    }
+
+    pub(super) fn blow(&self) -> Option<Blow> {
+        match self {
+            Strike::At { blow, .. } => Some(*blow),
+            Strike::Slow { .. } | Strike::Behind { .. } => None,
         }
     }
 
     /// Each shard has a rehearsal of its own, whose times differ.
     pub(super) fn is_same(&self, other: &Strike) -> bool {
-        let key = |strike: &Strike| match strike {
-            Strike::At { step, blow } => Some((*blow, step.part.clone(), step.event.clone())),
-            Strike::Slow { .. } => None,
-        };
-        key(self) == key(other)
+        match (self, other) {
+            (Strike::At { step: one, .. }, Strike::At { step, .. }) => {
+                (self.blow(), &one.part, &one.event) == (other.blow(), &step.part, &step.event)
+            }
+            _ => discriminant(self) == discriminant(other),
+        }
     }
 
     /// Strikes with a lower cost come first. A crash at a sync or a rename leaves an update half done.
     pub(super) fn cost(&self) -> f64 {
-        let Strike::At { step, blow } = self else {
-            return 0.6;
+        let (step, blow) = match self {
+            Strike::At { step, blow } => (step, blow),
+            Strike::Slow { .. } => return 0.6,
+            Strike::Behind { .. } => return 0.9,
         };
         let of_blow = [1.0, 1.3, 1.3, 1.6, 3.0, 3.0][*blow as usize];
         let of_call = match step.call {
@@ -93,6 +113,11 @@ pub(super) fn slowness(cue: Cue, lasts_ms: u64, nodes: u64) -> [Value; 2] {
         json!({"disk": {"on": all, "stall-fsync": "150ms"}, "from": cue, "for": lasts}),
         json!({"delay": {"on": all, "by": "40ms"}, "from": cue, "for": lasts}),
     ]
+}
+
+/// The entry that makes one part fall behind.
+pub(super) fn lag(cue: Cue, lasts_ms: u64, part: &str) -> Value {
+    json!({"disk": {"on": part, "stall-fsync": "700ms"}, "from": cue, "for": format!("{lasts_ms}ms")})
 }
 
 impl Blow {

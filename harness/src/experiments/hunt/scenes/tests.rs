@@ -67,8 +67,8 @@ fn totals(scenes: &Scenes) -> [usize; 3] {
     })
 }
 
-/// For three scenes and four variants of the settings: six blows, and slowness.
-const POSSIBLE: usize = 3 * 4 * 7;
+/// For three scenes and four variants of the settings: six blows, and two kinds of slowness.
+const POSSIBLE: usize = 3 * 4 * 8;
 
 #[test]
 fn each_strike_is_made_once_and_a_resumed_hunt_knows_that() {
