@@ -10,7 +10,7 @@ catch-up:
 
 snapshot:
   parts: [the-follower, the-leader]
-  worth: 3
+  worth: 4
   shows: snapshot-installed
   needs: &snapshots >-
     a parameter in `promises.settings` that makes it take a snapshot and drop its log within 100 writes, or its

@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Result, bail};
+use ordeal_checker::Verdict;
 use ordeal_system::Scene;
 use regex_lite::Regex;
 use serde_json::json;
@@ -26,7 +27,7 @@ use crate::experiments::timeline::Timeline;
 use crate::playbook::Cast;
 use crate::playbook::scenes;
 use crate::runner::Plan;
-use crate::verdict::FaultRecord;
+use crate::verdict::{FaultRecord, RECOVERY};
 use playbooks::Playbooks;
 pub(super) use staging::Account;
 use staging::{Rehearsal, Staging, Tried};
@@ -213,11 +214,13 @@ impl Scenes {
         is_in_lab: bool,
     ) -> Vec<Account> {
         let (results, mut blamed) = (ran.report.results(), BTreeSet::new());
+        let mut properties = results.properties.iter();
+        let has_failed = properties.any(|it| it.name == RECOVERY && it.verdict != Verdict::Valid);
         let mut account = |at: usize, share: usize, result| Account {
             scene: self.all[at].name.clone(),
             variant: self.all[at].variant,
             seconds: took.as_secs_f64() / share as f64,
-            has_failed: results.verdict == ordeal_checker::Verdict::Invalid && blamed.insert(at),
+            has_failed: has_failed && blamed.insert(at),
             result,
         };
         let strikes = match task {
@@ -241,8 +244,8 @@ impl Scenes {
         let accounts = strikes.map(|(attempt, number)| {
             let (turn, has_come) = (results.faults.get(attempt.entry), has_come(attempt.entry));
             let is_left_out = turn.is_some_and(|it| it.description == FaultRecord::LEFT_OUT);
-            // Without any failure, only the scene itself can be why its turn never came. It must not be tried for ever.
-            let may_be_hindered = number > 0 && results.verdict == ordeal_checker::Verdict::Invalid;
+            // If the cluster has recovered, only the scene itself can be why its turn never came. It must not be tried for ever.
+            let may_be_hindered = number > 0 && has_failed;
             let counts = has_come || !(is_left_out || may_be_hindered);
             let result = Tried::Strike {
                 strike: attempt.strike.clone(),

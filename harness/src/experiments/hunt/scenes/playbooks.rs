@@ -63,14 +63,14 @@ impl Playbooks {
         loads.extend(watches);
         loads.extend(others.into_iter().cycle().nth(number));
         for (at, load) in loads.iter_mut().enumerate() {
-            load["rate"] = if at == 0 { "120/s" } else { "30/s" }.into();
+            load["rate"] = if at == 0 { "90/s" } else { "20/s" }.into();
             let own = match load["kind"].as_str() {
                 Some("register") => {
                     json!({"clients": "3n", "readers": "1n", "mix": {"read": 1, "write": 9}})
                 }
                 // A compaction would end the watches on a node that lags.
                 Some("watch") => {
-                    json!({"clients": "6n", "readers": "4n", "keys": 4, "rate": "60/s", "mix": {"write": 20, "watch": 1}})
+                    json!({"clients": "6n", "readers": "4n", "keys": 4, "rate": "50/s", "mix": {"write": 20, "watch": 1}})
                 }
                 _ => continue,
             };

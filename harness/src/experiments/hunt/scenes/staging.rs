@@ -11,7 +11,7 @@ use crate::playbook::scenes::Way;
 const ATTEMPTS_MAX: u32 = 3;
 
 /// After this many blows of one kind, the next costs twice as much, so that a short hunt has all kinds.
-const BLOWS_PER_DOUBLING: f64 = 8.0;
+const BLOWS_PER_DOUBLING: f64 = 16.0;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Rehearsal {
@@ -36,7 +36,7 @@ pub(super) struct Staging {
     pub(super) possible: usize,
     pub(super) made: usize,
     pub(super) missed: usize,
-    /// The runs that had a violation. They take long, and mostly show the same again.
+    /// The runs in which the cluster did not recover. They take long, and mostly show the same again.
     failed: u32,
     /// The time of its runs, and how often they had the scene.
     spent: (f64, usize),
@@ -113,7 +113,8 @@ impl Staging {
         left.filter(|_| !self.ways.is_empty())
             .map(move |(strike, attempts)| {
                 let factor = match strike {
-                    Strike::Slow { .. } | Strike::Behind { .. } => 1.0 + variant / 2.0,
+                    Strike::Slow { .. } | Strike::Behind { .. } if self.variant == 0 => 1.0,
+                    Strike::Slow { .. } | Strike::Behind { .. } => 4.0 + variant,
                     Strike::At { step, .. } if step.part == self.scene.parts[0] => {
                         1.0 + 2.0 * variant
                     }
