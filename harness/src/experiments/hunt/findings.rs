@@ -135,7 +135,12 @@ impl Findings {
                 .is_none_or(|it| it.contains(cause.failure.property()))
         };
         let errors = cause.failure.error().zip(symptom.failure.error());
+        // A bug that shows in most runs is also there when another one brings a node down.
+        let is_coincidence = symptom.failure.is_outage()
+            && !cause.failure.is_outage()
+            && together.len() < cause.runs.len();
         errors.is_none_or(|(one, other)| one == other)
+            && !is_coincidence
             && cause.known == symptom.known
             && !together.is_empty()
             && !apart.into_iter().any(was_checked)
@@ -222,6 +227,15 @@ mod tests {
         assert_eq!(
             causes(&["!set !log", "!set log", "set !log"]),
             ["set", "log"]
+        );
+    }
+
+    #[test]
+    fn a_frequent_anomaly_does_not_hide_a_crash() {
+        assert_eq!(causes(&["!set !crashes"]), ["set"]);
+        assert_eq!(
+            causes(&["!set crashes", "!set !crashes"]),
+            ["set", "crashes"]
         );
     }
 
