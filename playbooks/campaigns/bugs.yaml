@@ -2,7 +2,8 @@
 name: bugs
 about: >-
   A test of the harness itself. Each variant is a class of bugs from real systems, with the faults that
-  trigger it. It must be invalid with the bug, and valid without. docs/results.md has results.
+  trigger it. It must be invalid with the bug, and valid without. No variant covers a log that is deleted after
+  compaction, torn or damaged logs, or needless elections without PreVote.
 playbooks: [../raft-node/canary/bug.yaml]
 seeds: 10
 axes:

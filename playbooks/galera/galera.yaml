@@ -110,6 +110,8 @@ once:
 chores:
   flush: [[mariadb, --no-defaults, "--host={{ node.address }}", "--port={{ port }}", "--execute=flush tables; flush logs"]]
 
+# A known failure of 26.4.23: a joining server aborts, by design, after a pause during its state transfer.
+#
 # It restarts by itself only if it was complete when all nodes went down. An error of the disk takes a node down too.
 promises:
   with: {snapshot_isolation: "ON", sync_wait: 15}

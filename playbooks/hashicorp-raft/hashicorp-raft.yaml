@@ -78,6 +78,7 @@ state: {http: {path: /state}, answer: "[json.applied, json.values]"}
 chores:
   snapshot: [{method: POST, path: /snapshot}]
 
+# A known failure of 1.1.2: after a pause, a term goes back, as in https://github.com/hashicorp/raft/issues/695
 promises:
   with: {snapshot_entries: 100}
   settings: {snapshot_entries: {from: 20, to: 2000}}

@@ -121,6 +121,10 @@ once:
 chores:
   update-streams: [[/var/lib/ordeal/bin/nats-admin, "{{ node.address }}", "{{ client_port }}", update, "{{ node.name }}"]]
 
+# Known failures of 2.15.3:
+# - After a kill while a stream is created or updated, /healthz answers 503 or the stream is not recovered:
+#   https://github.com/nats-io/nats-server/pull/3752, and like its issue 4195.
+# - After `damage`, messages are missing on one node: https://github.com/nats-io/nats-server/issues/7549
 promises:
   documented: https://docs.nats.io/nats-concepts/jetstream
   sweep: {nodes: 1, with: {logs: a-stream-each}}

@@ -38,6 +38,10 @@ ready:
 chores:
   rewrite-log: [[*cli, -e, -h, "{{ node.address }}", -p, "{{ port }}", bgrewriteaof]]
 
+# Known failures:
+# - 8.8.0: after a kill inside the append of a transaction, later writes are gone after the next start. Valkey has
+#   fixed it: https://github.com/valkey-io/valkey/pull/4342
+# - 8.6.0: after a failed fsync, it refuses writes with MISCONF, by design: https://github.com/redis/redis/pull/8419
 promises:
   documented: https://redis.io/docs/latest/operate/oss_and_stack/management/persistence/
   nodes: [1]

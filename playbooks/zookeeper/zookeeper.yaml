@@ -121,6 +121,9 @@ members:
   again: "true"                 # a change is refused until the new server has connected
   within: 60s
 
+# Known failures, after which a server cannot start:
+# - 3.9.7: a failed fsync leaves a gap in its log: https://github.com/apache/zookeeper/pull/2268
+# - 3.9.4: a crash between a snapshot and its epoch: https://github.com/apache/zookeeper/pull/1109
 promises:
   with: {reads: quorum}
   nodes: [3, 5]

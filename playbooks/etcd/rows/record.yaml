@@ -1,3 +1,6 @@
+# No playbook shows these:
+# - 19179, a watch misses a delete. It needs a restart when a compaction has left only that delete of a key.
+# - 13766, members differ. A periodic commit must fall between two steps of one write, just before a kill.
 name: etcd-record
 runs:
   - playbook: ../record/etcd-power-cut.yaml

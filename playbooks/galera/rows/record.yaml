@@ -1,3 +1,4 @@
+# No playbook shows MDEV-38977, a lost update. It was reported for 12.2.2, which Debian does not have.
 name: galera-record
 runs:
   - playbook: ../record/galera-stale-reads.yaml

@@ -1,3 +1,4 @@
+# No playbook shows 6888, a forgotten stream in 2.10.20. It needs kills, and its report names no moment for them.
 name: nats-record
 runs:
   - playbook: ../record/nats-flipped-bits.yaml

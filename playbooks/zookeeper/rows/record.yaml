@@ -1,3 +1,4 @@
+# No playbook shows ZOOKEEPER-4925. A lagging node must catch up from the leader's log, and not by a snapshot.
 name: zookeeper-record
 runs:
   - playbook: ../record/zookeeper-lagging-nodes.yaml
