@@ -58,8 +58,8 @@ impl Strike {
 
     /// The strikes that last throughout a scene. `part` is its most important one.
     pub(super) fn throughout(steps: &[Step], part: &str) -> [Strike; 2] {
-        let last_ms = steps.iter().map(|it| it.after_ms).max().unwrap_or_default();
-        let lasts_ms = (last_ms + SLOW_MS.0).clamp(*SLOW_MS.1.start(), *SLOW_MS.1.end());
+        let latest = steps.iter().map(|it| it.after_ms).max().unwrap_or_default();
+        let lasts_ms = (latest + SLOW_MS.0).clamp(*SLOW_MS.1.start(), *SLOW_MS.1.end());
         let behind = Strike::Behind {
             part: part.to_owned(),
             lasts_ms: lasts_ms + SLOW_MS.0,
