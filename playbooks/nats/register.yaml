@@ -9,7 +9,7 @@ parameters:
 
 system: {use: nats, with: {reads: "${reads}"}}
 nodes: 3
-time: {before: 2s, during: 50s, after: 6s}
+time: {before: 2s, during: 3m, after: 6s}
 workloads:
   - kind: register
     clients: 3n
@@ -18,7 +18,9 @@ workloads:
     rate: 300/s
 faults:
   - {kill: one, at: 1s, for: 1s}
-  - {partition: leader, at: [5s, 20s, 35s], for: 12s}     # an election takes from 4 to 9 s
+  # An election takes from 4 to 9 s. A stale read needs one that ends before the old leader steps down, and `leader`
+  # may be that of another stream. So it takes several turns.
+  - {partition: leader, every: 15s, for: 12s}
 expect:
   ok: {during: {read: 100, write: 100}}
   faults: {kill: 1, partition: 3}
