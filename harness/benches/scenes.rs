@@ -5,6 +5,8 @@
 //!
 //! Needs a lab and an idle machine. Arguments are systems, each with an optional version: `etcd=3.7.5`.
 
+mod systems;
+
 use std::path::Path;
 use std::process::Command;
 use std::time::Instant;
@@ -18,16 +20,9 @@ const SYSTEMS: [&str; 3] = ["raft-node", "etcd=3.7.5", "zookeeper=3.10.0"];
 const SCENES: &str = "--scenario=scene:snapshot,scene:deposed-by-partition";
 
 fn main() -> Result<()> {
-    let mut systems: Vec<String> = std::env::args()
-        .skip(1)
-        .filter(|it| !it.starts_with('-'))
-        .collect();
-    if systems.is_empty() {
-        systems = SYSTEMS.map(str::to_owned).into();
-    }
     println!("| system | aimed faults a minute | landed |");
     println!("| --- | ---: | ---: |");
-    for system in systems {
+    for system in systems::chosen(&SYSTEMS) {
         let store = tempfile::tempdir()?;
         let before = hunt(&system, store.path(), "1m")?;
         let began = Instant::now();
@@ -46,12 +41,7 @@ fn hunt(system: &str, store: &Path, time: &str) -> Result<[u32; 2]> {
     // With `--known`, no finding is shrunk.
     command.args(["hunt", "--json", "--on=lab:bench", "--seed=1", "--known=."]);
     command.args([SCENES, "--for", time, "--store"]).arg(store);
-    match system.split_once('=') {
-        Some((name, version)) => {
-            command.args(["--system", name, &format!("--set=version={version}")])
-        }
-        None => command.args(["--system", system]),
-    };
+    command.args(systems::flags(system));
     let output = command.output()?;
     let errors = String::from_utf8_lossy(&output.stderr);
     serde_json::from_slice::<Value>(&output.stdout)

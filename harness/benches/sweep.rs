@@ -2,6 +2,8 @@
 //!
 //! Needs a lab and an idle machine. Arguments are systems, each with an optional version: `redis=8.8.0`.
 
+mod systems;
+
 use std::process::Command;
 
 use anyhow::{Context, Result};
@@ -11,16 +13,9 @@ const SYSTEMS: [&str; 2] = ["redis=8.8.0", "etcd=3.7.5"];
 const SECONDS: f64 = 30.0;
 
 fn main() -> Result<()> {
-    let mut systems: Vec<String> = std::env::args()
-        .skip(1)
-        .filter(|it| !it.starts_with('-'))
-        .collect();
-    if systems.is_empty() {
-        systems = SYSTEMS.map(str::to_owned).into();
-    }
     println!("| system | states a minute | the harness adds to the system's time |");
     println!("| --- | ---: | ---: |");
-    for system in systems {
+    for system in systems::chosen(&SYSTEMS) {
         let summary = sweep(&system)?;
         let number = |path| summary.pointer(path).and_then(Value::as_f64).context(path);
         let rate = number("/total/states_tried")? * 60.0 / SECONDS;
@@ -40,12 +35,7 @@ fn sweep(system: &str) -> Result<Value> {
         .arg(format!("--for={SECONDS}s"))
         .arg("--store")
         .arg(store.path());
-    match system.split_once('=') {
-        Some((name, version)) => {
-            command.args(["--system", name, &format!("--set=version={version}")])
-        }
-        None => command.args(["--system", system]),
-    };
+    command.args(systems::flags(system));
     let output = command.output()?;
     let failed = || {
         format!(
