@@ -1,5 +1,8 @@
 //! The meanings that a field can have, and the usual names of fields, outcomes and operations.
 
+use std::collections::HashMap;
+use std::sync::LazyLock;
+
 use crate::history::{Type, clock};
 
 /// What a field says about an operation.
@@ -65,15 +68,17 @@ pub(super) const ROLES: [(Role, &str, &str); 23] = [
     (Role::Ignore, "ignore", ""),
 ];
 
+/// The letters of a word in lower case, without separators.
+fn letters(word: &str) -> impl Iterator<Item = u8> {
+    word.bytes()
+        .filter(|it| !b"-_ :()".contains(it))
+        .map(|it| it.to_ascii_lowercase())
+}
+
 /// True if a word is in a list, whatever its letter case and separators.
 pub(crate) fn is_one_of(word: &str, list: &str) -> bool {
-    let letters = || {
-        word.bytes()
-            .filter(|it| !b"-_ :()".contains(it))
-            .map(|it| it.to_ascii_lowercase())
-    };
     list.split_ascii_whitespace()
-        .any(|it| letters().eq(it.bytes()))
+        .any(|it| letters(word).eq(it.bytes()))
 }
 
 /// The truth that a word stands for.
@@ -109,10 +114,14 @@ impl Role {
     }
 
     fn plain(name: &str) -> Option<Role> {
-        let found = ROLES
-            .iter()
-            .find(|it| is_one_of(name, it.1) || is_one_of(name, it.2));
-        found.map(|it| it.0)
+        static BY_NAME: LazyLock<HashMap<&[u8], Role>> = LazyLock::new(|| {
+            let names = ROLES.iter().flat_map(|&(role, own, others)| {
+                let names = others.split_ascii_whitespace().chain([own]);
+                names.map(move |name| (name.as_bytes(), role))
+            });
+            names.collect()
+        });
+        BY_NAME.get(&*letters(name).collect::<Vec<u8>>()).copied()
     }
 
     /// The role of a field within an object that has this role.
