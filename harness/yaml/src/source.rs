@@ -159,8 +159,8 @@ impl Source {
     }
 
     pub(crate) fn tree(&self) -> Result<Node, YamlError> {
-        let brackets = self.text.bytes().filter(|byte| matches!(byte, b'[' | b'{'));
-        if brackets.count() > BRACKETS_MAX {
+        let count = |bracket: char| self.text.matches(bracket).count();
+        if count('[') + count('{') > BRACKETS_MAX {
             let message = format!("more than {BRACKETS_MAX} opening brackets");
             return Err(self.at(None, message, Some("use indentation instead".into())));
         }
