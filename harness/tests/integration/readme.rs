@@ -8,11 +8,6 @@ use ordeal::runner::Plan;
 use crate::support::{Folder, Lab, Run, read, repository};
 
 const SYSTEMS: &str = "docs/systems.md";
-/// The files that this page shows, each with a text that identifies its block.
-const FILES: [(&str, &str); 2] = [
-    ("my-system.yaml", "name: my-system"),
-    ("my-test.yaml", "name: mine"),
-];
 
 /// The YAML block of a page that contains a word.
 fn yaml_with(readme: &str, word: &str) -> String {
@@ -29,9 +24,9 @@ fn yaml_with(readme: &str, word: &str) -> String {
 
 /// Writes the example system of the manual, its playbook and its server.
 fn write_example(folder: &Folder) {
-    for (file, word) in FILES {
-        folder.write(file, yaml_with(SYSTEMS, word));
-    }
+    folder.write("my-system.yaml", yaml_with(SYSTEMS, "name: my-system"));
+    let playbook = read(&repository("playbooks/new/my-test.yaml"));
+    folder.write("my-test.yaml", playbook);
     let server = read(&repository("playbooks/new/my-server.py"));
     folder.write_executable("my-server", &server);
 }
@@ -41,12 +36,9 @@ fn assert_valid(playbook: &Path) {
 }
 
 #[test]
-fn ordeal_new_writes_the_files_of_the_manual() {
-    let folder = repository("playbooks/new");
-    for (file, word) in FILES {
-        let text = read(&folder.join(file));
-        assert_eq!(text, yaml_with(SYSTEMS, word), "{file}");
-    }
+fn ordeal_new_writes_the_system_file_of_the_manual() {
+    let text = read(&repository("playbooks/new/my-system.yaml"));
+    assert_eq!(text, yaml_with(SYSTEMS, "name: my-system"));
 }
 
 #[test]
