@@ -5,7 +5,7 @@ about: >-
 
 parameters:
   reads: sync                   # `local`: without sync(); `quorum`: with a write before each read
-  version: ""                   # 3.6 or later, such as 3.9.4
+  version: ""                   # 3.6 or later, such as 3.9.4; from 3.10 on, it needs Java 17
   server: null                  # your own instead: a program, an archive, a folder or a URL
   sha256: null                  # its checksum
   sync_from_disk: true          # false: a follower that is far behind gets a snapshot, not the log on disk
@@ -20,8 +20,14 @@ install:
   sources:
     zookeeper:
       - {when: server, path: "{{ server }}", sha256: "{{ sha256 or '' }}"}
+      # The server needs the other libraries, but its project file leaves them to the user.
+      - when: version and (version | split('.') | map('int') | list) >= [3, 10]
+        maven: >-
+          org.apache.zookeeper:zookeeper:{{ version }} io.dropwizard.metrics:metrics-core:4.1.12.1
+          org.xerial.snappy:snappy-java:1.1.10.5 commons-cli:commons-cli:1.5.0
+          org.eclipse.jetty.ee10:jetty-ee10-servlet:12.1.12 com.fasterxml.jackson.core:jackson-databind:2.22.3
+          org.slf4j:slf4j-api:2.0.13 org.slf4j:slf4j-simple:2.0.13
       - when: version
-        # The server needs the other libraries, but its project file leaves them to the user.
         maven: >-
           org.apache.zookeeper:zookeeper:{{ version }} io.dropwizard.metrics:metrics-core:4.1.12.1
           org.xerial.snappy:snappy-java:1.1.10.5 commons-cli:commons-cli:1.5.0
@@ -57,6 +63,7 @@ files:
     standaloneEnabled=false
     skipACL=yes
     {% if not sync_from_disk %}snapshotSizeFactor=-1{% endif %}
+    admin.enableServer=true
     admin.serverAddress={{ node.address }}
     admin.serverPort={{ admin_port }}
     {% for n in nodes if not n.joins or n.id == node.id -%}
