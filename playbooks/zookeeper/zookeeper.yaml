@@ -129,8 +129,9 @@ members:
   within: 60s
 
 # Known failures, after which a server cannot start:
+# - 3.10.0: a kill leaves a new log file unsynced, and a later power cut empties it: https://github.com/apache/zookeeper/pull/982
 # - 3.9.7: a failed fsync leaves a gap in its log: https://github.com/apache/zookeeper/pull/2268
-# - 3.9.4: a crash between a snapshot and its epoch: https://github.com/apache/zookeeper/pull/1109
+# - 3.10.0: a crash between a snapshot and its epoch: https://github.com/apache/zookeeper/pull/1109
 promises:
   with: {reads: quorum}
   nodes: [3, 5]
