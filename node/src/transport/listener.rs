@@ -162,12 +162,19 @@ async fn serve(
         len: 0,
     };
     let mut frame_deadline = Instant::now() + FRAME_TIMEOUT;
+    // Responses arrive on this lane. The peer drops them until it can send its first frame.
+    let mut may_drop_responses = hello.lane == Lane::Urgent;
     loop {
         Failpoint::Receive.pass().await;
-        match deliver(inner, hello, &mut seal, &mut received) {
-            Ok(0) if !received.is_empty() => {}
-            Ok(_) => frame_deadline = Instant::now() + FRAME_TIMEOUT,
+        let frames = match deliver(inner, hello, &mut seal, &mut received) {
+            Ok(frames) => frames,
             Err(error) => return error,
+        };
+        if frames > 0 || received.is_empty() {
+            frame_deadline = Instant::now() + FRAME_TIMEOUT;
+        }
+        if frames > 0 && std::mem::take(&mut may_drop_responses) {
+            inner.fail_pieces(hello.from);
         }
         if !incomplete.resize(received.len().saturating_sub(BLOCK_LEN)) {
             return ConnectionError::Rejected("too many incomplete frames");

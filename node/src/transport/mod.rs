@@ -28,7 +28,7 @@ pub(crate) use stream::PeerTls;
 use crate::diagnostics::warnings::Warnings;
 use crate::encoding::GroupId;
 use crate::lineage::Lineage;
-use frame::Hello;
+use frame::{Hello, Lane};
 use parking_lot::{Mutex, RwLock};
 use peers::Peer;
 use raft::{Envelope, Message, NodeId, Priority};
@@ -115,12 +115,19 @@ impl Reply {
     }
 }
 
+/// A request that waits for its response.
+struct Pending {
+    to: NodeId,
+    lane: Lane,
+    answer: oneshot::Sender<Response>,
+}
+
 struct Inner {
     options: TransportOptions,
     listen_address: SocketAddr,
     receiver: Arc<dyn Receiver>,
     peers: RwLock<BTreeMap<NodeId, Peer>>,
-    waiting: Mutex<HashMap<u64, (NodeId, oneshot::Sender<Response>)>>,
+    waiting: Mutex<HashMap<u64, Pending>>,
     next_request: AtomicU64,
     runtime: tokio::runtime::Handle,
     /// Tasks of accepted connections, aborted with the transport.
@@ -198,8 +205,14 @@ impl Inner {
 
     /// Fails the requests to a peer whose connection broke, rather than let them time out.
     fn fail_requests(&self, peer: NodeId) {
+        self.waiting.lock().retain(|_, it| it.to != peer);
+    }
+
+    /// Fails the snapshot pieces sent to a peer that has reconnected, and may have lost its
+    /// responses. A piece has a long timeout, and is safe to send again. Other requests are not.
+    fn fail_pieces(&self, peer: NodeId) {
         let mut waiting = self.waiting.lock();
-        waiting.retain(|_, (target, _)| *target != peer);
+        waiting.retain(|_, it| (it.to, it.lane) != (peer, Lane::Bulk));
     }
 
     /// Reports peers as unreachable, from another task because the caller may hold a lock that the
@@ -215,10 +228,10 @@ impl Inner {
 
     fn response(&self, from: NodeId, id: u64, response: Response) {
         let mut waiting = self.waiting.lock();
-        if waiting.get(&id).is_some_and(|(target, _)| *target == from) {
-            let (_, answer) = waiting.remove(&id).expect("checked above");
+        if waiting.get(&id).is_some_and(|it| it.to == from) {
+            let pending = waiting.remove(&id).expect("checked above");
             // The caller may have timed out.
-            let _ = answer.send(response);
+            let _ = pending.answer.send(response);
         }
     }
 }
@@ -361,7 +374,12 @@ impl Transport {
     ) -> Result<Response, RequestError> {
         let id = self.inner.next_request.fetch_add(1, Ordering::Relaxed);
         let (answer, answered) = oneshot::channel();
-        self.inner.waiting.lock().insert(id, (to, answer));
+        let lane = match request {
+            Request::Forward(_) => Lane::Urgent,
+            Request::Snapshot(_) => Lane::Bulk,
+        };
+        let pending = Pending { to, lane, answer };
+        self.inner.waiting.lock().insert(id, pending);
         let _waiting = Waiting {
             inner: &self.inner,
             id,
@@ -369,9 +387,9 @@ impl Transport {
         let outbox = {
             let peers = self.inner.peers.read();
             let peer = peers.get(&to).ok_or(RequestError::NotSent)?;
-            Arc::clone(match request {
-                Request::Forward(_) => &peer.urgent,
-                Request::Snapshot(_) => &peer.bulk,
+            Arc::clone(match lane {
+                Lane::Urgent => &peer.urgent,
+                Lane::Bulk => &peer.bulk,
             })
         };
         outbox

@@ -9,6 +9,7 @@ use super::frame::{FRAME_LEN_MAX, Frame, HELLO_LEN_MAX, Hello, Lane, PROTOCOL_VE
 use super::*;
 use bytes::BytesMut;
 use raft::{Body, Entry, Payload, Position};
+use std::pin::pin;
 use std::sync::atomic::AtomicU16;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
 use tokio::net::TcpStream;
@@ -33,6 +34,7 @@ impl Receiver for Recorder {
         match request {
             Request::Forward(body) if &body[..] == b"no response" => {}
             Request::Forward(body) => reply.send(&Response::Forward(body)),
+            Request::Snapshot(piece) if &piece.bytes[..] == b"no response" => {}
             Request::Snapshot(piece) => reply.send(&Response::SnapshotWanted(piece.offset)),
         }
     }
@@ -208,6 +210,41 @@ async fn request_fails(one: &Node, address: &str, disconnect: impl FnOnce()) {
     let both = futures::future::join(response, disconnect);
     let (response, ()) = tokio::time::timeout(TIMEOUT, both).await.expect("fails");
     assert_eq!(response, Err(RequestError::NoResponse));
+}
+
+#[tokio::test]
+async fn a_snapshot_piece_fails_when_the_peer_reconnects_and_other_requests_wait() {
+    let (one, two) = (node(1).await, node(2).await);
+    one.set_peers(&[(2, &two.address)]);
+    let inner = &one.transport.inner;
+    wait_until(|| inner.peers.read()[&2].bulk.is_connected()).await;
+    one.wait_for_link(2).await;
+    two.wait_for_link(1).await;
+    let hour = Duration::from_secs(3600);
+    let answered = Request::Forward("please".into());
+    let response = one.transport.request(2, &answered, hour).await;
+    assert_eq!(response, Ok(Response::Forward("please".into())));
+
+    let piece = Request::Snapshot(SnapshotPiece {
+        group: 0,
+        leader_term: 1,
+        index: 1,
+        term: 1,
+        len: 11,
+        digest: 0,
+        offset: 0,
+        bytes: "no response".into(),
+    });
+    let other = Request::Forward("no response".into());
+    let mut piece = pin!(one.transport.request(2, &piece, hour));
+    let mut other = pin!(one.transport.request(2, &other, hour));
+    assert!(futures::poll!(&mut piece).is_pending());
+    assert!(futures::poll!(&mut other).is_pending());
+    // Replaces only the connections that node 2 has opened.
+    two.set_peers(&[(1, &one.address)]);
+    let response = tokio::time::timeout(TIMEOUT, piece).await.expect("fails");
+    assert_eq!(response, Err(RequestError::NoResponse));
+    assert!(futures::poll!(other).is_pending());
 }
 
 #[tokio::test]
