@@ -21,6 +21,16 @@ pub(crate) struct Way {
     pub(crate) cue: Cue,
 }
 
+/// A scene that a playbook names.
+#[derive(Debug, Clone)]
+pub struct Staged {
+    pub(crate) name: String,
+    pub(crate) scene: Scene,
+    pub(crate) way: Way,
+    /// The index of its first entry among the playbook's faults.
+    pub(crate) first: usize,
+}
+
 impl Way {
     pub(crate) fn has_upgrade(&self) -> bool {
         self.entries.iter().any(|it| it.fault.kind() == "upgrade")
@@ -53,6 +63,15 @@ impl Way {
     }
 }
 
+/// For each standard situation, the regular expression of its log lines.
+pub(crate) fn standard_signs() -> BTreeMap<String, String> {
+    let (file, text) = (
+        "situations.yml".into(),
+        include_str!("situations.yml").into(),
+    );
+    Source { file, text }.parse().expect("valid situations")
+}
+
 /// The standard scenes and those of a system, by name.
 pub(crate) fn all(system: &System) -> Result<BTreeMap<String, (Scene, Vec<Way>)>, YamlError> {
     let (file, text) = ("scenes.yml".into(), include_str!("scenes.yml").into());
@@ -81,6 +100,9 @@ pub(crate) fn all(system: &System) -> Result<BTreeMap<String, (Scene, Vec<Way>)>
                 "expected `the-follower`, `the-leader`, or both".into(),
             ));
         }
+        if scene.ways.is_empty() && scene.needs.is_none() {
+            return Err(invalid("ways", "expected a list of faults".into()));
+        }
         let ways = scene
             .ways
             .iter()
@@ -94,8 +116,8 @@ pub(crate) fn all(system: &System) -> Result<BTreeMap<String, (Scene, Vec<Way>)>
 
 /// Replaces the scenes that a playbook names by their faults. A run has no rehearsal, so it takes the last way, which
 /// is the most thorough.
-pub(crate) fn expand(loaded: &Loaded, system: &System) -> Result<Loaded, YamlError> {
-    let (mut expanded, known) = (loaded.clone(), all(system)?);
+pub(crate) fn expand(loaded: &Loaded, system: &System) -> Result<(Loaded, Vec<Staged>), YamlError> {
+    let (mut expanded, known, mut staged) = (loaded.clone(), all(system)?, Vec::new());
     expanded.playbook.faults.fit(system);
     for (at, name) in std::mem::take(&mut expanded.playbook.scenes)
         .iter()
@@ -115,10 +137,16 @@ pub(crate) fn expand(loaded: &Loaded, system: &System) -> Result<Loaded, YamlErr
                 scene.needs.as_deref().unwrap_or("a way")
             ))
         })?;
+        staged.push(Staged {
+            name: name.clone(),
+            scene: scene.clone(),
+            way: way.clone(),
+            first: expanded.playbook.faults.len(),
+        });
         expanded.playbook.faults.extend(way.entries.clone());
         expanded.playbook.faults.fit(system);
         super::lint::check_faults(&expanded.playbook, system, &loaded.source)
             .map_err(|it| invalid(it.message))?;
     }
-    expanded.written_again()
+    Ok((expanded.written_again()?, staged))
 }

@@ -20,7 +20,7 @@ use analysis::cluster::Cluster;
 use analysis::excerpt::Moments;
 use analysis::faults;
 use analysis::timeline::Timeline;
-use folder::Folder;
+pub(crate) use folder::Folder;
 
 pub(crate) use analysis::findings::{Room, paragraphs};
 pub(crate) use analysis::logs::{notable as notable_logs, since as log_since};

@@ -158,6 +158,7 @@ pub async fn run(context: RunContext<'_>) -> Result<(RunRecord, Results)> {
         }
     }
     let mut coverage = coverage::measure(plan, &counts, &seen.faults);
+    coverage.extend(checks::scenes::goals(plan, folder, &record, &seen.faults));
     let assertions = seen.assertions.map(|it| (it.coverage, it.records));
     let (required, assertions) = assertions.unwrap_or_default();
     coverage.extend(required);

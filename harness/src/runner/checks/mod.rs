@@ -9,5 +9,6 @@ pub(super) mod live_check;
 pub(crate) mod program;
 pub(super) mod recovery;
 pub(super) mod replicas;
+pub(crate) mod scenes;
 #[cfg(test)]
 mod table;

@@ -28,6 +28,7 @@ use ordeal_yaml::units::JitteredSpan;
 use serde_json::{Value, json};
 
 use crate::playbook::matrix::Cell;
+use crate::playbook::scenes::Staged;
 use crate::playbook::{self, FAULTS_MAX, FaultEntry, Loaded, Time};
 use crate::store::RunFolder;
 use crate::store::record::{Mark, Part, Phases, RunRecord};
@@ -58,6 +59,8 @@ pub struct Plan {
     pub seed: u64,
     /// The planned faults, in order.
     pub faults: Vec<PlannedFault>,
+    /// The scenes that the playbook has named. Their faults are now its last entries.
+    pub scenes: Vec<Staged>,
     /// End the run at the first violation.
     pub stop_on_violation: bool,
     /// See [`RunRecord::purpose`]. Such a run is not the `latest`.
@@ -119,7 +122,9 @@ impl Plan {
     fn among(mut loaded: Loaded, seed: u64, nodes: Vec<Node>) -> Result<Plan, YamlError> {
         let system = Arc::new(system(&loaded, nodes.clone())?);
         if !loaded.playbook.scenes.is_empty() && system.services != Services::Awaited {
-            return Plan::among(playbook::scenes::expand(&loaded, &system)?, seed, nodes);
+            let (expanded, scenes) = playbook::scenes::expand(&loaded, &system)?;
+            let plan = Plan::among(expanded, seed, nodes)?;
+            return Ok(Plan { scenes, ..plan });
         }
         for load in &mut loaded.playbook.workloads {
             load.fit(&system);
@@ -138,6 +143,7 @@ impl Plan {
             system,
             seed,
             faults,
+            scenes: Vec::new(),
             stop_on_violation: false,
             purpose: None,
             mark: None,
@@ -288,8 +294,10 @@ impl Plan {
             loaded,
             system,
             faults,
+            scenes,
             ..
         } = Plan::among(self.loaded, self.seed, nodes.collect())?;
+        self.scenes.extend(scenes);
         Ok(Plan {
             loaded,
             system,

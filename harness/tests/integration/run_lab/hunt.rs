@@ -130,3 +130,36 @@ fn a_scene_finds_a_planted_bug_and_passes_the_sound_node() {
         "{summary:#}"
     );
 }
+
+#[test]
+fn a_playbook_is_only_valid_if_its_scene_occurs() {
+    let Some(lab) = Lab::up("staged", 3) else {
+        return;
+    };
+    let system = "
+extends: raft-node
+promises:
+  scenes:
+    lag:
+      parts: [the-follower]
+      shows: snapshot-installed
+      ways: [[{kill: the-follower, until: {writes: 150}, for: 10m, steps: heal}]]
+";
+    lab.folder.write("node.yaml", system);
+    let playbook = "
+name: staged
+parameters: {entries: 30}
+system: {use: ./node.yaml, with: {flags: [--snapshot-entries, '${entries}', --keep-entries, 10]}}
+nodes: 3
+time: {before: 0s, during: 0s, after: 1s}
+workloads: [{kind: set, clients: 6, rate: 300/s}]
+scenes: [lag]
+";
+    lab.folder.write("test.yaml", playbook);
+    lab.ordeal("run test.yaml").exits(0);
+    let without_snapshot = lab.ordeal("run test.yaml --set entries=1000000").exits(2);
+    assert_contains(
+        &without_snapshot.stdout,
+        &["the scene lag", "did not log `snapshot-installed`"],
+    );
+}

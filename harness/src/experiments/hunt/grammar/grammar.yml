@@ -53,7 +53,7 @@ faults:
   - {role: step, weight: 2, fault: *remove, undo: [{membership: replace}, {membership: add}]}
   - {role: step, weight: 2, fault: {membership: {do: demote, on: NODES}}, undo: [{membership: promote}]}
 
-# The moments at which a fault can strike. `log` shows one, and `promises.situations` can replace it. Without
+# The moments at which a fault can strike. A log line shows one (`playbook/situations.yml`). Without
 # that, a call to the disk stands for it. `after` is what brings it about. Many systems log their work only when
 # it is done, so a call on one of its `files` also shows it. Those in which a node replaces its stored data are
 # `worth` more: a crash can do most harm there, and other faults hardly ever hit them by chance.
@@ -64,26 +64,20 @@ situations:
   - {name: catch-up, after: absence}
   - name: election
     after: absent-leader
-    log: '(?i)(became|entering|role=) ?(pre-?)?candidate|(starting|begin\w*) (a )?(new )?election|\bLOOKING\b'
   - name: leader-changed
     after: absent-leader
-    log: '(?i)(became|become|becoming|entering|role=) ?(the )?leader|\bLEADING\b|election (won|succeeded)'
   - name: log-truncated
     after: absent-leader
-    log: '(?i)truncat\w+ (the )?(unstable )?(log|entries)|found conflict|clearing log suffix'
   - name: snapshot-taken
     worth: 2
     after: nothing
     files: &snapshots {any: ["*snap*", "*snap*", "*snap*", "*snap*/*", "*snap*/*/*"]}
-    log: '(?i)snapshotting|snapshot (written|saved|complete|created)|(saved|saving|taking|triggering|creating|starting) (a |new )*snapshot'
   - name: snapshot-sent
     after: absence
-    log: '(?i)snapshot sent|(sending|sent) (a |the |merged |database )*snap'
   - name: snapshot-installed
     worth: 5
     after: absence
     files: *snapshots
-    log: '(?i)snapshot installed|(installing|installed|applying|receiving|received|getting) (a |the |remote |database )*snapshot'
 
 # The calls to the disk at which a fault can strike: any, one on the files of a situation, and those that several
 # crashes in a row count through.

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use super::moments::{Calls, Signs};
 use super::shape;
+use crate::playbook::scenes;
 
 #[derive(Deserialize)]
 pub(super) struct Words {
@@ -22,7 +23,12 @@ pub(super) struct Words {
 impl Words {
     pub(super) fn standard() -> Words {
         let (file, text) = ("grammar.yml".into(), include_str!("grammar.yml").into());
-        Source { file, text }.parse().expect("a valid grammar")
+        let mut words: Words = Source { file, text }.parse().expect("a valid grammar");
+        let mut signs = scenes::standard_signs();
+        for situation in &mut words.situations {
+            situation.log = signs.remove(&situation.name);
+        }
+        words
     }
 }
 

@@ -27,6 +27,7 @@ use crate::experiments::timeline::Timeline;
 use crate::playbook::Cast;
 use crate::playbook::scenes;
 use crate::runner::Plan;
+use crate::runner::checks::scenes::beginning;
 use crate::verdict::{FaultRecord, RECOVERY};
 use playbooks::Playbooks;
 pub(super) use staging::Account;
@@ -266,7 +267,7 @@ impl Scenes {
         is_in_lab: bool,
     ) -> Result<Vec<Step>, String> {
         let turns = &ran.report.results().faults;
-        let began_ns = steps::beginning(&own.ways[0], turns)?;
+        let began_ns = beginning(&own.ways[0], turns)?;
         let timeline = plan
             .records_calls
             .map(|_| Timeline::read(&ran.folder, plan, is_in_lab))

@@ -1,4 +1,4 @@
-//! Reads from a rehearsal whether its scene came about, and which steps each part took.
+//! Reads from a rehearsal which steps each part took.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -8,9 +8,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::experiments::timeline::{self, Timeline};
-use crate::playbook::Cue;
-use crate::playbook::scenes::Way;
-use crate::verdict::FaultRecord;
 
 /// A class of calls to the disk or of messages, on one part.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,35 +29,6 @@ type Class<'a> = (String, &'a str);
 
 fn class(step: &timeline::Step) -> Class<'_> {
     (Source::Call(step.call).to_string(), &step.pattern)
-}
-
-/// The time at which the steps of a way began, or the reason why they did not.
-pub(super) fn beginning(way: &Way, turns: &[FaultRecord]) -> Result<i64, String> {
-    let held_ns = |turn: &FaultRecord| turn.settled.as_ref().map_or(0, |it| it.lasts_ns);
-    for (at, entry) in way.entries.iter().enumerate() {
-        let turn = turns.get(at).ok_or("its run has failed")?;
-        if !turn.may_have_acted() || (at == way.anchor && !turn.is_effective()) {
-            return Err(format!(
-                "its `{}` had no effect ({})",
-                turn.kind, turn.description
-            ));
-        } else if let Some((until, limit)) = entry.when.until.as_ref().zip(entry.when.lasts)
-            && u128::from(held_ns(turn)) >= limit.mean.0.as_nanos()
-        {
-            return Err(format!(
-                "its `{}` did not lead to {until} within {}",
-                turn.kind, limit.mean
-            ));
-        }
-    }
-    let anchor = &turns[way.anchor];
-    Ok((anchor.start_ns
-        + if way.cue == Cue::BeforeHeal {
-            held_ns(anchor)
-        } else {
-            0
-        })
-    .cast_signed())
 }
 
 /// The calls of one part during the steps of a scene.
