@@ -228,7 +228,7 @@ impl fmt::Display for Reach {
         if let Some(width) = width {
             write!(
                 f,
-                "\n\n{:width$}  runs  faults that struck in it",
+                "\n\n{:width$}  runs  faults of episodes that struck in it",
                 "situation"
             )?;
             for (name, row) in reached {
@@ -246,7 +246,8 @@ impl fmt::Display for Reach {
             }
         }
         let empty: Vec<&str> = empty.iter().map(|it| it.0.as_str()).collect();
-        if !empty.is_empty() {
+        // Only episodes look for all situations.
+        if !empty.is_empty() && self.episodes > 0 {
             write!(f, "\nnever occurred: {}", empty.join(", "))?;
         }
         Ok(())

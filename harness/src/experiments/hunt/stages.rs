@@ -67,9 +67,12 @@ impl fmt::Display for Row {
         let parts = [
             (*possible > 0).then(|| format!("{made} of {possible} {unit}")),
             (*missed > 0).then(|| format!("{missed} missed")),
-            self.seconds_left
-                .filter(|it| *it > 0)
-                .map(|it| format!("{} left in one lab", Span::seconds(it.next_multiple_of(60)))),
+            self.seconds_left.filter(|it| *it > 0).map(|it| {
+                format!(
+                    "{} left on one cluster",
+                    Span::seconds(it.next_multiple_of(60))
+                )
+            }),
             self.note.clone(),
         ];
         write!(

@@ -315,8 +315,12 @@ impl Launcher {
         if plan.purpose.is_none() {
             folder.make_latest()?;
         }
+        // A purpose of one word only repeats the command.
+        let purpose = plan.purpose.as_ref().filter(|it| it.contains(' '));
+        let purpose = purpose.map(|it| format!(" ({it})")).unwrap_or_default();
+        let (name, seed) = (folder.name(), plan.seed);
         self.progress
-            .log(&format!("run {} with seed {}", folder.name(), plan.seed));
+            .log(&format!("run {name} with seed {seed}{purpose}"));
         let ending = Ending::default();
         let own_folders = BTreeSet::from_iter(plan.system.definition.data.clone());
         let earlier_folders = self.used_folders.replace_with(|used| &*used | &own_folders);
