@@ -1,7 +1,6 @@
 //! Whether a scene has come about.
 
 use regex_lite::Regex;
-use serde_json::json;
 
 use crate::playbook::Cue;
 use crate::playbook::scenes::{Staged, Way, standard_signs};
@@ -50,17 +49,10 @@ pub(crate) fn goals(
     let scenes = plan.scenes.iter().filter(|_| plan.purpose.is_none());
     let goals = scenes.map(|staged| {
         let folder = Folder::new(folder.path(), record.clone(), Results::unfinished(false));
-        let obstacle = occurred(plan, staged, &folder, faults).err();
-        let mut name = format!("the scene {}", staged.name);
-        if let Some(why) = &obstacle {
-            name = format!("{name} ({why})");
-        }
-        Coverage {
-            name,
-            wanted: json!(1),
-            got: json!(u8::from(obstacle.is_none())),
-            met: obstacle.is_none(),
-            line: None,
+        let name = format!("the scene {}", staged.name);
+        match occurred(plan, staged, &folder, faults) {
+            Ok(()) => Coverage::at_least(name, 1, 1, None),
+            Err(why) => Coverage::at_least(format!("{name} ({why})"), 1, 0, None),
         }
     });
     goals.collect()
