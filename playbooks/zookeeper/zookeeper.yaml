@@ -21,7 +21,7 @@ install:
     zookeeper:
       - {when: server, path: "{{ server }}", sha256: "{{ sha256 or '' }}"}
       # The server needs the other libraries, but its project file leaves them to the user.
-      - when: version and (version | split('.') | map('int') | list) >= [3, 10]
+      - when: version and (version | split('.'))[1] | int >= 10
         maven: >-
           org.apache.zookeeper:zookeeper:{{ version }} io.dropwizard.metrics:metrics-core:4.1.12.1
           org.xerial.snappy:snappy-java:1.1.10.5 commons-cli:commons-cli:1.5.0
