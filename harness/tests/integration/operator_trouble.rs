@@ -207,6 +207,12 @@ fn removed_members_are_left_out_by_every_command() {
     assert_contains(&removed, &["ordeal cluster wipe n1"]);
 
     assert_eq!(lab.json("kv get a")["value"], 1);
+    let outside = lab.ordeal("kv get a --node n1").exits(3).stderr;
+    assert_contains(&outside, &["n1 is not a member"]);
+    for repeated in ["n2 n3 n3", "n2 n3 3"] {
+        let refused = lab.ordeal(&format!("members set {repeated}")).exits(64);
+        assert_contains(&refused.stderr, &["n3 is named twice"]);
+    }
     let status = lab.json("cluster status");
     assert_eq!(status["nodes"][0]["role"], "no member", "{status:#}");
     lab.ordeal("cluster backup b.tgz").exits(0);

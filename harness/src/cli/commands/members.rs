@@ -186,7 +186,7 @@ impl Command<'_> {
         let (change, target, other, join) = match &self.options.action {
             Action::List => return self.list().await.map(|()| Exit::Valid),
             Action::Set { nodes, retire } => {
-                let (nodes, retire) = (self.job.names(nodes)?, *retire);
+                let (nodes, retire) = (self.voters(nodes)?, *retire);
                 return self.change(&Wish::Voters { nodes, retire }).await;
             }
             Action::Rebalance => return self.rebalance().await.map(|()| Exit::Valid),
@@ -215,6 +215,20 @@ impl Command<'_> {
         self.change(&Wish::Change(request))
             .await
             .map(|_| Exit::Valid)
+    }
+
+    /// A name that is repeated by mistake would remove the voter that was meant.
+    fn voters(&self, nodes: &[String]) -> anyhow::Result<Vec<String>> {
+        let mut voters = Vec::new();
+        for node in nodes {
+            let name = self.job.name(node)?;
+            if voters.contains(&name) {
+                let why = format!("{name} is named twice; name each voter once");
+                return Err(UsageError(why).into());
+            }
+            voters.push(name);
+        }
+        Ok(voters)
     }
 
     fn id(&self, node: &str) -> Option<u64> {

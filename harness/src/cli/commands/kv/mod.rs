@@ -175,6 +175,15 @@ impl Kv {
         };
         match sent {
             Ok((200..300, answer)) => context.print(&answer, self.action.text(&answer)),
+            Ok((503, answer)) => {
+                let error = failure(&method, 503, &answer);
+                Err(match self.named_outsider(operator).await {
+                    Some(node) => error.context(format!(
+                        "{node} is not a member of the cluster; leave out --node"
+                    )),
+                    None => error,
+                })
+            }
             Ok((status, answer)) => Err(failure(&method, status, &answer)),
             Err(error) if method == Method::GET => Err(error),
             Err(error) if matches!(error.downcast_ref(), Some(Failure::Unsent(_))) => {
@@ -182,6 +191,13 @@ impl Kv {
             }
             Err(error) => Err(Unfinished(format!("the write may have happened: {error:#}")).into()),
         }
+    }
+
+    /// The node of `--node`, if it is not a member. Such a node only reports that it knows no leader.
+    async fn named_outsider(&self, operator: &Operator<'_>) -> Option<String> {
+        let name = &host(operator.cluster, self.node.as_ref()?).ok()?.name;
+        let members = operator.snapshot().await.members?;
+        (!members.contains(name)).then(|| name.clone())
     }
 
     /// The node that was named, or else the leader, or any other node that responds. Nodes that know
