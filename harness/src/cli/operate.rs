@@ -129,11 +129,16 @@ pub(super) fn show_plan(
             .iter()
             .map(|objection| format!("{label} {objection}")),
     );
-    lines.push("dry run: nothing was changed".into());
+    let is_allowed = force || objections.is_empty();
+    lines.push(if is_allowed {
+        "dry run: nothing was changed".into()
+    } else {
+        "dry run: nothing was changed; without --force, this command would be refused".into()
+    });
     (result["plan"], result["objections"], result["dry_run"]) =
         (steps.into(), json!(objections), true.into());
     context.print(&result, lines.join("\n"))?;
-    Ok(if force || objections.is_empty() {
+    Ok(if is_allowed {
         Exit::Valid
     } else {
         Exit::Invalid

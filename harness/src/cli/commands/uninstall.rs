@@ -19,7 +19,8 @@ use crate::stderr::note;
     ordeal uninstall --on hosts.yaml              show it, ask, and remove it\n  \
     ordeal uninstall --on hosts.yaml --yes        remove it without asking\n\n\
     Heals all faults, kills all daemons, deletes programs, secrets, data, logs and locks, and restores\n\
-    the files that they replaced. For this machine's packages, use `ordeal doctor --uninstall`.")]
+    the files that they replaced. Also removes the users and packages that Ordeal has added.\n\
+    For this machine's packages, use `ordeal doctor --uninstall`.")]
 #[expect(clippy::struct_excessive_bools, reason = "independent flags")]
 pub(super) struct Uninstall {
     /// Do not ask
@@ -47,7 +48,9 @@ impl Uninstall {
     pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
         // The cluster of `ordeal use` is too easy to forget for a command that deletes all data.
         let Some(selector) = context.named_selector() else {
-            bail!(UsageError("name the hosts with --on".into()));
+            let why =
+                "name the hosts with --on: this command deletes data, so it ignores `ordeal use`";
+            bail!(UsageError(why.into()));
         };
         let cluster = cluster::open(selector)?;
         cluster.enter()?;

@@ -82,7 +82,7 @@ enum Action {
         #[arg(long, default_value_t = 20)]
         limit: u32,
     },
-    /// Install a system on hosts and start it. Old data is deleted, or with --join set aside
+    /// Install a system on hosts and start it. --force deletes old data, --join sets it aside
     Deploy {
         /// The nodes [default: all]
         nodes: Vec<String>,
