@@ -7,7 +7,6 @@ use std::sync::{Mutex, PoisonError};
 use std::time::SystemTime;
 
 use anyhow::Result;
-use ordeal_checker::Verdict;
 use ordeal_checker::history::segments;
 use serde::Serialize;
 
@@ -105,7 +104,7 @@ impl RunSummary {
             system: text(&record.system["name"]),
             seed: record.seed,
             verdict,
-            reason: results.and_then(reason).unwrap_or_default(),
+            reason: results.and_then(|it| it.reason()).unwrap_or_default(),
             ops: figures.ops,
             rate: headline.throughput,
             p99_ms: headline.p99_ms,
@@ -129,30 +128,4 @@ fn headline_from_history(run: &Path) -> Headline {
 fn has_links(folder: &Path) -> bool {
     let mut entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     entries.any(|entry| entry.file_type().is_ok_and(|it| it.is_symlink()))
-}
-
-fn reason(results: Results) -> Option<String> {
-    let property = results.first(Verdict::Invalid);
-    let property = property.or_else(|| results.first(Verdict::Unknown));
-    let reason = property.map(|it| format!("{}: {}", it.name, it.reason));
-    let goal = results
-        .missed_goals()
-        .next()
-        .map(|it| format!("goal not met: {}", it.name));
-    let error = results.harness.errors.into_iter().next();
-    reason.or(error).or(results.interrupted).or(goal)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::verdict::Property;
-
-    #[test]
-    fn a_violation_comes_before_an_undecided_property() {
-        let properties = [Verdict::Unknown, Verdict::Invalid]
-            .map(|verdict| Property::new("set", verdict, Some(verdict.name().into())));
-        let results = Results::unfinished(false).with_properties(properties.into());
-        assert_eq!(reason(results).unwrap(), "set: invalid");
-    }
 }

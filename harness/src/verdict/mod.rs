@@ -383,6 +383,18 @@ impl Results {
         self.coverage.iter().filter(|goal| !goal.met)
     }
 
+    /// The main reason why the run is not valid.
+    pub(crate) fn reason(&self) -> Option<String> {
+        let property = self.first(Verdict::Invalid);
+        let property = property.or_else(|| self.first(Verdict::Unknown));
+        let goal = self.missed_goals().next();
+        property
+            .map(|it| format!("{}: {}", it.name, it.reason))
+            .or_else(|| self.harness.errors.first().cloned())
+            .or_else(|| self.interrupted.clone())
+            .or_else(|| goal.map(|it| format!("goal not met: {}", it.name)))
+    }
+
     /// The same run with a new check of its history.
     #[must_use]
     pub fn with_properties(self, mut properties: Vec<Property>) -> Results {
@@ -421,6 +433,14 @@ mod tests {
 
     fn property(verdict: Verdict) -> Property {
         Property::new("register", verdict, None)
+    }
+
+    #[test]
+    fn a_violation_comes_before_an_undecided_property() {
+        let properties = [Verdict::Unknown, Verdict::Invalid]
+            .map(|verdict| Property::new("set", verdict, Some(verdict.name().into())));
+        let results = Results::unfinished(false).with_properties(properties.into());
+        assert_eq!(results.reason().unwrap(), "set: invalid");
     }
 
     #[test]

@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 use std::time::SystemTime;
 
 use clap::{Args, Subcommand};
+use ordeal_checker::Verdict;
 
 use crate::cli::arguments::{LabCount, Set};
 use crate::cli::{Context, Exit, UsageError};
@@ -14,6 +15,7 @@ use crate::playbook::system_parameters;
 use crate::report::{clip, many};
 use crate::runner::Progress;
 use crate::stderr::note;
+use crate::verdict::Results;
 
 /// List the distinct bugs of all runs, and mark them as known or fixed
 #[derive(Debug, Args)]
@@ -109,7 +111,8 @@ fn list(context: &Context, known: &Known, checks: bool) -> anyhow::Result<Exit> 
     for error in &errors {
         note(format_args!("warning: {error:#}"));
     }
-    let runs = crate::store::sweeps::all_runs(&context.store)?.len();
+    let folders = crate::store::sweeps::all_runs(&context.store)?;
+    let runs = folders.len();
     let mut text: String = all.iter().map(describe).collect();
     let urgent = all.iter().filter(|it| it.state <= State::New).count();
     let _ = write!(
@@ -121,6 +124,19 @@ fn list(context: &Context, known: &Known, checks: bool) -> anyhow::Result<Exit> 
     if let Some(first) = all.first() {
         let report = context.place().command_to_read("report", &first.id);
         let _ = write!(text, ", {urgent} new or back; `{report}` shows the first");
+    }
+    let results = folders.iter().map(|it| it.1.read_json("results.json"));
+    let unknown = results
+        .flatten()
+        .filter(|it: &Results| it.verdict == Verdict::Unknown)
+        .count();
+    if unknown > 0 {
+        let list = context.place().command_to_read("runs", "--verdict=unknown");
+        let unknown = many(unknown, "run");
+        let _ = write!(
+            text,
+            "\n{unknown} ended as unknown, and may hide more; `{list}` says why"
+        );
     }
     context.print(&all, text)?;
     Ok(match urgent {

@@ -3,11 +3,13 @@
 use std::fmt::Write as _;
 
 use clap::{Args, Subcommand};
+use comfy_table::ColumnConstraint;
 use serde::Serialize;
 
 use crate::cli::campaign::{self, Summary};
 use crate::cli::table::table;
 use crate::cli::{Context, Exit, UsageError};
+use crate::report::{clip, plain};
 use crate::store::record::RunRecord;
 use crate::store::{self, RunFolder};
 use crate::verdict::Results;
@@ -17,6 +19,7 @@ use crate::verdict::Results;
 #[command(after_help = "Examples:\n  \
     ordeal runs\n  \
     ordeal runs --verdict invalid --name canary\n  \
+    ordeal runs --verdict unknown\n  \
     ordeal runs --campaign bugs\n  \
     ordeal runs delete 20261121T223233-quickstart\n  \
     ordeal runs merge /mnt/shard-*/store")]
@@ -24,7 +27,7 @@ pub(super) struct Runs {
     #[command(subcommand)]
     action: Option<Action>,
 
-    /// Show only runs with this verdict
+    /// Show only runs with this verdict, and the reason for it
     #[arg(long, value_parser = ["valid", "invalid", "unknown", "running", "unfinished"])]
     verdict: Option<String>,
 
@@ -60,7 +63,11 @@ struct Row {
     seed: u64,
     ops: u64,
     faults: usize,
+    /// Why the run is not valid.
+    reason: Option<String>,
 }
+
+const REASON_BYTES_MAX: usize = 200;
 
 impl Runs {
     pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
@@ -101,10 +108,19 @@ impl Runs {
         if let Some(name) = &self.name {
             rows.retain(|row| row.run.contains(name.as_str()));
         }
-        let mut table = table(["run", "verdict", "operations", "faults", "seed"]);
+        let has_reasons = self.verdict.is_some() && rows.iter().any(|row| row.reason.is_some());
+        let header = ["run", "verdict", "operations", "faults", "seed"].into_iter();
+        let mut table = table(header.chain(has_reasons.then_some("reason")));
         for row in &rows {
-            let (ops, faults) = (row.ops.to_string(), row.faults.to_string());
-            table.add_row([&row.run, row.verdict, &ops, &faults, &row.seed.to_string()]);
+            let numbers = [row.ops, row.faults as u64, row.seed].map(|it| it.to_string());
+            let reason = row.reason.iter().filter(|_| has_reasons);
+            let reason = reason.map(|it| clip(&plain(it), REASON_BYTES_MAX));
+            let cells = [row.run.clone(), row.verdict.into()].into_iter();
+            table.add_row(cells.chain(numbers).chain(reason));
+        }
+        // Names must stay whole, to be copied.
+        if let Some(names) = table.column_mut(0) {
+            names.set_constraint(ColumnConstraint::ContentWidth);
         }
         context.print(&rows, table)
     }
@@ -139,6 +155,7 @@ fn row(name: &str, folder: &RunFolder) -> Row {
         verdict,
         seed: record.map_or(0, |record| record.seed),
         ops: results.as_ref().map_or(0, |it| it.figures.ops),
+        reason: results.as_ref().and_then(Results::reason),
         faults: results.map_or(0, |it| {
             it.faults.iter().filter(|it| it.is_effective()).count()
         }),

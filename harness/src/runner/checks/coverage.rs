@@ -280,6 +280,9 @@ fn never_installed(plan: &Plan, faults: &[FaultRecord]) -> Vec<Coverage> {
             .any(|it| it.outcome() == TurnOutcome::Uncertain)
         {
             " (it ended in an error, so its outcome is unknown)".into()
+        } else if let Some(turn) = turns.iter().find(|it| !it.description.is_empty()) {
+            let why = turn.description.lines().next().unwrap_or_default();
+            format!(" ({why})")
         } else if !turns.is_empty() || plan.faults.iter().any(|it| it.entry == at) {
             String::new()
         } else if when.chance.is_some() {
@@ -350,9 +353,13 @@ mod tests {
 
     #[test]
     fn goals_distinguish_entries_of_one_kind() {
-        let turns = [turn(0, "kill: n1", Effective), turn(1, "kill: n2", Skipped)];
+        let mut turns = [turn(0, "kill: n1", Effective), turn(1, "kill: n2", Skipped)];
+        turns[1].description = "skipped: n2 is down".into();
         let goals = unmet("[{kill: n1, at: [1s]}, {kill: n2, at: [9s]}]", &turns);
-        assert_eq!(goals, ["kill (entry 2) installed at least once"]);
+        assert_eq!(
+            goals,
+            ["kill (entry 2) installed at least once (skipped: n2 is down)"]
+        );
     }
 
     #[test]

@@ -87,6 +87,24 @@ fn campaigns_are_listed_whole() {
 }
 
 #[test]
+fn the_findings_point_to_the_unknown_runs_and_their_reasons() {
+    let folder = fixtures::folder(LATEST);
+    let text = |line| folder.ordeal(line).exits(0).stdout;
+    assert!(!text("findings").contains("unknown"));
+    let file = folder
+        .join(&fixtures::run(&folder, "valid"))
+        .join("results.json");
+    let mut results: Value = serde_json::from_str(&read(&file)).expect("JSON");
+    (results["verdict"], results["interrupted"]) = ("unknown".into(), "stopped by SIGINT".into());
+    std::fs::write(file, results.to_string()).expect("the folder is ours");
+    assert_contains(
+        &text("findings"),
+        &["1 run ended as unknown", "`ordeal runs --verdict=unknown`"],
+    );
+    assert_contains(&text("runs --verdict=unknown"), &["stopped by SIGINT"]);
+}
+
+#[test]
 fn histories_are_read_whole() {
     for (commit, file) in [
         (COMMITS[0], "history.jsonl"),
