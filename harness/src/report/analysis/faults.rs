@@ -68,6 +68,11 @@ impl FaultView {
         }
     }
 
+    /// Such a fault has no time, because the run's clock begins after the first start.
+    pub(crate) fn is_in_first_start(&self) -> bool {
+        self.healed && self.end_ns == 0
+    }
+
     pub(crate) fn is_active(&self, at_ns: u64) -> bool {
         self.installed && (self.start_ns..=self.end_ns).contains(&at_ns)
     }

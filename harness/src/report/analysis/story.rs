@@ -90,8 +90,12 @@ fn plainly(fault: &FaultView) -> String {
         let it = with_message_only(it.split(" (").next().unwrap_or(it));
         format!(", just as {}", clip(&it, 140))
     });
-    let restart = (fault.outage == Some(Outage::Down) && fault.healed)
-        .then(|| format!("; restart after {lasted}"));
+    let restart = if fault.is_in_first_start() {
+        Some(", during its first start".into())
+    } else {
+        (fault.outage == Some(Outage::Down) && fault.healed)
+            .then(|| format!("; restart after {lasted}"))
+    };
     format!(
         "{what}{}{}.",
         moment.unwrap_or_default(),
@@ -195,8 +199,9 @@ mod tests {
 
     #[test]
     fn a_fault_is_told_without_its_patterns_and_counters() {
-        let fault = FaultView {
+        let mut fault = FaultView {
             kind: "kill".into(),
+            end_ns: 1,
             targets: vec!["n2".into()],
             description: "n2 killed; after n2 began to rename /db/a.tmp (rename number 2 of `*.tmp`); calls affected: 1".into(),
             ..FaultView::default()
@@ -204,6 +209,11 @@ mod tests {
         assert_eq!(
             plainly(&fault),
             "Ordeal killed n2, just as n2 began to rename /db/a.tmp."
+        );
+        (fault.end_ns, fault.outage, fault.healed) = (0, Some(Outage::Down), true);
+        assert_eq!(
+            plainly(&fault),
+            "Ordeal killed n2, just as n2 began to rename /db/a.tmp, during its first start."
         );
     }
 

@@ -339,7 +339,11 @@ fn fault_figure(faults: &[FaultView]) -> Figure {
     let mut notes: Vec<String> = kinds.into_iter().map(str::to_owned).collect();
     let (uncertain, missing): (Vec<_>, Vec<_>) =
         missing.into_iter().partition(|it| it.may_have_acted);
-    for (faults, state) in [(uncertain, "uncertain"), (missing, "not installed")] {
+    let not_installed = match installed.len() {
+        0 => "not installed",
+        _ => "more not installed",
+    };
+    for (faults, state) in [(uncertain, "uncertain"), (missing, not_installed)] {
         let first = if faults.len() > 1 { "the first: " } else { "" };
         let reason = faults.first().map(|it| &it.description);
         notes.extend(reason.map(|it| format!("{} {state} ({first}{it})", faults.len())));

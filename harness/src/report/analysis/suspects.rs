@@ -35,6 +35,9 @@ pub(super) fn before_proof(since_ns: u64, proven_ns: u64, faults: &[FaultView]) 
     let (mut during, mut earlier) = around(since_ns, proven_ns, faults);
     during.sort_by_key(|fault| std::cmp::Reverse(fault.end_ns));
     let when = |fault: &FaultView| {
+        if fault.is_in_first_start() {
+            return "struck during the first start, before the run's clock began".into();
+        }
         if fault.end_ns < proven_ns {
             return format!(
                 "had ended {} earlier",
