@@ -159,6 +159,9 @@ impl Issue<'_> {
             _ => finding.split(": ").next().unwrap_or_default(),
         };
         let promise = match promise_of_workload(&property.name, &property.report.model) {
+            Some(promise) if self.failure.anomaly() == Some("resurrected") => {
+                format!("{promise} What was removed must not return after the faults below.")
+            }
             Some(promise) => {
                 format!("{promise} What was acknowledged must outlast the faults below.")
             }
@@ -190,20 +193,31 @@ impl Issue<'_> {
         let kernel = kernel
             .map(|it| format!(" on Linux {}", escape(it)))
             .unwrap_or_default();
-        let mut commands = String::new();
+        let (ready, setup) = (system.portable_ready(), system.portable_setup());
+        let nodes = (system.nodes.iter()).filter(|_| system.services == Services::None);
+        let scripts: Vec<_> = nodes
+            .map(|node| anyhow::Ok((&node.name, system.portable_script(node)?)))
+            .collect::<Result<_>>()?;
+        let starts = scripts.iter().flat_map(|it| &it.1);
+        let commands: String = starts.chain(&ready).chain(&setup).cloned().collect();
+        let needs_attachment = commands.contains("./programs/");
         if system.services == Services::None {
             let servers = many(system.nodes.len(), "server");
             self.paragraph(&format!(
                 "## Setup\n\n{servers}{kernel}. Start each one in an empty folder of its own."
             ));
-            for node in &system.nodes {
-                let script = system.portable_script(node)?;
-                commands += &script.concat();
-                self.paragraph(&format!("**{}**", escape(&node.name)));
+            if needs_attachment {
+                self.paragraph("Unpack the attachment there first. It has `./programs`.");
+            }
+            for (node, script) in scripts {
+                self.paragraph(&format!("**{}**", escape(node)));
                 self.block(script);
             }
         } else {
             self.services(&kernel);
+            if needs_attachment {
+                self.paragraph("The attachment has `./programs`.");
+            }
         }
         for (folder, release) in system
             .portable_sources()
@@ -214,11 +228,6 @@ impl Issue<'_> {
                 "`{folder}` stands for the unpacked release of {}.",
                 escape(release)
             ));
-        }
-        let (ready, setup) = (system.portable_ready(), system.portable_setup());
-        commands.extend(ready.iter().chain(&setup).map(String::as_str));
-        if commands.contains("./programs/") {
-            self.paragraph("Unpack the attachment there first. It has `./programs`.");
         }
         if let Some(ready) = ready {
             self.paragraph("This asks whether the first server is ready:");

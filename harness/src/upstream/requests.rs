@@ -79,9 +79,13 @@ impl Issue<'_> {
         let violations = self.property.violations();
         let ops = violations.first().map_or(&[][..], |it| &it.ops);
         let mut exchanges: Vec<String> = calls(ops).filter_map(|it| self.exchange(it)).collect();
-        exchanges.drain(..exchanges.len().saturating_sub(REQUESTS_MAX));
+        let left_out = exchanges.len().saturating_sub(REQUESTS_MAX);
+        exchanges.drain(..left_out);
         if !exchanges.is_empty() {
-            self.paragraph("The last of these operations as requests:");
+            self.paragraph(match left_out {
+                0 => "These operations as requests:",
+                _ => "The last of these operations as requests:",
+            });
             self.block(exchanges);
         } else if !ops.is_empty() {
             self.paragraph(
