@@ -98,7 +98,10 @@ pub(super) fn values(
             return Err(source.at(
                 source.place(&["parameters".into()]),
                 format!("--set {name}: the playbook has no such parameter"),
-                hint.map(|near| format!("did you mean `{near}`?")),
+                Some(match hint {
+                    Some(near) => format!("did you mean `{near}`?"),
+                    None => "edit the playbook, or declare the name under `parameters`".into(),
+                }),
             ));
         };
         let value = parameter.convert(value).map_err(|expected| {

@@ -85,6 +85,27 @@ faults: [{kill: one, every: 5s}]
 ";
 
 #[test]
+fn a_fault_after_the_fault_phase_gets_a_warning() {
+    let folder = Folder::new();
+    let playbook = "
+name: late
+parameters: {at: 1s}
+system: {use: raft-node}
+time: {during: 15s}
+workloads: [{kind: register}]
+faults: [{kill: leader, at: ['${at}']}]
+";
+    folder.write("p.yaml", playbook);
+    for verb in ["lint", "explain"] {
+        let warns = |at: &str| {
+            let mut output = folder.ordeal(&format!("playbook {verb} p.yaml --set at={at}"));
+            output.exits(0).stderr.contains("`kill` is never injected")
+        };
+        assert!(warns("40s") && !warns("14s"), "{verb}");
+    }
+}
+
+#[test]
 fn lint_finds_what_run_refuses() {
     let lint = |change: (&str, &str), missing: &str| {
         let folder = Folder::new();

@@ -18,6 +18,7 @@ use crate::experiments::campaign::distinct_plans;
 use crate::experiments::hunt::standard;
 use crate::playbook::{FaultEntry, matrix, named, operations, schema};
 use crate::runner::Plan;
+use crate::stderr::note;
 
 /// List, copy, check and explain playbooks, and print their JSON schemas
 #[derive(Debug, Args)]
@@ -117,6 +118,7 @@ impl Playbook {
             } => {
                 let plan =
                     Plan::read(&playbook, &set.values(), Some(seed)).map_err(UsageError::wrap)?;
+                warn_of_late_entries(&plan);
                 context.print(&explain_json(&plan), explain(&plan))?;
             }
             Action::Operations => {
@@ -170,6 +172,7 @@ fn lint(
         }
     };
     for plan in plans {
+        warn_of_late_entries(&plan);
         match context.place().check(&plan) {
             Err(error) if context.named_selector().is_some() => return Err(error),
             Err(error) => {
@@ -180,6 +183,23 @@ fn lint(
         }
     }
     Ok(None)
+}
+
+/// A run with such an entry can never be valid.
+fn warn_of_late_entries(plan: &Plan) {
+    let playbook = &plan.loaded.playbook;
+    let during = playbook.time.during;
+    for (index, entry) in playbook.faults.iter().enumerate() {
+        let is_late = entry.when.at.iter().map(|at| at.0).min() >= Some(during.0);
+        let has_turn = entry.when.from.is_some() || plan.faults.iter().any(|it| it.entry == index);
+        if is_late && !has_turn {
+            note(format_args!(
+                "warning: in {}, `{}` is never injected: its `at` is not within `time.during`, {during}",
+                playbook.name,
+                entry.fault.kind()
+            ));
+        }
+    }
 }
 
 /// Describes a plan in text and as a table.
