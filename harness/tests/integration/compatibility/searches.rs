@@ -4,14 +4,14 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use super::fixtures::{self, LATEST};
+use super::fixtures::{self, LATEST, THIRD};
 use crate::support::{Lab, Run, assert_contains, read_json};
 use crate::ways::Site;
 
 /// A lab with the searches in its store, and the summary that one of them gave.
-fn lab(summary: &str) -> Option<(Lab, Value)> {
+fn lab(commit: &str, summary: &str) -> Option<(Lab, Value)> {
     let lab = Lab::up("search-old", 1)?;
-    let fixtures = fixtures::folder(LATEST);
+    let fixtures = fixtures::folder(commit);
     let mut tar = Command::new("tar");
     tar.arg("-xzf")
         .arg(fixtures.join("searches.tar.gz"))
@@ -23,7 +23,13 @@ fn lab(summary: &str) -> Option<(Lab, Value)> {
 
 #[test]
 fn a_hunt_keeps_its_findings_and_goes_on() {
-    let Some((lab, stored)) = lab("hunt.json") else {
+    for commit in [THIRD, LATEST] {
+        resume_hunt(commit);
+    }
+}
+
+fn resume_hunt(commit: &str) {
+    let Some((lab, stored)) = lab(commit, "hunt.json") else {
         return;
     };
     let hunt = |time| {
@@ -38,8 +44,27 @@ fn a_hunt_keeps_its_findings_and_goes_on() {
 }
 
 #[test]
+fn a_hunt_keeps_the_strikes_of_its_scenes() {
+    let Some((lab, stored)) = lab(LATEST, "scenes.json") else {
+        return;
+    };
+    assert!(stored["stages"][0]["made"].as_u64() > Some(0));
+    let line = "hunt --system ./staged.yaml --scenario scene:start-after-crash --for 0s --labs 1";
+    let opened = lab.json(line);
+    for field in ["runs", "stages"] {
+        assert_eq!(opened[field], stored[field], "{field}");
+    }
+}
+
+#[test]
 fn a_sweep_keeps_its_findings_and_goes_on() {
-    let Some((lab, stored)) = lab("sweep.json") else {
+    for commit in [THIRD, LATEST] {
+        resume_sweep(commit);
+    }
+}
+
+fn resume_sweep(commit: &str) {
+    let Some((lab, stored)) = lab(commit, "sweep.json") else {
         return;
     };
     let sweep = |more| {
@@ -70,7 +95,7 @@ fn a_sweep_keeps_its_findings_and_goes_on() {
 #[test]
 fn a_run_on_compose_is_reported_and_replayed() {
     let Some(site) = Site::compose() else { return };
-    fixtures::copy(&format!("{LATEST}/services"), site.folder());
+    fixtures::copy(&format!("{THIRD}/services"), site.folder());
     for (verb, code) in [
         ("report", 0),
         ("report --upstream", 0),

@@ -6,7 +6,7 @@ use std::process::Command;
 use ordeal_control::journal;
 use serde_json::{Value, json};
 
-use super::fixtures::{self, COMMITS, LATEST, RELEASE, SECOND};
+use super::fixtures::{self, COMMITS, LATEST, RELEASE, SECOND, THIRD};
 use crate::support::{Folder, Lab, Run, assert_contains, install, read, read_json};
 
 /// The ops of a JSONL history.
@@ -105,6 +105,17 @@ fn the_findings_point_to_the_unknown_runs_and_their_reasons() {
 }
 
 #[test]
+fn a_known_finding_keeps_its_id_and_stays_known() {
+    let folder = fixtures::folder(LATEST);
+    let stored = read_json(&folder.join("findings.json"));
+    let listed = folder.ordeal("findings --check --json").exits(0).json();
+    assert_eq!(listed[0]["id"], stored[0]["id"]);
+    assert_eq!(listed[0]["state"], "known");
+    fs::remove_file(folder.join("ordeal-findings.yaml")).unwrap();
+    folder.ordeal("findings --check").exits(1);
+}
+
+#[test]
 fn histories_are_read_whole() {
     for (commit, file) in [
         (COMMITS[0], "history.jsonl"),
@@ -112,6 +123,8 @@ fn histories_are_read_whole() {
         (RELEASE, "history.blocks"),
         (SECOND, "history.jsonl"),
         (SECOND, "history.blocks"),
+        (THIRD, "history.jsonl"),
+        (THIRD, "history.blocks"),
         (LATEST, "history.jsonl"),
         (LATEST, "history.blocks"),
     ] {
@@ -174,7 +187,7 @@ fn playbooks_system_files_and_client_programs_work() {
         return;
     };
     install("python3", "python3");
-    for commit in [RELEASE, SECOND, LATEST] {
+    for commit in [RELEASE, SECOND, THIRD, LATEST] {
         fixtures::copy(commit, &lab.folder);
         lab.ordeal("playbook lint own/own-test.yaml").exits(0);
         lab.ordeal("try own/own.yaml").exits(0);
