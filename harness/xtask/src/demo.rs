@@ -2,10 +2,15 @@
 
 use std::process::Command;
 
+use crate::machine::obstacle_to_labs;
 use crate::step::{binaries, cargo, run};
 
 /// Builds the programs, installs missing packages and runs the demo. Stops at the first failure.
 pub(crate) fn demo() -> bool {
+    if let Some(why) = obstacle_to_labs() {
+        eprintln!("error: {why}");
+        return false;
+    }
     let ordeal = || Command::new(binaries("demo").join("ordeal"));
     let sound = "build --profile demo --package ordeal";
     // Built on its own, so that its features never reach the correct node, and after the first

@@ -9,20 +9,34 @@ pub(crate) struct Totals {
     pub(crate) failed: Vec<String>,
     /// What was skipped, and why.
     pub(crate) skipped: BTreeSet<String>,
+    /// The seconds that each test took, and its name.
+    times: Vec<(f64, String)>,
 }
 
 impl Totals {
     /// Adds the tests of a `JUnit` report of nextest. One that skips a part of itself does not count as passed.
     pub(crate) fn add_report(&mut self, report: &str) {
         for test in report.split("<testcase name=\"").skip(1) {
+            let name = test.split('"').next().unwrap_or_default().to_owned();
+            let seconds = test
+                .split_once(" time=\"")
+                .and_then(|(_, rest)| rest.split('"').next()?.parse().ok());
+            self.times
+                .extend(seconds.map(|seconds| (seconds, name.clone())));
             let has_skipped = self.add_skipped(test.split(['\n', '<']));
             if test.contains("<failure") || test.contains("<error") {
-                self.failed
-                    .extend(test.split('"').next().map(str::to_owned));
+                self.failed.push(name);
             } else if !has_skipped {
                 self.passed += 1;
             }
         }
+    }
+
+    pub(crate) fn slowest(&self, count: usize) -> Vec<(f64, String)> {
+        let mut times = self.times.clone();
+        times.sort_by(|one, other| other.0.total_cmp(&one.0));
+        times.truncate(count);
+        times
     }
 
     /// Tests and scripts print `SKIPPED WHAT: WHY`. Returns true if there is such a line.
@@ -37,6 +51,19 @@ impl Totals {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_slowest_tests_come_first() {
+        let mut totals = Totals::default();
+        totals.add_report(
+            r#"<testsuites time="99"><testcase name="one" timestamp="7" time="9.5"/>
+            <testcase name="two" time="0.1"/><testcase name="three" time="10.25"/>"#,
+        );
+        assert_eq!(
+            totals.slowest(2),
+            [(10.25, "three".into()), (9.5, "one".into())]
+        );
+    }
 
     #[test]
     fn a_test_that_skips_itself_does_not_pass() {

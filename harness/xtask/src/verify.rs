@@ -3,7 +3,9 @@
 
 use std::path::PathBuf;
 use std::process::Command;
+use std::time::Duration;
 
+use crate::machine::{is_root, obstacle_to_labs};
 use crate::step::{Outcome, binaries, cargo, root, run, run_expecting};
 use crate::totals::Totals;
 
@@ -11,17 +13,29 @@ use crate::totals::Totals;
 /// test, the dependencies have the same features as in all other tests, and are not built again.
 const WITH_BUGS: &str = "--workspace --features ordeal-node/bugs --test simulation";
 
+/// The time that the tests of `cargo verify` may take on two idle cores. More is a warning and no failure,
+/// because machines differ.
+const BUDGET: Duration = Duration::from_secs(12 * 60);
+
 /// How much is repeated that a shorter test shows too.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Depth {
     Usual,
-    /// `cargo verify all`: more seeds of the simulations, more kinds of hosts, and a lab of 100 nodes.
+    /// `cargo verify all`: open searches, new seeds, long random series, more kinds of hosts, and a lab of 100 nodes.
     All,
 }
 
 /// Runs all steps and prints the summary. True if all of them passed. Without root, the tests that
 /// need it are skipped and listed.
-pub(crate) fn verify(is_root: bool, depth: Depth) -> bool {
+pub(crate) fn verify(depth: Depth) -> bool {
+    let is_root = is_root();
+    if let Some(why) = obstacle_to_labs().filter(|_| is_root) {
+        eprintln!("error: {why}, or run `cargo verify quick`, which needs no lab");
+        return false;
+    }
+    if !is_root {
+        println!("note: without root, the tests that start a cluster are skipped");
+    }
     let mut outcomes = lint();
     let docs = "doc --no-deps --document-private-items --workspace --features ordeal-node/bugs";
     outcomes.extend([
@@ -41,7 +55,8 @@ pub(crate) fn verify(is_root: bool, depth: Depth) -> bool {
     ));
     if depth == Depth::Usual {
         totals.skipped.insert(
-            "the repetitions that .config/nextest.toml lists: run `cargo verify all`".into(),
+            "the searches and repetitions that .config/nextest.toml lists: run `cargo verify all`"
+                .into(),
         );
     }
     if let Some(folder) = recorded_histories() {
@@ -77,7 +92,7 @@ pub(crate) fn verify(is_root: bool, depth: Depth) -> bool {
             outcomes.push(run_expecting(name, &mut playbook(file), exit_code));
         }
     }
-    summarize(&outcomes, totals)
+    summarize(&outcomes, totals, (depth == Depth::Usual).then_some(BUDGET))
 }
 
 /// `cargo verify quick`: formatting, lints, and the tests that need no lab.
@@ -85,7 +100,7 @@ pub(crate) fn quick() -> bool {
     let mut outcomes = lint();
     let (mut tests, mut totals) = (nextest("--workspace", Depth::Usual), Totals::default());
     outcomes.push(test("tests", tests.env("ORDEAL_QUICK", "1"), &mut totals));
-    summarize(&outcomes, totals)
+    summarize(&outcomes, totals, None)
 }
 
 /// `cargo verify manual`: builds the book, and runs the commands of all its pages.
@@ -167,9 +182,14 @@ fn nextest(selection: &str, depth: Depth) -> Command {
     if depth == Depth::All {
         command
             .env("ORDEAL_NODES", "100")
+            .env("ORDEAL_LONG", "1")
             .arg("--ignore-default-filter");
-    } else if std::env::var_os("ORDEAL_SEEDS").is_none() {
-        command.env("ORDEAL_SEEDS", "50");
+    } else {
+        for (name, default) in [("ORDEAL_SEEDS", "50"), ("PROPTEST_RNG_SEED", "1")] {
+            if std::env::var_os(name).is_none() {
+                command.env(name, default);
+            }
+        }
     }
     if std::env::var_os("NEXTEST_TEST_THREADS").is_none() {
         // Most tests wait for a cluster, so more of them run at once than there are cores.
@@ -180,7 +200,7 @@ fn nextest(selection: &str, depth: Depth) -> Command {
 }
 
 /// Prints each step and the totals. True if nothing failed.
-fn summarize(outcomes: &[Outcome], mut totals: Totals) -> bool {
+fn summarize(outcomes: &[Outcome], mut totals: Totals, budget: Option<Duration>) -> bool {
     totals.add_skipped(outcomes.iter().flat_map(|it| &it.lines).map(String::as_str));
     println!("\n==> summary");
     for what in &totals.skipped {
@@ -189,6 +209,21 @@ fn summarize(outcomes: &[Outcome], mut totals: Totals) -> bool {
     for step in outcomes {
         let (result, seconds) = (step.result(), step.elapsed.as_secs_f64());
         println!("{result:<6} {seconds:>7.1} s  {}", step.name);
+    }
+    println!("the ten slowest tests:");
+    for (seconds, test) in totals.slowest(10) {
+        println!("       {seconds:>7.1} s  {test}");
+    }
+    if let Some((tests, budget)) = outcomes
+        .iter()
+        .find(|step| step.name == "tests")
+        .zip(budget)
+    {
+        let (used, budget) = (tests.elapsed.as_secs(), budget.as_secs());
+        println!("the tests took {used} s of a budget of {budget} s");
+        if used > budget {
+            println!("warning: over budget; see \"Where a test belongs\" in CONTRIBUTING.md");
+        }
     }
     for test in &totals.failed {
         println!("FAILED             {test}");
