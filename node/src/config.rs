@@ -13,6 +13,7 @@ use clap::{Args, ValueEnum};
 use raft::{NodeId, Priority};
 
 use crate::bugs::Bugs;
+use crate::lineage::Lineage;
 
 /// Flags of `ordeal-node serve`.
 #[derive(Args, Clone, Debug)]
@@ -36,9 +37,17 @@ pub(crate) struct Config {
     /// peer to contact. Ignored if the data directory already has a configuration
     #[arg(long = "member", value_name = "ID=PEER_ADDR,HTTP_ADDR")]
     pub(crate) members: Vec<Member>,
-    /// Wait to be added to a running cluster instead of creating a new one
+    /// Never create a cluster: with an empty data directory, wait for the members of a running one
     #[arg(long)]
     pub(crate) join: bool,
+    /// Write the first entry of a new cluster into an empty data directory, and exit. Do this once
+    /// on each founder, and from then on always start it with --join
+    #[arg(long, requires_all = ["lineage", "members"], conflicts_with = "join")]
+    pub(crate) format: bool,
+    /// Identity of the cluster to create with --format, or of the only one to --join: 16 random
+    /// hexadecimal digits. Ignored once the node has data
+    #[arg(long, value_name = "HEX", env = "ORDEAL_NODE_LINEAGE")]
+    pub(crate) lineage: Option<Lineage>,
     /// Number of Raft groups to distribute keys over; fixed when the cluster is created
     #[arg(long, value_name = "G", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=4096))]
     pub(crate) groups: u32,
@@ -313,6 +322,12 @@ impl Config {
             bail!(
                 "no --member for this node's own ID {}; add it, or use --join",
                 self.id
+            );
+        }
+        if self.lineage.is_some() && self.is_founder() && !self.format {
+            bail!(
+                "--lineage needs --format or --join: otherwise an empty disk would found a second \
+                 cluster with the same identity"
             );
         }
         let security = &self.security;

@@ -12,7 +12,7 @@ use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::{fmt, prelude::*};
 
 use crate::config::{Config, Member};
-use crate::server::Server;
+use crate::server::{Server, format};
 
 /// Exit code after a failed sync of the log (`EX_IOERR`).
 const DISK_FAILED: i32 = 74;
@@ -106,6 +106,7 @@ fn run(cli: Cli) -> ExitCode {
         return ExitCode::FAILURE;
     }
     let result = match cli.command {
+        Command::Serve(config) if config.format => format(&config).map(|()| ExitCode::SUCCESS),
         Command::Serve(config) => serve(&config),
         Command::Inspect { dir, records } => inspect::run(&dir, records),
         Command::Rebuild { dir, yes } => rebuild::run(&dir, yes),

@@ -63,7 +63,10 @@ impl Inbox {
                 Some(encode_response(&Ok(wiped)))
             }
             PeerRequest::GetIncarnation => Some(encode_response(&Ok(self.incarnation))),
-            PeerRequest::Propose(_) | PeerRequest::Admin(_) => None,
+            PeerRequest::Propose(_)
+            | PeerRequest::Admin(_)
+            | PeerRequest::PrepareLineage(_)
+            | PeerRequest::CommitLineage(_) => None,
         }
     }
 

@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::{AdminCommand, Failure, GroupId, Reply};
+use crate::lineage::Lineage;
 use crate::transport::{self, Request, Response};
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -22,6 +23,11 @@ pub(crate) enum PeerRequest {
     },
     /// Returns the incarnation of the receiver's data directory.
     GetIncarnation,
+    /// Promises to take this lineage, unless the receiver has promised another one. Returns the
+    /// promised one. Nodes up to version 0.2 do not answer.
+    PrepareLineage(Lineage),
+    /// Says that all members have promised this lineage.
+    CommitLineage(Lineage),
 }
 
 impl PeerRequest {

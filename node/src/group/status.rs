@@ -14,7 +14,7 @@ use crate::config::Member;
 pub(crate) struct NodeStatus {
     pub(crate) id: NodeId,
     pub(crate) cluster: String,
-    /// Identifies the history of the node's data: changes when a cluster is restored or recovered.
+    /// Identifies the cluster: changes when it is restored or recovered.
     /// Missing until the node has data.
     pub(crate) lineage: Option<String>,
     /// Identifies the data directory: changes when it is replaced.
@@ -33,6 +33,8 @@ pub(crate) struct NodeStatus {
     pub(crate) uptime_ms: u64,
     /// Size of the data directory.
     pub(crate) disk_bytes: u64,
+    /// True while the log cannot grow.
+    pub(crate) disk_full: bool,
 }
 
 #[derive(Clone, Debug, Serialize)]

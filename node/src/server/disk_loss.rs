@@ -4,9 +4,9 @@
 //! on voting, it could elect a leader that lacks committed entries. So every data directory has a
 //! random *incarnation*, which the node registers in the replicated state of each group. A node
 //! with a new data directory first asks its peers whether they have a different incarnation
-//! registered for it. It needs answers from enough of them to form a majority with itself, without
-//! which it could not win an election anyway. For a node that was started with `--join`, one answer
-//! is enough: the peers in its flags may have been removed since.
+//! registered for it. It asks the peers in its flags, and all that connect to it: these are the
+//! present members. A founder needs answers from enough other founders to form a majority, without
+//! which it could not win an election anyway. Any other node needs the answer of a peer that has data.
 //!
 //! It also waits for every peer that it can connect to. The others may have lost their
 //! disks too, and would found an empty cluster that overwrites the last copy of the data.
@@ -28,7 +28,7 @@ use crate::group::{GroupId, PeerRequest, decode_response};
 use crate::router::Router;
 use crate::state_machine::{Outcome, Refusal};
 use crate::storage::finish_rebuilding;
-use crate::transport::Transport;
+use crate::transport::{RequestError, Transport};
 
 /// How long to wait for unreachable peers if a majority has answered.
 const ALL_PEERS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -43,53 +43,66 @@ const REGISTRATION_PAUSE: Duration = Duration::from_millis(250);
 /// Pause between two checks that the node is still registered.
 const CHECK_PAUSE: Duration = Duration::from_secs(30);
 
-/// Asks the peers of the initial configuration whether this node lost an earlier data directory.
+/// Asks the peers whether this node lost an earlier data directory.
 pub(crate) async fn is_wiped(
     transport: &Arc<Transport>,
     config: &Config,
     incarnation: u64,
 ) -> bool {
     let members = config.members.iter().map(|member| member.id);
-    let mut pending: BTreeSet<NodeId> = members.filter(|id| *id != config.id).collect();
-    let required = if config.join {
-        pending.len().min(1)
-    } else {
-        pending.len().div_ceil(2)
-    };
-    let mut answered = 0;
+    let listed: BTreeSet<NodeId> = members.filter(|id| *id != config.id).collect();
+    // The listed peers that have not answered.
+    let mut pending = listed.clone();
+    // The peers that had data when they answered.
+    let mut witnesses = BTreeSet::new();
     let started = Instant::now();
     let mut timeout = RESPONSE_TIMEOUT.start;
     let mut warned = started;
-    let may_answer =
-        |peer: &NodeId| started.elapsed() < ALL_PEERS_TIMEOUT || !transport.is_unreachable(*peer);
-    while answered < required || pending.iter().any(may_answer) {
-        if warned.elapsed() >= WARNING_PAUSE {
+    loop {
+        let with_data = transport.peers_with_data();
+        let request = PeerRequest::IsWiped { incarnation }.encode(0);
+        let mut responses = JoinSet::new();
+        for peer in &pending | &(&with_data - &witnesses) {
+            let (transport, request) = (Arc::clone(transport), request.clone());
+            responses
+                .spawn(async move { (peer, transport.request(peer, &request, timeout).await) });
+        }
+        let mut is_slow = false;
+        while let Some(Ok((peer, response))) = responses.join_next().await {
+            match response.map(|response| decode_response(&response)) {
+                Ok(Ok(true)) => return true,
+                Ok(_) => {
+                    pending.remove(&peer);
+                    witnesses.extend(with_data.get(&peer));
+                }
+                Err(error) => is_slow |= error == RequestError::NoResponse,
+            }
+        }
+        let is_early = started.elapsed() < ALL_PEERS_TIMEOUT;
+        let has_answers = if config.is_founder() {
+            pending.len() <= listed.len() / 2
+        } else {
+            // The first member to connect may lag, so the others get time to connect too.
+            witnesses
+                .iter()
+                .any(|peer| !is_early || listed.contains(peer))
+        };
+        let may_answer = |peer: &NodeId| is_early || !transport.is_unreachable(*peer);
+        if has_answers && !pending.iter().any(may_answer) {
+            return false;
+        }
+        if !pending.is_empty() && warned.elapsed() >= WARNING_PAUSE {
             warned = Instant::now();
             tracing::warn!(
                 peers = ?pending,
                 "the data directory is new; waiting for peers to say if this node had another one"
             );
         }
-        let request = PeerRequest::IsWiped { incarnation }.encode(0);
-        let mut responses = JoinSet::new();
-        for peer in pending.clone() {
-            let (transport, request) = (Arc::clone(transport), request.clone());
-            responses
-                .spawn(async move { (peer, transport.request(peer, &request, timeout).await) });
+        if is_slow {
+            timeout = (timeout * 2).min(RESPONSE_TIMEOUT.end);
         }
-        while let Some(Ok((peer, response))) = responses.join_next().await {
-            if let Ok(response) = response {
-                if decode_response(&response) == Ok(true) {
-                    return true;
-                }
-                pending.remove(&peer);
-                answered += 1;
-            }
-        }
-        timeout = (timeout * 2).min(RESPONSE_TIMEOUT.end);
         tokio::time::sleep(RETRY_PAUSE).await;
     }
-    false
 }
 
 /// Keeps this node's incarnation registered in every group for as long as the node runs. If

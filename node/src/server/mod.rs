@@ -1,6 +1,7 @@
 //! Starts and stops a node: opens its disk and sockets, and connects the modules.
 
 mod disk_loss;
+mod founding;
 mod restore;
 mod tls;
 mod user;
@@ -9,7 +10,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use anyhow::{Context, anyhow, bail};
-use raft::{Configuration, Restored};
+use raft::Restored;
 use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
@@ -18,10 +19,10 @@ use tokio::task::JoinHandle;
 use crate::config::Config;
 use crate::group::{AddressBook, Engine, EngineParts, Inbox};
 use crate::http::{self, Api, HostNames, Limits, Metrics};
-use crate::lineage::Lineage;
 use crate::router::Router;
 use crate::storage::{DirectoryLock, Wal};
 use crate::transport::{Secrets, Transport, TransportOptions};
+pub(crate) use founding::format;
 
 /// A running node.
 #[derive(Debug)]
@@ -70,6 +71,7 @@ impl Server {
             cluster: cluster_name(config),
             process: rand::random(),
             lineage: identity.lineage,
+            joins_only: config.lineage,
             secrets,
             priority: config.priority,
             tls: tls.as_ref().map(|tls| tls.peers.clone()),
@@ -202,36 +204,44 @@ async fn run_engine(
     mut parts: EngineParts,
     restored: Vec<Restored>,
     is_rebuilding: bool,
-    mut stopped: watch::Receiver<bool>,
+    stopped: watch::Receiver<bool>,
 ) -> anyhow::Result<()> {
-    let is_new = restored.iter().all(Restored::is_fresh);
-    let wiped = is_new
-        && (is_rebuilding || {
-            let incarnation = parts.identity.incarnation;
-            let check = disk_loss::is_wiped(&parts.transport, &parts.config, incarnation);
-            tokio::select! {
-                _ = stopped.wait_for(|stop| *stop) => return Ok(()),
-                wiped = check => wiped,
-            }
-        });
-    let mut configuration = restore::initial_configuration(&parts.config);
-    if is_new && !wiped && parts.identity.lineage.is_none() && parts.config.is_founder() {
-        let peers = parts.config.members.iter().map(|member| member.id);
-        let mut lineages = peers.filter_map(|peer| parts.transport.lineage(peer));
-        if lineages.any(|lineage| lineage != Lineage::FIRST) {
-            tracing::warn!(
-                "the cluster was restored or recovered and does not know this node; add it with \
-                 POST /members"
-            );
-            configuration = Configuration::default();
-        } else {
-            parts.identity.lineage = Some(Lineage::FIRST);
-            parts.identity.write(&parts.config.data)?;
-            parts.transport.set_lineage(Lineage::FIRST);
+    let config = parts.config.clone();
+    let wal = parts.wal.clone();
+    let transport = Arc::clone(&parts.transport);
+    let incarnation = parts.identity.incarnation;
+    let mut stopping = stopped.clone();
+    // `None` if the node is stopped first.
+    let is_wiped = async {
+        tokio::select! {
+            _ = stopping.wait_for(|stop| *stop) => None,
+            wiped = disk_loss::is_wiped(&transport, &config, incarnation) => Some(wiped),
         }
-    }
-    let rafts = restore::start_groups(&parts, &configuration, restored, wiped).await?;
-    Engine::new(parts, rafts).run(stopped).await;
+    };
+    let is_new = restored.iter().all(Restored::is_fresh);
+    let engine = if is_new && is_rebuilding {
+        Engine::new(parts, restore::start_wiped(&config, &wal).await?)
+    } else if is_new && config.is_founder() {
+        let rafts = match is_wiped.await {
+            None => return Ok(()),
+            Some(true) => restore::start_wiped(&config, &wal).await?,
+            Some(false) => restore::start_groups(&config, &founding::found(&mut parts)?, restored)?,
+        };
+        Engine::new(parts, rafts)
+    } else {
+        let configuration = founding::initial_configuration(&config);
+        let rafts = restore::start_groups(&config, &configuration, restored)?;
+        let mut engine = Engine::new(parts, rafts);
+        if is_new {
+            match engine.stand_by(is_wiped).await {
+                None => return Ok(()),
+                Some(true) => engine.replace_groups(restore::start_wiped(&config, &wal).await?),
+                Some(false) => {}
+            }
+        }
+        engine
+    };
+    engine.run(stopped).await;
     Ok(())
 }
 

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use anyhow::{Context, bail};
 use parking_lot::RwLock;
 use raft::{Configuration, Payload, Raft, Restored};
-use tokio::sync::oneshot;
+use tokio::sync::mpsc;
 
 use crate::bugs::{Bug, Bugs};
 use crate::config::Config;
-use crate::group::{EngineParts, GroupId, Groups, SharedGroup, load_snapshot};
+use crate::group::{GroupId, Groups, SharedGroup, load_snapshot};
 use crate::state_machine::{Command, State};
 use crate::storage::{
-    Append, Disk, IgnoreSyncErrors, RealDisk, SkipSync, Snapshots, Storage, WalOptions,
+    Append, Disk, IgnoreSyncErrors, RealDisk, SkipSync, Snapshots, Storage, Wal, WalOptions,
     claim_groups,
 };
 
@@ -37,7 +37,11 @@ pub(super) fn open(
         on_failure: Box::new(move |_| on_failure()),
         segment_len: config.limits.segment_bytes,
     };
-    let storage = Storage::open(&config.data, &config.cluster, config.id, options)?;
+    let mut storage = Storage::open(&config.data, &config.cluster, config.id, options)?;
+    if storage.restored.values().all(Restored::is_fresh) {
+        // A node that has lost only its log must not found a cluster under its old identity.
+        storage.identity.lineage = None;
+    }
     let report = &storage.report;
     tracing::info!(
         segments = report.segments,
@@ -115,49 +119,50 @@ pub(super) fn restore(
     Ok((restored_groups, groups))
 }
 
-/// Creates the groups' Raft state machines. If the node lost its disk, records that first.
-pub(super) async fn start_groups(
-    parts: &EngineParts,
+/// Creates the groups' Raft state machines.
+pub(super) fn start_groups(
+    config: &Config,
     configuration: &Configuration,
     groups: Vec<Restored>,
-    wiped: bool,
 ) -> anyhow::Result<Vec<Raft>> {
-    if wiped {
-        tracing::warn!(
-            "the cluster knows this node by another data directory, so it must have lost its disk; \
-             it replicates but does not vote until an operator readmits it"
-        );
-        for group in 0..groups.len() as GroupId {
-            let (synced, completion) = oneshot::channel();
-            let append = Append {
-                wiped: Some(true),
-                ..Append::default()
-            };
-            parts.wal.append(group, append, move || {
-                let _ = synced.send(());
-            });
-            completion.await.context("cannot write to the log")?;
-        }
-    }
-    let start = |(id, mut restored): (usize, Restored)| {
-        restored.wiped |= wiped;
-        let config = raft_config(&parts.config, &parts.bugs, configuration.clone());
+    let bugs = config.bugs()?;
+    let start = |(id, restored): (usize, Restored)| {
+        let config = raft_config(config, &bugs, configuration.clone());
         Raft::new(config, restored).with_context(|| format!("cannot start group {id}"))
     };
     groups.into_iter().enumerate().map(start).collect()
 }
 
-/// The configuration that a new cluster starts with; empty if the node joins an existing one.
-pub(super) fn initial_configuration(config: &Config) -> Configuration {
-    if config.join {
-        return Configuration::default();
+/// Records that the node has lost its disk, and creates state machines that do not vote.
+pub(super) async fn start_wiped(config: &Config, wal: &Wal) -> anyhow::Result<Vec<Raft>> {
+    tracing::warn!(
+        "the cluster knows this node by another data directory, so it must have lost its disk; \
+         it replicates but does not vote until an operator readmits it"
+    );
+    let (synced, mut completions) = mpsc::unbounded_channel();
+    for group in 0..config.groups {
+        let append = Append {
+            wiped: Some(true),
+            ..Append::default()
+        };
+        let synced = synced.clone();
+        wal.append(group, append, move || {
+            let _ = synced.send(());
+        });
     }
-    let members = config.initial_members();
-    let mut configuration = Configuration::of_voters(members.keys().copied());
-    for (id, addresses) in members {
-        configuration.context.insert(id, addresses.to_context());
+    drop(synced);
+    let mut groups = Vec::new();
+    for _ in 0..config.groups {
+        completions
+            .recv()
+            .await
+            .context("cannot write to the log")?;
+        groups.push(Restored {
+            wiped: true,
+            ..Restored::default()
+        });
     }
-    configuration
+    start_groups(config, &Configuration::default(), groups)
 }
 
 fn raft_config(config: &Config, bugs: &Bugs, configuration: Configuration) -> raft::Config {

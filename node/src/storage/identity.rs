@@ -124,6 +124,28 @@ pub(crate) fn claim_groups(dir: &Path, groups: u32, is_new: bool) -> Result<u32,
     }
 }
 
+/// The file with the lineage that the cluster is about to take.
+const NEXT_LINEAGE: &str = "next-lineage";
+
+pub(crate) fn read_next_lineage(dir: &Path) -> Option<Lineage> {
+    fs::read_to_string(dir.join(NEXT_LINEAGE))
+        .ok()?
+        .parse()
+        .ok()
+}
+
+/// `None` removes the file.
+pub(crate) fn write_next_lineage(dir: &Path, next: Option<Lineage>) -> Result<(), StorageError> {
+    let path = dir.join(NEXT_LINEAGE);
+    match next {
+        Some(next) => replace(&path, next.to_string().as_bytes()),
+        None if path.exists() => {
+            fs::remove_file(&path).map_err(|e| StorageError::io("remove", &path, e))
+        }
+        None => Ok(()),
+    }
+}
+
 /// Replaces a file atomically: after a crash, either the old or the new contents are there.
 fn replace(path: &Path, bytes: &[u8]) -> Result<(), StorageError> {
     let temporary = path.with_extension("new");

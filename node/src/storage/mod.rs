@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! DIR/identity.json             cluster, node, incarnation and lineage
+//! DIR/next-lineage              present while the members agree on a lineage
 //! DIR/groups                    the number of groups
 //! DIR/rebuilding                present if the data was set aside, in DIR/old-NUMBER
 //! DIR/lock                      locked by the process that uses the directory
@@ -24,7 +25,9 @@ mod wal;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use identity::{DirectoryLock, Identity, claim_groups};
+pub(crate) use identity::{
+    DirectoryLock, Identity, claim_groups, read_next_lineage, write_next_lineage,
+};
 pub(crate) use inspect::inspect;
 pub(crate) use rebuilding::{finish_rebuilding, set_aside};
 pub(crate) use snapshot::{IncomingSnapshot, Snapshots};

@@ -48,8 +48,8 @@ pub(super) async fn run(
     let mut last_address = None;
     loop {
         let (mut refused, mut reached) = (false, false);
+        let mut lineage = inner.lineage.subscribe();
         for address in addresses.candidates(last_address.as_ref()) {
-            let mut lineage = inner.lineage.subscribe();
             let own_lineage = *lineage.borrow_and_update();
             let error = match connect(&inner, peer, &address, lane, own_lineage).await {
                 Ok((stream, process, seal)) => {
@@ -89,6 +89,7 @@ pub(super) async fn run(
         tokio::select! {
             () = sleep(backoff.mul_f64(jitter)) => backoff = (backoff * 2).min(BACKOFF_MAX),
             () = addresses.changed() => backoff = BACKOFF_MIN,
+            _ = lineage.changed() => backoff = BACKOFF_MIN,
         }
     }
 }

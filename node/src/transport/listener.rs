@@ -131,6 +131,11 @@ async fn authenticate(
             Err("wrong node ID")
         } else if hello.from == options.id {
             Err("both nodes have the same ID")
+        } else if welcome.lineage.is_none()
+            && !inner.shares_history(hello.from, None, hello.lineage)
+        {
+            // The welcome does not show which lineage this node waits for.
+            Err(ANOTHER_HISTORY)
         } else {
             Ok(())
         }

@@ -32,7 +32,7 @@ use frame::{Hello, Lane};
 use parking_lot::{Mutex, RwLock};
 use peers::Peer;
 use raft::{Envelope, Message, NodeId, Priority};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -57,6 +57,8 @@ pub(crate) struct TransportOptions {
     pub(crate) process: u64,
     /// See [`Transport::set_lineage`].
     pub(crate) lineage: Option<Lineage>,
+    /// While this node has no lineage, it refuses peers that have another one than this.
+    pub(crate) joins_only: Option<Lineage>,
     /// Peers must know one of these secrets.
     pub(crate) secrets: Arc<Secrets>,
     /// Advertised to the peers.
@@ -189,15 +191,16 @@ impl Inner {
             }
             Some(_) => {}
         }
+        let own = own.or(self.options.joins_only);
         let compatible = Lineage::are_compatible(own, theirs);
         if let (false, Some(own), Some(theirs)) = (compatible, own, theirs)
             && let Some(similar) = self.warnings.due(ANOTHER_HISTORY)
         {
             tracing::warn!(
                 peer, similar, own_lineage = %own, its_lineage = %theirs,
-                "refused a peer with data of another history: the cluster was restored or recovered, \
-                 and one of the two nodes still has the data from before; stop that node, delete its \
-                 data, and add it again"
+                "refused a peer with data of another history: one of the two nodes belongs to another \
+                 cluster, or to this one before it was restored or recovered; stop that node, move its \
+                 data aside, and add it again"
             );
         }
         compatible
@@ -302,6 +305,26 @@ impl Transport {
         });
     }
 
+    /// Replaces [`Lineage::FIRST`] at the same time as the peers do. Connections remain open.
+    pub(crate) fn rename_lineage(&self, lineage: Lineage) {
+        for (theirs, _) in self.inner.lineages.lock().values_mut() {
+            if *theirs == Lineage::FIRST {
+                *theirs = lineage;
+            }
+        }
+        self.inner.lineage.send_if_modified(|own| {
+            *own = Some(lineage);
+            false
+        });
+    }
+
+    /// The connected peers that had a lineage at their last handshake.
+    pub(crate) fn peers_with_data(&self) -> BTreeSet<NodeId> {
+        let mut peers: BTreeSet<NodeId> = self.inner.lineages.lock().keys().copied().collect();
+        peers.retain(|peer| self.is_connected(*peer));
+        peers
+    }
+
     /// The lineage that a peer had when it connected last.
     pub(crate) fn lineage(&self, peer: NodeId) -> Option<Lineage> {
         self.inner.lineages.lock().get(&peer).map(|known| known.0)
@@ -309,7 +332,11 @@ impl Transport {
 
     /// The peers that are refused because of their lineage.
     pub(crate) fn refused(&self) -> Vec<(NodeId, Lineage)> {
-        let own = *self.inner.lineage.borrow();
+        let own = self
+            .inner
+            .lineage
+            .borrow()
+            .or(self.inner.options.joins_only);
         let lineages = self.inner.lineages.lock();
         let refused = lineages.iter().filter(|(_, (theirs, seen))| {
             seen.elapsed() < REFUSAL_TTL && !Lineage::are_compatible(own, Some(*theirs))

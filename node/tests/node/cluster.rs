@@ -117,6 +117,17 @@ impl Cluster {
         self.spawn(id, members.chain(flags).collect());
     }
 
+    /// Starts a node whose flags name no other member.
+    pub(crate) fn start_alone(&mut self, id: u64, flags: &[&str]) {
+        let own = format!(
+            "--member={id}={},{}",
+            self.node(id).peer,
+            self.node(id).http
+        );
+        let flags = flags.iter().map(ToString::to_string);
+        self.spawn(id, flags.chain([own]).collect());
+    }
+
     /// Starts a new node that waits to be added to the cluster.
     pub(crate) fn join(&mut self, id: u64) {
         self.join_with(id, &[]);

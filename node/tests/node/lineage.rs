@@ -2,10 +2,129 @@
 
 use serde_json::{Value as Json, json};
 
-use crate::cluster::{Cluster, assert_fails};
+use crate::cluster::{Cluster, assert_fails, eventually};
 
 async fn lineage(cluster: &Cluster, id: u64) -> Json {
     cluster.status(id).await["lineage"].clone()
+}
+
+const UNNAMED: &str = "0000000000000000";
+const CHOSEN: &str = "00c0ffee00c0ffee";
+
+/// Waits until these nodes have the same random lineage.
+async fn agreed_lineage(cluster: &Cluster, ids: &[u64]) -> Json {
+    let is_named = |status: &Json| status["lineage"].as_str().is_some_and(|it| it != UNNAMED);
+    let first = cluster.wait_for_status(ids[0], "a lineage", is_named).await;
+    for id in ids {
+        let is_same = |status: &Json| status["lineage"] == first["lineage"];
+        cluster
+            .wait_for_status(*id, "the same lineage", is_same)
+            .await;
+    }
+    first["lineage"].clone()
+}
+
+async fn wait_for_refusal(cluster: &Cluster, id: u64) {
+    let refuses = |status: &Json| status["refused_peers"] != json!([]);
+    cluster.wait_for_status(id, "a refused peer", refuses).await;
+}
+
+fn empty(cluster: &mut Cluster, id: u64) {
+    cluster.kill(id);
+    std::fs::remove_dir_all(&cluster.node(id).data).unwrap();
+}
+
+#[tokio::test]
+async fn a_cluster_gets_its_identity_once_all_members_have_promised_it() {
+    let mut cluster = Cluster::new(3, &[]);
+    (1..=2).for_each(|id| cluster.start_node(id));
+    cluster.put(1, "k", 1).await;
+    let promise = cluster.node(2).data.join("next-lineage");
+    let promised = eventually("a promise", async || std::fs::read_to_string(&promise).ok()).await;
+    assert_eq!(lineage(&cluster, 1).await, UNNAMED);
+    let identity = cluster.node(2).data.join("identity.json");
+    let unnamed = std::fs::read(&identity).unwrap();
+    cluster.start_node(3);
+    assert_eq!(agreed_lineage(&cluster, &[1, 2, 3]).await, promised);
+
+    // As if node 2 had crashed before the second phase. Only its promise lets it return.
+    cluster.kill(2);
+    std::fs::write(&identity, unnamed).unwrap();
+    cluster.start_node(2);
+    wait_for_refusal(&cluster, 2).await;
+    cluster.kill(2);
+    std::fs::write(&promise, &promised).unwrap();
+    cluster.start_node(2);
+    cluster.put(2, "k", 2).await;
+    assert_eq!(lineage(&cluster, 2).await, promised);
+}
+
+#[tokio::test]
+async fn emptied_founders_that_start_over_never_merge_with_the_survivor() {
+    let mut cluster = Cluster::start(3, &[]).await;
+    cluster.put(1, "k", "old").await;
+    assert_eq!(cluster.get(1, "k").await, Some(json!("old")));
+    let first = agreed_lineage(&cluster, &[1, 2, 3]).await;
+    cluster.kill(1);
+    (2..=3).for_each(|id| empty(&mut cluster, id));
+    (2..=3).for_each(|id| cluster.start_node(id));
+    cluster.put(2, "k", "new").await;
+    cluster.start_node(1);
+    wait_for_refusal(&cluster, 1).await;
+    assert_eq!(lineage(&cluster, 1).await, first);
+    cluster.kill(1);
+    assert!(cluster.run_offline("recover", 1, &["--yes"]).0);
+    cluster.start_node(1);
+    assert_eq!(cluster.get(1, "k").await, Some(json!("old")));
+}
+
+#[tokio::test]
+async fn a_formatted_founder_returns_without_a_vote_to_members_that_it_never_knew() {
+    let mut cluster = Cluster::new(1, &["--groups=2", "--no-rebalance"]);
+    for is_first in [true, false] {
+        cluster.start_node_with(1, &["--format", "--lineage", CHOSEN]);
+        assert_eq!(cluster.wait_for_exit(1).await.success(), is_first);
+    }
+    cluster.start_node_with(1, &["--lineage", CHOSEN]);
+    assert!(!cluster.wait_for_exit(1).await.success());
+    cluster.start_alone(1, &["--join"]);
+    cluster.put(1, "k", "old").await;
+    cluster.wait_for_registration(1).await;
+    for (id, voters) in [(2, json!([1, 2])), (3, json!([1, 2, 3]))] {
+        cluster.join(id);
+        let change = json!({"changes": [{"join": cluster.member(id)}]});
+        cluster.retry(1, "POST", "/members", Some(change)).await;
+        let has_joined = |status: &Json| {
+            (0..2).all(|group| status["groups"][group]["configuration"]["voters"] == voters)
+        };
+        cluster.wait_for_status(id, "it votes", has_joined).await;
+        cluster.wait_for_registration(id).await;
+    }
+    assert_eq!(agreed_lineage(&cluster, &[1, 2, 3]).await, CHOSEN);
+
+    (2..=3).for_each(|id| cluster.kill(id));
+    empty(&mut cluster, 1);
+    cluster.start_alone(1, &["--join", "--lineage", CHOSEN]);
+    cluster.wait_for_voters(1, &[]).await;
+    assert_fails(
+        &cluster.put_once(1, "k", json!("new")).await,
+        503,
+        "unavailable",
+    );
+    (2..=3).for_each(|id| cluster.start_alone(id, &["--join"]));
+    cluster.wait_for(1, "wiped", true).await;
+    assert_eq!(cluster.get(1, "k").await, Some(json!("old")));
+}
+
+#[tokio::test]
+async fn an_empty_node_joins_no_other_cluster_than_the_named_one() {
+    let mut cluster = Cluster::start(3, &[]).await;
+    agreed_lineage(&cluster, &[1, 2, 3]).await;
+    empty(&mut cluster, 3);
+    cluster.start_node_with(3, &["--join", "--lineage", CHOSEN]);
+    wait_for_refusal(&cluster, 3).await;
+    cluster.put(1, "k", 1).await;
+    assert_eq!(lineage(&cluster, 3).await, Json::Null);
 }
 
 #[tokio::test]
@@ -13,8 +132,7 @@ async fn a_recovered_node_and_the_others_form_two_clusters_until_the_others_join
     let mut cluster = Cluster::start(3, &[]).await;
     cluster.put(1, "k", "before").await;
     assert_eq!(cluster.get(1, "k").await, Some(json!("before")));
-    let first = lineage(&cluster, 1).await;
-    assert_eq!(lineage(&cluster, 2).await, first);
+    let first = agreed_lineage(&cluster, &[1, 2, 3]).await;
 
     // An operator recovers node 1, although the others still run.
     cluster.kill(1);

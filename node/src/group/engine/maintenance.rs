@@ -221,6 +221,7 @@ impl Engine {
             members: members.collect(),
             uptime_ms: self.started.elapsed().as_millis() as u64,
             disk_bytes: self.disk_bytes.load(Ordering::Relaxed),
+            disk_full: self.wal.is_full(),
             groups,
         }
     }

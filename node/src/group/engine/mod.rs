@@ -1,6 +1,7 @@
 //! The loop that drives all Raft groups of the node.
 
 mod maintenance;
+mod naming;
 mod requests;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,6 +13,7 @@ use raft::{Body, Message, NodeId, Payload, Raft, Ready};
 use tokio::sync::{mpsc, watch};
 use tokio::time::MissedTickBehavior;
 
+use self::naming::Naming;
 use super::apply::{self, Work};
 use super::completions::Completions;
 use super::event::Event;
@@ -59,6 +61,7 @@ pub(crate) struct Engine {
     config: Config,
     bugs: Bugs,
     identity: Identity,
+    naming: Naming,
     replicas: Vec<Replica>,
     /// Groups whose Raft state machine may have output.
     dirty: Vec<GroupId>,
@@ -120,6 +123,7 @@ impl Engine {
         parts.wal.after_each_batch(move || transport.flush());
         let now = Instant::now();
         let mut engine = Engine {
+            naming: Naming::open(&parts.config.data),
             config: parts.config,
             bugs: parts.bugs,
             identity: parts.identity,
@@ -148,6 +152,27 @@ impl Engine {
             engine.update_addresses(at);
         }
         engine
+    }
+
+    /// Answers clients until `decision` is complete, and leaves the messages of peers in their queue.
+    /// For a node without data, which does not know yet whether it may vote.
+    pub(crate) async fn stand_by<T>(&mut self, decision: impl Future<Output = T>) -> T {
+        let mut decision = std::pin::pin!(decision);
+        loop {
+            tokio::select! {
+                decided = &mut decision => return decided,
+                Some(request) = self.requests.recv() => self.request(request),
+            }
+            self.flush();
+        }
+    }
+
+    /// Replaces the state machines of an engine that has only [stood by](Self::stand_by).
+    pub(crate) fn replace_groups(&mut self, rafts: Vec<Raft>) {
+        for (replica, raft) in self.replicas.iter_mut().zip(rafts) {
+            *replica = Replica::new(replica.id, raft, Arc::clone(&replica.shared));
+        }
+        self.dirty = (0..self.replicas.len() as GroupId).collect();
     }
 
     /// Runs until `stop` turns true, then transfers leadership to other nodes if that succeeds
@@ -248,6 +273,7 @@ impl Engine {
                 replica.raft.tick();
             }
         }
+        self.advance_naming();
         self.check_disk_stall();
         if self.ticks.is_multiple_of(MEASURE_DISK_TICKS) {
             self.measure_disk_usage();
@@ -282,6 +308,8 @@ impl Engine {
             },
             Inbound::Restarted { peer } => {
                 tracing::info!(peer, "a peer has restarted");
+                // It may have been upgraded.
+                self.naming.start_over();
                 self.for_each_raft(|raft| raft.peer_lost_disk(peer));
             }
             Inbound::Unreachable { peer } => self.for_each_raft(|raft| raft.peer_unreachable(peer)),
@@ -294,6 +322,7 @@ impl Engine {
         {
             return;
         }
+        let lineage = self.present_lineage(lineage);
         for (group, message) in messages {
             // The transport cannot filter messages queued before this node adopted a lineage.
             if !Lineage::are_compatible(self.identity.lineage, lineage) {

@@ -27,6 +27,12 @@ impl Engine {
             Ok((group, PeerRequest::Admin(command))) => {
                 self.admin(group, command, Waiter::Remote(reply));
             }
+            Ok((_, PeerRequest::PrepareLineage(lineage))) => {
+                Waiter::Remote(reply).answer(self.promise_lineage(lineage));
+            }
+            Ok((_, PeerRequest::CommitLineage(lineage))) => {
+                Waiter::Remote(reply).answer(Ok(self.commit_lineage(lineage)));
+            }
             // Answered by the inbox, which can do so before the engine runs.
             Ok((_, PeerRequest::IsWiped { .. } | PeerRequest::GetIncarnation)) => {}
             Err(error) => tracing::warn!(peer, %error, "cannot decode the request of a peer"),
@@ -82,8 +88,8 @@ impl Engine {
             && let Some(node) = self.refused_member(change)
         {
             return waiter.answer(Err(Failure::Refused(format!(
-                "node {node} has data from before the cluster was recovered or restored; \
-                 stop the node, delete its data, and start it with --join"
+                "node {node} has data of another cluster, or from before this one was recovered or \
+                 restored; stop the node, move its data aside, and start it with --join"
             ))));
         }
         let replica = self.touch(group);

@@ -70,6 +70,7 @@ fn options(id: NodeId) -> TransportOptions {
         cluster: "c".into(),
         process: 1000 + id,
         lineage: Some(Lineage::FIRST),
+        joins_only: None,
         secrets: Arc::new(Secrets::open(None).expect("no file")),
         priority: Priority::Low,
         tls: None,
