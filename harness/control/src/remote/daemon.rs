@@ -185,7 +185,7 @@ impl Daemon {
     /// reboot. A running daemon is not affected.
     pub async fn register(&self, session: &Session) -> Result<(), ControlError> {
         let script = "set -e; mkdir -p -- \"${1%/*}\" \"${2%/*}\"; umask 077
-            tee -- \"$2\" >\"$1.new\"; mv -f -- \"$1.new\" \"$1\"";
+            tee -- \"$2.new\" >\"$1.new\"; mv -f -- \"$2.new\" \"$2\"; mv -f -- \"$1.new\" \"$1\"";
         for (_, part) in self.parts() {
             let command = part.command().join("\0") + "\0";
             let call = Call::script(script, part.records("start")).stdin(command);
