@@ -93,6 +93,20 @@ state:
   http: {method: POST, path: /v3/kv/range, body: '{"key":"AA==","range_end":"AA==","serializable":true}'}
   answer: "[json.header.revision, json.kvs or []]"
 
+health:
+  alarms:
+    http: {method: POST, path: /v3/maintenance/status, body: "{}"}
+    answer: "(json.errors or []) | reject('eq', 'etcdserver: no leader') | list"
+  commit:                       # the list of alarms is read through the log
+    http: {method: POST, path: /v3/maintenance/alarm, body: "{}"}
+    answer: status == 200
+  state:                        # the number of keys, and the names and revisions of the first 10,000
+    http:
+      method: POST
+      path: /v3/kv/range
+      body: '{"key":"AA==","range_end":"AA==","serializable":true,"keys_only":true,"limit":10000}'
+    answer: "[json.header.revision, [json.count or 0, json.kvs or []]]"
+
 # Not /v3/maintenance/status, which reads the term and the leader at different moments.
 raft:
   http: {path: /debug/vars}

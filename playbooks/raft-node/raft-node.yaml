@@ -79,6 +79,16 @@ state:                        # compared after a run
   answer: >-
     [json.groups | map(attribute="applied") | join(" "), json.groups | map(attribute="hash") | join(" ")]
 
+health:
+  alarms: {http: {path: /status}, answer: "['its disk is full'] if json.disk_full else []"}
+  commit:                     # every transaction goes through the log
+    http: {method: POST, path: /txn, body: '{"ops":[{"f":"r","key":"ordeal-health"}]}'}
+    answer: status == 200
+  state:
+    http: {path: /state-hash}
+    answer: >-
+      [json.groups | map(attribute="applied") | join(" "), json.groups | map(attribute="hash") | join(" ")]
+
 raft:                         # Raft's invariants are checked during a run
   http: {path: /status}
   groups: json.groups

@@ -348,6 +348,16 @@ impl Check<'_> {
                 self.probe(probe, &root.join(name))?;
             }
         }
+        let health = definition.health.clone().unwrap_or_default();
+        for (name, probe) in [
+            ("alarms", health.alarms),
+            ("commit", health.commit),
+            ("state", health.state),
+        ] {
+            if let Some(probe) = probe {
+                self.probe(&probe, &root.join("health").join(name))?;
+            }
+        }
         if let Some(members) = &definition.members {
             self.members(members, &root.join("members"))?;
         }

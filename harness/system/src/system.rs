@@ -320,7 +320,7 @@ impl System {
     }
 
     /// The ports on which a node accepts other nodes.
-    pub(crate) fn message_ports(&self, node: &Node) -> Result<Vec<u16>, String> {
+    pub fn message_ports(&self, node: &Node) -> Result<Vec<u16>, String> {
         let ports = &self.messages()?.ports;
         if ports.is_empty() {
             return Err("expected at least one port".into());

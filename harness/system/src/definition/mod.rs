@@ -81,6 +81,9 @@ pub struct Definition {
     /// Asks a node for its position in the log, and for a hash of its data at that position, as a list of
     /// two. After a run, nodes at the same position must have the same hash.
     pub state: Option<Probe>,
+    /// The evidence on which the operator's commands judge a cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub health: Option<HealthDefinition>,
     /// Asks a node for its Raft state. The protocol's invariants are then checked during every run.
     pub raft: Option<RaftDefinition>,
     /// Metrics that are read from each node once a second. `until: caught-up n2` uses `applied`,
@@ -227,6 +230,18 @@ pub struct Gauges {
     pub http: Request,
     /// The name of each metric, and the expression for its value.
     pub answers: BTreeMap<String, String>,
+}
+
+/// Probes that are harmless on a cluster in service.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct HealthDefinition {
+    /// Asks a node why it cannot write, as a list of texts. A node with an alarm does not count towards the quorum.
+    pub alarms: Option<Probe>,
+    /// Sends a request through the log that changes no data. The answer is true if it was committed.
+    pub commit: Option<Probe>,
+    /// Like the system's `state`, for `ordeal cluster health`.
+    pub state: Option<Probe>,
 }
 
 /// A request for a node's Raft state. The node's own process must answer it, with values that were

@@ -152,6 +152,13 @@ impl Deployment {
         &self.daemons
     }
 
+    /// Changes the commands with which the daemons first start.
+    pub fn amend_daemons(&mut self, amend: impl Fn(&Daemon) -> Daemon) {
+        for daemon in self.daemons.values_mut() {
+            *daemon = amend(daemon);
+        }
+    }
+
     /// The versions of the system's packages, where available.
     pub async fn package_versions(&self) -> BTreeMap<String, String> {
         let mut versions = self.system.local_versions(self.control.kind());

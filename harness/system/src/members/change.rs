@@ -234,14 +234,21 @@ impl Members {
                 || text.contains(&format!("[{address}]"))
         };
         let lists = [&self.view.voters, &self.view.learners].map(|list| list.eval(&answer));
-        let mut members = lists
+        let members = lists
             .into_iter()
             .flatten()
             .flat_map(|list| list.try_iter())
             .flatten();
+        let members: Vec<String> = members.map(|member| member.to_string()).collect();
+        let is_listed = |address: &String| members.iter().any(|it| it.contains(address));
         let old = node.before_move().peer_address;
-        node.addresses().into_iter().all(is_there)
-            && !members.any(|it| it.to_string().contains(&old))
+        // If members are listed by ID, the new address in the text may be that of another one.
+        let is_old_gone = if is_listed(&node.peer_address) {
+            !is_listed(&old)
+        } else {
+            !is_there(&old)
+        };
+        node.addresses().into_iter().all(is_there) && is_old_gone
     }
 
     /// Starts a node that has been added, if it did not run before.

@@ -4,7 +4,7 @@
 //! nemesis and the conditions of playbooks use it. It is pure: [`Members`](crate::Members) talks to
 //! the nodes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use schemars::JsonSchema;
@@ -121,6 +121,12 @@ pub struct Configuration {
     /// Voters that respond but cannot serve clients, for example because they are cut off from the
     /// others. Only the commands of operators look for them.
     pub unready: BTreeSet<String>,
+    /// Members that cannot write, each with the reason. Like the next two, only operators look for them.
+    pub unwritable: BTreeMap<String, String>,
+    /// Pairs of members, of which the first cannot connect to the second.
+    pub cut_links: BTreeSet<(String, String)>,
+    /// Nodes that do not stand for election.
+    pub never_leading: BTreeSet<String>,
     /// True while a change is in progress.
     pub changing: bool,
     /// Grows with every change, in systems that report it.
@@ -133,41 +139,6 @@ impl Configuration {
     /// True if the node is a voter or a learner.
     pub fn contains(&self, node: &str) -> bool {
         self.voters.contains(node) || self.learners.contains(node)
-    }
-
-    /// The number of voters that respond and have a vote.
-    fn available_voters(&self) -> usize {
-        let reachable = self.voters.intersection(&self.reachable);
-        reachable
-            .filter(|voter| !self.wiped.contains(*voter) && !self.unready.contains(*voter))
-            .count()
-    }
-
-    /// True if a majority of the voters is available.
-    pub fn has_quorum(&self) -> bool {
-        self.available_voters() >= quorum(self.voters.len())
-    }
-
-    /// How many voters may fail in addition to those that are down already.
-    pub fn failures_survived(&self) -> usize {
-        let required = quorum(self.voters.len());
-        self.available_voters().saturating_sub(required)
-    }
-
-    /// A summary such as `1 of 3 voters reachable, 2 required`.
-    pub fn votes(&self) -> String {
-        let (available, all) = (self.available_voters(), self.voters.len());
-        let what = if !self.unready.is_empty() {
-            "ready"
-        } else if self.wiped.is_empty() {
-            "reachable"
-        } else {
-            "reachable with a vote"
-        };
-        format!(
-            "{available} of {all} voters {what}, {} required",
-            quorum(all)
-        )
     }
 
     /// The same configuration with some nodes down.
@@ -286,8 +257,14 @@ impl Configuration {
             Change::Transfer if !self.reachable.contains(target) => {
                 return refuse("is unreachable");
             }
+            Change::Transfer if self.unwritable.contains_key(target) => {
+                return refuse("cannot write");
+            }
             Change::Transfer if self.unready.contains(target) => return refuse("is not ready"),
             Change::Transfer if self.wiped.contains(target) => return refuse("has no vote"),
+            Change::Transfer if self.has_quorum() && !self.reaches_majority(target) => {
+                return refuse("does not reach a majority");
+            }
             Change::Readmit if !self.wiped.remove(target) => {
                 return refuse("has not lost its vote");
             }
@@ -310,21 +287,6 @@ impl Configuration {
                 Change::Readmit => self.reachable.contains(target) && !self.wiped.contains(target),
                 Change::Transfer => false,
             }
-    }
-
-    /// The members, and how many more failures they survive.
-    pub fn summary(&self) -> String {
-        format!("{self}; {}, {}", self.votes(), self.tolerance())
-    }
-
-    /// A text such as `survives 1 failure`.
-    pub fn tolerance(&self) -> String {
-        match self.failures_survived() {
-            _ if !self.has_quorum() => "no quorum".to_owned(),
-            0 => "survives no failure".to_owned(),
-            1 => "survives 1 failure".to_owned(),
-            many => format!("survives {many} failures"),
-        }
     }
 }
 

@@ -3,6 +3,7 @@
 mod change;
 pub(crate) mod configuration;
 mod operated;
+mod tolerance;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

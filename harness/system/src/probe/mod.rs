@@ -1,6 +1,7 @@
 //! Probes: ask nodes for their readiness, their leader and their metrics.
 
 mod chores;
+mod health;
 pub(crate) mod query;
 pub(crate) mod raft;
 pub(crate) mod status;
@@ -301,17 +302,7 @@ impl Probes {
     /// has no `state` probe.
     pub async fn state(&self, node: &Node) -> Option<Result<(String, String), String>> {
         let answer = self.ask(self.state.as_ref()?, node).await;
-        Some(answer.and_then(|answer| {
-            let parts: Vec<Value> = answer.try_iter().into_iter().flatten().collect();
-            match &parts[..] {
-                [position, hash] if !position.is_undefined() && !hash.is_undefined() => {
-                    Ok((position.to_string(), hash.to_string()))
-                }
-                _ => Err(format!(
-                    "expected a list of a position and a hash, not {answer}"
-                )),
-            }
-        }))
+        Some(answer.and_then(|answer| position_and_hash(&answer)))
     }
 
     async fn ask(&self, probe: &CompiledProbe, node: &Node) -> Result<Value, String> {
@@ -330,6 +321,18 @@ impl Probes {
         let response = sent.await?;
         let variables = response.variables(&context);
         Ok((response, variables))
+    }
+}
+
+fn position_and_hash(answer: &Value) -> Result<(String, String), String> {
+    let parts: Vec<Value> = answer.try_iter().into_iter().flatten().collect();
+    match &parts[..] {
+        [position, hash] if !position.is_undefined() && !hash.is_undefined() => {
+            Ok((position.to_string(), hash.to_string()))
+        }
+        _ => Err(format!(
+            "expected a list of a position and a hash, not {answer}"
+        )),
     }
 }
 
