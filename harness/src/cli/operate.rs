@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use super::{Context, Exit, Refused};
 use crate::operator::job::{Confirm, Event, User};
 use crate::operator::plan::Plan;
+use crate::operator::target::ClusterChoice;
 pub(super) use crate::operator::target::{
     Target, absolute, host, remember_system, system_of, system_on, with_record,
 };
@@ -28,6 +29,9 @@ pub(super) struct SystemOptions {
     /// the one chosen with `ordeal use`, or else raft-node
     #[arg(long, global = true, value_name = "SYSTEM")]
     pub(super) system: Option<String>,
+    /// If the hosts belong to several clusters: a host of the one that you mean
+    #[arg(long, global = true, value_name = "HOST")]
+    cluster: Option<String>,
     /// The port for clients, if it is not the default; the hosts remember it
     #[arg(long, value_name = "PORT")]
     http_port: Option<u16>,
@@ -53,7 +57,12 @@ impl SystemOptions {
         let parameters: BTreeMap<String, Value> = ports
             .filter_map(|(name, port)| Some((name.to_owned(), port?.into())))
             .collect();
-        Ok(Target::new(cluster, self.system.as_deref(), parameters))
+        let mut target = Target::new(cluster, self.system.as_deref(), parameters);
+        target.choice = self
+            .cluster
+            .clone()
+            .map_or(ClusterChoice::Only, ClusterChoice::OnHost);
+        Ok(target)
     }
 }
 
@@ -108,7 +117,7 @@ pub(super) fn show_plan(
 ) -> anyhow::Result<Exit> {
     let (mut lines, mut steps) = (Vec::new(), Vec::new());
     for it in &plan.steps {
-        let after = it.after.as_ref();
+        let after = it.weakest_after.as_ref();
         let survived = after
             .filter(|it| it.has_quorum())
             .map(Configuration::failures_survived);

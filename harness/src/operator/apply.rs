@@ -9,9 +9,11 @@ use ordeal_system::{ChangeStep, Configuration};
 use super::daemons::Verb;
 use super::history;
 use super::job::{Effects, Event, Job};
-use super::plan::{Course, Plan, Refusal, Snapshot, Step, Wish, plan};
+use super::plan::{Course, Plan, Refusal, Renewal, Snapshot, Step, Wish, plan};
 use super::progress::Progress;
 use super::recover::DISK_TIMEOUT;
+use super::watch::Watch;
+use crate::consent;
 use crate::exit::Unfinished;
 
 /// How long the cluster may take to settle between two steps.
@@ -36,6 +38,7 @@ fn lock_for(step: &Step) -> Option<Use> {
         Step::Control(Verb::Start | Verb::Resume, _) => Use::Start,
         Step::Wipe(_)
         | Step::Found(_)
+        | Step::FoundAgain(_)
         | Step::Install(_)
         | Step::Launch(_)
         | Step::Relocate(_)
@@ -76,6 +79,14 @@ impl Job<'_> {
             });
         }
         self.authorize(&plan.objections()).await?;
+        if let Some(node) = plan.last_copy().filter(|_| plan.objections().is_empty()) {
+            let risk = format!("{node} will have the only copy of the data");
+            if consent::has_user() {
+                self.confirm(&[risk]).await?;
+            } else {
+                self.user.tell(Event::Note(&format!("warning: {risk}")));
+            }
+        }
 
         let (mut change, mut effects) = (history::Change::begin(), Effects::default());
         let (start, control) = (Instant::now(), &self.operator.control);
@@ -120,6 +131,9 @@ impl Job<'_> {
         let mut seen = Box::pin(self.operator.settled_snapshot()).await;
         if matches!(wish, Wish::Recover(_) | Wish::Restore { .. }) {
             self.operator.read_disks(&mut seen, DISK_TIMEOUT).await;
+        }
+        if let Wish::Restart(Renewal::Parameters(changes), _) = wish {
+            self.predict_candidates(changes, &mut seen);
         }
         seen
     }
@@ -171,7 +185,27 @@ impl Job<'_> {
             let start = Instant::now();
             // Others get a turn between two restarts, and while a backup is fetched.
             let lock = turn.take_if(|_| matches!(step, Step::Restart(..) | Step::Backup { .. }));
-            let taken = Box::pin(self.take(&step, &now, lock.map(|(_, lock)| lock), effects)).await;
+            let stops_node = matches!(
+                step,
+                Step::Restart(..) | Step::Control(Verb::Stop | Verb::Kill | Verb::Pause, _)
+            );
+            let is_first_restart = !course
+                .taken()
+                .iter()
+                .any(|it| matches!(it, Step::Restart(..)));
+            let watch = Watch {
+                // A restart ends with all nodes up, even if the user has accepted an outage.
+                commits: stops_node
+                    && (matches!(step, Step::Restart(..)) || !plan.risks_quorum())
+                    && Box::pin(self.commits(&now)).await,
+                period: if is_first_restart {
+                    self.watch
+                } else {
+                    Duration::ZERO
+                },
+            };
+            let taken =
+                Box::pin(self.take(&step, &now, watch, lock.map(|(_, lock)| lock), effects)).await;
             if let Err(error) = taken {
                 return Err(self.explain(error, progress, plan.before.as_ref()).await);
             }
@@ -263,16 +297,25 @@ impl Job<'_> {
         &self,
         step: &Step,
         now: &Snapshot,
+        watch: Watch,
         lock: Option<ClusterLock>,
         effects: &mut Effects,
     ) -> anyhow::Result<()> {
         match step {
-            Step::Control(verb, nodes) => effects.daemons.extend(self.control(*verb, nodes).await?),
-            Step::Restart(renewal, node) => {
-                effects.daemons.push(self.renew(renewal, node, now).await?);
+            Step::Control(verb, nodes) => {
+                effects
+                    .daemons
+                    .extend(self.control_watched(*verb, nodes, now, watch).await?);
             }
-            Step::Wipe(nodes) => self.wipe(nodes, effects).await?,
-            Step::Found(nodes) => self.found(nodes, effects).await?,
+            Step::Restart(renewal, node) => {
+                effects
+                    .daemons
+                    .push(self.renew(renewal, node, now, watch).await?);
+            }
+            Step::Wipe(nodes) => self.wipe(nodes, now, effects).await?,
+            Step::Found(nodes) => self.found(nodes, now, effects).await?,
+            Step::FoundAgain(nodes) => self.found_again(nodes).await?,
+            Step::Provide(program, nodes) => self.provide(program, nodes).await?,
             Step::Install(nodes) => self.install(nodes, now, effects).await?,
             Step::Launch(node) => self.launch(node).await?,
             Step::Change(step) => self.change(step).await?,

@@ -26,6 +26,9 @@ const EMPTY_CONTENT: &[u8] = b"\x03\0\0\0\0\0\0\0\0\0";
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Manifest {
     pub(crate) cluster: String,
+    /// The identity of that cluster. A restored one gets another.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) lineage: Option<String>,
     /// The node that was copied. The backup can only be restored to a host with this number.
     pub(crate) node: u64,
     /// Each group's commit index when the backup began.

@@ -69,9 +69,11 @@ pub async fn log_bytes(session: &Session, daemon: &Daemon) -> u64 {
     size.unwrap_or(0)
 }
 
-/// The last lines of a daemon's log after this offset.
+/// The lines of a daemon's log after this offset. Of many, the first few and the last ones: a complaint about a
+/// flag comes before a long usage text.
 pub async fn log_since(session: &Session, daemon: &Daemon, bytes: u64) -> String {
-    let script = "tail -c \"+$2\" -- \"$1\" | tail -n 10";
+    let script = r#"tail -c "+$2" -- "$1" | awk 'NR <= 3 { print; next } { last[NR % 10] = $0 }
+        END { if (NR > 13) print "..."; for (n = (NR > 13 ? NR - 9 : 4); n <= NR; n++) print last[n % 10] }'"#;
     let call = Call::script(script, [daemon.log.clone(), (bytes + 1).to_string()]);
     match session.attempt(call).await {
         Ok(output) if output.stdout.trim().is_empty() => "it wrote nothing to its log".into(),

@@ -9,13 +9,13 @@ use futures::future::try_join_all;
 use ordeal_control::Call;
 use ordeal_system::{ClusterTrust, Deployment, Node, Probes, System};
 
-use super::Operator;
 use super::job::{Effects, Job};
 use super::plan::Snapshot;
-use super::raft_node::token_file;
+use super::raft_node::{joining_only, token_file};
 use super::record::{Entry, Parameters, Record};
 use super::site::Recipe;
 use super::target::{find, remember_system, setup_of};
+use super::{Operator, founding};
 use crate::doctor::admit_system;
 use crate::exit::UsageError;
 
@@ -82,20 +82,47 @@ impl Job<'_> {
     }
 
     pub(super) async fn check_founders(&self, nodes: &[String]) -> anyhow::Result<()> {
+        let hosts: Vec<String> = self
+            .target
+            .cluster
+            .hosts
+            .iter()
+            .map(|it| it.name.clone())
+            .collect();
+        self.check_preferred(&self.target.parameters, &hosts)?;
         self.check_supply(&self.founders(nodes)?.0, nodes).await
     }
 
     pub(super) async fn found(
         &self,
         nodes: &[String],
+        now: &Snapshot,
         effects: &mut Effects,
     ) -> anyhow::Result<()> {
-        let (control, (supply, record)) = (&self.operator.control, self.founders(nodes)?);
-        let (system, deployment) = (&supply.system, self.deployment(&supply)?);
+        let (control, (supply, mut record)) = (&self.operator.control, self.founders(nodes)?);
+        let (system, mut deployment) = (&supply.system, self.deployment(&supply)?);
+        if now.is_ended_by_deployment_on(nodes) {
+            let old = self.operator.site.record.borrow();
+            record.supersedes = old
+                .supersedes
+                .iter()
+                .chain([&old.cluster])
+                .cloned()
+                .collect();
+        }
         let probes =
             Probes::new(Arc::clone(system), Arc::clone(control)).map_err(anyhow::Error::msg)?;
         let started = async {
             deployment.install().await?;
+            let daemons = deployment.daemons().clone();
+            let formatting = daemons.iter().map(|(node, daemon)| {
+                founding::format(control.host(node), system, daemon, &record.cluster)
+            });
+            if !try_join_all(formatting).await?.contains(&false) {
+                record.lineage = Some(record.cluster.clone());
+                deployment
+                    .amend_daemons(|daemon| joining_only(system, daemon, Some(&record.cluster)));
+            }
             try_join_all(
                 system
                     .nodes
@@ -103,7 +130,15 @@ impl Job<'_> {
                     .map(|it| record.write(control.host(&it.name), it.id)),
             )
             .await?;
-            deployment.boot(&probes).await
+            deployment.boot(&probes).await?;
+            // An older node founds the cluster by itself, but only this once.
+            for (node, daemon) in deployment.daemons() {
+                let member = joining_only(system, daemon, record.lineage.as_deref());
+                if member != *daemon {
+                    member.register(control.host(node)).await?;
+                }
+            }
+            anyhow::Ok(())
         };
         let started = started.await;
         deployment.adopt_all().await;
@@ -295,7 +330,9 @@ impl Job<'_> {
             if let Some(members) = &operator.members {
                 members.admit(name);
             }
-            let (system, deployment) = (&supply.system, self.deployment(&supply)?);
+            let (system, mut deployment) = (&supply.system, self.deployment(&supply)?);
+            deployment.amend_daemons(|daemon| operator.as_member(daemon));
+            site.note_command(name, &deployment.daemons()[name].argv);
             let node = system.node(name).expect("it was compiled for this node");
             let launched = deployment.launch(&[node]).await;
             deployment.adopt_all().await;
@@ -313,6 +350,7 @@ impl Job<'_> {
                 .digests
                 .extend(digests.map(|(digest, path)| (path.into(), digest.into())));
             effects.nodes.push(name.clone());
+            effects.next_commands.extend(now.commands_to_join(name));
         }
         Ok(())
     }

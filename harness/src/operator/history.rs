@@ -31,7 +31,7 @@ pub(crate) struct Change {
 }
 
 impl Change {
-    pub(super) fn begin() -> Self {
+    pub(crate) fn begin() -> Self {
         let holder = Holder::this_command();
         Self {
             time: humantime::format_rfc3339_millis(SystemTime::now()).to_string(),
@@ -44,7 +44,7 @@ impl Change {
     }
 
     /// Only to hosts on which Ordeal has deployed something.
-    pub(super) async fn append(&self, control: &Control) {
+    pub(crate) async fn append(&self, control: &Control) {
         self.append_if_exists(".", control).await;
     }
 

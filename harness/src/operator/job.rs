@@ -76,6 +76,8 @@ pub(crate) struct Job<'a> {
     pub(crate) dry_run: bool,
     /// How long a learner may take to catch up.
     pub(crate) within: Option<Duration>,
+    /// How long an upgrade watches its first node.
+    pub(crate) watch: Duration,
     /// The backup to restore.
     pub(crate) backup: Option<&'a Backup>,
 }
@@ -93,6 +95,8 @@ pub(crate) struct Effects {
     pub(crate) set_aside: Vec<SetAside>,
     pub(crate) backup: Option<Taken>,
     pub(crate) founded: Founded,
+    /// The commands that give the deployed nodes a vote.
+    pub(crate) next_commands: Vec<String>,
 }
 
 /// A backup that was written.
@@ -142,6 +146,10 @@ impl Job<'_> {
             let why = risks.join("; ");
             return Err(Refused(format!("refused: {why}; use --force to override")).into());
         }
+        self.confirm(risks).await
+    }
+
+    pub(super) async fn confirm(&self, risks: &[String]) -> anyhow::Result<()> {
         // On a thread of its own, so that Ctrl-C can end the command while it waits for the answer.
         let (cluster, risks) = (self.operator.cluster.clone(), risks.to_vec());
         let (confirm, (sender, answer)) =

@@ -16,7 +16,9 @@ pub(crate) mod bring_back;
 mod connect;
 pub mod daemons;
 mod deploy;
+mod founding;
 pub(crate) mod heal;
+pub(crate) mod health;
 pub(crate) mod history;
 mod identity;
 pub(crate) mod job;
@@ -33,8 +35,11 @@ mod renew;
 mod site;
 pub(crate) mod steps;
 mod survivors;
+pub(crate) mod takeover;
 pub(crate) mod target;
 pub(crate) mod uninstall;
+mod upgrade;
+mod watch;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -165,7 +170,26 @@ impl<'a> Operator<'a> {
         for (_, part) in daemon.parts() {
             parts.push((part, daemons::log_bytes(session, part).await));
         }
-        daemon.start(session).await?;
+        let member = self.as_member(daemon);
+        // A full disk must not keep a node from starting.
+        if member != *daemon
+            && let Err(error) = member.register(session).await
+        {
+            tracing::warn!("cannot update the command of {}: {error}", host.name);
+        }
+        self.site.note_command(&host.name, &member.argv);
+        if let Err(error) = member.start(session).await {
+            let (part, log_bytes) = parts[parts.len() - 1];
+            let error = error.to_string();
+            let why = error
+                .split("; last lines of its log")
+                .next()
+                .unwrap_or_default();
+            bail!(
+                "{why}; {}",
+                daemons::log_since(session, part, log_bytes).await
+            );
+        }
         let exited = async {
             loop {
                 tokio::time::sleep(EXIT_POLL).await;

@@ -54,7 +54,12 @@ impl Job<'_> {
     }
 
     /// Kills nodes and deletes their data. Files that may be somebody else's are moved instead.
-    pub(super) async fn wipe(&self, nodes: &[String], effects: &mut Effects) -> anyhow::Result<()> {
+    pub(super) async fn wipe(
+        &self,
+        nodes: &[String],
+        now: &Snapshot,
+        effects: &mut Effects,
+    ) -> anyhow::Result<()> {
         let system = &self.operator.system;
         for host in self.operator.hosts(nodes) {
             let session = self.operator.session(host)?;
@@ -63,6 +68,13 @@ impl Job<'_> {
                 .set_aside
                 .extend(SetAside::on(host, system.empty_data(session).await?));
             effects.nodes.push(host.name.clone());
+        }
+        let is_gone = |node: &String| nodes.contains(node) || now.lacks_data(node);
+        if now.system.founds_once && now.started().iter().all(is_gone) {
+            self.operator
+                .site
+                .edit_cluster(|record| record.is_wiped = true);
+            self.operator.site.save().await?;
         }
         Ok(())
     }

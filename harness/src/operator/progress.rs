@@ -6,6 +6,7 @@ use std::slice;
 use anyhow::anyhow;
 use ordeal_system::Configuration;
 
+use super::daemons::Verb;
 use super::job::quoted;
 use super::plan::{Course, Renewal, Step, Wish, command_line};
 use super::target::Target;
@@ -20,9 +21,11 @@ pub(super) struct Progress<'a> {
 }
 
 fn restarted(steps: &[Step]) -> Vec<String> {
-    let nodes = steps.iter().filter_map(|step| match step {
-        Step::Restart(_, node) => Some(node.clone()),
-        _ => None,
+    let nodes = steps.iter().flat_map(|step| match step {
+        Step::Restart(_, node) => vec![node.clone()],
+        // The upgrade of a cluster that is down.
+        Step::Control(Verb::Start, nodes) => nodes.clone(),
+        _ => Vec::new(),
     });
     nodes.collect()
 }
@@ -141,7 +144,8 @@ impl Progress<'_> {
         match self.wish {
             _ if waiting.is_empty() => error,
             Wish::Restart(Renewal::Program(_), _) => anyhow!("{error:#}; not upgraded: {waiting}"),
-            _ => anyhow!("{error:#}; not restarted: {waiting}"),
+            Wish::Restart(..) => anyhow!("{error:#}; not restarted: {waiting}"),
+            _ => error,
         }
     }
 }

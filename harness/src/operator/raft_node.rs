@@ -82,6 +82,51 @@ pub fn token_file(command: &[String]) -> Option<&str> {
     values(command, "--admin-token-file").next()
 }
 
+pub(super) fn certificate_files(command: &[String]) -> impl Iterator<Item = &str> {
+    values(command, "--tls-cert").chain(values(command, "--tls-ca"))
+}
+
+pub(super) fn never_leads(command: &[String]) -> bool {
+    values(command, "--priority").any(|priority| priority == "never")
+}
+
+/// The lineage of a cluster whose members have not agreed on one.
+pub(super) const UNNAMED: &str = "0000000000000000";
+
+/// The lineage in the text of a data folder's `identity.json`.
+pub(super) fn lineage_in(identity: &str) -> Option<String> {
+    let identity: Value = serde_json::from_str(identity).ok()?;
+    Some(format!("{:016x}", identity["lineage"].as_u64()?))
+}
+
+/// The command of a node that never founds a cluster, and joins only the one with this lineage. Nodes of all
+/// releases accept it, which is why the lineage is a variable. Commands of other systems stay as they are.
+pub(super) fn joining_only(system: &System, daemon: &Daemon, lineage: Option<&str>) -> Daemon {
+    const VARIABLE: &str = "ORDEAL_NODE_LINEAGE=";
+    let mut daemon = daemon.clone();
+    if !runs_node(system, &daemon) {
+        return daemon;
+    }
+    // The command begins with the arguments of `env`.
+    daemon.argv.retain(|word| !word.starts_with(VARIABLE));
+    daemon
+        .argv
+        .splice(..0, lineage.map(|lineage| format!("{VARIABLE}{lineage}")));
+    if !daemon.argv.iter().any(|word| word == "--join") {
+        daemon.argv.push("--join".into());
+    }
+    daemon
+}
+
+/// True if a command has all the flags with which the system file `raft-node` starts `ordeal-node`.
+pub(super) fn runs_node(system: &System, daemon: &Daemon) -> bool {
+    let has = |flag| values(&daemon.argv, flag).next().is_some();
+    Installation::of(system, daemon).is_ok()
+        && has("--http")
+        && has("--peer")
+        && founders(&daemon.argv).next().is_some()
+}
+
 /// A Raft group on one node.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Group {

@@ -47,6 +47,15 @@ pub(crate) struct Record {
     format: u32,
     /// A random name, which tells two clusters of one system apart.
     pub(super) cluster: String,
+    /// The clusters that this one has replaced, by a recovery, a restore or a new deployment.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) supersedes: Vec<String>,
+    /// The identity on the disks of `ordeal-node`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) lineage: Option<String>,
+    /// True if `cluster wipe` has deleted the last copy of the data.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_wiped: bool,
     /// Grows with every change.
     pub(super) revision: u64,
     /// The id of the node on this host.
@@ -119,17 +128,33 @@ impl Entry {
     }
 }
 
+/// It has the form of a lineage.
+fn random_name() -> String {
+    format!("{:016x}", rand::random_range(1..=u64::MAX))
+}
+
 impl Record {
     pub(super) fn new(system: Setup, nodes: Vec<Entry>) -> Self {
         Self {
             format: FORMAT,
-            cluster: format!("{:016x}", rand::random::<u64>()),
+            cluster: random_name(),
+            supersedes: Vec::new(),
+            lineage: None,
+            is_wiped: false,
             revision: 0,
             node: 0,
             nodes,
             system,
             authority_key: None,
         }
+    }
+
+    /// Makes this the record of a new cluster that replaces the present one.
+    pub(super) fn start_anew(&mut self) {
+        let old = std::mem::replace(&mut self.cluster, random_name());
+        self.supersedes.push(old);
+        self.lineage = None;
+        self.is_wiped = false;
     }
 
     pub(super) fn parse(text: &[u8]) -> Result<Self, RecordError> {

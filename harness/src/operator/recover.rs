@@ -7,6 +7,7 @@ use ordeal_control::daemon::Daemon;
 use ordeal_system::{Node, System};
 
 use super::Operator;
+use super::founding::read_lineage;
 use super::job::{Effects, Event, Founded, Job};
 use super::plan::{Snapshot, command_line};
 use super::raft_node::{Installation, RaftNode};
@@ -66,6 +67,11 @@ impl Job<'_> {
                 .kill(operator.control.host(other))
                 .await?;
         }
+        let lineage = read_lineage(operator.session(host)?, &installation.data).await;
+        site.edit_cluster(|record| {
+            record.start_anew();
+            record.lineage = lineage;
+        });
         operator.start(host, &daemon, true).await?;
         // This comes last: if the survivor does not start, the others are still needed.
         let join = command_line("deploy --join", &founded.joining, false);

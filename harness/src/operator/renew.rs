@@ -2,26 +2,19 @@
 //! ones back.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::sync::Arc;
 
-use anyhow::{Context as _, bail, ensure};
-use ordeal_control::Call;
+use anyhow::{bail, ensure};
 use ordeal_control::cluster::Host;
 use ordeal_control::daemon::Daemon;
-use ordeal_control::digest::sha256;
 use ordeal_system::{Deployment, System};
 
-use super::Operator;
 use super::job::{DaemonReport, Job};
 use super::plan::{Renewal, Snapshot};
+use super::raft_node::{Installation, never_leads};
 use super::record::{Parameters, typed};
+use super::watch::Watch;
 use crate::exit::UsageError;
-
-/// Copies the program `$1` to `$2`. If it has the digest `$3` already, an abandoned upgrade has
-/// installed it, and the copy that this upgrade made is kept.
-const KEEP_OLD: &str = "\
-[ -f \"$2\" ] && [ \"$(sha256sum <\"$1\")\" = \"$3  -\" ] || cp -p -- \"$1\" \"$2\"";
 
 impl Job<'_> {
     pub(super) async fn check_renewal(
@@ -33,9 +26,9 @@ impl Job<'_> {
         let (operator, host) = (self.operator, self.operator.host(node));
         match renewal {
             Renewal::Nothing => Ok(()),
-            Renewal::Program(_) => {
-                uploaded_program(operator, host, &operator.daemon(host).await?).map(drop)
-            }
+            Renewal::Program(_) => self
+                .uploaded_program(host, &operator.daemon(host).await?)
+                .map(drop),
             Renewal::Parameters(changes) => self.settings(node, &typed(changes), seen).map(drop),
         }
     }
@@ -45,17 +38,56 @@ impl Job<'_> {
         renewal: &Renewal,
         node: &str,
         now: &Snapshot,
+        watch: Watch,
     ) -> anyhow::Result<DaemonReport> {
         let (operator, host) = (self.operator, self.operator.host(node));
         let daemon = operator.daemon(host).await?;
         match renewal {
-            Renewal::Nothing => operator.restart(host, &daemon).await?,
-            Renewal::Program(program) => replace_program(operator, host, &daemon, program).await?,
+            Renewal::Nothing => self.restart_watched(host, &daemon, watch).await?,
+            Renewal::Program(program) => self.upgrade(host, &daemon, program, watch).await?,
             Renewal::Parameters(changes) => {
-                self.configure(host, &daemon, typed(changes), now).await?;
+                self.configure(host, &daemon, typed(changes), now, watch)
+                    .await?;
             }
         }
         self.report(host, &daemon).await
+    }
+
+    /// Adds to a snapshot which nodes stand for election with new parameters. Mistakes in those are reported later.
+    pub(super) fn predict_candidates(
+        &self,
+        changes: &BTreeMap<String, String>,
+        seen: &mut Snapshot,
+    ) {
+        for node in seen.nodes(|node, _| seen.system.founds_once && seen.is_member(node)) {
+            let settings = self.settings(&node, &typed(changes), seen).ok();
+            let daemon = settings.and_then(|[_, new]| new.daemon_of(new.node(&node)?).ok());
+            seen.hosts.entry(node).or_default().may_lead_when_configured =
+                daemon.map(|daemon| !never_leads(&daemon.argv));
+        }
+    }
+
+    /// The parameter `prefer` of `raft-node` must be the name under which a node was deployed.
+    pub(super) fn check_preferred(
+        &self,
+        parameters: &Parameters,
+        names: &[String],
+    ) -> anyhow::Result<()> {
+        let preferred = parameters
+            .get("prefer")
+            .filter(|it| !it.is_null() && *it != "");
+        if let Some(preferred) =
+            preferred.filter(|_| Installation::planned(&self.operator.system).is_ok())
+        {
+            ensure!(
+                names.iter().any(|name| preferred == name),
+                UsageError(format!(
+                    "`prefer` is {preferred}, which is no node; expected one of {}",
+                    names.join(", ")
+                ))
+            );
+        }
+        Ok(())
     }
 
     /// The system of a node before and after a change of its parameters.
@@ -72,6 +104,13 @@ impl Job<'_> {
                 "the hosts have no record of their system file; name it with --system".into()
             )
         );
+        let names: Vec<String> = site
+            .identities
+            .borrow()
+            .iter()
+            .map(|it| it.entry.name.clone())
+            .collect();
+        self.check_preferred(changes, &names)?;
         let mut nodes = self.nodes_with(&[node.to_owned()], seen);
         for it in &mut nodes {
             it.joins = seen
@@ -110,6 +149,7 @@ impl Job<'_> {
         daemon: &Daemon,
         changes: Parameters,
         now: &Snapshot,
+        watch: Watch,
     ) -> anyhow::Result<()> {
         let (operator, name) = (self.operator, &host.name);
         let (session, [old, new]) = (operator.session(host)?, self.settings(name, &changes, now)?);
@@ -124,8 +164,9 @@ impl Job<'_> {
                 let write = async { Ok(session.write_file(file, text.clone(), 0o644).await?) };
                 Deployment::change_file(session, file, write).await?;
             }
+            let daemon = operator.as_member(daemon);
             daemon.register(session).await?;
-            operator.restart(host, daemon).await
+            self.restart_watched(host, &daemon, watch).await
         };
         let Err(why) = switch(&new.daemon_of(node)?, &new_files).await else {
             operator
@@ -140,64 +181,5 @@ impl Job<'_> {
                 bail!("{why}\n{name} is down, and the old parameters fail, too: {error:#}")
             }
         }
-    }
-}
-
-/// The path of the program that an upgrade replaces.
-fn uploaded_program<'d>(
-    operator: &Operator<'_>,
-    host: &Host,
-    daemon: &'d Daemon,
-) -> anyhow::Result<&'d String> {
-    let name = &host.name;
-    // Any other path in the command belongs to a package, or is not a program at all.
-    let uploads = operator.system.uploads(operator.node(host))?;
-    let is_uploaded = |path: &&String| uploads.iter().any(|upload| upload.to == **path);
-    let parts = daemon.parts().into_iter();
-    let mut paths: Vec<&String> = parts
-        .filter_map(|(_, it)| it.argv.iter().find(is_uploaded))
-        .collect();
-    paths.dedup();
-    ensure!(
-        paths.len() <= 1,
-        "the roles of {name} run different programs; use the fault `upgrade` in a playbook instead"
-    );
-    paths.pop().with_context(|| {
-        let daemon = &daemon.name;
-        format!("{daemon} was not uploaded by ordeal; upgrade its package instead")
-    })
-}
-
-/// Installs a new program and restarts the node. If it does not become ready, restores the old one.
-async fn replace_program(
-    operator: &Operator<'_>,
-    host: &Host,
-    daemon: &Daemon,
-    program: &Path,
-) -> anyhow::Result<()> {
-    let (session, name) = (operator.session(host)?, &host.name);
-    let path = uploaded_program(operator, host, daemon)?;
-    let old = &format!("{path}.ordeal-old");
-    let content = tokio::fs::read(program).await;
-    let digest = sha256(&content.with_context(|| format!("cannot read {}", program.display()))?);
-    session
-        .run_with(Call::script(KEEP_OLD, [path, old, &digest]))
-        .await?;
-    let upload = async { Ok(session.upload(program, path, 0o755).await?) };
-    Deployment::change_file(session, path, upload).await?;
-    let Err(why) = operator.restart(host, daemon).await else {
-        session.run(["rm", "-f", "--", old]).await?;
-        return Ok(());
-    };
-    let why = format!("the new program does not work on {name}: {why:#}");
-    let restored = async {
-        let script = "touch -- \"$1\" && mv -f -- \"$1\" \"$2\"";
-        let back = async { Ok(session.run_with(Call::script(script, [old, path])).await?) };
-        Deployment::change_file(session, path, back).await?;
-        operator.restart(host, daemon).await
-    };
-    match restored.await {
-        Ok(()) => bail!("{why}\n{name} was rolled back to the old program"),
-        Err(error) => bail!("{why}\n{name} is down, and the old program fails, too: {error:#}"),
     }
 }

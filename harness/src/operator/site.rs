@@ -1,6 +1,7 @@
 //! A cluster as its hosts describe it, and the upkeep of their record.
 
 use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
@@ -10,7 +11,9 @@ use ordeal_control::cluster::{Cluster, Host};
 use ordeal_system::{ClusterTrust, Node, System, check_parameters};
 use ordeal_yaml::source::Source;
 
+use super::identity::clusters::Origin;
 use super::identity::{Identity, Standing};
+use super::raft_node::never_leads;
 use super::record::{Entry, Parameters, Record};
 use crate::exit::UsageError;
 
@@ -29,6 +32,12 @@ pub(crate) struct Site {
     pub(super) token: Option<String>,
     /// True for the cluster of a test run, which gets no record.
     pub(super) is_test: bool,
+    /// The hosts of each operated cluster in the inventory.
+    pub(super) clusters: Vec<Vec<String>>,
+    /// The hosts with a node of another cluster.
+    pub(super) origins: BTreeMap<String, Origin>,
+    /// The nodes whose commands keep them from standing for election.
+    pub(super) never_leading: RefCell<BTreeSet<String>>,
     pub(super) identities: RefCell<Vec<Identity>>,
     pub(super) record: RefCell<Record>,
     /// False while the record of a host differs from `record`.
@@ -51,9 +60,19 @@ impl Recipe {
     ) -> anyhow::Result<Arc<System>> {
         let mut parameters = self.parameters.clone();
         parameters.extend(more.clone());
-        let system =
+        let mut system =
             ordeal_system::compile(&self.source, &parameters, nodes).map_err(UsageError::wrap)?;
         check_parameters(&system.definition, &parameters).map_err(|(_, why)| UsageError(why))?;
+        // Version 0.2 recorded the shipped system files without `health`.
+        if system.definition.health.is_none()
+            && let Ok(present) =
+                ordeal_system::find(&system.definition.name, std::path::Path::new("/"))
+            && present.file == self.source.file
+            && present.text != self.source.text
+            && let Ok(present) = ordeal_system::compile(&present, &parameters, system.nodes.clone())
+        {
+            system.definition.health = present.definition.health;
+        }
         if let (Some(tls), Some(trust)) = (&system.tls, &self.trust) {
             tls.use_cluster(trust);
         }
@@ -136,6 +155,24 @@ impl Site {
                 self.is_saved.set(false);
             }
         }
+    }
+
+    /// Changes what the record says about the whole cluster. See [`save`](Self::save).
+    pub(super) fn edit_cluster(&self, change: impl FnOnce(&mut Record)) {
+        change(&mut self.record.borrow_mut());
+        self.is_saved.set(false);
+    }
+
+    /// Notes the command that a node has from now on.
+    pub(super) fn note_command(&self, node: &str, command: &[String]) {
+        let mut never_leading = self.never_leading.borrow_mut();
+        never_leading.remove(node);
+        never_leading.extend(never_leads(command).then(|| node.to_owned()));
+    }
+
+    /// True for a cluster that an operator has deployed.
+    pub(crate) fn is_operated(&self) -> bool {
+        !self.is_test && !self.clusters.is_empty()
     }
 
     /// The hosts whose nodes are in the record.

@@ -30,7 +30,19 @@ pub(crate) struct Target {
     pub(crate) parameters: BTreeMap<String, Value>,
     /// The Raft group that the command is about.
     pub(crate) group: Option<u64>,
+    pub(crate) choice: ClusterChoice,
     local: OnceCell<Arc<System>>,
+}
+
+/// Which cluster a command is about, if the hosts belong to several.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum ClusterChoice {
+    /// The command is refused.
+    Only,
+    /// The one with a node on this host.
+    OnHost(String),
+    /// The command is about the hosts, whichever clusters they belong to.
+    Any,
 }
 
 impl Target {
@@ -45,6 +57,7 @@ impl Target {
             is_named: system.is_some(),
             parameters,
             group: None,
+            choice: ClusterChoice::Only,
             local: OnceCell::new(),
             cluster,
         }

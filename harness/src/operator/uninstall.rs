@@ -11,8 +11,6 @@ use ordeal_nemesis::heal_tag;
 use ordeal_system::Deployment;
 use serde::Serialize;
 
-use super::plan::{Presence, Wish, plan};
-use super::target::Target;
 use crate::consent;
 
 /// The result for one host.
@@ -28,32 +26,6 @@ pub(crate) struct Removal {
     pub(crate) set_aside: Vec<String>,
     /// The reason why the removal is incomplete.
     pub(crate) error: Option<String>,
-}
-
-/// The planner's reasons against deleting the nodes of an inventory, if their cluster has further members.
-pub(crate) async fn objections(target: &Target) -> anyhow::Result<Vec<String>> {
-    let site = target.connect().await?;
-    let seen = Box::pin(target.operator(&site)?.settled_snapshot()).await;
-    let others =
-        seen.nodes(|node, host| host.presence == Presence::Unlisted && seen.may_be_member(node));
-    let own = seen.nodes(|node, host| {
-        host.presence.is_deployed() && !host.is_foreign && seen.may_be_member(node)
-    });
-    if site.is_test || others.is_empty() || own.is_empty() {
-        return Ok(Vec::new());
-    }
-    let mut objections =
-        plan(&seen, &Wish::Wipe(own)).map_or_else(|it| vec![it.to_string()], |it| it.objections());
-    if !objections.is_empty() {
-        objections.insert(
-            0,
-            format!(
-                "the cluster has members that the inventory lacks: {}",
-                others.join(", ")
-            ),
-        );
-    }
-    Ok(objections)
 }
 
 /// Lists what is on the hosts, and removes it if `approve` succeeds. Without `approve`, nothing is changed.

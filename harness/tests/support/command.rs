@@ -13,6 +13,7 @@ pub(crate) fn ordeal(line: &str) -> Command {
     command
         .args(["--default-signal", env!("CARGO_BIN_EXE_ordeal")])
         .args(line.split_whitespace())
+        .env("ORDEAL_UPGRADE_WATCH", "0s")
         .env_remove("ORDEAL_ON")
         .env_remove("ORDEAL_STORE")
         .stdin(Stdio::null());

@@ -13,7 +13,7 @@ use ordeal_control::cluster::{self, Cluster};
 use ordeal_control::daemon::Daemon;
 use ordeal_control::journal::Journal;
 use ordeal_control::lock::{ClusterLock, Use};
-use ordeal_nemesis::{Fault, Leaders, Nemesis};
+use ordeal_nemesis::{Fault, Leaders, Nemesis, Strain};
 use ordeal_system::{Members, Probes, System};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
@@ -23,6 +23,7 @@ use crate::cli::context::block_on;
 use crate::cli::operate::{Target, with_record};
 use crate::cli::{Context, Exit, UsageError};
 use crate::operator::heal::MANUAL_JOURNALS;
+use crate::operator::history;
 use crate::signals;
 use crate::stderr::note;
 
@@ -93,12 +94,23 @@ impl FaultCommand {
         }
         cluster.enter()?;
         let target = Target::new(cluster.clone(), self.system.as_deref(), BTreeMap::new());
-        let system = block_on(async { Ok(target.connect().await?.system) })?;
+        let (is_operated, system) = block_on(async {
+            let site = target.connect().await?;
+            Ok((site.is_operated(), site.system))
+        })?;
         fault.fill_defaults(&system);
         if matches!(fault, Fault::Command(_))
             && let Some(why) = fault.obstacle(&system)
         {
             return Err(UsageError(why).into());
+        }
+        if is_operated && matches!(fault.strain(), Strain::Damage | Strain::FalseSync) {
+            let risk = "this fault destroys data of an operated cluster, and healing does not bring it back";
+            if crate::consent::has_user() {
+                crate::cli::operate::confirm(&cluster, &[risk.into()])?;
+            } else {
+                note(format_args!("warning: {risk}"));
+            }
         }
         let folder = journal_folder(&context.store)?;
         let injecting = self.inject(&fault, &system, &cluster, &folder);
@@ -152,9 +164,11 @@ impl FaultCommand {
         let mut signals = signals::listen();
         let daemons = self.daemons(&control).await?;
         let journal = Journal::create(folder, cluster)?;
-        let nemesis = Self::nemesis(system, control, journal, daemons)?;
+        let nemesis = Self::nemesis(system, Arc::clone(&control), journal, daemons)?;
         let seed = self.seed.unwrap_or_else(rand::random);
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
+        let mut change = history::Change::begin();
+        change.append(&control).await;
         let installed = nemesis.install(fault, &mut rng).await?;
         let (kind, description) = (installed.kind, installed.description);
         note(format_args!(
@@ -168,7 +182,15 @@ impl FaultCommand {
         let healed = nemesis.heal(installed.id).await;
         nemesis.close().await;
         healed?;
-        note(format_args!("{kind}: healed"));
+        change.steps.push(format!("{kind}: {description}"));
+        change.outcome = Some("done".into());
+        change.append(&control).await;
+        let remains = if fault.strain() == Strain::Damage {
+            "; the damaged data stays as it is"
+        } else {
+            ""
+        };
+        note(format_args!("{kind}: healed{remains}"));
         let nodes = installed.targets;
         Ok(json!({"kind": kind, "nodes": nodes, "description": description, "seed": seed}))
     }

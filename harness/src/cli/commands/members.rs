@@ -144,6 +144,7 @@ impl Members {
                     user: &Terminal::new(context),
                     force: self.force,
                     dry_run: self.dry_run,
+                    watch: Duration::ZERO,
                     within: Some(self.within),
                     backup: None,
                 };
@@ -279,9 +280,13 @@ impl Command<'_> {
         let leader = leader.and_then(|leader| self.id(&leader));
         let result = json!({"group": self.options.group.unwrap_or(0), "members": rows,
                             "configuration": self.json(&now), "leader": leader,
-                            "failures_survived": now.failures_survived(),
+                            "failures_survived": seen.weakest_group().map(|it| it.failures_survived()),
                             "quorum_reachable": now.has_quorum()});
-        let notes = [vec![now.summary()], self.operator.advice(&seen).await].concat();
+        let notes = [
+            Vec::from_iter(seen.summary()),
+            self.operator.advice(&seen).await,
+        ]
+        .concat();
         let text = format!("{table}\n\n{}", notes.join("\n"));
         self.context.print(&result, text)
     }

@@ -6,10 +6,11 @@ use ordeal_control::cluster;
 
 use crate::cli::Context;
 use crate::cli::context::block_on;
-use crate::cli::operate::{Target, remember_system};
+use crate::cli::operate::remember_system;
 use crate::consent;
 use crate::exit::{Exit, Refused, UsageError};
-use crate::operator::uninstall::{Removal, objections, uninstall};
+use crate::operator::takeover::objections_to_uninstall;
+use crate::operator::uninstall::{Removal, uninstall};
 use crate::stderr::note;
 
 /// Remove everything that Ordeal has put on the hosts of a cluster
@@ -54,7 +55,7 @@ impl Uninstall {
         };
         let cluster = cluster::open(selector)?;
         cluster.enter()?;
-        self.guard(&Target::new(cluster.clone(), None, [].into()))?;
+        self.guard(&cluster)?;
         let approve = |removals: &[Removal]| self.confirm(removals);
         let removals = block_on(uninstall(
             &cluster,
@@ -75,8 +76,8 @@ impl Uninstall {
     }
 
     /// Hosts with a damaged record, or with several systems, must be removable too.
-    fn guard(&self, target: &Target) -> anyhow::Result<()> {
-        match block_on(objections(target)).map(|it| it.join("; ")) {
+    fn guard(&self, hosts: &cluster::Cluster) -> anyhow::Result<()> {
+        match block_on(objections_to_uninstall(hosts)).map(|it| it.join("; ")) {
             Ok(why) if why.is_empty() => {}
             Ok(why) if self.force => note(format_args!("warning: {why}")),
             Ok(why) if self.dry_run => note(format_args!("refused without --force: {why}")),

@@ -24,7 +24,7 @@ use tokio::sync::watch;
 use self::services::RunningServices;
 use crate::doctor;
 use crate::exit::{Exit, UsageError};
-use crate::operator::history;
+use crate::operator::{history, takeover};
 use crate::playbook::{FaultEntry, Playbook};
 use crate::report::{Report, shell_word};
 use crate::runner::{self, Cause, Ending, Plan, Progress, RunContext};
@@ -283,6 +283,9 @@ impl Launcher {
                 LockError::InUse { .. } => ClusterInUse(error.to_string()).into(),
                 _ => anyhow::Error::msg(error),
             })?;
+            if let Some(why) = Box::pin(takeover::objection_to_run(&used, &control)).await? {
+                return Err(ClusterInUse(why).into());
+            }
             history::note_tests(&control).await;
             anyhow::Ok(lock)
         })?;

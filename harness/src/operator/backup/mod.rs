@@ -107,6 +107,7 @@ impl Job<'_> {
         }
         let manifest = Manifest {
             cluster: operator.cluster.name.clone(),
+            lineage: operator.site.record.borrow().lineage.clone(),
             node: host.id,
             committed,
             version,

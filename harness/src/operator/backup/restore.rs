@@ -13,10 +13,11 @@ use crate::exit::{Refused, UsageError};
 use crate::operator::Operator;
 use crate::operator::backup_file::{Backup, BackupError, Manifest};
 use crate::operator::deploy::{Supply, entry_of};
+use crate::operator::founding::read_lineage;
 use crate::operator::identity::Standing;
 use crate::operator::job::{Effects, Founded, Job};
 use crate::operator::plan::{Snapshot, Wish};
-use crate::operator::raft_node::Installation;
+use crate::operator::raft_node::{Installation, joining_only};
 use crate::operator::record::{Entry, Record};
 use crate::operator::recover::make_only_voter;
 use crate::operator::survivors::Disk;
@@ -83,6 +84,7 @@ impl Job<'_> {
         let supply = self.supply(vec![node.clone()], name, seen).await?;
         let mut record = site.record.borrow().clone();
         record.revision += 1;
+        record.start_anew();
         for entry in &mut record.nodes {
             (entry.is_member, entry.pending) = (false, None);
         }
@@ -120,7 +122,7 @@ impl Job<'_> {
         now: &Snapshot,
         effects: &mut Effects,
     ) -> anyhow::Result<()> {
-        let (supply, record) = self.restored_cluster(name, now).await?;
+        let (supply, mut record) = self.restored_cluster(name, now).await?;
         let (system, deployment) = (&supply.system, self.deployment(&supply)?);
         let operator = Operator::new(self.operator.site, std::sync::Arc::clone(system))?;
         let (host, node, installation) = (
@@ -140,7 +142,24 @@ impl Job<'_> {
             .run_with(unpack.stdin(self.restored().archive.clone()).limit(TIMEOUT))
             .await?;
         make_only_voter(&operator, system, node, &installation).await?;
+        record.lineage = read_lineage(session, &installation.data).await;
         record.write(session, node.id).await?;
+        // The other hosts keep their ids in the new cluster.
+        for other in founded
+            .joining
+            .iter()
+            .map(|other| operator.site.identity(other))
+        {
+            if other.standing == Standing::Deployed
+                && let Err(error) = record
+                    .write(operator.control.host(&other.host), other.entry.id)
+                    .await
+            {
+                tracing::warn!("cannot write the cluster's record: {error}");
+            }
+        }
+        let daemon = &joining_only(system, daemon, record.lineage.as_deref());
+        operator.site.record.replace(record);
         daemon.register(session).await?;
         effects.founded = founded;
         operator.start(host, daemon, true).await

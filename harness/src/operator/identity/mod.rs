@@ -2,6 +2,8 @@
 //!
 //! A host's position in the inventory is only the id that a new node gets, if no node has ever had it.
 
+pub(super) mod clusters;
+
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -29,7 +31,12 @@ pub(super) struct Claim {
     pub(super) is_running: bool,
     /// True if a test run has deployed it.
     pub(super) is_test: bool,
+    /// 0 if it has no command, and so cannot start.
     pub(super) deployed_s: u64,
+    /// The identity on the disk of `ordeal-node`.
+    pub(super) lineage: Option<String>,
+    /// True if the user has named its cluster.
+    pub(super) is_named: bool,
 }
 
 /// What one source knows of a node.
@@ -138,47 +145,13 @@ impl Listed {
     }
 }
 
-/// The hosts of the cluster that is meant: the one with the most running nodes, or else the latest.
-fn chosen(listed: &[Listed]) -> Vec<(&Listed, &Claim)> {
-    let claims = || {
-        listed
-            .iter()
-            .filter_map(|host| Some((host, host.claim.as_ref()?)))
-    };
-    let mut clusters: BTreeMap<Option<&String>, Vec<(&Listed, &Claim)>> = BTreeMap::new();
-    for (host, claim) in claims() {
-        // A host that was down when its cluster got a record is only in those of the others.
-        let is_it = |entry: &Entry| {
-            host.mention().means(entry) || entry.addresses.is_none() && claim.node.means(entry)
-        };
-        let records = claims().filter_map(|(_, other)| other.record.as_ref());
-        let naming = records.filter(|record| !claim.is_test && record.nodes.iter().any(is_it));
-        let record = claim
-            .record
-            .as_ref()
-            .or_else(|| naming.max_by_key(|it| (it.revision, &it.cluster)));
-        clusters
-            .entry(record.map(|it| &it.cluster))
-            .or_default()
-            .push((host, claim));
-    }
-    let best = clusters.into_values().max_by_key(|hosts| {
-        let claims = || hosts.iter().map(|(_, claim)| claim);
-        (
-            claims().filter(|it| it.is_running).count(),
-            claims().map(|it| it.deployed_s).max(),
-        )
-    });
-    best.unwrap_or_default()
-}
-
 /// `reported` are the members according to the nodes, and `founders` those according to their commands.
 pub(super) fn identify(
     listed: &[Listed],
     reported: &[Mention],
     founders: &[Mention],
 ) -> Identified {
-    let mut own = chosen(listed);
+    let mut own = clusters::chosen(listed);
     let mut records: Vec<&Record> = own.iter().flat_map(|(_, claim)| &claim.record).collect();
     records.sort_by_key(|record| (record.revision, record.node));
     let entries = records.iter().flat_map(|record| &record.nodes);
@@ -394,7 +367,7 @@ mod tests {
     }
 
     /// A host at an address, with the node of this id in a cluster of n1, n2, n3 and the removed n4.
-    fn host(name: &str, address: u8, node: Option<(&str, u64)>) -> Listed {
+    pub(super) fn host(name: &str, address: u8, node: Option<(&str, u64)>) -> Listed {
         let entries = (1..=4).map(|id| Entry {
             is_member: id < 4,
             ..Entry::member(id.into(), &format!("n{id}"), Some(at(id)))

@@ -1,6 +1,6 @@
 //! Asks the hosts which system they run, with which parameters, and who their nodes are.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::future::join_all;
@@ -9,9 +9,10 @@ use ordeal_control::{Control, ControlError, secrets};
 use ordeal_system::{ClusterTrust, Members, Node, Probes, System};
 use ordeal_yaml::source::Source;
 
+use super::choice::{mark_choice, require_one_cluster};
 use super::commands::Patterns;
 use super::survey::{self, Installed, Survey};
-use crate::operator::identity::{Claim, Identified, Listed, Mention, Standing, identify};
+use crate::operator::identity::{Claim, Identified, Listed, Mention, Standing, clusters, identify};
 use crate::operator::raft_node::{self, Installation, statuses};
 use crate::operator::record::{Parameters, Record};
 use crate::operator::site::{Recipe, Site};
@@ -44,6 +45,7 @@ pub(crate) async fn discover(
         system: &name,
     };
     let mut listed = hosts.listed();
+    mark_choice(target, &mut listed)?;
     let mut found = identify(&listed, &[], &[]);
     let mut recipe = recipe(target, &name, local.as_deref(), found.record.as_ref())?;
     let nodes = |found: &Identified| found.nodes.iter().map(|it| it.to_node(inventory)).collect();
@@ -64,6 +66,7 @@ pub(crate) async fn discover(
             .extend(first.filter(|_| found.record.is_none()).unwrap_or_default());
         system = recipe.compile(nodes(&found), &Parameters::new())?;
     }
+    require_one_cluster(target, &listed)?;
     recipe.trust = hosts.trust(&system, &found).await;
     if let (Some(tls), Some(trust)) = (&system.tls, &recipe.trust) {
         tls.use_cluster(trust);
@@ -84,7 +87,15 @@ pub(crate) async fn discover(
         record.system = setup_of(&system, &recipe.parameters);
     }
     record.nodes.clone_from(&found.roster);
-    let is_current = |it: &Record| it.nodes == record.nodes && it.system == record.system;
+    record.lineage = hosts.lineage(&found);
+    let is_current = |it: &Record| {
+        it.nodes == record.nodes && it.system == record.system && it.lineage == record.lineage
+    };
+    let never_leading = deployed
+        .iter()
+        .filter(|(_, it)| raft_node::never_leads(&it.command));
+    let never_leading: BTreeSet<String> =
+        never_leading.map(|(host, _)| (*host).to_owned()).collect();
     let is_saved = deployed
         .iter()
         .all(|(_, it)| it.record.as_ref().is_some_and(is_current));
@@ -99,6 +110,9 @@ pub(crate) async fn discover(
         },
         token: hosts.token(&system, &found).await,
         is_test: is_test || inventory.kind == Kind::Services,
+        clusters: clusters::operated(&listed),
+        origins: clusters::origins(&listed),
+        never_leading: never_leading.into(),
         identities: found.nodes.into(),
         record: record.into(),
         is_saved: is_saved.into(),
@@ -236,6 +250,19 @@ impl Hosts<'_> {
         own
     }
 
+    /// The lineage on the members' disks, or in the record if no disk has one. None if the disks disagree.
+    fn lineage(&self, found: &Identified) -> Option<String> {
+        let members = found
+            .nodes
+            .iter()
+            .filter(|it| it.standing == Standing::Deployed && it.entry.is_member);
+        let mut lineages = members.filter_map(|it| self.installed(&it.host)?.lineage.as_ref());
+        let Some(first) = lineages.next() else {
+            return found.record.as_ref()?.lineage.clone();
+        };
+        (first != raft_node::UNNAMED && lineages.all(|it| it == first)).then(|| first.clone())
+    }
+
     fn listed(&self) -> Vec<Listed> {
         let listed = self.inventory.hosts.iter().map(|host| Listed {
             name: host.name.clone(),
@@ -252,6 +279,8 @@ impl Hosts<'_> {
                 // Until `recognise` knows the system's data folders.
                 is_test: !self.surveys[&host.name].tested.is_empty(),
                 deployed_s: it.deployed_s,
+                lineage: it.lineage.clone(),
+                is_named: false,
             }),
         });
         listed.collect()

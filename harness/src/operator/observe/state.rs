@@ -1,16 +1,17 @@
 //! Takes the snapshots on which the planner decides.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use ordeal_control::Call;
 use ordeal_control::cluster::Host;
-use ordeal_control::daemon::{self, Daemon};
 use ordeal_system::Observation;
 
+use super::evidence::HostEvidence;
 use crate::operator::Operator;
 use crate::operator::identity::Standing;
+use crate::operator::identity::clusters::Origin;
 use crate::operator::plan::{Abilities, HostState, Presence, Snapshot};
 use crate::operator::raft_node::Installation;
 use crate::operator::survivors::Survivors;
@@ -21,16 +22,8 @@ const READY_GRACE: Duration = Duration::from_secs(3);
 /// How long a majority may take to elect a leader.
 const ELECTION_GRACE: Duration = Duration::from_secs(8);
 
-/// Prints the state of the daemon `$2` with the pidfile `$1`, with the script on stdin. Then prints `deployed`
-/// if it has a command, and `data` unless all further arguments are known to be empty folders.
-const STATE: &str = "sh -s status \"$1\" || exit
-for file in \"$1.start\" \"/var/lib/ordeal/daemons/$2.start\" \"/var/lib/ordeal/daemons/$2\"@*.start; do
-    [ ! -s \"$file\" ] || echo deployed
-done
-shift 2
-for folder; do
-    [ ! -e \"$folder\" ] || [ -z \"$(ls -A -I lost+found -- \"$folder\" 2>&1)\" ] || echo data
-done";
+/// Each member connects to each other one, so the links of a larger cluster are not tested.
+const PROBED_MEMBERS_MAX: usize = 15;
 
 impl Operator<'_> {
     /// The state of the cluster now.
@@ -62,7 +55,9 @@ impl Operator<'_> {
     /// Adds the logs on the disks to a snapshot without a quorum, each read for at most `limit`.
     pub(crate) async fn read_disks(&self, seen: &mut Snapshot, limit: Duration) {
         if !seen.has_quorum() && Installation::planned(&self.system).is_ok() {
-            let nodes = seen.nodes(|_, host| host.has_data || !host.presence.has_ssh());
+            let nodes = seen.nodes(|_, host| {
+                (host.has_data || !host.presence.has_ssh()) && !host.is_known_foreign()
+            });
             seen.disks = Some(Survivors::read(self, &self.hosts(&nodes), limit).await);
         }
     }
@@ -79,25 +74,78 @@ impl Operator<'_> {
 
     async fn look(&self) -> Snapshot {
         let all = &self.cluster.hosts;
-        let (daemons, seen) = tokio::join!(
-            join_all(all.iter().map(|host| self.presence(host))),
-            self.examine()
-        );
-        let states = all.iter().zip(daemons).map(async |(host, daemon)| {
-            (
-                host.name.clone(),
-                self.host_state(host, daemon, &seen).await,
-            )
+        let seen = self.observe().await;
+        let is_active = |host: &Host| {
+            let mut members = seen.configuration.iter();
+            members.any(|now| now.contains(&host.name) && now.reachable.contains(&host.name))
+        };
+        let mut peers: Vec<_> = all
+            .iter()
+            .filter(|it| is_active(it))
+            .map(|it| (it, it.peer()))
+            .collect();
+        if peers.len() > PROBED_MEMBERS_MAX {
+            peers.clear();
+        }
+        let asking = all.iter().map(async |host| {
+            let mut targets = if is_active(host) {
+                peers.clone()
+            } else {
+                Vec::new()
+            };
+            targets.extend(self.vacated_address(host).map(|address| (host, address)));
+            let alarms = async {
+                let node = is_active(host).then(|| self.node(host))?;
+                self.probes.alarms(node).await?.ok()
+            };
+            let (mut evidence, alarms) = tokio::join!(self.evidence(host, &targets), alarms);
+            let mut state = self.host_state(host, &evidence, &seen).await;
+            state.has_checked_alarms = alarms.is_some();
+            let alarms = alarms
+                .filter(|all| !all.is_empty())
+                .map(|all| all.join(", "));
+            evidence.unwritable = evidence.unwritable.or(alarms);
+            (host, state, evidence)
         });
-        let hosts = join_all(states).await;
-        let mut members = seen.configuration;
+        let (mut hosts, unready) = tokio::join!(join_all(asking), self.unready_voters(&seen));
+        // A port that not even its own host reaches says nothing about the links.
+        peers.retain(|(_, address)| hosts.iter().any(|it| it.2.reaches(*address) == Some(true)));
+        let mut members = seen.configuration.clone();
         if let Some(now) = &mut members {
-            let working = hosts.iter().filter(|(_, it)| it.responds && !it.is_foreign);
-            now.reachable = working.map(|(name, _)| name.clone()).collect();
+            now.unready = unready;
+            now.never_leading
+                .clone_from(&self.site.never_leading.borrow());
+            now.reachable.clear();
+            for (host, state, evidence) in &mut hosts {
+                let name = || host.name.clone();
+                now.reachable
+                    .extend((state.responds && !state.is_foreign).then(name));
+                let unwritable = evidence
+                    .unwritable
+                    .take()
+                    .filter(|_| now.contains(&host.name));
+                now.unwritable.extend(unwritable.map(|why| (name(), why)));
+                if evidence.reached.is_some()
+                    && peers.iter().any(|(peer, _)| peer.name == host.name)
+                {
+                    state.has_checked_links = true;
+                    let others = peers.iter().filter(|(peer, _)| peer.name != host.name);
+                    let cut =
+                        others.filter(|(_, address)| evidence.reaches(*address) == Some(false));
+                    now.cut_links
+                        .extend(cut.map(|(peer, _)| (name(), peer.name.clone())));
+                }
+            }
         }
         Snapshot {
-            system: Abilities::of(&self.system),
-            hosts: hosts.into_iter().collect(),
+            system: Abilities {
+                founds_once: self.founds_once(),
+                ..Abilities::of(&self.system)
+            },
+            hosts: hosts
+                .iter()
+                .map(|(host, state, _)| (host.name.clone(), *state))
+                .collect(),
             members,
             other_groups: seen.other_groups,
             leader: seen.leader,
@@ -106,38 +154,44 @@ impl Operator<'_> {
         }
     }
 
-    /// The state of a host's daemon, and whether it has data.
-    pub(crate) async fn presence(&self, host: &Host) -> (Presence, bool) {
-        let session = match (self.site.identity(&host.name).standing, self.session(host)) {
-            (Standing::Unlisted, _) => return (Presence::Unlisted, false),
-            (Standing::Unreachable, _) | (_, Err(_)) => return (Presence::Unreachable, false),
-            (_, Ok(session)) => session,
-        };
-        let system = &self.system.definition;
-        let pidfile = Daemon::pidfile_of(&system.name);
-        let call = Call::script(
-            STATE,
-            [&pidfile, &system.name].into_iter().chain(&system.data),
-        );
-        let Ok(output) = session.run_with(call.stdin(daemon::SCRIPT)).await else {
-            return (Presence::Unreachable, false);
-        };
-        let has = |word| output.stdout.split_whitespace().any(|it| it == word);
-        let states = [
-            ("running", Presence::Running),
-            ("paused", Presence::Paused),
-            ("deployed", Presence::Stopped),
-        ];
-        let state = states.into_iter().find(|(word, _)| has(*word));
-        (state.map_or(Presence::Absent, |(_, it)| it), has("data"))
+    /// The old peer address of a node that seems to have moved, unless another listed host has it now. If a node
+    /// still answers there, this one is a clone.
+    fn vacated_address(&self, host: &Host) -> Option<IpAddr> {
+        let identity = self.site.identity(&host.name);
+        let [_, old] = identity.entry.addresses.filter(|_| identity.has_moved())?;
+        self.cluster
+            .hosts
+            .iter()
+            .all(|other| other.peer() != old)
+            .then_some(old)
+    }
+
+    /// True if the cluster knows another member by a host's present address.
+    fn is_address_taken(&self, host: &Host) -> bool {
+        let identities = self.site.identities.borrow();
+        let mut others = identities
+            .iter()
+            .filter(|it| it.host != host.name && it.entry.is_member);
+        others.any(|other| {
+            other
+                .entry
+                .addresses
+                .is_some_and(|[_, peer]| peer == host.peer())
+        })
     }
 
     async fn host_state(
         &self,
         host: &Host,
-        (presence, has_data): (Presence, bool),
+        evidence: &HostEvidence,
         seen: &Observation,
     ) -> HostState {
+        let HostEvidence {
+            presence, has_data, ..
+        } = *evidence;
+        let is_clone = self
+            .vacated_address(host)
+            .is_some_and(|old| evidence.reaches(old) == Some(true));
         let (name, node, now) = (&host.name, self.node(host), seen.configuration.as_ref());
         let is_down = matches!(presence, Presence::Absent | Presence::Stopped);
         let responds = if seen.responding.contains(name) {
@@ -161,6 +215,11 @@ impl Operator<'_> {
                 .iter()
                 .any(|it| it.roles == node.roles && now.contains(&it.name))
         });
+        // A node that is ready has a leader, and so a cluster of its own.
+        let was_removed = identity.standing == Standing::Deployed
+            && !identity.entry.is_member
+            && now.is_some_and(|now| now.foreign_nodes.contains(name) && !now.contains(name))
+            && !self.probes.is_ready(node).await;
         HostState {
             id: host.id,
             presence: if responds && is_down {
@@ -171,26 +230,37 @@ impl Operator<'_> {
             has_data,
             responds: responds && presence != Presence::Paused,
             is_foreign: identity.standing == Standing::Foreign && (has_data || presence.is_up())
+                || is_clone
                 // Another command has deployed it meanwhile, with an id that this one does not know.
                 || identity.standing == Standing::Blank && presence.is_deployed()
                 || now.is_some_and(|now| now.foreign_nodes.contains(name)),
-            has_moved: identity.has_moved(),
+            origin: if is_clone {
+                Origin::Clone
+            } else if was_removed {
+                Origin::Removed
+            } else {
+                self.site.origins.get(name).copied().unwrap_or_default()
+            },
+            has_moved: identity.has_moved() && !is_clone,
+            is_address_taken: self.is_address_taken(host),
+            was_wiped: self.site.record.borrow().is_wiped,
             is_auxiliary: !node.roles.is_empty() && !has_member_roles,
             may_be_member: identity.entry.is_member,
             pending: identity.entry.pending,
+            ..HostState::default()
         }
     }
 
-    /// Asks the nodes for their members, and finds the voters that answer this machine but cannot serve
-    /// clients. A partition between the nodes is invisible otherwise.
-    async fn examine(&self) -> Observation {
-        let mut seen = self.observe().await;
-        // Without a quorum, no node is ready.
-        if let Some(now) = seen.configuration.as_mut().filter(|now| now.has_quorum()) {
-            let voters = &(&now.voters & &now.reachable) - &now.wiped;
-            now.unready = self.unready(&voters).await;
+    /// The voters that answer this machine, but cannot serve clients.
+    async fn unready_voters(&self, seen: &Observation) -> BTreeSet<String> {
+        match &seen.configuration {
+            Some(now) if now.has_quorum() => {
+                self.unready(&(&(&now.voters & &now.reachable) - &now.wiped))
+                    .await
+            }
+            // Without a quorum, no node is ready.
+            _ => BTreeSet::new(),
         }
-        seen
     }
 
     /// The nodes among `names` that are not ready for clients.

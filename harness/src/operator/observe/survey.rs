@@ -9,6 +9,7 @@ use base64::prelude::BASE64_STANDARD as BASE64;
 use ordeal_control::{Call, ControlError, Session};
 
 use crate::exit::UsageError;
+use crate::operator::raft_node::lineage_in;
 use crate::operator::record::{Record, RecordError};
 
 const SCRIPT: &str = include_str!("survey.sh");
@@ -33,6 +34,8 @@ pub(super) struct Installed {
     pub(super) is_running: bool,
     /// The id on the disk of `ordeal-node`.
     pub(super) disk_id: Option<u64>,
+    /// The identity of the cluster on that disk.
+    pub(super) lineage: Option<String>,
 }
 
 pub(super) async fn ask(session: &Session) -> Result<String, ControlError> {
@@ -93,6 +96,7 @@ impl Installed {
             "running" => self.is_running = true,
             "identity" => {
                 let identity: serde_json::Value = serde_json::from_str(text).unwrap_or_default();
+                self.lineage = lineage_in(text);
                 self.disk_id = identity["node"]
                     .as_u64()
                     .filter(|_| identity["incarnation"].is_u64());

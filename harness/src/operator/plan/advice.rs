@@ -4,6 +4,8 @@
 use ordeal_system::{Configuration, quorum};
 
 use super::snapshot::{Presence, Snapshot};
+use crate::operator::identity::clusters::Origin;
+use crate::operator::record::Pending;
 
 /// A command line of `ordeal cluster`, for messages.
 pub(crate) fn command_line(words: &str, nodes: &[String], force: bool) -> String {
@@ -17,13 +19,6 @@ pub(crate) fn not_deployed(system: &str, node: &str) -> String {
     format!(
         "{system} is not deployed on {node}; run `ordeal cluster deploy {node}`, with --join if the \
          cluster runs on other nodes, or name another system with --system"
-    )
-}
-
-pub(super) fn for_foreign(node: &str) -> String {
-    format!(
-        "{node} has data from another cluster and may accept writes that the others never see; to \
-         set its data aside, run `ordeal cluster deploy --join {node} --force`"
     )
 }
 
@@ -50,13 +45,34 @@ fn for_members(now: &Configuration) -> Vec<String> {
              members readmit {node}`"
         )
     });
-    let foreign_nodes = now.foreign_nodes.iter().map(|node| for_foreign(node));
-    let unready = now.unready.iter().map(|node| {
+    let unwritable = now
+        .unwritable
+        .iter()
+        .map(|(node, why)| format!("{node} cannot write: {why}"));
+    let links = now.cut_links.iter().filter_map(|(from, to)| {
+        if now.cut_links.contains(&(to.clone(), from.clone())) {
+            return (from < to).then(|| {
+                format!("{from} and {to} cannot connect to each other; check their firewalls")
+            });
+        }
+        Some(format!(
+            "{from} cannot connect to {to}; check their firewalls"
+        ))
+    });
+    let unready = now
+        .unready
+        .iter()
+        .filter(|node| !now.unwritable.contains_key(*node));
+    let unready = unready.map(|node| {
         format!(
             "{node} responds but is not ready, and may be cut off; run `ordeal cluster logs {node}`"
         )
     });
-    wiped.chain(foreign_nodes).chain(unready).collect()
+    wiped
+        .chain(unwritable)
+        .chain(links)
+        .chain(unready)
+        .collect()
 }
 
 /// The voters of a cluster without a quorum, by what can be done with them.
@@ -104,24 +120,129 @@ impl Voters {
 impl Snapshot {
     pub(crate) fn advice(&self) -> Vec<String> {
         let mut advice = self.members.as_ref().map(for_members).unwrap_or_default();
-        let must_rejoin =
-            self.system.starts_when_added && !self.system.notices_wipes && self.has_quorum();
-        for node in self.nodes(|node, _| self.may_be_member(node)) {
-            let host = self.host(&node);
-            if host.has_moved {
-                advice.push(for_moved(&node));
-            } else if must_rejoin && host.presence == Presence::Stopped && self.lacks_data(&node) {
-                advice.push(for_emptied(&node));
-            } else if host.presence == Presence::Unlisted && !host.responds && self.has_quorum() {
-                advice.push(format!(
-                    "{node} is a member, but not in the inventory; if it is gone, run `ordeal members remove {node}`"
-                ));
-            }
-        }
+        let foreign = self.nodes(|node, host| {
+            host.is_foreign
+                && (host.responds || host.origin == Origin::Clone || self.is_member(node))
+        });
+        advice.extend(foreign.iter().map(|node| self.about_foreign(node)));
+        let members = self.nodes(|node, host| self.may_be_member(node) && !host.is_foreign);
+        advice.extend(members.iter().filter_map(|node| self.way_back_for(node)));
         if self.system.has_members && !self.has_quorum() {
-            advice.extend(self.way_to_quorum());
+            advice.extend(self.way_to_quorum().or_else(|| self.way_after_moves()));
         }
         advice
+    }
+
+    /// Advice for a member that is down or has moved. Without a quorum, one advice covers all that are down.
+    fn way_back_for(&self, node: &str) -> Option<String> {
+        let host = self.host(node);
+        if host.has_moved && (self.has_quorum() || !host.responds) {
+            return self
+                .way_around_taken_address(node)
+                .or_else(|| Some(for_moved(node)));
+        }
+        if host.responds || !self.has_quorum() {
+            return None;
+        }
+        let gone = format!("if it is gone, run `ordeal members remove {node}`");
+        self.way_back_for_emptied(node).or_else(|| {
+            Some(match host.presence {
+                Presence::Stopped => {
+                    format!("{node} is stopped; run `ordeal cluster start {node}`")
+                }
+                Presence::Paused => format!("{node} is paused; run `ordeal cluster resume {node}`"),
+                Presence::Unlisted => {
+                    format!("{node} is a member, but not in the inventory; {gone}")
+                }
+                Presence::Unreachable => format!("SSH does not reach {node}; {gone}"),
+                _ => return None,
+            })
+        })
+    }
+
+    /// Advice for a member that has lost its data, or all that was installed.
+    pub(super) fn way_back_for_emptied(&self, node: &str) -> Option<String> {
+        let host = self.host(node);
+        let is_joining = host.pending == Some(Pending::Joining);
+        if !self.is_member(node) || !self.lacks_data(node) || is_joining {
+            return None;
+        }
+        if !self.system.notices_wipes {
+            return (self.system.starts_when_added && !host.responds).then(|| for_emptied(node));
+        }
+        let first = match host.presence {
+            Presence::Absent => format!("`ordeal cluster deploy --join {node}`, then "),
+            Presence::Stopped => format!("`ordeal cluster start {node}`, then "),
+            _ => String::new(),
+        };
+        Some(format!(
+            "{node} has no data; if its old disk will not return, run {first}`ordeal members readmit {node}`"
+        ))
+    }
+
+    /// The commands that give a node a vote after it was deployed with `--join`.
+    pub(crate) fn commands_to_join(&self, node: &str) -> Vec<String> {
+        let is_voter = self.members.iter().any(|now| now.voters.contains(node));
+        let verbs: &[&str] = match (is_voter, self.system.notices_wipes) {
+            (false, _) => &["add"],
+            (true, true) => &["readmit"],
+            (true, false) => &["remove", "add"],
+        };
+        verbs
+            .iter()
+            .map(|verb| format!("ordeal members {verb} {node}"))
+            .collect()
+    }
+
+    /// Only data that is known to be obsolete is offered to `--force`.
+    pub(super) fn about_foreign(&self, node: &str) -> String {
+        match self.host(node).origin {
+            Origin::Obsolete => format!(
+                "{node} has data from another cluster, which this one has replaced, and may accept writes that \
+                 the others never see; to set its data aside, run `ordeal cluster deploy --join {node} --force`"
+            ),
+            Origin::Neighbour => {
+                format!("{node} belongs to another cluster; `--cluster {node}` chooses that one")
+            }
+            Origin::Removed => format!(
+                "{node} was removed, and cannot rejoin with its data; `ordeal cluster wipe {node}` deletes it"
+            ),
+            Origin::Clone => format!(
+                "{node} is a clone of a node that still answers at its old address; keep it stopped, and list the \
+                 original in the inventory"
+            ),
+            Origin::Unknown if self.is_member(node) => format!(
+                "{node} has data from another cluster, which may be newer; look at it with an inventory of its \
+                 own, or run `ordeal members remove {node}`, which keeps it"
+            ),
+            Origin::Unknown => format!(
+                "{node} is a clone, or has data from another cluster, which may be newer; take it out of the inventory"
+            ),
+        }
+    }
+
+    /// A system that knows its members by their addresses cannot give one address to two of them.
+    pub(super) fn way_around_taken_address(&self, node: &str) -> Option<String> {
+        (self.system.starts_when_added && self.host(node).is_address_taken).then(|| {
+            format!(
+                "{node} has the address by which the cluster knows another member; give its host an unused \
+                 address first, and move one host at a time"
+            )
+        })
+    }
+
+    /// Advice for nodes that run at new addresses, where they do not find each other.
+    fn way_after_moves(&self) -> Option<String> {
+        let moved = self.nodes(|node, host| host.has_moved && self.may_be_member(node));
+        let remedy = self
+            .recovery()
+            .unwrap_or_else(|| "rebuild the cluster with the system's own tools".into());
+        (!moved.is_empty()).then(|| {
+            format!(
+                "the cluster needs a quorum to learn the new addresses of {}; give a majority its old addresses back, or {remedy}",
+                moved.join(", ")
+            )
+        })
     }
 
     pub(crate) fn why_no_members(&self) -> String {
@@ -146,6 +267,7 @@ impl Snapshot {
         for node in voters.all.clone() {
             let host = self.host(&node);
             match host.presence {
+                _ if host.is_foreign => voters.unknown.push(node),
                 _ if self.lacks_data(&node) => voters.empty.push(node),
                 _ if host.responds => voters.running.push(node),
                 Presence::Unlisted | Presence::Unreachable => voters.unknown.push(node),
@@ -169,7 +291,7 @@ impl Snapshot {
         if self
             .hosts
             .values()
-            .any(|host| host.presence == Presence::Unmanaged)
+            .any(|host| host.presence == Presence::Unmanaged || host.origin == Origin::Clone)
         {
             return None;
         }

@@ -14,6 +14,9 @@ pub(super) fn recover(now: &Snapshot, node: &str, others: &[String]) -> Result<V
             members.votes()
         )));
     }
+    if now.host(node).is_known_foreign() {
+        return Err(Refusal::Impossible(now.about_foreign(node)));
+    }
     let survivors = now.disks.clone().unwrap_or_default();
     let disk = usable_disk(&survivors, node)?;
     let mut risks = comparison(&survivors, node, disk, now.members.as_ref());
@@ -29,16 +32,25 @@ pub(super) fn recover(now: &Snapshot, node: &str, others: &[String]) -> Result<V
             reachable.join(", ")
         ));
     }
+    let mut unreachable = others.to_vec();
+    unreachable.retain(|other| !reachable.contains(other));
+    if !unreachable.is_empty() {
+        risks.push(format!(
+            "{} cannot be reached: if the old cluster still runs there, it is split from now on",
+            unreachable.join(", ")
+        ));
+    }
     Ok(risks.into_iter().map(|text| (Hazard::Data, text)).collect())
 }
 
-pub(super) fn restore(now: &Snapshot) -> Result<Vec<Risk>, Refusal> {
-    let with_data = now.nodes(|_, host| host.has_data);
+pub(super) fn restore(now: &Snapshot, hosts: &[String]) -> Result<Vec<Risk>, Refusal> {
+    let counts = |node: &str| !now.host(node).is_neighbour() || hosts.iter().any(|it| it == node);
+    let with_data = now.nodes(|node, host| counts(node) && host.has_data);
     let alternative = now
         .way_to_quorum()
         .filter(|_| !with_data.is_empty() && !now.has_quorum());
     // A node that still runs may lead the cluster that the backup is from, and both would acknowledge writes.
-    let running = now.nodes(|_, host| host.responds || host.presence.is_up());
+    let running = now.nodes(|node, host| counts(node) && (host.responds || host.presence.is_up()));
     if !running.is_empty() {
         let newer =
             alternative.map(|it| format!("; their data may be newer than the backup: {it}"));

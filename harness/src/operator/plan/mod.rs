@@ -38,6 +38,8 @@ pub(crate) struct Planned {
     pub(crate) step: Step,
     /// The members after the step.
     pub(crate) after: Option<Configuration>,
+    /// The same for the group that survives the fewest failures.
+    pub(crate) weakest_after: Option<Configuration>,
     /// The nodes that have data which the step deletes.
     pub(crate) deletes: Vec<String>,
     pub(crate) sets_aside: Vec<String>,
@@ -76,6 +78,7 @@ pub(crate) fn plan(seen: &Snapshot, wish: &Wish) -> Result<Plan, Refusal> {
                 deletes: with_data(step.deletes()),
                 sets_aside: with_data(step.sets_aside()),
                 after: judged.after.members.clone(),
+                weakest_after: judged.after.weakest_group(),
                 step,
             });
             now = judged.after;
@@ -91,10 +94,17 @@ fn hand_over(now: &Snapshot, steps: &[Step]) -> Option<Step> {
     if !now.system.can(Change::Transfer) || !now.votes(leader) {
         return None;
     }
-    let successors = now.nodes(|node, _| node != leader && now.votes(node));
+    let successors = now.nodes(|node, _| {
+        node != leader && now.votes(node) && now.members.iter().all(|it| it.reaches_majority(node))
+    });
     let best = successors.into_iter().min_by_key(|node| {
         let leaves = steps.iter().any(|step| step.leaver() == Some(node));
-        (leaves, now.lags.get(node).copied().unwrap_or(0))
+        let never_leads = now.members.iter().any(|it| it.never_leading.contains(node));
+        (
+            leaves,
+            never_leads,
+            now.lags.get(node).copied().unwrap_or(0),
+        )
     });
     best.map(Step::HandOver)
 }
@@ -103,6 +113,24 @@ impl Plan {
     /// The reasons why the plan needs `--force`.
     pub(crate) fn objections(&self) -> Vec<String> {
         self.risks.iter().map(|(_, text)| text.clone()).collect()
+    }
+
+    /// True if the user gives up the quorum by accepting the objections.
+    pub(crate) fn risks_quorum(&self) -> bool {
+        self.risks
+            .iter()
+            .any(|(hazard, _)| *hazard == Hazard::Quorum)
+    }
+
+    /// The node that has the only copy of the data, if the plan deletes that of the other members.
+    pub(crate) fn last_copy(&self) -> Option<&String> {
+        let (before, after) = (self.before.as_ref()?, self.after()?);
+        let mut deleted = self.steps.iter().flat_map(|it| &it.deletes);
+        let is_alone = after.voters.len() == 1 && after.learners.is_empty();
+        after
+            .voters
+            .first()
+            .filter(|_| is_alone && deleted.any(|node| before.contains(node)))
     }
 
     /// The members after the last step.

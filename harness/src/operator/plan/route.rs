@@ -33,7 +33,10 @@ pub(super) fn steps(
             Step::Control(verb, nodes)
         }
         Wish::Restart(renewal, nodes) => {
-            return Ok(restarts(now, &renewal, or_members(now, &nodes)?));
+            let mut nodes = or_members(now, &nodes)?;
+            let mut steps = revival(now, &renewal, &mut nodes);
+            steps.extend(restarts(now, &renewal, nodes));
+            return Ok(steps);
         }
         Wish::Wipe(nodes) if nodes.is_empty() => {
             Step::Wipe(some(now, listed(now.started(), warnings))?)
@@ -50,7 +53,14 @@ pub(super) fn steps(
             }
         }
         Wish::Change(request) => return change(now, &request),
-        Wish::Voters { nodes, retire } => return voters(now, nodes, retire),
+        Wish::Voters { nodes, retire } => {
+            warnings.extend(
+                nodes
+                    .iter()
+                    .filter_map(|node| now.way_back_for_emptied(node)),
+            );
+            return voters(now, nodes, retire);
+        }
         Wish::Leaders(moves) => {
             return Ok(moves
                 .into_iter()
@@ -64,7 +74,9 @@ pub(super) fn steps(
         Wish::Restore { node, named, .. } => {
             let started = [now.started(), named].concat();
             let others = now.nodes(|other, host| {
-                other != node && (host.has_data || started.iter().any(|it| it == other))
+                other != node
+                    && (host.has_data && !host.is_neighbour()
+                        || started.iter().any(|it| it == other))
             });
             Step::Restore { node, others }
         }
@@ -73,6 +85,7 @@ pub(super) fn steps(
             let others = now.nodes(|other, host| {
                 let is_unknown = host.presence != Presence::Absent && host.may_be_member;
                 other != node
+                    && !host.is_neighbour()
                     && (now.is_member(other) || is_unknown || host.has_data && !host.is_foreign)
             });
             Step::Recover { node, others }
@@ -112,9 +125,24 @@ fn start(
     nodes: Vec<String>,
     warnings: &mut Vec<String>,
 ) -> Result<Vec<Step>, Refusal> {
-    let moved = now.nodes(|node, host| host.has_moved && nodes.iter().any(|it| it == node));
+    let mut moved = now.nodes(|node, host| host.has_moved && nodes.iter().any(|it| it == node));
+    // A node vacates its old address before another one takes it.
+    moved.sort_by_key(|node| now.host(node).is_address_taken);
+    if let Some(advice) = moved
+        .first()
+        .and_then(|node| now.way_around_taken_address(node))
+    {
+        return Err(Refusal::Impossible(advice));
+    }
     let silent = moved.iter().filter(|node| !now.host(node).responds);
     let mut steps: Vec<Step> = silent.cloned().map(Step::Relocate).collect();
+    let mut holders = now.started();
+    let is_empty =
+        |node: &String| now.lacks_data(node) && now.host(node).presence == Presence::Stopped;
+    if now.system.founds_once && holders.iter().all(is_empty) {
+        holders.retain(|node| now.may_be_member(node));
+        steps.extend((!holders.is_empty()).then_some(Step::FoundAgain(holders)));
+    }
     let start = Step::Control(Verb::Start, nodes);
     let has_quorum = judge(now, &start)?.after.has_quorum();
     steps.push(start);
@@ -123,11 +151,33 @@ fn start(
             steps.push(Step::Readdress(node));
         } else {
             warnings.push(format!(
-                "the cluster needs a quorum to learn the new address of {node}; then run `ordeal cluster start {node}` again"
+                "the cluster needs a quorum to learn the new address of {node}; `ordeal cluster health` names the next step"
             ));
         }
     }
     Ok(steps)
+}
+
+/// Without a quorum no node becomes ready by itself, so the stopped ones get a new program together. Removes them
+/// from `nodes`.
+fn revival(now: &Snapshot, renewal: &Renewal, nodes: &mut Vec<String>) -> Vec<Step> {
+    let Renewal::Program(program) = renewal else {
+        return Vec::new();
+    };
+    let is_down = if now.system.has_members {
+        !now.has_quorum()
+    } else {
+        now.nodes(|_, host| host.presence.is_up()).is_empty()
+    };
+    let is_stopped = |node: &mut String| is_down && now.host(node).presence == Presence::Stopped;
+    let stopped: Vec<String> = nodes.extract_if(.., is_stopped).collect();
+    if stopped.is_empty() {
+        return Vec::new();
+    }
+    vec![
+        Step::Provide(program.clone(), stopped.clone()),
+        Step::Control(Verb::Start, stopped),
+    ]
 }
 
 /// Nodes that are down come first, which frees the others. The leader comes last, so that leadership moves once.
@@ -178,7 +228,13 @@ fn change(now: &Snapshot, request: &Request) -> Result<Vec<Step>, Refusal> {
             let joining = new.clone().filter(|new| !members.voters.contains(new));
             let leaving = old.clone().filter(|old| members.contains(old));
             if !is_resumed && joining != new {
-                return Err(Refusal::Impossible(format!("{target} is already a voter")));
+                let advice = now
+                    .way_back_for_emptied(target)
+                    .map(|it| format!("; {it}"))
+                    .unwrap_or_default();
+                return Err(Refusal::Impossible(format!(
+                    "{target} is already a voter{advice}"
+                )));
             }
             if let Some(old) = old.as_ref().filter(|_| !is_resumed && leaving.is_none()) {
                 return Err(Refusal::Impossible(format!("{old} is not a member")));

@@ -8,6 +8,7 @@ use super::snapshot::{Presence, Snapshot};
 use super::step::{Hazard, Refusal, Risk, Step};
 use super::{advice, disaster};
 use crate::operator::daemons::Verb;
+use crate::operator::identity::clusters::Origin;
 
 pub(super) struct Judged<'a> {
     now: &'a Snapshot,
@@ -28,6 +29,13 @@ pub(super) fn judge<'a>(now: &'a Snapshot, step: &Step) -> Result<Judged<'a>, Re
         Step::Restart(_, node) => it.restart(node)?,
         Step::Wipe(nodes) => it.wipe(nodes)?,
         Step::Found(nodes) => it.found(nodes)?,
+        Step::FoundAgain(nodes) => it.found_again(nodes)?,
+        Step::Provide(_, nodes) => {
+            nodes
+                .iter()
+                .try_for_each(|node| require_daemon(now, node))?;
+            it.needs_own(nodes);
+        }
         Step::Install(nodes) => it.install(nodes)?,
         Step::Launch(node) => it.launch(node)?,
         Step::Change(step) => it.change(step)?,
@@ -55,7 +63,7 @@ pub(super) fn judge<'a>(now: &'a Snapshot, step: &Step) -> Result<Judged<'a>, Re
         }
         Step::Restore { node, .. } => {
             require_host(now, node)?;
-            it.risks = disaster::restore(now)?;
+            it.risks = disaster::restore(now, &step.sets_aside())?;
             it.becomes_cluster(slice::from_ref(node));
         }
         Step::Recover { node, others } => {
@@ -138,7 +146,7 @@ impl Judged<'_> {
         let now = self.now;
         self.needs_own(down);
         if !now.system.has_members {
-            return;
+            return self.warn_of_minority(down);
         }
         let Some(members) = &now.members else {
             return self.risk(
@@ -161,6 +169,24 @@ impl Judged<'_> {
             );
         }
         self.needs_lock(members);
+    }
+
+    /// The quorum of a system without `members` is unknown, but is usually a majority.
+    fn warn_of_minority(&mut self, down: &[String]) {
+        let all = self.now.started();
+        let runs = |node: &&String| self.now.host(node).presence == Presence::Running;
+        let left = all
+            .iter()
+            .filter(runs)
+            .filter(|node| !down.contains(node))
+            .count();
+        if !down.is_empty() && 2 * left <= all.len() {
+            self.warnings.push(format!(
+                "only {left} of {} nodes keep running, which is no majority; the quorum is unchecked, because {}",
+                all.len(),
+                self.now.why_no_members()
+            ));
+        }
     }
 
     fn needs_majorities(&mut self, first: &Configuration, others: &[Configuration]) {
@@ -205,8 +231,9 @@ impl Judged<'_> {
 
     fn needs_own(&mut self, nodes: &[String]) {
         for node in nodes {
-            if self.now.host(node).is_foreign {
-                self.risk(Hazard::Split, advice::for_foreign(node));
+            let host = self.now.host(node);
+            if host.is_foreign && host.origin != Origin::Removed {
+                self.risk(Hazard::Split, self.now.about_foreign(node));
             }
         }
     }
@@ -265,10 +292,19 @@ impl Judged<'_> {
         self.needs_quorum(slice::from_ref(node));
         self.starts(slice::from_ref(node));
         self.after.set(node, Presence::Running);
+        if let (Some(after), Some(may_lead)) = (
+            &mut self.after.members,
+            self.now.host(node).may_lead_when_configured,
+        ) {
+            after.never_leading.remove(node);
+            after
+                .never_leading
+                .extend((!may_lead).then(|| node.clone()));
+        }
         Ok(())
     }
 
-    /// Nodes without data start as the founders that they once were, and can form a cluster of their own.
+    /// In most systems, nodes without data start as the founders that they once were, and can form a cluster of their own.
     fn starts(&mut self, nodes: &[String]) {
         let (now, system) = (self.now, &self.now.system);
         let mut starting = nodes.to_vec();
@@ -298,9 +334,13 @@ impl Judged<'_> {
                 .warnings
                 .push(format!("{fact}, so the cluster starts empty"));
         }
+        let effect = if system.founds_once {
+            "no quorum can form there"
+        } else {
+            "a new, empty cluster may form there"
+        };
         let warning = format!(
-            "{fact}, so a new, empty cluster may form there, without the data on {}; `ordeal cluster \
-             status` shows how to keep that data",
+            "{fact}, so {effect}, without the data on {}; `ordeal cluster status` shows how to keep that data",
             others.join(", ")
         );
         // A member that runs tells the others that they have lost their data.
@@ -319,7 +359,8 @@ impl Judged<'_> {
     /// True if a working cluster says that it does not need a node's data.
     fn is_obsolete(&self, node: &str) -> bool {
         let (now, host) = (self.now, self.now.host(node));
-        now.is_confirmed() && !now.is_member(node) && !host.is_foreign && !host.is_auxiliary
+        let is_own = !host.is_foreign || host.origin == Origin::Removed;
+        now.is_confirmed() && !now.is_member(node) && is_own && !host.is_auxiliary
     }
 
     fn wipe(&mut self, nodes: &[String]) -> Result<(), Refusal> {
@@ -385,6 +426,18 @@ impl Judged<'_> {
             ));
         }
         self.becomes_cluster(nodes);
+        Ok(())
+    }
+
+    fn found_again(&mut self, nodes: &[String]) -> Result<(), Refusal> {
+        self.displaces(nodes, false)?;
+        if !nodes.iter().all(|node| self.now.host(node).was_wiped) {
+            self.risk(Hazard::Data, format!(
+                "the data of {} is gone, so this would found a new, empty cluster (check that the disks are \
+                 mounted, or restore a backup)",
+                nodes.join(", ")
+            ));
+        }
         Ok(())
     }
 

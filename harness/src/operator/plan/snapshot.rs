@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use ordeal_system::{Change, Configuration, Definition, System};
 
+use crate::operator::identity::clusters::Origin;
 use crate::operator::record::Pending;
 use crate::operator::survivors::Survivors;
 
@@ -34,6 +35,8 @@ pub(crate) struct Abilities {
     pub(crate) keeps_data: bool,
     /// True if a voter without its data gives up its vote.
     pub(crate) notices_wipes: bool,
+    /// True if nodes without data never found a cluster by themselves.
+    pub(crate) founds_once: bool,
     pub(crate) starts_when_added: bool,
     pub(crate) adds_only_when_healthy: bool,
     pub(crate) readdresses: bool,
@@ -62,6 +65,7 @@ impl Abilities {
             has_leader: leader.is_some(),
             keeps_data: !data.is_empty(),
             notices_wipes: members.is_some_and(|it| it.view.wiped.is_some()),
+            founds_once: false,
             starts_when_added: system.starts_when_added(),
             adds_only_when_healthy: members.is_some_and(|it| it.adds_only_when_healthy),
             readdresses: members.is_some_and(|it| it.readdress.is_some()),
@@ -116,13 +120,34 @@ pub(crate) struct HostState {
     pub(crate) responds: bool,
     /// True if its daemon or its data belongs to another cluster.
     pub(crate) is_foreign: bool,
+    pub(crate) origin: Origin,
     /// True if the cluster knows it by another address.
     pub(crate) has_moved: bool,
+    /// True if the cluster knows another member by its address.
+    pub(crate) is_address_taken: bool,
+    /// True if the user has deleted all data of the cluster.
+    pub(crate) was_wiped: bool,
+    pub(crate) has_checked_links: bool,
+    pub(crate) has_checked_alarms: bool,
+    /// Whether it stands for election with the parameters that the command sets, if it sets any.
+    pub(crate) may_lead_when_configured: Option<bool>,
     /// True if it has other roles than the members, and never becomes one.
     pub(crate) is_auxiliary: bool,
     /// False if the record on the hosts says that it is no member.
     pub(crate) may_be_member: bool,
     pub(crate) pending: Option<Pending>,
+}
+
+impl HostState {
+    /// True if its data is certainly not the most recent of this cluster.
+    pub(crate) fn is_known_foreign(self) -> bool {
+        self.is_foreign && self.origin != Origin::Unknown
+    }
+
+    /// True if it has a node of another operated cluster, which no command on this one may touch unasked.
+    pub(crate) fn is_neighbour(self) -> bool {
+        self.is_foreign && self.origin == Origin::Neighbour
+    }
 }
 
 impl Snapshot {
@@ -170,20 +195,56 @@ impl Snapshot {
 
     /// True for a voter that counts towards the quorum.
     pub(crate) fn votes(&self, node: &str) -> bool {
-        self.members.as_ref().is_some_and(|now| {
-            now.voters.contains(node)
-                && now.reachable.contains(node)
-                && !now.wiped.contains(node)
-                && !now.unready.contains(node)
+        self.members
+            .as_ref()
+            .is_some_and(|now| now.is_available(node))
+    }
+
+    /// The members of the Raft group that survives the fewest failures.
+    pub(crate) fn weakest_group(&self) -> Option<Configuration> {
+        let first = self.members.as_ref()?;
+        let groups = [first]
+            .into_iter()
+            .chain(&self.other_groups)
+            .map(|group| Configuration {
+                voters: group.voters.clone(),
+                learners: group.learners.clone(),
+                ..first.clone()
+            });
+        groups.min_by_key(|group| (group.has_quorum(), group.failures_survived()))
+    }
+
+    /// The members, and how many more failures all groups survive.
+    pub(crate) fn summary(&self) -> Option<String> {
+        let (first, weakest) = (self.members.as_ref()?, self.weakest_group()?);
+        Some(if weakest.voters == first.voters {
+            first.summary()
+        } else {
+            format!("{first}; the weakest group has the {}", weakest.summary())
         })
+    }
+
+    /// True if a new cluster on these hosts leaves this one without the data of a majority.
+    pub(crate) fn is_ended_by_deployment_on(&self, nodes: &[String]) -> bool {
+        let members = self.nodes(|node, _| self.may_be_member(node));
+        let left = members
+            .iter()
+            .filter(|node| !nodes.contains(node) && !self.lacks_data(node));
+        members.iter().any(|node| nodes.contains(node)) && 2 * left.count() < members.len()
     }
 
     /// True if the members are current: a majority works, and its leader has answered.
     pub(crate) fn is_confirmed(&self) -> bool {
-        let has_leader = self
-            .leader
-            .as_ref()
-            .is_some_and(|it| self.votes(it) || self.host(it).is_auxiliary);
+        // A leader with a full disk can still hand its leadership over.
+        let is_full = |node| {
+            self.members
+                .iter()
+                .any(|now| now.unwritable.contains_key(node))
+        };
+        let has_leader = self.leader.as_ref().is_some_and(|leader| {
+            let host = self.host(leader);
+            self.votes(leader) || host.is_auxiliary || host.responds && is_full(leader)
+        });
         let is_changing = self.members.as_ref().is_some_and(|now| now.changing);
         self.has_quorum() && !is_changing && (has_leader || !self.system.has_leader)
     }

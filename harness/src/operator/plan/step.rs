@@ -64,6 +64,10 @@ pub(crate) enum Step {
     Wipe(Vec<String>),
     /// Creates a new cluster.
     Found(Vec<String>),
+    /// Creates a new cluster on stopped members that have no data.
+    FoundAgain(Vec<String>),
+    /// Gives stopped nodes another program.
+    Provide(PathBuf, Vec<String>),
     /// Installs the system for nodes that join, and starts them unless they start when they are added.
     Install(Vec<String>),
     /// Starts a member that was added, but never started.
@@ -154,7 +158,10 @@ impl fmt::Display for Step {
             Self::Restart(Renewal::Program(_), node) => write!(f, "upgrade {node}"),
             Self::Restart(Renewal::Parameters(_), node) => write!(f, "configure {node}"),
             Self::Wipe(nodes) => write!(f, "wipe {}", nodes.join(", ")),
-            Self::Found(nodes) => write!(f, "create a cluster on {}", nodes.join(", ")),
+            Self::Provide(_, nodes) => write!(f, "install the program on {}", nodes.join(", ")),
+            Self::Found(nodes) | Self::FoundAgain(nodes) => {
+                write!(f, "create a cluster on {}", nodes.join(", "))
+            }
             Self::Install(nodes) => write!(f, "deploy {}", nodes.join(", ")),
             Self::Launch(node) => write!(f, "start {node}"),
             Self::Change(step) => step.fmt(f),

@@ -21,6 +21,7 @@ use crate::operator::job::{Effects, Founded, Job, quoted};
 use crate::operator::plan::{Renewal, Wish};
 use crate::operator::raft_node::Installation;
 use crate::operator::record::typed;
+use crate::operator::target::ClusterChoice;
 use crate::operator::{backup, history};
 use crate::signals::until_interrupted;
 use status::{health, status};
@@ -56,7 +57,7 @@ enum Action {
     Status,
     /// Check the health of the cluster, and report it in the exit code
     #[command(after_help = "Examples:\n  ordeal cluster health || page-someone\n\n\
-        Exit codes, as for Nagios: 0 healthy, 1 working with problems, 2 no quorum or no leader, \
+        Exit codes, as for Nagios: 0 healthy, 1 working with problems, 2 no writes or diverged data, \
         3 the check failed.")]
     Health,
     /// Show the status repeatedly, until Ctrl-C
@@ -113,7 +114,8 @@ enum Action {
     Resume(Nodes),
     /// Install a new program and restart the nodes, one at a time
     #[command(
-        after_help = "Examples:\n  ordeal cluster upgrade --binary target/release/ordeal-node"
+        after_help = "Examples:\n  ordeal cluster upgrade --binary target/release/ordeal-node\n  \
+        ordeal cluster upgrade --binary ./ordeal-node --watch 5m"
     )]
     Upgrade {
         #[command(flatten)]
@@ -121,6 +123,9 @@ enum Action {
         /// The new program
         #[arg(long, value_name = "FILE")]
         binary: PathBuf,
+        /// How long the first node must keep running before the next one is upgraded
+        #[arg(long, value_name = "TIME", default_value = "20s", env = "ORDEAL_UPGRADE_WATCH", value_parser = humantime::parse_duration)]
+        watch: Duration,
     },
     /// Change parameters of the system and restart the nodes, one at a time
     #[command(after_help = "Examples:\n  ordeal cluster configure --set prefer=n1 --dry-run")]
@@ -201,6 +206,9 @@ impl ClusterCommand {
         match &self.action {
             Action::Deploy { join, set, .. } if !join || target.is_named => {
                 target.is_named = true;
+                if !join && target.choice == ClusterChoice::Only {
+                    target.choice = ClusterChoice::Any;
+                }
                 target
                     .parameters
                     .extend(typed(&set.iter().cloned().collect()));
@@ -242,6 +250,10 @@ impl ClusterCommand {
                     force: self.force,
                     dry_run: self.dry_run,
                     within: None,
+                    watch: match self.action {
+                        Action::Upgrade { watch, .. } => watch,
+                        _ => Duration::ZERO,
+                    },
                     backup: backup.as_ref(),
                 };
                 Box::pin(self.execute(context, job)).await
@@ -287,7 +299,9 @@ impl ClusterCommand {
                 join: *join,
             },
             Action::Restart(nodes) => restart(Renewal::Nothing, nodes)?,
-            Action::Upgrade { nodes, binary } => restart(Renewal::Program(binary.clone()), nodes)?,
+            Action::Upgrade { nodes, binary, .. } => {
+                restart(Renewal::Program(binary.clone()), nodes)?
+            }
             Action::Configure { nodes, set } => {
                 restart(Renewal::Parameters(set.iter().cloned().collect()), nodes)?
             }
@@ -327,7 +341,7 @@ fn report(context: &Context, job: Job<'_>, wish: &Wish, effects: &Effects) -> an
             let system = &job.operator.system.definition.name;
             let mut text = format!("{system} is deployed on {}", nodes.join(", "));
             if *join {
-                text = format!("{text}; now run:{}", additions(nodes));
+                text = format!("{text}; now run:\n  {}", effects.next_commands.join("\n  "));
             }
             let mut result = json!({"system": system, "nodes": nodes, "digests": effects.digests});
             if !set_aside.is_empty() {

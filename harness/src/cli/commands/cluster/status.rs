@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use futures::future::join_all;
-use ordeal_system::{Configuration, Deployment};
+use ordeal_system::Deployment;
 use serde_json::{Value, json};
 
 use crate::cli::table::{fit, table};
 use crate::cli::{Context, Exit};
+use crate::operator::health::HealthState;
 use crate::operator::plan::{Presence, Snapshot};
 use crate::operator::{Facts, Operator};
 
@@ -132,7 +133,7 @@ fn summary(seen: &Snapshot) -> Option<String> {
         }
         leader => format!("leader {}; ", leader.as_deref().unwrap_or("none")),
     };
-    Some(leader + &seen.members.as_ref()?.summary())
+    Some(leader + &seen.summary()?)
 }
 
 const UNREACHABLE: &str = "unreachable";
@@ -155,111 +156,35 @@ fn role(node: &str, seen: &Snapshot) -> &'static str {
 /// Prints the health of the cluster, for scripts. The exit code follows the convention of Nagios.
 pub(super) async fn health(context: &Context, operator: &Operator<'_>) -> anyhow::Result<Exit> {
     let seen = operator.snapshot().await;
-    let ((state, exit), problems) = if operator.members().is_ok() {
-        let (health, mut problems) = assess(
-            seen.members.as_ref(),
-            seen.leader.as_deref(),
-            seen.system.has_leader,
-        );
-        problems.extend(operator.advice(&seen).await);
-        (health, problems)
-    } else {
-        assess_readiness(operator, &seen).await?
+    let mut health = operator.health(&seen).await?;
+    if seen.system.has_members {
+        let may_be_displaced = health.state != HealthState::Healthy;
+        health
+            .problems
+            .extend(advice(operator, &seen, may_be_displaced).await);
+    }
+    let (state, exit) = match health.state {
+        HealthState::Healthy => ("healthy", Exit::Valid),
+        HealthState::Degraded => ("degraded", Exit::Invalid),
+        HealthState::Critical => ("critical", Exit::Unknown),
     };
-    let members = seen.members.map(|now| now.summary());
-    let result = json!({"state": state, "problems": problems, "leader": seen.leader,
-                        "members": members});
-    let mut text = format!(
-        "{state}: {}",
-        members
-            .as_deref()
-            .unwrap_or(&operator.system.definition.name)
+    let members = seen.summary();
+    let mut text = format!("{state}: {}", members.as_ref().unwrap_or(&seen.system.name));
+    text.extend(
+        health
+            .problems
+            .iter()
+            .map(|problem| format!("\n  {problem}")),
     );
-    text.extend(problems.iter().map(|problem| format!("\n  {problem}")));
+    text.extend(
+        health
+            .unchecked
+            .iter()
+            .map(|what| format!("\n  unchecked: {what}")),
+    );
+    let mut result = json!(health);
+    result["leader"] = json!(seen.leader);
+    result["members"] = json!(members);
     context.print(&result, text)?;
     Ok(exit)
-}
-
-/// The state of a cluster, and its exit code.
-type Health = (&'static str, Exit);
-const HEALTHY: Health = ("healthy", Exit::Valid);
-const DEGRADED: Health = ("degraded", Exit::Invalid);
-const CRITICAL: Health = ("critical", Exit::Unknown);
-
-/// The health of a system that does not describe its members.
-async fn assess_readiness(
-    operator: &Operator<'_>,
-    seen: &Snapshot,
-) -> anyhow::Result<(Health, Vec<String>)> {
-    let hosts = seen.started();
-    anyhow::ensure!(
-        !hosts.is_empty(),
-        "{} was never started on this cluster; run `ordeal cluster deploy`",
-        seen.system.name
-    );
-    let unready = operator.unready(&hosts.iter().cloned().collect()).await;
-    let problems = unready
-        .iter()
-        .map(|node| format!("{node} is not ready"))
-        .collect();
-    Ok(match unready.len() {
-        0 => (HEALTHY, problems),
-        count if count < hosts.len() => (DEGRADED, problems),
-        _ => (CRITICAL, problems),
-    })
-}
-
-fn assess(
-    members: Option<&Configuration>,
-    leader: Option<&str>,
-    needs_leader: bool,
-) -> (Health, Vec<String>) {
-    let Some(now) = members else {
-        let why = "no node reports its members; run `ordeal cluster status`";
-        return (CRITICAL, vec![why.into()]);
-    };
-    let has_leader = leader.is_some_and(|leader| now.reachable.contains(leader));
-    let mut problems = Vec::new();
-    let members = now.voters.iter().chain(&now.learners);
-    let silent =
-        members.filter(|node| !now.reachable.contains(*node) && !now.foreign_nodes.contains(*node));
-    problems.extend(silent.map(|node| format!("{node} does not respond")));
-    if !now.has_quorum() {
-        problems.insert(0, format!("no quorum: {}", now.votes()));
-        (CRITICAL, problems)
-    } else if needs_leader && !has_leader {
-        problems.insert(0, "there is no leader".into());
-        (CRITICAL, problems)
-    } else if !now.foreign_nodes.is_empty() {
-        (CRITICAL, problems)
-    } else if problems.is_empty() && now.wiped.is_empty() && now.unready.is_empty() {
-        (HEALTHY, problems)
-    } else {
-        (DEGRADED, problems)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn health_is_critical_without_a_quorum_or_a_leader() {
-        let set = |names: &str| names.split_whitespace().map(str::to_owned).collect();
-        let state = |reachable: &str, wiped: &str, leader: Option<&str>| {
-            let members = Configuration {
-                voters: set("n1 n2 n3"),
-                reachable: set(reachable),
-                wiped: set(wiped),
-                ..Configuration::default()
-            };
-            assess(Some(&members), leader, true).0
-        };
-        assert_eq!(state("n1 n2 n3", "", Some("n1")), HEALTHY);
-        assert_eq!(state("n1 n2", "", Some("n1")), DEGRADED);
-        assert_eq!(state("n1 n2 n3", "n3", Some("n1")), DEGRADED);
-        assert_eq!(state("n1 n2", "n2", Some("n1")), CRITICAL);
-        assert_eq!(state("n1 n2 n3", "", None), CRITICAL);
-        assert_eq!(assess(None, None, true).0, CRITICAL);
-    }
 }

@@ -4,6 +4,7 @@
 //! between any two steps, and a command can be interrupted after each. `ORDEAL_ROUNDS` sets the number of
 //! sequences, and `ORDEAL_SEED` the first of them.
 
+mod evidence;
 mod session;
 mod world;
 

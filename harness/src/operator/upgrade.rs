@@ -1,0 +1,119 @@
+//! Replaces the program of a node, and keeps the previous one on its host.
+
+use std::path::Path;
+
+use anyhow::{Context as _, bail, ensure};
+use ordeal_control::cluster::Host;
+use ordeal_control::daemon::Daemon;
+use ordeal_control::digest::sha256;
+use ordeal_control::{Call, Session};
+use ordeal_system::Deployment;
+
+use super::job::{Event, Job};
+use super::watch::Watch;
+
+/// Copies the program `$1` to `$2`. If it has the digest `$3` already, an abandoned upgrade has
+/// installed it, and the copy that this upgrade made is kept.
+const KEEP_OLD: &str = "\
+[ -f \"$2\" ] && [ \"$(sha256sum <\"$1\")\" = \"$3  -\" ] || cp -p -- \"$1\" \"$2\"";
+
+/// Moves the copy `$1` to `$2`, unless it is the same program as `$3`.
+const KEEP_PREVIOUS: &str = r#"if [ "$(sha256sum <"$1")" = "$(sha256sum <"$3")" ]; then rm -f -- "$1"
+else mkdir -p -- "${2%/*}" && mv -f -- "$1" "$2" && echo kept; fi"#;
+
+/// Installs a program at `path`. Returns the path of a copy of the old one.
+async fn install(session: &Session, program: &Path, path: &str) -> anyhow::Result<String> {
+    let old = format!("{path}.ordeal-old");
+    let content = tokio::fs::read(program).await;
+    let digest = sha256(&content.with_context(|| format!("cannot read {}", program.display()))?);
+    session
+        .run_with(Call::script(KEEP_OLD, [path, &old, &digest]))
+        .await?;
+    let upload = async { Ok(session.upload(program, path, 0o755).await?) };
+    Deployment::change_file(session, path, upload).await?;
+    Ok(old)
+}
+
+impl Job<'_> {
+    /// The path of the program that an upgrade replaces.
+    pub(super) fn uploaded_program<'d>(
+        &self,
+        host: &Host,
+        daemon: &'d Daemon,
+    ) -> anyhow::Result<&'d String> {
+        let operator = self.operator;
+        let name = &host.name;
+        // Any other path in the command belongs to a package, or is not a program at all.
+        let uploads = operator.system.uploads(operator.node(host))?;
+        let is_uploaded = |path: &&String| uploads.iter().any(|upload| upload.to == **path);
+        let parts = daemon.parts().into_iter();
+        let mut paths: Vec<&String> = parts
+            .filter_map(|(_, it)| it.argv.iter().find(is_uploaded))
+            .collect();
+        paths.dedup();
+        ensure!(
+            paths.len() <= 1,
+            "the roles of {name} run different programs; use the fault `upgrade` in a playbook instead"
+        );
+        paths.pop().with_context(|| {
+            let daemon = &daemon.name;
+            format!("{daemon} was not uploaded by ordeal; upgrade its package instead")
+        })
+    }
+
+    /// Installs a new program and restarts the node. If it does not work, restores the old one.
+    pub(super) async fn upgrade(
+        &self,
+        host: &Host,
+        daemon: &Daemon,
+        program: &Path,
+        watch: Watch,
+    ) -> anyhow::Result<()> {
+        let (session, name) = (self.operator.session(host)?, &host.name);
+        let path = self.uploaded_program(host, daemon)?;
+        let old = &install(session, program, path).await?;
+        let Err(why) = self.restart_watched(host, daemon, watch).await else {
+            self.keep_previous(session, old, path).await?;
+            self.record_lineage(name).await;
+            return Ok(());
+        };
+        let why = format!("the new program does not work on {name}: {why:#}");
+        let restored = async {
+            let script = "touch -- \"$1\" && mv -f -- \"$1\" \"$2\"";
+            let back = async { Ok(session.run_with(Call::script(script, [old, path])).await?) };
+            Deployment::change_file(session, path, back).await?;
+            self.operator.restart(host, daemon).await
+        };
+        match restored.await {
+            Ok(()) => bail!("{why}\n{name} was rolled back to the old program"),
+            Err(error) => bail!("{why}\n{name} is down, and the old program fails, too: {error:#}"),
+        }
+    }
+
+    /// Installs a program on stopped nodes. There is no rollback: the old one may be why they are down.
+    pub(super) async fn provide(&self, program: &Path, nodes: &[String]) -> anyhow::Result<()> {
+        for host in self.operator.hosts(nodes) {
+            let session = self.operator.session(host)?;
+            let daemon = self.operator.daemon(host).await?;
+            let path = self.uploaded_program(host, &daemon)?;
+            let old = install(session, program, path).await?;
+            self.keep_previous(session, &old, path).await?;
+        }
+        Ok(())
+    }
+
+    async fn keep_previous(&self, session: &Session, old: &str, path: &str) -> anyhow::Result<()> {
+        let file = path.rsplit('/').next().unwrap_or(path);
+        let previous = format!("/var/lib/ordeal/bin/{file}.previous");
+        let kept = session
+            .run_with(Call::script(KEEP_PREVIOUS, [old, &previous, path]))
+            .await?;
+        if !kept.stdout.is_empty() {
+            self.user.tell(Event::Note(&format!(
+                "{} keeps its previous program as {previous}",
+                session.name()
+            )));
+        }
+        Ok(())
+    }
+}
