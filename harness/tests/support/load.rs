@@ -144,6 +144,43 @@ impl Api {
         send_to(node, Method::POST, "/v3/kv/put", &body.to_string()).await
     }
 
+    /// Sends one write to each host, the first with the number `first`. Returns the acknowledged numbers.
+    pub(crate) fn write_to_each(self, hosts: &Hosts, count: usize, first: usize) -> Vec<u64> {
+        let writing = self.on_control_machine(hosts, async move |nodes| {
+            let writes = (first..).zip(&nodes[..count]).map(async |(number, node)| {
+                matches!(self.add(*node, number).await, Some((200, _))).then_some(number as u64)
+            });
+            futures::future::join_all(writes).await
+        });
+        writing
+            .join()
+            .expect("they are sent")
+            .into_iter()
+            .flatten()
+            .collect()
+    }
+
+    /// What one node has by itself: the hash of its state, or for etcd all of its keys.
+    pub(crate) fn replica(self, hosts: &Hosts, host: u8) -> Option<String> {
+        let reading = self.on_control_machine(hosts, async move |nodes| {
+            let node = nodes[usize::from(host - 1)];
+            let (answer, field) = if self == Self::RaftNode {
+                (
+                    send_to(node, Method::GET, "/state-hash", "").await?,
+                    "groups",
+                )
+            } else {
+                let all = r#"{"key":"AA==","range_end":"AA==","serializable":true}"#;
+                (
+                    send_to(node, Method::POST, "/v3/kv/range", all).await?,
+                    "kvs",
+                )
+            };
+            Some(answer.1.get(field)?.to_string())
+        });
+        reading.join().expect("it is read")
+    }
+
     /// The descriptions of the voters, if this node is the leader.
     async fn voters(self, node: SocketAddr) -> Option<Vec<String>> {
         let (list, leads) = if self == Self::RaftNode {

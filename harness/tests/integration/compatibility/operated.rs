@@ -2,11 +2,21 @@
 
 use serde_json::json;
 
+use super::fixtures::{LATEST, THIRD};
 use crate::support::{Lab, Run, built, repository, wait_until};
 
-/// The cluster has the port 7001 and the voters n1, n3 and n4. n2 was removed, and still has its data.
 #[test]
 fn a_cluster_without_a_record_is_operated_and_upgraded_with_nothing_lost() {
+    operate(THIRD);
+}
+
+#[test]
+fn a_cluster_with_a_record_is_operated_and_upgraded_with_nothing_lost() {
+    operate(LATEST);
+}
+
+/// The cluster has the port 7001 and the voters n1, n3 and n4. n2 was removed, and still has its data.
+fn operate(commit: &str) {
     let Some(lab) = Lab::up("operated", 5) else {
         return;
     };
@@ -14,7 +24,7 @@ fn a_cluster_without_a_record_is_operated_and_upgraded_with_nothing_lost() {
     lab.with_control(async |_, control| {
         for node in ["n1", "n2", "n3", "n4"] {
             let files = repository(&format!(
-                "harness/tests/fixtures/fa31b004/operated/{node}.tar.gz"
+                "harness/tests/fixtures/{commit}/operated/{node}.tar.gz"
             ));
             let unpack = ordeal_control::Call::new(["tar", "-C", "/", "-xzf", "-"]);
             let session = control.host(node);
@@ -38,6 +48,24 @@ fn a_cluster_without_a_record_is_operated_and_upgraded_with_nothing_lost() {
         json!([1, 3, 4])
     );
     lab.ordeal("cluster stop n3 n4").exits(1);
+    wait_until("the cluster has an identity", || {
+        lab.exec_ok(
+            "n1",
+            &[
+                "grep",
+                "lineage.: [1-9]",
+                "/var/lib/ordeal/data/identity.json",
+            ],
+        )
+    });
+    // The removed node has none, which is no split.
+    lab.ordeal("cluster start n2").exits(0);
+    assert!(
+        !lab.ordeal("cluster health")
+            .exits(0)
+            .stdout
+            .contains("system file has no")
+    );
 
     lab.ordeal("cluster upgrade")
         .arg("--binary")

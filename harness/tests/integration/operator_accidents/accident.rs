@@ -1,0 +1,128 @@
+//! The accidents. Each stays within Raft's limits if the cluster has three healthy voters.
+
+use super::oracle::{Cluster, HOSTS, KILL};
+use crate::support::load::Api;
+use crate::support::{Run, assert_contains};
+
+const EMPTY: &str = "rm -rf /var/lib/ordeal/data/* /var/lib/ordeal/etcd/*";
+/// The data folder of our node is a mount point, and stays.
+const REINSTALL: &str = "rm -rf /var/lib/ordeal /run/ordeal 2>/dev/null || :";
+/// The host that is never a member.
+const OUTSIDER: u8 = HOSTS + 1;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Accident {
+    Crash,
+    PartialPartition,
+    OneWayPartition,
+    /// Our node is then started while its port for peers is closed.
+    EmptiedDisk,
+    ReinstalledHost,
+    Clone,
+    HostOfAnotherCluster,
+    FullDisk,
+    /// An upgrade to a program that dies some seconds after each start.
+    LateCrash,
+}
+
+impl Accident {
+    pub(super) fn all_for(api: Api) -> Vec<Self> {
+        let mut all = vec![
+            Self::Crash,
+            Self::PartialPartition,
+            Self::OneWayPartition,
+            Self::EmptiedDisk,
+            Self::ReinstalledHost,
+            Self::Clone,
+            Self::HostOfAnotherCluster,
+        ];
+        // etcd reserves its log in advance, and comes from a package.
+        if api == Api::RaftNode {
+            all.extend([Self::FullDisk, Self::LateCrash]);
+        }
+        all
+    }
+
+    pub(super) fn strike(self, cluster: &mut Cluster, victim: u8, other: u8) {
+        let deafen = |node, to| {
+            cluster.sh(
+                node,
+                &format!("iptables -w -A INPUT -s 10.77.0.1{to} -j DROP"),
+            )
+        };
+        match self {
+            Self::Crash => cluster.sh(victim, KILL),
+            Self::OneWayPartition => deafen(victim, other),
+            Self::PartialPartition => {
+                deafen(victim, other);
+                deafen(other, victim);
+            }
+            Self::EmptiedDisk => {
+                let close = "iptables -w -A INPUT -p tcp --dport 7100 -j REJECT";
+                cluster.sh(victim, &format!("{KILL}; {EMPTY}; {close}"));
+                cluster.checked_command(&format!("cluster start n{victim}"));
+            }
+            Self::ReinstalledHost => cluster.sh(victim, &format!("{KILL}; {REINSTALL}")),
+            Self::Clone => {
+                let hosts = &cluster.hosts;
+                let from = hosts.path(&format!("n{victim}"), "/var/lib/ordeal");
+                let to = hosts.path(&format!("n{OUTSIDER}"), "/var/lib");
+                // Files of a running node can vanish meanwhile.
+                std::process::Command::new("cp")
+                    .arg("-a")
+                    .args([from, to])
+                    .attempt();
+                cluster.ordeal_on(&[OUTSIDER], "cluster start").exits(1);
+                cluster.lists_outsider = true;
+            }
+            Self::HostOfAnotherCluster => {
+                let deploy = format!("cluster deploy --system {}", cluster.system());
+                cluster.ordeal_on(&[OUTSIDER], &deploy).exits(0);
+                let mixed = cluster
+                    .ordeal_on(&[victim, OUTSIDER], "cluster stop")
+                    .exits(1);
+                assert_contains(&mixed.stderr, &["different clusters"]);
+                cluster.lists_outsider = true;
+            }
+            Self::FullDisk => {
+                cluster.sh(victim, "cat /dev/zero >/var/lib/ordeal/data/filler || :");
+                // Uses up the segments that the log has in reserve.
+                let url = format!("10.77.0.1{other}:7000/kv/large-[1-40]");
+                let mut curl = cluster.hosts.command("curl");
+                curl.args([
+                    "-sf",
+                    "--fail-early",
+                    "-m2",
+                    "--noproxy",
+                    "*",
+                    "-XPUT",
+                    &url,
+                    "-d",
+                ]);
+                curl.arg("x".repeat(3000)).attempt();
+            }
+            Self::LateCrash => {
+                let program = "/var/lib/ordeal/bin/ordeal-node";
+                cluster
+                    .hosts
+                    .sh_on_each(&format!("[ ! -e {program} ] || cp -n {program} /opt/"));
+                let script = "#!/bin/sh\n(sleep 3; kill -9 $$) &\nexec /opt/ordeal-node \"$@\"\n";
+                cluster.hosts.folder.write_executable("newer", script);
+                let upgrade = cluster.checked_command("cluster upgrade --binary ./newer");
+                assert_contains(&upgrade.stderr, &["was rolled back", "not upgraded"]);
+            }
+        }
+    }
+
+    /// Does what no command of Ordeal can.
+    pub(super) fn remove_cause(self, cluster: &mut Cluster) {
+        if self == Self::HostOfAnotherCluster {
+            cluster.sh(OUTSIDER, "pgrep -x -r R,S,D 'ordeal-node|etcd'");
+        }
+        if std::mem::take(&mut cluster.lists_outsider) {
+            cluster.sh(OUTSIDER, &format!("{KILL}; {REINSTALL}"));
+        }
+        let script = "iptables -w -F INPUT; rm -rf /var/lib/ordeal/data/filler /var/lib/ordeal/*.set-aside.*";
+        cluster.hosts.sh_on_each(script);
+    }
+}

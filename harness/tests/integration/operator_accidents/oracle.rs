@@ -1,0 +1,198 @@
+//! Judges the operator by what clients see. It asks the nodes directly, and uses none of the operator's code.
+
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
+
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom as _;
+
+use crate::support::load::Api;
+use crate::support::{Hosts, Output, Run, has_root, install, wait_until};
+
+/// The number of hosts that can be members.
+pub(super) const HOSTS: u8 = 4;
+pub(super) const KILL: &str = "pkill -9 -x 'ordeal-node|etcd'; while pgrep -x -r R,S,D,T 'ordeal-node|etcd'; do sleep 0.05; done";
+
+/// How the cluster came to be, before it grew from n1 to three voters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Origin {
+    Grown,
+    Restored,
+    Recovered,
+}
+
+pub(super) struct Cluster {
+    pub(super) hosts: Hosts,
+    /// True if the inventory has one more host.
+    pub(super) lists_outsider: bool,
+    api: Api,
+    sent: usize,
+    acknowledged: BTreeSet<u64>,
+}
+
+impl Cluster {
+    pub(super) fn new(api: Api, origin: Origin) -> Option<Self> {
+        has_root().then(|| install("curl", "curl"))?;
+        if api == Api::Etcd {
+            install("etcd-server", "etcd");
+        }
+        let mut cluster = Self {
+            hosts: Hosts::up_with(HOSTS + 1, &[])?,
+            lists_outsider: false,
+            api,
+            sent: 0,
+            acknowledged: BTreeSet::new(),
+        };
+        let mut deploy = format!("cluster deploy n1 --system {}", cluster.system());
+        if api == Api::RaftNode {
+            for host in 1..=HOSTS {
+                cluster.sh(
+                    host,
+                    "mount --mkdir -t tmpfs -o size=8m,mode=755 none /var/lib/ordeal/data",
+                );
+            }
+            deploy += r#" --set flags=["--segment-bytes=16384"]"#;
+        }
+        cluster.ordeal(&deploy).exits(0);
+        cluster.assert_takes_writes();
+        let grow = "members set n1 n2 n3";
+        let commands: &[&str] = match origin {
+            Origin::Grown => &[],
+            Origin::Restored => &[
+                "cluster backup b.tgz --node n1",
+                "cluster stop --force",
+                "cluster restore b.tgz --force",
+                grow,
+            ],
+            Origin::Recovered => &[
+                "cluster kill n2 n3 --force",
+                "cluster recover n1 --force",
+                grow,
+            ],
+        };
+        for command in [grow].iter().chain(commands) {
+            cluster.ordeal(command).exits(0);
+        }
+        cluster.follow_advice();
+        Some(cluster)
+    }
+
+    pub(super) fn system(&self) -> &'static str {
+        if self.api == Api::Etcd {
+            "etcd"
+        } else {
+            "raft-node"
+        }
+    }
+
+    pub(super) fn sh(&self, host: u8, script: &str) {
+        self.hosts.sh(&format!("n{host}"), script).exits(0);
+    }
+
+    pub(super) fn voters(&self) -> Vec<u8> {
+        let mut voters = Vec::new();
+        wait_until("a member leads", || {
+            voters = Vec::from_iter(self.api.leader_and_voters(&self.hosts).1);
+            !voters.contains(&(HOSTS + 1))
+        });
+        voters
+    }
+
+    pub(super) fn ordeal(&self, line: &str) -> Output {
+        if self.lists_outsider {
+            let line = format!("{line} --cluster n{}", self.voters()[0]);
+            return self.ordeal_on(&Vec::from_iter(1..=HOSTS + 1), &line);
+        }
+        self.ordeal_on(&Vec::from_iter(1..=HOSTS), line)
+    }
+
+    pub(super) fn ordeal_on(&self, listed: &[u8], line: &str) -> Output {
+        let key = self.hosts.folder.join("key");
+        let mut inventory = format!("user: root\nidentity: {}\nhosts:\n", key.display());
+        for host in listed {
+            writeln!(inventory, "  - {{name: n{host}, address: 10.77.0.1{host}}}").unwrap();
+        }
+        self.hosts.folder.write("listed.yaml", inventory);
+        let mut command = self.hosts.ordeal(&format!("{line} --on listed.yaml"));
+        let output = command.input("listed\n").attempt();
+        println!(
+            "$ ordeal {line}\n{}[exit code {:?}]",
+            output.text(),
+            output.code
+        );
+        output
+    }
+
+    /// Writes through every host, so that a second cluster would acknowledge a key that the first one lacks.
+    fn write(&mut self) -> bool {
+        let numbers = self.api.write_to_each(&self.hosts, HOSTS.into(), self.sent);
+        self.sent += usize::from(HOSTS);
+        self.acknowledged.extend(&numbers);
+        !numbers.is_empty()
+    }
+
+    #[track_caller]
+    pub(super) fn assert_takes_writes(&mut self) {
+        wait_until("the cluster takes writes", || self.write());
+    }
+
+    /// A cluster that took writes must still do so after a command without `--force`.
+    pub(super) fn checked_command(&mut self, line: &str) -> Output {
+        let took_writes = (0..20).any(|attempt| {
+            std::thread::sleep(std::time::Duration::from_millis(20 * attempt));
+            self.write()
+        });
+        let output = self.ordeal(line);
+        assert!(matches!(output.code, Some(0..=3)));
+        if took_writes {
+            self.assert_takes_writes();
+        }
+        output
+    }
+
+    /// If `health` says that the cluster survives a failure, kills a voter.
+    pub(super) fn test_tolerance(&mut self, random: &mut StdRng) {
+        if self
+            .ordeal("cluster health")
+            .stdout
+            .contains("survives 1 failure")
+        {
+            let victim = *self.voters().choose(random).expect("a voter");
+            println!("n{victim} is killed");
+            self.sh(victim, KILL);
+            self.assert_takes_writes();
+        }
+    }
+
+    /// Runs the commands that `health` names until it is content. Then no acknowledged key may be missing.
+    pub(super) fn follow_advice(&mut self) {
+        wait_until("the advice has led to a healthy cluster", || {
+            let health = self.ordeal("cluster health");
+            let mut lines = health.stdout.lines().map(|line| {
+                let commands = line.split('`').filter_map(|it| it.strip_prefix("ordeal "));
+                commands
+                    .filter(|it| !it.contains("logs") && !it.contains("status"))
+                    .collect::<Vec<_>>()
+            });
+            for command in lines
+                .find(|commands| !commands.is_empty())
+                .unwrap_or_default()
+            {
+                assert!(!command.contains("--force"), "a majority has its data");
+                self.ordeal(command);
+            }
+            health.code == Some(0)
+        });
+        self.assert_takes_writes();
+        let lost = &self.acknowledged - &self.api.contents(&self.hosts);
+        assert!(lost.is_empty(), "acknowledged keys are lost: {lost:?}");
+        let voters = self.voters();
+        wait_until("the replicas agree", || {
+            let replicas: BTreeSet<_> = voters
+                .iter()
+                .map(|it| self.api.replica(&self.hosts, *it))
+                .collect();
+            replicas.len() == 1 && !replicas.contains(&None)
+        });
+    }
+}
