@@ -73,7 +73,7 @@ fn the_advice_on_an_ambiguous_field_leads_to_a_verdict() {
         ("--field time=NAME", "time", "time_ms", "<invalid>"),
         ("--field time=NAME", "ignore", "time_ms", "<valid>"),
         ("--field status=NAME", "status", "ok", "<invalid>"),
-        ("err_code", "error", "err_code", "<valid>"),
+        ("err_code", "ignore", "err_code", "<valid>"),
     ] {
         let (text, _) = samples()
             .into_iter()
