@@ -55,7 +55,7 @@ pub use model::options::{Options, Uncertainty};
 pub use objects::{Effect, Observed, Specification};
 pub use report::{Anomaly, Figures, KeyReport, NotUnderstood, Report, Verdict};
 
-use history::History;
+use history::{History, Mapping, ReadError, ReadOptions};
 
 /// Checks a history against the model in the options. A history that is malformed or exceeds the
 /// budget is not an error: its verdict is unknown, with a reason. So is the verdict if the check panics.
@@ -89,10 +89,35 @@ pub fn check(history: &History, options: &Options) -> Report {
             }
         }
     });
-    match level {
+    let mut report = match level {
         Some(level) => level.judge(report),
         None => report,
-    }
+    };
+    pipeline::questions::mention(history, options, &mut report);
+    pipeline::sources::add(history, &mut report);
+    report
+}
+
+/// Drafts a mapping file in YAML for a history, even for one that cannot be read yet. The draft has what `mapping`
+/// says and what was recognised, and `OPEN` for each open question. The files are those of [`Mapping::read_files`].
+///
+/// # Errors
+/// If a file has no records with named fields, or exceeds a limit of the options.
+///
+/// # Examples
+/// ```
+/// let csv = "op,value,start,end,error\nread,,10,20,gone\n";
+/// let files = [("ops.csv".to_owned(), csv.into())];
+/// let draft = ordeal_checker::draft_mapping(&files, &Default::default(), Default::default())?;
+/// assert!(draft.contains("gone: OPEN"));
+/// # Ok::<(), ordeal_checker::history::ReadError>(())
+/// ```
+pub fn draft_mapping(
+    files: &[(String, Vec<u8>)],
+    mapping: &Mapping,
+    options: ReadOptions,
+) -> Result<String, ReadError> {
+    mapping.draft(files, options, &pipeline::spelling::is_operation)
 }
 
 /// Checks that a history is linearizable with respect to a specification of your own. The model,
@@ -102,8 +127,10 @@ pub fn check(history: &History, options: &Options) -> Report {
 /// See [`Specification`].
 pub fn check_with<M: Specification>(model: &M, history: &History, options: &Options) -> Report {
     timed(history, options, || {
-        let report = linearizability::check_objects(model, history, options);
-        report.unwrap_or_else(|reason| Report::unknown(options.model.name, reason))
+        pipeline::questions::check(history, options, &|history, _| {
+            let report = linearizability::check_objects(model, history, options);
+            report.unwrap_or_else(|reason| Report::unknown(options.model.name, reason))
+        })
     })
 }
 

@@ -49,6 +49,10 @@ fn check_table(name: &str, case: for<'a> fn(&[&'a str]) -> (&'a str, &'a str)) {
 fn cases_from_bug_reports() {
     check_table("cases/cases.tsv", |row| (row[1], row[2]));
     check_table("own-recordings/cases.tsv", |row| (row[1], row[2]));
+    check_table("guesses/cases.tsv", |row| match row[1] {
+        "-" => ("--model automatic", row[2]),
+        arguments => (arguments, row[2]),
+    });
 }
 
 #[test]

@@ -15,7 +15,7 @@ use super::error::Unexpected;
 use super::op::{Process, Type};
 use super::order;
 
-const BILLION: i128 = 1_000_000_000;
+pub(super) const BILLION: i128 = 1_000_000_000;
 const DAY_NS: i128 = 86_400 * BILLION;
 
 /// The names of a clock's field, without a unit. The first has priority.
@@ -101,7 +101,7 @@ pub(crate) fn unit_of_dates(first: i128, last: i128) -> Option<i128> {
 
 /// A time as it was recorded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Stamp {
+pub(super) enum Stamp {
     /// Billionths of a unit that the value does not state.
     Number(i128),
     Nanoseconds(i128),
@@ -110,7 +110,7 @@ enum Stamp {
 }
 
 impl Stamp {
-    fn of(value: &Value) -> Option<Stamp> {
+    pub(super) fn of(value: &Value) -> Option<Stamp> {
         match value {
             Value::Number(number) => {
                 let whole = number.as_i128().map(|it| it * BILLION);
@@ -216,6 +216,15 @@ fn first_of_day(stamps: impl Iterator<Item = Stamp>) -> Result<Option<i128>, ()>
     gap.map(|it| Some(it[1])).ok_or(())
 }
 
+/// The unit in which the times of a file were taken.
+#[derive(Clone, Copy)]
+pub(super) struct Scale {
+    /// In nanoseconds.
+    pub(super) unit: i128,
+    /// True if the file states it, or the times are dates.
+    pub(super) is_known: bool,
+}
+
 /// Sets the times of a history, part by part.
 #[derive(Default)]
 pub(super) struct Clock {
@@ -225,6 +234,8 @@ pub(super) struct Clock {
     unit: Option<i128>,
     /// In a mapped file: the rows whose times are not natural numbers.
     stamps: Vec<(usize, Stamp)>,
+    /// In a mapped file: the unit that the mapping or the names of the fields state.
+    stated: Option<i128>,
 }
 
 impl Clock {
@@ -250,30 +261,34 @@ impl Clock {
             .extend(stamps.map(|(row, it)| (first_row + row, it)));
     }
 
-    /// Converts the times of a history whose every op has one, from these fields.
+    /// Converts the times of a history whose every op has one, from these fields with their units.
     pub(super) fn apply_stamps(
         &mut self,
         history: &mut History,
-        fields: &[&str],
-    ) -> Result<(), Unexpected> {
-        let (field, times) = (fields[0], history.time_column());
-        let stated = unit_of_name(field);
+        fields: &[(&str, Option<i128>)],
+    ) -> Result<Scale, Unexpected> {
+        let (field, stated) = fields[0];
+        let times = history.time_column();
+        self.stated = stated;
         let wrong = |expected: &str| {
-            Unexpected::new(expected, format!("others in {}", fields.join(" and ")))
+            let names: Vec<&str> = fields.iter().map(|it| it.0).collect();
+            Unexpected::new(expected, format!("others in {}", names.join(" and ")))
         };
-        if fields.iter().any(|it| unit_of_name(it) != stated) {
+        if fields.iter().any(|it| it.1 != stated) {
             return Err(wrong("times in one unit"));
         }
         let (first, last) = times.iter().fold((u64::MAX, 0), |(first, last), &it| {
             (it.min(first), it.max(last))
         });
-        let unit = stated
-            .or(unit_of_dates(first.into(), last.into()))
-            .unwrap_or(1) as u64;
+        let known = stated.or(unit_of_dates(first.into(), last.into()));
+        let unit = known.unwrap_or(1) as u64;
         if self.stamps.is_empty() && (last - first).checked_mul(unit).is_some() {
-            history.take_times_from(field, times.iter().map(|it| (it - first) * unit).collect());
+            history.rescale_times(first, unit);
             history.timing.unit = stated.map_or(TimeUnit::Guessed, |_| TimeUnit::Stated);
-            return Ok(());
+            return Ok(Scale {
+                unit: unit.into(),
+                is_known: known.is_some(),
+            });
         }
         let mut stamps: Vec<_> = times
             .iter()
@@ -285,7 +300,6 @@ impl Clock {
         let expected =
             "times in one notation that span at most 500 years, or a few hours without a date";
         self.convert(history, field, &stamps, true)
-            .then_some(())
             .ok_or_else(|| wrong(expected))
     }
 
@@ -319,7 +333,11 @@ impl Clock {
             let is_stopped = is_whole && !column.varies() && order::may_be_grouped(history);
             if of_field(&field).is_some() && column.is_complete() && !is_stopped {
                 let is_plain = field == "time" && column.stamps == plain && self.unit.is_none();
-                if is_plain || self.convert(history, &field, &column.stamps, is_whole) {
+                if is_plain
+                    || self
+                        .convert(history, &field, &column.stamps, is_whole)
+                        .is_some()
+                {
                     return;
                 }
             }
@@ -338,19 +356,19 @@ impl Clock {
         }
     }
 
-    /// Replaces the times by those of a field. False if they are too far apart.
+    /// Replaces the times by those of a field. None if they are too far apart.
     fn convert(
         &mut self,
         history: &mut History,
         field: &str,
         stamps: &[Option<Stamp>],
         is_whole: bool,
-    ) -> bool {
+    ) -> Option<Scale> {
         let known = || stamps.iter().flatten().copied();
-        let mut stated = of_field(field).map_or(unit_of_name(field), |(_, unit)| unit);
-        let Ok(first_of_day) = first_of_day(known()) else {
-            return false;
-        };
+        let named = of_field(field).map_or(unit_of_name(field), |(_, unit)| unit);
+        let mut stated = self.stated.or(named);
+        let mut evident = None;
+        let first_of_day = first_of_day(known()).ok()?;
         let unit = match (known().min(), known().max()) {
             (Some(Stamp::Number(first)), Some(Stamp::Number(last))) => {
                 let has_fraction = |it| matches!(it, Stamp::Number(it) if it % BILLION != 0);
@@ -359,12 +377,12 @@ impl Clock {
                 } else {
                     1
                 };
-                let evident = unit_of_dates(first / BILLION, last / BILLION);
+                evident = unit_of_dates(first / BILLION, last / BILLION);
                 stated.or(self.unit).or(evident).unwrap_or(usual)
             }
             (Some(Stamp::Nanoseconds(_)), Some(Stamp::Nanoseconds(_)))
             | (Some(Stamp::OfDay(_)), _) => *stated.insert(1),
-            _ => return false,
+            _ => return None,
         };
         let nanoseconds = |stamp| match stamp {
             Stamp::Number(billionths) => billionths.saturating_mul(unit) / BILLION,
@@ -381,16 +399,17 @@ impl Clock {
             last = stamp.map_or(Some(last), |it| (nanoseconds(it) - origin).try_into().ok())?;
             Some(last)
         });
-        let Some(times) = times.collect::<Option<Vec<u64>>>() else {
-            return false;
-        };
+        let times = times.collect::<Option<Vec<u64>>>()?;
         history.take_times_from(field, times);
         history.timing.unit = stated.map_or(TimeUnit::Guessed, |_| TimeUnit::Stated);
         if self.unit.replace(unit).is_none() && stated.is_none() {
             let name = UNITS.iter().find(|it| it.0 == unit).map_or("", |it| it.1);
             history.note(format!("the field {field:?} was taken as a time in {name}"));
         }
-        true
+        Some(Scale {
+            unit,
+            is_known: stated.or(evident).is_some(),
+        })
     }
 }
 

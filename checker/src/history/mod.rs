@@ -16,6 +16,7 @@ pub(crate) mod mapping;
 mod op;
 pub(crate) mod operation;
 pub(crate) mod order;
+pub(crate) mod question;
 pub(crate) mod steps;
 mod values;
 

@@ -189,6 +189,14 @@ impl Values {
         (!small).then(|| self.stored(id.0))
     }
 
+    /// True for null, false, 0 and the empty string.
+    pub(crate) fn is_zero(&self, id: ValueId) -> bool {
+        match id.small_integer() {
+            Some(integer) => integer == 0,
+            None => matches!(self.stored(id.0), b"null" | b"false" | b"\"\""),
+        }
+    }
+
     /// The value of an id.
     pub fn value(&self, id: ValueId) -> Value {
         match id.small_integer() {

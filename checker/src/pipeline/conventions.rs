@@ -3,11 +3,15 @@
 //! - Transactions are recognised by their value, whatever the name of their function.
 //! - A key or an argument that is only known at the end is null in the invocation.
 //! - A null completion confirms a transaction that only writes.
+//! - A counter without a value is 0.
 
 use std::borrow::Cow;
 
+use hashbrown::HashSet;
+use serde_json::Value;
+
 use crate::history::steps::is_transaction;
-use crate::history::{Call, Extent, History, Outcome, Process, Row, Type};
+use crate::history::{Call, Extent, History, Outcome, Process, Row, Type, ValueId};
 use crate::model::operation::is_read;
 use crate::model::{Model, Operation, confirmation};
 use crate::parallel;
@@ -27,6 +31,7 @@ pub(super) fn apply<'a>(model: &Model, history: &'a History) -> (Cow<'a, History
     super::booleans::spell_out(model, &mut history);
     super::booleans::fail_refused(model, &mut history);
     let operations = model.operations_of(&history);
+    fill_in_counters(model, &mut history, &operations);
     if !has_blanks(&history, &operations) {
         return (history, None);
     }
@@ -55,6 +60,47 @@ pub(super) fn apply<'a>(model: &Model, history: &'a History) -> (Cow<'a, History
         }
     }
     (history, unknown_argument.filter(|_| has_late_arguments))
+}
+
+pub(super) fn reads_a_counter(model: &Model, operation: &Operation) -> bool {
+    operation.names[0] == "read"
+        && model.operation("add-and-get").is_some()
+        && !operation.answer.accepts(&Value::Null)
+}
+
+/// Jepsen's null may also be an answer that was not recorded, so it is only 0 until an addition has succeeded.
+fn fill_in_counters(model: &Model, history: &mut Cow<History>, operations: &[Option<&Operation>]) {
+    let is_read: Vec<bool> = operations
+        .iter()
+        .map(|it| it.is_some_and(|it| reads_a_counter(model, it)))
+        .collect();
+    let is_empty = |(tag, value): (&u16, &ValueId)| {
+        (tag & 3 == Type::Ok as u16) & value.is_null() && is_read[usize::from(tag >> 2)]
+    };
+    let mut ops = history.tag_column().iter().zip(history.value_column());
+    let Some(last) = is_read
+        .contains(&true)
+        .then(|| ops.rposition(is_empty))
+        .flatten()
+    else {
+        return;
+    };
+    let history = history.to_mut();
+    let zero = history.values_mut().integer(0);
+    let mut changed = HashSet::new();
+    for row in 0..=last {
+        let op = history.row(row);
+        if op.type_ != Type::Ok {
+            continue;
+        }
+        if !is_read[history.function_of(row)] {
+            changed.insert(op.key);
+        } else if op.value.is_null()
+            && (history.origin().is_free_form || !changed.contains(&op.key))
+        {
+            history.set_value(row, zero);
+        }
+    }
 }
 
 /// The numbers of functions that the model does not know and whose arguments are all transactions.

@@ -3,6 +3,7 @@
 
 use std::time::Instant;
 
+use super::{questions, value_field};
 use crate::history::{Doubt, History, Process, Type, ValueId, order};
 use crate::model::custom::Call;
 use crate::model::link::Custom;
@@ -18,9 +19,24 @@ pub(super) fn check(
     check: fn(&History, &Options) -> Report,
 ) -> Report {
     let started = Instant::now();
-    let plain = |it: &History| check(it, &options.remaining_since(started));
-    let with_ties = |it: &History| check_ties(it, options, &plain);
-    let report = check_failures(history, options, &|it| check_order(it, &with_ties));
+    let check = |history: &History, explain: bool| {
+        let plain = |history: &History| {
+            let mut options = options.remaining_since(started);
+            options.explain &= explain;
+            options.certify &= explain;
+            check(history, &options)
+        };
+        check_order(history, &|it| check_ties(it, options, &plain))
+    };
+    let report = questions::check(history, options, &check);
+    if let Some(reason) =
+        value_field::doubt(history, &options.model, &report, &|it| check(it, false))
+    {
+        return withdrawn(report, &reason);
+    }
+    if history.has_doubt(Doubt::Clocks) && report.verdict == Verdict::Valid && uses_order(options) {
+        return withdrawn(report, &two_clocks(history));
+    }
     if !history.has_doubt(Doubt::Clients) || !depends_on_clients(history, options, report.verdict) {
         return report;
     }
@@ -60,10 +76,8 @@ fn check_order(history: &History, check: Check) -> Report {
 
 fn check_ties(history: &History, options: &Options, check: Check) -> Report {
     let report = check(history);
-    let level = options.transactions.level;
-    let uses_order = options.model.needs_real_time
-        && (!options.model.has_levels() || level != level.without_real_time());
-    if !history.has_doubt(Doubt::Ties) || report.verdict != Verdict::Invalid || !uses_order {
+    if !history.has_doubt(Doubt::Ties) || report.verdict != Verdict::Invalid || !uses_order(options)
+    {
         return report;
     }
     let owned = (options.model == lock::MODEL).then(|| with_owners(history));
@@ -112,38 +126,30 @@ fn with_owners(history: &History) -> History {
     owned
 }
 
-/// The history has these operations with an unknown outcome, which allows the most. The other reading allows
-/// the least: a read found nothing, a condition did not hold, and anything else failed.
-fn check_failures(history: &History, options: &Options, check: Check) -> Report {
-    let report = check(history);
-    if !history.has_doubt(Doubt::Failures) || report.verdict != Verdict::Valid {
-        return report;
-    }
-    let (mut strict, no) = (history.clone(), history.values().find(&false.into()));
-    for (row, op) in history
-        .rows()
-        .enumerate()
-        .filter(|(_, op)| op.type_ == Type::Info && Some(op.value) == no)
-    {
-        match options.model.operation(op.f) {
-            Some(it) if !it.may_write() && it.argument.is_ignored() => {
-                strict.set_type(row, Type::Ok);
-                strict.set_value(row, ValueId::NULL);
-            }
-            Some(it) if it.refusal.is_none() && it.answer.is_ignored() => {
-                strict.set_type(row, Type::Fail);
-            }
-            _ => strict.set_type(row, Type::Ok),
-        }
-    }
-    if check(&strict).verdict == Verdict::Valid {
-        return report;
-    }
-    withdrawn(
-        report,
-        "the verdict depends on what a field such as \"ok\" means if it is false: use --field \
-                       status=NAME if the operation had no effect, or --field applied=NAME if false is its \
-                       answer; record an error for a timeout",
+fn uses_order(options: &Options) -> bool {
+    let level = options.transactions.level;
+    options.model.needs_real_time
+        && (!options.model.has_levels() || level != level.without_real_time())
+}
+
+fn two_clocks(history: &History) -> String {
+    let field = |role| {
+        history
+            .origin()
+            .fields
+            .iter()
+            .find(|it| it.1 == Some(role))
+            .map(|it| it.0.as_str())
+    };
+    let [start, end] =
+        ["start", "end"].map(|role| field(role).or(field("duration")).unwrap_or(role));
+    let pipelines = field("process").map(|it| {
+        format!(", or use --field ignore={it} if a client has several operations at a time")
+    });
+    format!(
+        "operations end after the next ones have begun, which may hide a violation: the fields {start:?} and \
+         {end:?} seem to be from different clocks; record both with one clock and in one unit{}",
+        pipelines.unwrap_or_default()
     )
 }
 

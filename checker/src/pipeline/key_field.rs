@@ -1,37 +1,273 @@
-//! Recordings that name their objects in a field that is not known, such as `"register"`.
+//! Recordings that name their objects, wholly or in part, in a field that is not known, such as `"bucket"`.
+//!
+//! Mixing different objects can cause a violation, and can hide one. A field that removes a violation as a part of
+//! the key is always suspect. Nearly any field makes a valid history invalid, so that only counts if its name or its
+//! values suggest a key.
 
-use crate::history::History;
+use hashbrown::{HashMap, HashSet};
+use serde_json::Value;
+
 use crate::history::clock::has_word;
+use crate::history::mapping::{Kind, is_explained, written_value};
+use crate::history::question::{ADVICE, quoted};
+use crate::history::{History, Process, Type, ValueId, name};
 use crate::model::options::Options;
 use crate::report::{Report, Verdict};
 
-/// Nearly any field makes a valid history invalid as its key, so only those with such a word are tried.
 const USUAL_WORDS: &str = "key account register reg object obj resource variable var item row doc document entity \
     path file lock mutex queue topic stream slot cell counter bucket table partition shard";
 
-/// Checks a history without keys again, with the values of each unknown field as keys. Mixing different
-/// objects can cause a violation, and can hide one.
-pub(super) fn check_again(history: &History, options: &Options, report: Report) -> Report {
-    let has_keys = || history.key_column().iter().any(|key| !key.is_null());
-    let (opposite, is_suspect): (_, fn(&str) -> bool) = match report.verdict {
-        Verdict::Invalid => (Verdict::Valid, |_| true),
-        Verdict::Valid => (Verdict::Invalid, |name| has_word(name, USUAL_WORDS)),
-        Verdict::Unknown => return report,
-    };
-    if !options.by_key || !history.ignored_fields().any(is_suspect) || has_keys() {
+/// So many operations show how a field is used.
+const ENOUGH: usize = 8;
+
+/// Checks a history again with unknown fields as parts of its keys.
+pub(super) fn check_again(history: &History, options: &Options, mut report: Report) -> Report {
+    let is_free_form = history.origin().is_free_form;
+    let is_of_registers = matches!(options.model.name, "register" | "kv");
+    let uses_keys = options.by_key || (is_free_form && is_of_registers && options.model.spans_keys);
+    if report.verdict == Verdict::Unknown || !uses_keys || history.ignored_fields().next().is_none()
+    {
         return report;
     }
-    let is_opposite = |history: &History| {
-        let report = (options.model.check)(history, options);
-        report.is_ok_and(|it| it.verdict == opposite && it.figures.keys > 1)
+    let has_keys = history.key_column().iter().any(|key| !key.is_null());
+    if has_keys && !is_free_form {
+        return report;
+    }
+    let is_invalid = report.verdict == Verdict::Invalid;
+    let reads_values =
+        is_of_registers && !history.functions().iter().any(|f| f.ends_with("append"));
+    let is_suspect = |field: &&str| {
+        let is_named = has_word(field, USUAL_WORDS);
+        if !is_free_form {
+            return is_invalid || is_named;
+        }
+        let is_id = !has_keys && field.eq_ignore_ascii_case("id");
+        if is_explained(field) || !(is_invalid || is_named || is_id || reads_values) {
+            return false;
+        }
+        let column = history.ignored_column(field);
+        if !splits_a_key(history, &column) {
+            return false;
+        }
+        let has_usual_name = || match (is_named, has_keys) {
+            (true, false) => true,
+            _ => (is_named || is_id) && !is_counter(history, &column) && repeats(history, &column),
+        };
+        if !is_invalid && has_usual_name() {
+            return true;
+        }
+        let fits = || {
+            let agreement = Agreement::of(history, &column, &options.initial);
+            if is_invalid {
+                agreement.allows_key(has_keys)
+            } else {
+                agreement.suggests_key(has_keys)
+            }
+        };
+        let is_possible = if reads_values { fits() } else { is_invalid };
+        is_possible && (is_named || repeats(history, &column))
     };
-    let mut fields = history.keyed_by_ignored_fields();
-    match fields.find(|(name, keyed)| is_suspect(name) && is_opposite(keyed)) {
-        None => report,
-        Some((field, _)) => report.without_verdict(format!(
-            "the field {field:?} is unknown, and the history is {} if it is the key: use --field \
-             key={field}, or --field ignore={field}",
-            opposite.name()
-        )),
+    let suspects: Vec<&str> = history.ignored_fields().filter(is_suspect).collect();
+    let options = Options {
+        explain: false,
+        certify: false,
+        ..options.clone()
+    };
+    let together = (is_free_form && is_invalid && suspects.len() > 1).then_some(&suspects[..]);
+    for fields in suspects.chunks(1).chain(together) {
+        let other = (options.model.check)(&keyed(history, fields), &options).map(|it| it.verdict);
+        let verdict = match other {
+            Ok(Verdict::Unknown) | Err(_) if is_free_form => "undecided",
+            Ok(verdict) if ![Verdict::Unknown, report.verdict].contains(&verdict) => verdict.name(),
+            _ => continue,
+        };
+        return report.without_verdict(reason(history, fields, verdict));
+    }
+    if let Some(field) = suspects.first().filter(|_| is_free_form && is_invalid) {
+        report.notes.push(format!(
+            "the history is also invalid if the field {field:?} is a part of the key, but this \
+             proof assumes that it is not"
+        ));
+    }
+    report
+}
+
+fn reason(history: &History, fields: &[&str], verdict: &str) -> String {
+    let field = fields[0];
+    let known = history
+        .origin()
+        .fields
+        .iter()
+        .filter(|it| it.1 == Some("key"));
+    let parts: Vec<&str> = fields
+        .iter()
+        .copied()
+        .chain(known.map(|it| it.0.as_str()))
+        .collect();
+    let example = history
+        .ignored_column(field)
+        .into_iter()
+        .find(|it| !it.is_null());
+    format!(
+        "the field {field:?} is unknown, and the history is {verdict} if its values, such as {}, are {}: use --field \
+         key={}, or --field ignore={field}, or {ADVICE}",
+        quoted(&name(history.values().value(example.unwrap_or_default()))),
+        if parts.len() > 1 {
+            "a part of the key"
+        } else {
+            "the key"
+        },
+        parts.join(",key="),
+    )
+}
+
+/// The history with these fields added to its keys.
+fn keyed(history: &History, fields: &[&str]) -> History {
+    let mut keyed = history.clone();
+    let calls = history.calls().unwrap_or_default();
+    for field in fields {
+        let column = history.ignored_column(field);
+        let mut keys = HashMap::new();
+        for call in calls.iter() {
+            let rows = [
+                call.invoke as usize,
+                call.completion().unwrap_or(call.invoke as usize),
+            ];
+            let part = Some(column[rows[0]]).filter(|it| !it.is_null());
+            let key = keyed.key_column()[rows[0]];
+            let key = *keys.entry((key, part)).or_insert_with(|| match part {
+                Some(part) if key.is_null() => part,
+                Some(part) => {
+                    let pair = [key, part].map(|it| keyed.values().value(it));
+                    keyed.values_mut().intern(&pair.into_iter().collect())
+                }
+                None => key,
+            });
+            for row in rows {
+                keyed.set_key(row, key);
+            }
+        }
+    }
+    keyed
+}
+
+fn invocations(history: &History) -> impl Iterator<Item = usize> {
+    let rows = history.rows().enumerate();
+    rows.filter(|(_, op)| op.type_ == Type::Invoke && op.process != Process::Nemesis)
+        .map(|it| it.0)
+}
+
+/// True if two operations on one key differ in a field.
+fn splits_a_key(history: &History, column: &[ValueId]) -> bool {
+    let mut by_key = HashMap::new();
+    column.iter().any(|it| *it != column[0])
+        && invocations(history).any(|row| {
+            *by_key
+                .entry(history.key_column()[row])
+                .or_insert(column[row])
+                != column[row]
+        })
+}
+
+/// False for the IDs of operations.
+fn repeats(history: &History, column: &[ValueId]) -> bool {
+    let mut seen = HashSet::new();
+    invocations(history).any(|row| !column[row].is_null() && !seen.insert(column[row]))
+}
+
+/// True if the numbers in a field grow within each client, as when it counts its requests.
+fn is_counter(history: &History, column: &[ValueId]) -> bool {
+    let mut last = HashMap::new();
+    invocations(history).all(|row| {
+        let number = column[row].small_integer();
+        last.insert(history.process_column()[row], number).flatten() < number
+    })
+}
+
+/// Compares a field of each read with that of the write whose value it returned.
+#[derive(Default)]
+struct Agreement {
+    same: usize,
+    different: usize,
+    /// The values of the field in the reads that agree.
+    parts: HashSet<ValueId>,
+    /// True if a read differs although nothing was written with its value of the field, as for a new term or phase.
+    has_stray_read: bool,
+    /// True if some client has several values in the field.
+    varies_in_a_client: bool,
+    /// The number of writes, by their value of the field.
+    writes: HashMap<ValueId, usize>,
+    /// The keys and the values of the field that were written.
+    objects: HashSet<(ValueId, ValueId)>,
+}
+
+impl Agreement {
+    fn of(history: &History, column: &[ValueId], initial: &Value) -> Self {
+        let kinds: Vec<Kind> = history.functions().iter().map(|f| Kind::of(f)).collect();
+        let by_key = initial.as_object().into_iter().flat_map(|it| it.values());
+        let initial: HashSet<ValueId> = by_key
+            .chain([initial])
+            .filter_map(|it| history.values().find(it))
+            .collect();
+        let mut agreement = Agreement::default();
+        let mut current = HashMap::new();
+        let mut written = HashSet::new();
+        for (row, op) in history.rows().enumerate() {
+            let kind = kinds[history.function_of(row)];
+            if op.type_ == Type::Invoke {
+                let part = column[row];
+                agreement.varies_in_a_client |= current
+                    .insert(op.process, part)
+                    .is_some_and(|it| it != part);
+                if kind != Kind::Read {
+                    let value = written_value(history, kind, op.value);
+                    written.extend([(op.key, value, None), (op.key, value, Some(part))]);
+                    agreement.objects.insert((op.key, part));
+                    *agreement.writes.entry(part).or_default() += 1;
+                }
+            } else if op.type_ == Type::Ok
+                && kind == Kind::Read
+                && !history.values().is_zero(op.value)
+                && !initial.contains(&op.value)
+            {
+                let part = current.get(&op.process).copied().unwrap_or_default();
+                if written.contains(&(op.key, op.value, Some(part))) {
+                    agreement.same += 1;
+                    agreement.parts.insert(part);
+                } else if written.contains(&(op.key, op.value, None)) {
+                    agreement.different += 1;
+                    agreement.has_stray_read |= !agreement.objects.contains(&(op.key, part));
+                }
+                if agreement.has_stray_read || agreement.different >= ENOUGH {
+                    break;
+                }
+            }
+        }
+        agreement
+    }
+
+    /// False if the history is certainly invalid with the field in its keys, or if the field is a version: it is
+    /// new in each write of a key.
+    fn allows_key(&self, has_keys: bool) -> bool {
+        let writes: usize = self.writes.values().sum();
+        let is_version = has_keys && self.writes.len() >= ENOUGH && self.objects.len() == writes;
+        self.different == 0 && !is_version
+    }
+
+    /// True if the field behaves like a key, except in a few reads.
+    fn suggests_key(&self, has_keys: bool) -> bool {
+        let writes: usize = self.writes.values().sum();
+        // A field that hardly varies agrees by chance.
+        let is_spread = self
+            .writes
+            .iter()
+            .all(|(part, count)| !part.is_null() && 3 * count <= 2 * writes);
+        let is_rare =
+            self.different == 1 || (self.different > 1 && self.same >= ENOUGH * self.different);
+        is_rare
+            && is_spread
+            && self.varies_in_a_client
+            && !self.has_stray_read
+            && self.parts.len() > usize::from(has_keys)
     }
 }

@@ -136,7 +136,9 @@ fn type_mismatch(model: &Model, history: &History, initial: &Value) -> Option<St
                 .filter(|it| !it.ends_with('?') && !NODE_FIELDS.contains(it));
             op.type_ == Type::Ok && fields.any(|it| history.has_ignored_field(it, row as u32))
         };
-        let is_suspicious = !written.is_empty() && client_rows(history).any(may_answer_elsewhere);
+        let is_suspicious = !written.is_empty()
+            && !history.origin().is_free_form
+            && client_rows(history).any(may_answer_elsewhere);
         return is_suspicious.then(|| format!("no operation has read a value{ignored}"));
     };
     Some(format!(

@@ -10,10 +10,12 @@
 //! 5. [`initial`] suggests an initial value that would explain a violation.
 //! 6. An [`excerpt`] is checked again for the anomalies that it can prove.
 //! 7. [`blame`] names the [`culprit`] of a violation.
-//! 8. [`doubts`] repeats all this for each other way in which the file can be read.
+//! 8. [`doubts`] repeats all this for each other way in which the file can be read, and for the answers
+//!    to its open [`questions`]. It also looks for an unknown [`value_field`].
 //! 9. If the recorded times are uncertain, [`narrowing`] repeats all this with shorter intervals.
 //!
 //! Before them, [`choice`] picks a model if none was named, and [`spelling`] gives operations its names.
+//! After them, [`sources`] relates the report to the user's file.
 
 mod answers;
 mod booleans;
@@ -27,7 +29,10 @@ mod initial;
 mod key_field;
 mod misread;
 pub(crate) mod narrowing;
-mod spelling;
+pub(crate) mod questions;
+pub(crate) mod sources;
+pub(crate) mod spelling;
+mod value_field;
 
 use std::time::Instant;
 
@@ -115,7 +120,7 @@ fn check_custom(history: &History, options: &Options) -> Report {
         ..options.clone()
     };
     let report = if history.is_without_real_time() {
-        check_without_real_time(&history, options)
+        check_without_real_time(&history, options.clone())
     } else {
         (model.check)(&history, &options)
     };
@@ -126,6 +131,9 @@ fn check_custom(history: &History, options: &Options) -> Report {
         evidence.add(&model, &history, &Value::Null);
 
         evidence.apply(&model, &mut report);
+    }
+    if history.origin().is_free_form {
+        report = key_field::check_again(&history, &options, report);
     }
     report
 }

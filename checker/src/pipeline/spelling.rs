@@ -27,6 +27,16 @@ pub(super) fn for_any_model(history: &History) -> Cow<'_, History> {
     among(ALL, history)
 }
 
+/// True if some model has an operation of this name, in any spelling.
+pub(crate) fn is_operation(f: &str) -> bool {
+    let mut names = ALL
+        .iter()
+        .flat_map(|it| it.operations)
+        .flat_map(|it| it.names);
+    names.any(|it| is_one_of(f, &it.replace('-', "")))
+        || SYNONYMS.iter().any(|it| is_one_of(f, it.1))
+}
+
 fn among<'a>(models: &[Model], history: &'a History) -> Cow<'a, History> {
     let names = || {
         models

@@ -72,7 +72,7 @@ fn the_advice_on_an_ambiguous_field_leads_to_a_verdict() {
     for (advice, meaning, field, verdict) in [
         ("--field time=NAME", "time", "time_ms", "<invalid>"),
         ("--field time=NAME", "ignore", "time_ms", "<valid>"),
-        ("--field status=NAME", "status", "ok", "<invalid>"),
+        ("in the field \"ok\"", "status", "ok", "<invalid>"),
         ("err_code", "ignore", "err_code", "<valid>"),
     ] {
         let (text, _) = samples()
@@ -122,5 +122,56 @@ fn a_damaged_file_causes_no_panic() {
             "{}",
             words.concat().escape_ascii()
         );
+    }
+}
+
+#[test]
+fn a_proof_has_the_lines_of_its_file() {
+    let write = r#"{"op":"write","key":"\"{[","value":1,"start":1,"end":2}"#;
+    let read = r#"{"op":"read","key":"\"{[","start":3,"end":4}"#;
+    let events = ["invoke write 1", "ok write 1", "invoke read 0", "ok read 0"];
+    let jepsen = events
+        .map(|it| format!("0 :{}\n", it.replacen(' ', " :", 1).replace('0', "nil")))
+        .concat();
+    for (text, expected) in [
+        (format!("{read}\n\n{write}\n"), [3, 3, 1, 1]),
+        (format!("[\n{write},\n\n{read}]"), [2, 2, 4, 4]),
+        (
+            format!("{{\"a\":{{\"b\":{{}}}},\n\"ops\":[{write},\n{read}]}}"),
+            [2, 2, 3, 3],
+        ),
+        (
+            format!("; EDN\n{write}\n{read}").replace("\":", "\" "),
+            [2, 2, 3, 3],
+        ),
+        (
+            "# a\n# b\nop,value,start,end\r\nwrite,\"1\n2\",1,2\r\n\r\nread,,3,4".to_owned(),
+            [4, 4, 7, 7],
+        ),
+        (format!("started\n{jepsen}"), [2, 3, 4, 5]),
+    ] {
+        let report = check(&crate::read_text(&text), &Options::default());
+        let lines = report.details["lines"].as_array().expect(&text);
+        assert_eq!(
+            lines
+                .iter()
+                .map(|it| it["line"].clone())
+                .collect::<Vec<_>>(),
+            expected,
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn a_copy_of_version_0_2_keeps_its_doubt_about_failures() {
+    let ops = "0 :invoke :write 1\n0 :ok :write 1\n0 :invoke :write 2\n0 :info :write false\n\
+               1 :invoke :read nil\n1 :ok :read 2\n";
+    for (mark, verdict) in [
+        ("", "<valid>"),
+        (":nemesis :info :in-doubt :failures\n", "<unknown>"),
+    ] {
+        let found = result(format!("{ops}{mark}").as_bytes(), &Mapping::default());
+        assert!(found.starts_with(verdict), "{found}");
     }
 }

@@ -24,8 +24,12 @@ pub(crate) enum Doubt {
     Order,
     /// Ops with the same time are in no known order.
     Ties,
-    /// An `info` with the value `false` may also be a failure, or an answer.
+    /// Only in copies of version 0.2: an `info` with the value `false` may also be a failure, or an answer.
     Failures,
+    /// Only in copies: unknown fields or odd answers may matter, although the copy has Jepsen's `type`.
+    Fields,
+    /// The starts and the ends seem to be from different clocks.
+    Clocks,
     /// A read of `0` or `""` may have found no value.
     Zeros,
 }
@@ -91,19 +95,8 @@ impl History {
     /// True if an op has such a field, and it is not null, false or an empty list.
     pub(crate) fn has_ignored_field(&self, name: &str, row: u32) -> bool {
         let field = self.ignored_fields.iter().find(|(it, _)| it == name);
-        field.is_some_and(|(_, values)| values.get(row as usize).is_some())
-    }
-
-    /// The history with each of these fields in turn as the key of its ops.
-    pub(crate) fn keyed_by_ignored_fields(&self) -> impl Iterator<Item = (&str, History)> {
-        let fields = self.ignored_fields.iter();
-        fields.map(|(name, field)| {
-            let mut history = self.clone();
-            for (&row, &key) in field.rows.iter().zip(&field.values) {
-                history.key[row as usize] = key;
-            }
-            (name.as_str(), history)
-        })
+        let value = field.and_then(|(_, values)| values.get(row as usize));
+        value.is_some_and(|it| !matches!(self.values.json_bytes(it), Some(b"false" | b"[]")))
     }
 
     /// Records an unrecognized field of the next op. Only the first few names are kept, with extra
@@ -145,6 +138,7 @@ impl History {
         self.ignored_fields.extend(names);
         self.is_without_real_time |= other.is_without_real_time;
         self.restart = other.restart;
+        self.origin.clone_from(&other.origin);
         self.doubts.clone_from(&other.doubts);
         self.timing.clone_from(&other.timing);
         self.unread.clone_from(&other.unread);
@@ -188,16 +182,21 @@ impl History {
         if self.functions.iter().all(|f| f != DOUBT) {
             return;
         }
-        let mut doubts = Vec::new();
+        let mut marks = Vec::new();
         *self = self.filtered(|op| {
             let is_mark = op.f == DOUBT && op.process == Process::Nemesis;
-            let doubt = is_mark
-                .then(|| Doubt::deserialize(&op.value).ok())
-                .flatten();
-            doubts.extend(doubt);
-            doubt.is_none()
+            marks.extend(is_mark.then(|| op.value.clone()));
+            !is_mark
         });
-        self.doubts.extend(doubts);
+        for mark in marks {
+            match Doubt::deserialize(&mark) {
+                Ok(Doubt::Failures) => self.restore_failures(),
+                Ok(Doubt::Fields) => self.origin_mut().is_free_form = true,
+                Ok(doubt) => self.doubt(doubt),
+                Err(_) if self.restore_questions(&mark).is_some() => {}
+                Err(_) => self.add_unread(format!("an op {DOUBT:?} of the nemesis")),
+            }
+        }
     }
 
     /// Why the history is without real time.
@@ -225,9 +224,12 @@ impl History {
         })
     }
 
-    /// Ops that keep the doubts and [`History::unread`] in a copy, whatever its format.
-    pub(in crate::history) fn marks(&self) -> Option<History> {
-        let doubts = self.doubts.iter().map(|it| (DOUBT, json!(it)));
+    /// Ops that keep the doubts, the open questions and [`History::unread`] in a copy, whatever its format.
+    pub(in crate::history) fn marks(&self, has_odd_answers: bool) -> Option<History> {
+        let has_unknown = self.origin.is_free_form && !self.ignored_fields.is_empty();
+        let fields = (has_odd_answers || has_unknown).then_some(Doubt::Fields);
+        let doubts = self.doubts.iter().chain(&fields).map(|it| json!(it));
+        let doubts = doubts.chain(self.questions_as_json()).map(|it| (DOUBT, it));
         let marks = self
             .unread
             .iter()
@@ -248,7 +250,7 @@ impl History {
     }
 
     /// The unknown fields of an op that a copy keeps: all but those that would clash with its numbers or
-    /// its time. Values that are neither numbers nor short texts are true.
+    /// its time. Values that were not kept are true.
     pub(in crate::history) fn ignored_fields_of(
         &self,
         row: usize,
@@ -272,6 +274,13 @@ impl History {
             .into_iter()
             .flat_map(|(_, it)| it.rows.iter().zip(&it.values));
         pairs.map(|(&row, &id)| (row as usize, self.values.value(id)))
+    }
+
+    /// Converts the times to nanoseconds since the first.
+    pub(in crate::history) fn rescale_times(&mut self, first: u64, unit_ns: u64) {
+        for time in &mut self.time {
+            *time = (*time - first) * unit_ns;
+        }
     }
 
     /// Sets the time of each op. The field that they come from is then a known one.

@@ -1,8 +1,10 @@
 //! A history in columns.
 
 mod metadata;
+mod origin;
+mod sparse;
 
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use serde_json::Value;
 
@@ -11,58 +13,9 @@ use super::op::{Op, Process, Type};
 use super::values::{ValueId, Values, name};
 use metadata::Timing;
 pub(crate) use metadata::{Doubt, TimeUnit};
-
-/// A column in which most rows are empty.
-#[derive(Clone, Debug, Default)]
-struct Sparse<T> {
-    rows: Vec<u32>,
-    values: Vec<T>,
-}
-
-impl<T: Copy> Sparse<T> {
-    fn push(&mut self, row: usize, value: T) {
-        self.rows.push(row as u32);
-        self.values.push(value);
-    }
-
-    fn get(&self, row: usize) -> Option<T> {
-        self.rows
-            .binary_search(&(row as u32))
-            .ok()
-            .map(|at| self.values[at])
-    }
-
-    /// The column for these of `len` rows, in their order.
-    fn selected(&self, rows: &[u32], len: usize) -> Self {
-        let mut selected = Sparse {
-            rows: Vec::new(),
-            values: Vec::new(),
-        };
-        if self.rows.is_empty() {
-            return selected;
-        }
-        let mut places = vec![u32::MAX; len];
-        for (&row, place) in self.rows.iter().zip(0..) {
-            places[row as usize] = place;
-        }
-        for (new, &old) in rows.iter().enumerate() {
-            if let Some(&value) = self.values.get(places[old as usize] as usize) {
-                selected.push(new, value);
-            }
-        }
-        selected
-    }
-
-    fn append(&mut self, other: &Sparse<T>, first_row: usize, map: impl Fn(&T) -> T) {
-        let rows = other.rows.iter().map(|row| row + first_row as u32);
-        self.rows.extend(rows);
-        self.values.extend(other.values.iter().map(map));
-    }
-
-    fn memory_bytes(&self) -> usize {
-        self.rows.capacity() * 4 + self.values.capacity() * size_of::<T>()
-    }
-}
+use origin::Origin;
+pub(super) use origin::locate;
+use sparse::Sparse;
 
 /// Ops in the order in which they were recorded. That order is the real-time order.
 ///
@@ -88,10 +41,15 @@ pub struct History {
     error: Sparse<ValueId>,
     node: Sparse<ValueId>,
     revision: Sparse<u64>,
+    /// The line of each op in the user's file. Empty if there is no such file.
+    line: Vec<u32>,
+    /// The completions whose outcomes are open, with the numbers of their questions in `origin`.
+    open: Sparse<u32>,
+    origin: Arc<Origin>,
     functions: Vec<String>,
     values: Values,
     notes: Vec<String>,
-    /// Fields of clients' ops that are not recognized, with their short values.
+    /// Fields of clients' ops that are not recognized, with their values. Only a mapped file keeps long ones.
     ignored_fields: Vec<(String, Sparse<ValueId>)>,
     is_without_real_time: bool,
     /// The row in the file at which another recording begins, and the index of that op.
@@ -182,6 +140,7 @@ impl History {
         Ok(())
     }
 
+    #[inline]
     pub(crate) fn push_row(
         &mut self,
         time: u64,
@@ -220,6 +179,7 @@ impl History {
         let id = self.values.adopt(&other.values);
         self.answering.take();
         self.time.extend(&other.time);
+        self.line.extend(&other.line);
         self.process.extend(&other.process);
         self.tag.extend(other.tag.iter().map(tag));
         self.key.extend(other.key.iter().map(&id));
@@ -438,6 +398,7 @@ impl History {
                 }
             }
             history.push(&op);
+            history.copy_origin(self, row);
         }
         history
     }
@@ -466,6 +427,12 @@ impl History {
             error: self.error.selected(rows, self.len()),
             node: self.node.selected(rows, self.len()),
             revision: self.revision.selected(rows, self.len()),
+            line: if self.has_lines() {
+                pick(&self.line, rows)
+            } else {
+                Vec::new()
+            },
+            open: self.open.selected(rows, self.len()),
             functions: self.functions.clone(),
             values: self.values.clone(),
             ignored_fields: fields
@@ -506,6 +473,12 @@ impl History {
             .collect()
     }
 
+    /// The rows that have errors, with these.
+    pub(crate) fn errors(&self) -> impl Iterator<Item = (usize, ValueId)> {
+        let rows = self.error.rows.iter().map(|&row| row as usize);
+        rows.zip(self.error.values.iter().copied())
+    }
+
     /// The rows with this error.
     pub(crate) fn rows_with_error(&self, error: &str) -> Vec<u32> {
         let Some(wanted) = self.values.find(&Value::from(error)) else {
@@ -540,11 +513,12 @@ impl History {
     /// Bytes of memory held.
     pub fn memory_bytes(&self) -> usize {
         self.time.capacity() * 8
-            + self.process.capacity() * 4
+            + (self.process.capacity() + self.line.capacity()) * 4
             + self.tag.capacity() * 2
             + (self.key.capacity() + self.value.capacity()) * 4
             + self.index.memory_bytes()
             + self.error.memory_bytes()
+            + self.open.memory_bytes()
             + self.node.memory_bytes()
             + self.revision.memory_bytes()
             + self

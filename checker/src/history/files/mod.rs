@@ -2,4 +2,5 @@
 
 pub(super) mod reader;
 pub mod segments;
+mod several;
 pub(super) mod writer;

@@ -13,6 +13,7 @@ use crate::history::formats::{
     WHOLE_MAX, bincode, blocks, cobra, edn, etcd, jepsen, json, jsonl_pieces, polysi, table, text,
     tuples, whole,
 };
+use crate::history::mapping::{Mode, has_other_completions};
 use crate::history::order::in_order;
 use crate::history::{History, Mapping, Op, Process, ReadError, Type, steps};
 
@@ -38,7 +39,7 @@ pub enum Format {
 
 impl Format {
     /// Detects the format by the beginning of a text.
-    fn detect(start: &[u8]) -> Format {
+    pub(super) fn detect(start: &[u8]) -> Format {
         let start = start.trim_ascii_start();
         let mut bytes = start
             .iter()
@@ -70,7 +71,10 @@ impl Format {
         }
         // Incomplete: a long line, or an object that continues on the next line.
         let is_dbcop = start.starts_with(b"{\"params\"");
-        !is_dbcop && (line.len() == start.len() || line.ends_with(b"}"))
+        let before_list = line.split(|&byte| byte == b'[').next().unwrap_or(line);
+        let is_wrapper = line.get(before_list.len() + 1) == Some(&b'{')
+            && memchr::memmem::find(before_list, b"\"f\"").is_none();
+        !is_dbcop && !is_wrapper && (line.len() == start.len() || line.ends_with(b"}"))
     }
 
     /// The format for the extension of a file name, before `.gz` or `.zst`.
@@ -188,8 +192,20 @@ fn unpack_and_parse(
     bytes_max: usize,
     each: &mut dyn FnMut(History) -> io::Result<()>,
 ) -> Result<Option<History>, ReadError> {
-    const BUFFER_BYTES: usize = 1 << 18;
     let limits = Limits::new(options.deadline, options.memory_bytes);
+    let input = unpacked(input, limits)?;
+    parse_unpacked(input, options, mapping, limits, bytes_max, each).map_err(unwrapped)
+}
+
+/// The text of a file, unpacked and in UTF-8.
+pub(super) fn text_of(mut bytes: &[u8], options: ReadOptions) -> Result<Vec<u8>, ReadError> {
+    let limits = Limits::new(options.deadline, options.memory_bytes);
+    let text = decoded(unpacked(&mut bytes, limits)?).and_then(|mut it| Ok(whole(&mut it)?));
+    text.map_err(unwrapped)
+}
+
+fn unpacked(input: &mut dyn Read, limits: Limits) -> Result<Box<dyn BufRead + '_>, ReadError> {
+    const BUFFER_BYTES: usize = 1 << 18;
     limits.check()?;
     let mut input = BufReader::with_capacity(BUFFER_BYTES, input);
     let start = input.fill_buf()?;
@@ -201,11 +217,15 @@ fn unpack_and_parse(
         Box::new(input)
     };
     let input = BufReader::with_capacity(BUFFER_BYTES, Limited { input, limits });
-    let read = parse_unpacked(Box::new(input), options, mapping, limits, bytes_max, each);
-    read.map_err(|error| match error {
+    Ok(Box::new(input))
+}
+
+/// Takes the error of [`Limited`] out of its I/O error.
+fn unwrapped(error: ReadError) -> ReadError {
+    match error {
         ReadError::Io(error) => error.downcast().unwrap_or_else(ReadError::Io),
         other => other,
-    })
+    }
 }
 
 fn parse_unpacked(
@@ -268,6 +288,17 @@ fn decoded<'a>(mut input: Box<dyn BufRead + 'a>) -> Result<Box<dyn BufRead + 'a>
     Ok(input)
 }
 
+/// The header, if a text is a table. `#` may begin a comment above one, or a tag of EDN.
+pub(super) fn table_header(
+    start: &[u8],
+    options: ReadOptions,
+    mapping: &Mapping,
+) -> Option<table::Header> {
+    let may_be_table =
+        Format::detect(start) == Format::Text || start.trim_ascii_start().starts_with(b"#");
+    (may_be_table && options.format.is_none()).then(|| table::header(start, mapping))?
+}
+
 fn parse(
     input: &mut dyn BufRead,
     mut options: ReadOptions,
@@ -278,19 +309,26 @@ fn parse(
 ) -> Result<Option<History>, ReadError> {
     /// Parts after the first are small, to fit the processor's cache.
     const PART_BYTES: usize = 1 << 20;
-    let format = options.format.unwrap_or(Format::detect(input.fill_buf()?));
-    let may_be_table = format == Format::Text && options.format.is_none();
     let start = input.fill_buf()?;
-    let header = may_be_table
-        .then(|| table::header(start, mapping))
-        .flatten();
+    let header = table_header(start, options, mapping);
+    let format = match header {
+        Some(_) => Format::Text,
+        None => options.format.unwrap_or(Format::detect(start)),
+    };
+    let mapping = &mut mapping.clone();
+    if mapping.mode == Mode::Detect
+        && matches!(format, Format::Jsonl | Format::Json | Format::Edn)
+        && has_other_completions(start)
+    {
+        mapping.mode = Mode::Map;
+    }
     let has_fields =
         header.is_some() || !matches!(format, Format::Text | Format::PolySi | Format::Blocks);
     if mapping.has_fields() && !has_fields {
         return Err(ReadError::at(
             &[],
             0,
-            "JSON, EDN or a header of CSV with the fields of --field",
+            "JSON, EDN or a header of CSV, whose fields a mapping can name",
             "none",
         ));
     }
@@ -361,7 +399,7 @@ fn with_invocations(history: History) -> History {
         return history;
     }
     let mut whole = History::new();
-    for completion in history.ops() {
+    for (row, completion) in history.ops().enumerate() {
         let invocation = Op {
             type_: Type::Invoke,
             value: if steps::is_transaction(&completion.value) {
@@ -375,6 +413,7 @@ fn with_invocations(history: History) -> History {
         };
         whole.push(&invocation);
         whole.push(&completion);
+        whole.copy_origin(&history, row);
     }
     let mut whole = whole.with_metadata_of(&history);
     whole.set_without_real_time();
@@ -388,7 +427,12 @@ fn locate(path: &Path) -> io::Result<Option<PathBuf>> {
     if !path.metadata()?.is_dir() {
         return Ok(Some(path.to_owned()));
     }
-    let mut files = NAMES.split(' ').map(|name| path.join(name));
+    let with_ending = |ending| {
+        NAMES
+            .split(' ')
+            .map(move |name| path.join(format!("{name}{ending}")))
+    };
+    let mut files = ["", ".gz", ".zst"].into_iter().flat_map(with_ending);
     Ok(files.find(|it| it.is_file()))
 }
 

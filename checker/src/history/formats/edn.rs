@@ -4,7 +4,7 @@ use std::io::Write;
 
 use serde_json::{Map, Value};
 
-use super::fields::{Names, Records};
+use super::fields::{Lines, Names, Records};
 use crate::budget::Limits;
 use crate::history::{History, Mapping, Process, ReadError, Type, name};
 use crate::sort::Sort;
@@ -19,20 +19,21 @@ pub(crate) fn read(text: &[u8], limits: Limits, mapping: &Mapping) -> Result<His
         limits,
     };
     let (mut history, mut records) = (History::new(), Records::new(mapping));
+    let mut lines = Lines::default();
     while parser.skip_blanks(0)? {
         let from = parser.at;
         let many = matches!(parser.text[parser.at], b'[' | b'(');
         if many {
             parser.at += 1;
             while parser.skip_blanks(0)? && !matches!(parser.text[parser.at], b']' | b')') {
-                parser.op(&mut records, &mut history)?;
+                parser.op(&mut records, &mut lines, &mut history)?;
             }
             if parser.at >= parser.text.len() {
                 return Err(parser.unclosed(from, "the end of this list of ops"));
             }
             parser.at += 1;
         } else {
-            parser.op(&mut records, &mut history)?;
+            parser.op(&mut records, &mut lines, &mut history)?;
         }
     }
     records.finish(&mut history)?;
@@ -67,10 +68,16 @@ struct Parser<'a> {
 }
 
 impl<'a> Parser<'a> {
-    fn op(&mut self, records: &mut Records, history: &mut History) -> Result<(), ReadError> {
+    fn op(
+        &mut self,
+        records: &mut Records,
+        lines: &mut Lines,
+        history: &mut History,
+    ) -> Result<(), ReadError> {
         let from = self.at;
+        let line = lines.at(self.text, from);
         records
-            .push(history, self.form(0)?, Names::Keywords)
+            .push(history, self.form(0)?, Names::Keywords, Some(line))
             .map_err(|error| error.at(self.text, from))
     }
 

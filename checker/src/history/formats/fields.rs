@@ -6,6 +6,7 @@ use serde_json::{Map, Value};
 
 use crate::history::clock::{self, Clock};
 use crate::history::mapping::{Mapper, note_on_names};
+use crate::history::question::ADVICE;
 use crate::history::steps::is_transaction;
 use crate::history::{Doubt, History, Mapping, Op, Process, ReadError, Type, Unexpected};
 
@@ -24,6 +25,21 @@ impl Names {
             Names::Keywords => format!(":{name}"),
             Names::Strings => format!("{name:?}"),
         }
+    }
+}
+
+/// Finds the lines of positions in a text. The positions may not decrease.
+#[derive(Default)]
+pub(super) struct Lines {
+    position: usize,
+    above: u64,
+}
+
+impl Lines {
+    pub(super) fn at(&mut self, text: &[u8], position: usize) -> u64 {
+        self.above += memchr::memchr_iter(b'\n', &text[self.position..position]).count() as u64;
+        self.position = position;
+        self.above + 1
     }
 }
 
@@ -61,6 +77,7 @@ impl Records {
     /// Decides by the first record whether all are mapped.
     pub(super) fn look_at(&mut self, form: &Value) {
         if self.count == 0
+            && self.mapper.is_none()
             && form
                 .as_object()
                 .is_some_and(|it| self.mapping.is_needed(it))
@@ -69,12 +86,13 @@ impl Records {
         }
     }
 
-    /// Adds the op of a map to a history.
+    /// Adds the op of a map to a history. A binary file has no lines.
     pub(super) fn push(
         &mut self,
         history: &mut History,
         form: Value,
         names: Names,
+        line: Option<u64>,
     ) -> Result<(), Unexpected> {
         self.look_at(&form);
         let Value::Object(mut map) = form else {
@@ -83,7 +101,7 @@ impl Records {
         };
         if let Some(mapper) = &mut self.mapper {
             self.count += 1;
-            return mapper.push_object(history, &map);
+            return mapper.push_object(history, &map, line);
         }
         history.timing.has_indexes |= self.count == 0 && map.contains_key("index");
         let mut op = self.op(&mut map, history, names)?;
@@ -96,7 +114,11 @@ impl Records {
         }
         keep_unknown(history, &map, op.process != Process::Nemesis);
         self.count += 1;
-        history.try_push(&op)
+        history.try_push(&op)?;
+        if let Some(line) = line {
+            history.end_line(line);
+        }
+        Ok(())
     }
 
     /// The node in a field with another usual name.
@@ -177,7 +199,7 @@ impl Records {
         else {
             let known = Type::ALL.map(|it| name(it.name())).join(", ");
             let expected = format!("{} with one of {known}", name("type"));
-            return Err(Unexpected::new(expected, type_));
+            return Err(Unexpected::new(expected, format!("{type_}; {ADVICE}")));
         };
         let process = match take("process") {
             Value::String(name) => self.named(name, type_),

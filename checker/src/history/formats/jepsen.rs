@@ -168,7 +168,7 @@ impl<'a> File<'a> {
     fn push(&mut self, op: Value) -> Result<(), ReadError> {
         let row = self.history.len();
         self.records
-            .push(&mut self.history, op, Names::Keywords)
+            .push(&mut self.history, op, Names::Keywords, None)
             .map_err(|it| {
                 let Unexpected { expected, found } = it;
                 error(&format!("op {row}: expected {expected}, found {found}"))

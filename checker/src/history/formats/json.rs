@@ -1,11 +1,12 @@
-//! Ops as JSON objects in one array, or one after another, on any number of lines.
+//! Ops as JSON objects in one array, or one after another, on any number of lines. The array may be
+//! the only list of objects in another object.
 //!
 //! The project's own format is [`jsonl`](super::jsonl), with one object per line, which is read
 //! without holding the whole text.
 
 use serde_json::{Deserializer, Value};
 
-use super::fields::{Names, Records};
+use super::fields::{Lines, Names, Records};
 use super::jsonl::long_integer;
 use super::{dbcop, etcd};
 use crate::budget::Limits;
@@ -23,10 +24,12 @@ pub(crate) fn read(
     let (mut history, mut records) = (History::new(), Records::new(mapping));
     let mut report = etcd::Report::default();
     let mut values = Deserializer::from_slice(text).into_iter::<Value>();
+    let mut lines = Lines::default();
+    let mut may_be_wrapped = true;
     loop {
         let from = values.byte_offset();
         let Some(value) = values.next() else { break };
-        let value = value.map_err(|error| ReadError::json(&error))?;
+        let mut value = value.map_err(|error| ReadError::json(&error))?;
         let start = text.len() - text[from..].trim_ascii_start().len();
         if let Some(sessions) = dbcop::find_sessions(&value) {
             if from > 0 || !text[values.byte_offset()..].trim_ascii().is_empty() {
@@ -35,13 +38,24 @@ pub(crate) fn read(
             }
             return dbcop::history(sessions).map_err(|error| error.at(text, start));
         }
+        let list = (may_be_wrapped && !report.takes(&value))
+            .then(|| mapping.unwrap_list(&mut value))
+            .flatten();
+        may_be_wrapped = list.is_some();
+        if let Some(name) = list.filter(|_| from == 0) {
+            history.note(format!("the operations were taken from the field {name:?}"));
+        }
         let is_array = value.is_array();
+        let depth = usize::from(is_array) + usize::from(may_be_wrapped);
+        let mut starts = elements(&text[start..values.byte_offset()], depth);
         let objects = match value {
             Value::Array(objects) => objects,
             object => vec![object],
         };
         for (number, object) in (1..).zip(objects) {
             limits.tick()?;
+            let offset = if is_array { starts.next() } else { Some(0) };
+            let line = offset.map(|it| lines.at(text, start + it));
             let locate = |mut error: Unexpected| {
                 if is_array {
                     let expected = error.expected;
@@ -52,7 +66,7 @@ pub(crate) fn read(
             if !records.are_mapped() && report.takes(&object) {
                 report.add(object).map_err(locate)?;
             } else if object["ordeal"] != "history" {
-                let pushed = records.push(&mut history, object, Names::Strings);
+                let pushed = records.push(&mut history, object, Names::Strings, line);
                 pushed.map_err(locate)?;
             } else if object["real_time"] == false {
                 history.set_without_real_time();
@@ -67,4 +81,33 @@ pub(crate) fn read(
         return Err(ReadError::at(text, 0, "ops or etcd's requests", "both"));
     }
     report.into_history().map_err(|error| error.at(text, 0))
+}
+
+/// The positions of the objects that are elements of a list, within so many brackets of valid JSON.
+fn elements(json: &[u8], wanted: usize) -> impl Iterator<Item = usize> {
+    let (mut at, mut depth, mut is_in_list) = (0, 0, false);
+    std::iter::from_fn(move || {
+        loop {
+            let byte = *json.get(at)?;
+            at += 1;
+            match byte {
+                b'"' => {
+                    while *json.get(at)? != b'"' {
+                        at += 1 + usize::from(json[at] == b'\\');
+                    }
+                    at += 1;
+                }
+                b'[' | b'{' => {
+                    depth += 1;
+                    if depth == wanted {
+                        is_in_list = byte == b'[';
+                    } else if depth == wanted + 1 && is_in_list && byte == b'{' {
+                        return Some(at - 1);
+                    }
+                }
+                b']' | b'}' => depth -= 1,
+                _ => {}
+            }
+        }
+    })
 }

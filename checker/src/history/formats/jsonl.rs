@@ -17,6 +17,7 @@ use serde_json::Value;
 use super::fields::{Names, Records};
 use super::scan::Scanner;
 use crate::history::order::in_order;
+use crate::history::question::ADVICE;
 use crate::history::{History, Process, ReadError, Type, Unexpected};
 
 /// The first line of a recording.
@@ -43,6 +44,8 @@ pub fn read(mut input: impl BufRead) -> Result<History, ReadError> {
 #[derive(Default)]
 pub(crate) struct Reader {
     line: u64,
+    /// True after Ordeal's header. Such ops are found by their indexes, so their lines are not kept.
+    is_own: bool,
     pub(super) records: Records,
     /// The beginning of a line whose end has not been read yet.
     partial: Vec<u8>,
@@ -55,7 +58,10 @@ impl Reader {
     }
 
     /// Counts lines with one op each that were read elsewhere.
-    pub(super) fn skip(&mut self, lines: u64) {
+    pub(super) fn skip(&mut self, lines: u64, history: &mut History) {
+        if !self.is_own {
+            history.end_lines(self.line + 1);
+        }
         self.line += lines;
         self.records.count += lines;
     }
@@ -103,6 +109,9 @@ impl Reader {
             && let Some(has_time) = scan_line(line, Some(self.ops()), history, &mut self.scratch)
         {
             self.records.count += 1;
+            if !self.is_own {
+                history.end_line(self.line);
+            }
             if !has_time {
                 self.records.clock.add_untimed(history.len() - 1);
             }
@@ -115,6 +124,7 @@ impl Reader {
         if self.line == 1
             && let Some(header) = Header::read(body)?
         {
+            self.is_own = true;
             if header.real_time == Some(false) {
                 history.set_without_real_time();
             }
@@ -134,7 +144,8 @@ impl Reader {
         }
         let fields: Value =
             serde_json::from_slice(body).map_err(|error| self.syntax(line, &error))?;
-        let pushed = self.records.push(history, fields, Names::Strings);
+        let number = (!self.is_own).then_some(self.line);
+        let pushed = self.records.push(history, fields, Names::Strings, number);
         pushed.map_err(|it| it.on_line(self.line, 1))
     }
 
@@ -148,7 +159,11 @@ impl Reader {
         };
         let blank = line.len() - line.trim_ascii_start().len();
         let column = (blank + error.column()) as u64;
-        Unexpected::new(expected, found).on_line(self.line, column)
+        let mut error = Unexpected::new(expected, found);
+        if found.starts_with("unknown variant") {
+            error.found = format!("{found}; {ADVICE}");
+        }
+        error.on_line(self.line, column)
     }
 }
 
@@ -172,6 +187,11 @@ struct Shape {
 /// The position of the first integer of more than 64 bits. `serde_json` would read it as a float,
 /// so that distinct integers compare equal.
 pub(super) fn long_integer(text: &[u8]) -> Option<usize> {
+    /// So many digits cannot overflow.
+    const DIGITS_MAX: usize = 18;
+    // A longer number fills one of these chunks.
+    let chunks = text.as_chunks::<{ DIGITS_MAX / 2 + 1 }>().0;
+    chunks.iter().find(|it| it.iter().all(u8::is_ascii_digit))?;
     let (mut at, mut quoted) = (0, false);
     while let Some(&byte) = text.get(at) {
         match byte {
@@ -180,6 +200,10 @@ pub(super) fn long_integer(text: &[u8]) -> Option<usize> {
             b'0'..=b'9' if !quoted => {
                 let is_part = |byte: &u8| byte.is_ascii_alphanumeric() || b".+-".contains(byte);
                 let length = text[at..].iter().take_while(|byte| is_part(byte)).count();
+                if length <= DIGITS_MAX {
+                    at += length;
+                    continue;
+                }
                 let number = std::str::from_utf8(&text[at..at + length]).unwrap_or_default();
                 let negative = at > 0 && text[at - 1] == b'-';
                 let is_integer = number.bytes().all(|byte| byte.is_ascii_digit());

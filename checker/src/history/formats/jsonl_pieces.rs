@@ -71,7 +71,7 @@ fn read(
         if let Some((part, length)) = scanned
             && history.append(&part).is_some()
         {
-            reader.skip(part.len() as u64);
+            reader.skip(part.len() as u64, history);
             rest = &rest[length..];
         }
         if !rest.is_empty() {

@@ -17,37 +17,43 @@ use crate::history::{History, Mapping, ReadError, Unexpected};
 /// Excel's first line, before the delimiter.
 const HINT: &[u8] = b"sep=";
 
-/// The most lines above a header, such as a title.
+/// The most lines above a header, such as a title. Empty lines and comments do not count.
 const TITLE_LINES_MAX: usize = 5;
+
+/// The piece with the header is read by one thread, and by the slower parser.
+const FIRST_PIECE_BYTES: usize = 1 << 16;
 
 /// The header of a table.
 #[derive(Clone, Copy)]
 pub(crate) struct Header {
     delimiter: u8,
-    lines_above: usize,
+    pub(crate) lines_above: usize,
 }
 
-/// Finds a header at the start of a text. It has two known names, or three if it is below a title.
+/// Finds a header at the start of a text. It has two known names, or three if it is below a title. Failing that,
+/// it is a row of words above a row of as many cells.
 pub(crate) fn header(start: &[u8], mapping: &Mapping) -> Option<Header> {
-    let first = start
-        .trim_ascii_start()
-        .split(|it| b"\r\n".contains(it))
-        .next()?;
+    let lines = start
+        .split(|it| *it == b'\n')
+        .map(|line| line.split(|it| *it == b'\r').next().unwrap_or(line));
+    let lines = lines.enumerate().filter(|it| !it.1.trim_ascii().is_empty());
+    let (above, first) = lines.clone().next()?;
     if let Some(&[delimiter]) = first.strip_prefix(HINT) {
         return Some(Header {
             delimiter,
-            lines_above: 1,
+            lines_above: above + 1,
         });
     }
-    let with_names = |line: &[u8], fewest: usize, lines_above: usize| {
+    let with_names = |(lines_above, line): (usize, &[u8]), fit: &dyn Fn(&[&str], u8) -> bool| {
         let line = String::from_utf8_lossy(line);
         let is_delimiter = |delimiter: &u8| {
-            let names = line
-                .split(char::from(*delimiter))
-                .map(|it| it.trim_matches([' ', '"', '\r']));
-            // Jepsen's lines have keywords such as `:invoke` between tabs.
-            let known = names.filter(|it| !it.starts_with(':') && mapping.knows(it));
-            known.count() >= fewest
+            let names = line.split(char::from(*delimiter));
+            fit(
+                &names
+                    .map(|it| it.trim_matches([' ', '"']))
+                    .collect::<Vec<_>>(),
+                *delimiter,
+            )
         };
         let delimiter = b",;\t|".iter().copied().find(is_delimiter)?;
         Some(Header {
@@ -55,12 +61,40 @@ pub(crate) fn header(start: &[u8], mapping: &Mapping) -> Option<Header> {
             lines_above,
         })
     };
-    let mut below = start
-        .split(|it| *it == b'\n')
-        .enumerate()
-        .skip(1)
-        .take(TITLE_LINES_MAX);
-    with_names(first, 2, 0).or_else(|| below.find_map(|(above, line)| with_names(line, 3, above)))
+    let with_known = |line: (usize, &[u8])| {
+        // Jepsen's lines have keywords such as `:invoke` between tabs.
+        let known = |names: &[&str]| {
+            names
+                .iter()
+                .filter(|it| !it.starts_with(':') && mapping.knows(it))
+                .count()
+        };
+        with_names(line, &|names, _| {
+            known(names) >= 2 + usize::from(line.0 > above)
+        })
+    };
+    let with_words = |(line, (_, next)): (_, (usize, &[u8]))| {
+        with_names(line, &|names, delimiter| {
+            let is_word =
+                |name: &&str| name.starts_with(char::is_alphabetic) && !name.contains(':');
+            names.len() > 3
+                && names.iter().all(is_word)
+                && next.split(|it| *it == delimiter).count() >= names.len()
+        })
+    };
+    let is_comment = |line: &(usize, &[u8])| line.1.starts_with(b"#");
+    let rows = lines.clone().filter(|it| !is_comment(it));
+    let top = rows.clone().take(1 + TITLE_LINES_MAX);
+    // Some programs write the header as a comment.
+    let comment = lines.take_while(is_comment).last();
+    let mut candidates = top
+        .clone()
+        .take(1)
+        .chain(comment)
+        .chain(top.clone().skip(1));
+    candidates
+        .find_map(with_known)
+        .or_else(|| top.zip(rows.skip(1)).find_map(with_words))
 }
 
 pub(crate) fn read(
@@ -80,10 +114,11 @@ fn read_in_pieces(
     mapping: &Mapping,
     (batch_bytes, piece_bytes): (usize, usize),
 ) -> Result<History, ReadError> {
-    let has_title = lines_above > 0 && !input.fill_buf()?.starts_with(HINT);
+    let mut above = Vec::new();
     for _ in 0..lines_above {
-        input.skip_until(b'\n')?;
+        input.read_until(b'\n', &mut above)?;
     }
+    let has_title = !above.trim_ascii().is_empty() && !above.starts_with(HINT);
     let header = input
         .fill_buf()?
         .split(|it| *it == b'\n')
@@ -100,7 +135,7 @@ fn read_in_pieces(
         history: History::new(),
     };
     // The first piece shows what the columns mean.
-    let (mut bytes, mut wanted) = (Vec::new(), piece_bytes);
+    let (mut bytes, mut wanted) = (Vec::new(), piece_bytes.min(FIRST_PIECE_BYTES));
     loop {
         Read::take(&mut *input, wanted as u64).read_to_end(&mut bytes)?;
         let lines = memchr::memrchr(b'\n', &bytes).map_or(0, |at| at + 1);
@@ -179,7 +214,8 @@ impl Table {
         Ok(length)
     }
 
-    fn append(&mut self, part: Table) -> Option<()> {
+    fn append(&mut self, mut part: Table) -> Option<()> {
+        part.history.shift_lines(self.lines);
         self.mapper
             .append(&mut self.history, part.mapper, part.history)?;
         self.lines += part.lines;
@@ -196,31 +232,30 @@ impl Table {
             .has_headers(false)
             .flexible(true)
             .from_reader(bytes);
-        let lines_in = |bytes: &[u8]| memchr::memchr_iter(b'\n', bytes).count() as u64;
+
         let mut row = StringRecord::new();
         let length = loop {
             let start = reader.position().byte() as usize;
+            let line = self.lines + reader.position().line();
             let read = reader.read_record(&mut row);
             let is_at_end = reader.position().byte() == bytes.len() as u64;
+            let breaks = bytes[start..].iter().take_while(|it| b"\r\n".contains(it));
+            let line = line + breaks.filter(|it| **it == b'\n').count() as u64;
             let pushed = match read {
                 Ok(false) => break bytes.len(),
                 Ok(true) if is_at_end && !are_last && row.as_slice().ends_with('\n') => {
                     break start;
                 }
                 Ok(true) if self.columns.is_none() => self.name_columns(&row),
-                Ok(true) => self.push(row.iter(), &mut Vec::with_capacity(row.len())),
+                Ok(true) => self.push(row.iter(), &mut Vec::with_capacity(row.len()), line),
                 Err(_) => Err(Unexpected::new(
                     "CSV in UTF-8 or UTF-16",
                     "another encoding",
                 )),
             };
-            pushed.map_err(|error| {
-                let breaks = bytes[start..].iter().take_while(|it| b"\r\n".contains(it));
-                let above = lines_in(&bytes[..start + breaks.count()]);
-                error.on_line(self.lines + above + 1, 1)
-            })?;
+            pushed.map_err(|it| it.on_line(line, 1))?;
         };
-        self.lines += lines_in(&bytes[..length]);
+        self.lines += memchr::memchr_iter(b'\n', &bytes[..length]).count() as u64;
         Ok(length)
     }
 
@@ -240,7 +275,7 @@ impl Table {
                 Some(length.map_or(text, |it| &text[..it]))
             });
             if !line.is_empty() {
-                self.push(texts, &mut cells)
+                self.push(texts, &mut cells, self.lines)
                     .map_err(|it| it.on_line(self.lines, 1))?;
             }
         }
@@ -252,6 +287,7 @@ impl Table {
         &mut self,
         texts: impl Iterator<Item = &'a str>,
         cells: &mut Vec<(usize, Cell<'a>)>,
+        line: u64,
     ) -> Result<(), Unexpected> {
         let (columns, mut count, mut is_empty) = (self.columns.unwrap_or_default(), 0, true);
         cells.extend((cells.len()..columns).map(|it| (it, Cell::Null)));
@@ -263,20 +299,28 @@ impl Table {
             (count, is_empty) = (count + 1, is_empty && text.is_empty());
         }
         if count != columns {
+            if matches!(cells[0].1, Cell::Text(it) if it.starts_with("# ") || (count == 1 && it.starts_with('#')))
+            {
+                return Ok(());
+            }
             return Err(Unexpected::new(
                 format!("{columns} cells, as in the header"),
                 count,
             ));
         }
-        if is_empty {
+        if is_empty || self.mapper.skips_header(cells) {
             return Ok(());
         }
-        self.mapper.push(&mut self.history, cells)
+        self.mapper.push(&mut self.history, cells, Some(line))
     }
 
     #[cold]
     fn name_columns(&mut self, header: &StringRecord) -> Result<(), Unexpected> {
         for (column, name) in header.iter().map(str::trim).enumerate() {
+            let name = name
+                .strip_prefix('#')
+                .filter(|_| column == 0)
+                .map_or(name, str::trim);
             let name = if name.is_empty() {
                 &format!("column {}", column + 1)
             } else {
@@ -452,12 +496,23 @@ mod tests {
                 let header = header(text.as_bytes(), &mapping).unwrap();
                 let read = read_in_pieces(&mut text.as_bytes(), header, &mapping, sizes);
                 let history = read.map_err(|it| it.to_string())?;
-                let keyed = history
-                    .keyed_by_ignored_fields()
-                    .map(|it| it.1.ops().collect());
-                let keyed: Vec<Vec<_>> = keyed.collect();
-                let marks = format!("{:?}", History::new().with_metadata_of(&history));
-                Ok::<_, String>((history.ops().collect::<Vec<_>>(), keyed, marks))
+                let cells = history.ignored_column("remark").into_iter().enumerate();
+                let rows: Vec<_> = cells
+                    .map(|(row, it)| {
+                        (
+                            history.op(row),
+                            history.place(row),
+                            history.values().value(it),
+                        )
+                    })
+                    .collect();
+                let marks = history.marks(false).map(|it| it.ops().collect::<Vec<_>>());
+                Ok::<_, String>((
+                    rows,
+                    marks,
+                    history.notes().to_vec(),
+                    format!("{:?}", history.timing),
+                ))
             };
             let expected = whole((0, 0));
             let piece = random.random_range(100..400);

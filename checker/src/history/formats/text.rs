@@ -52,10 +52,11 @@ pub(crate) fn read(text: &[u8], mut limits: Limits) -> Result<History, ReadError
             ..Op::new(0, type_, f, value)
         };
         history.try_push(&op).map_err(|it| it.on_line(number, 1))?;
+        history.end_line(number);
     }
     if history.is_empty() && skipped > 0 {
         let expected = "an op: JSON, an EDN map, or PROCESS :invoke|:ok|:fail|:info :f VALUE, or a \
-                        header of CSV with known names (see --field)";
+                        header of CSV";
         return Err(Unexpected::new(expected, "no such line in the whole file").on_line(1, 1));
     }
     if skipped > 0 {

@@ -16,6 +16,7 @@ pub(in crate::history) enum Cell<'a> {
 }
 
 impl<'a> Cell<'a> {
+    #[inline]
     pub(super) fn of(value: &'a Value) -> Self {
         match value {
             Value::Null => Cell::Null,
@@ -27,11 +28,13 @@ impl<'a> Cell<'a> {
         }
     }
 
+    #[inline]
     pub(in crate::history) fn is_null(&self) -> bool {
         matches!(self, Cell::Null)
     }
 
     /// True for what Go writes into a field that was not set.
+    #[inline]
     pub(super) fn is_zero(&self) -> bool {
         matches!(
             self,
@@ -39,6 +42,15 @@ impl<'a> Cell<'a> {
         )
     }
 
+    #[inline]
+    pub(super) fn is(&self, value: &Value) -> bool {
+        match (self, value) {
+            (Cell::Text(text), Value::String(other)) => text == other,
+            _ => *self == Cell::of(value),
+        }
+    }
+
+    #[inline]
     pub(super) fn or<'c>(&'c self, other: &'c Self) -> &'c Self {
         if self.is_null() { other } else { self }
     }
@@ -47,7 +59,7 @@ impl<'a> Cell<'a> {
         match self {
             Cell::Boolean(it) => Some(*it),
             Cell::Integer(it @ 0..=1) => Some(*it == 1),
-            Cell::Text(word) => super::names::truth(word),
+            Cell::Text(word) => truth(word),
             _ => None,
         }
     }
@@ -63,6 +75,7 @@ impl<'a> Cell<'a> {
     }
 
     /// A text itself, or the JSON of any other value.
+    #[inline]
     pub(super) fn name(&self) -> Cow<'a, str> {
         match self {
             Cell::Text(text) => Cow::Borrowed(text),
@@ -80,4 +93,11 @@ impl<'a> Cell<'a> {
             Cell::Other(it) => values.intern(it),
         }
     }
+}
+
+/// The truth that a word stands for.
+pub(crate) fn truth(word: &str) -> Option<bool> {
+    let is_in = |list: [&str; 3]| list.iter().any(|it| word.eq_ignore_ascii_case(it));
+    let holds = is_in(["1", "yes", "true"]);
+    (holds || is_in(["0", "no", "false"])).then_some(holds)
 }

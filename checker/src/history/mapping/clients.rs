@@ -6,6 +6,7 @@
 use hashbrown::HashMap;
 
 use super::cell::Cell;
+use super::spans;
 use crate::history::{Doubt, History, Process, Type, Unexpected, ValueId};
 use crate::sort::{Sort, positions_by_time};
 
@@ -137,6 +138,13 @@ impl Clients {
         Ok(invocation)
     }
 
+    /// The row of the invocation of a completion.
+    pub(super) fn invocation(&self, row: u32) -> u32 {
+        self.events
+            .get(row as usize)
+            .map_or_else(|| row - 1, |it| it.0)
+    }
+
     pub(super) fn settle_events(&self, history: &mut History) {
         // Without IDs, an overlap makes the history malformed.
         if self.overlap && self.has_ids || !self.overlap && self.is_any_missing {
@@ -153,10 +161,20 @@ impl Clients {
         if let Some(at) = spans.iter().position(|[start, end]| end < start) {
             return Err(Unexpected::new(
                 "operations that end after they start",
-                format!("the opposite in record {}", at + 1),
+                format!("the opposite in {}", history.place(2 * at)),
             ));
         }
+        if spans::are_far_apart(history) {
+            history.doubt(Doubt::Clocks);
+        }
         if self.is_any_missing || !(is_in_turn(history, true) || sort_operations(history)) {
+            // Porcupine's operations all have client 0 if the test names none.
+            let has_clients = !self.is_any_missing
+                && (!history.has_doubt(Doubt::Zeros)
+                    || history.process_column().iter().any(|it| *it != 0));
+            if has_clients && spans::are_shifted(history) {
+                history.doubt(Doubt::Clocks);
+            }
             separate(history, |row| row as u32 / 2);
         } else if !self.numbers.is_empty() {
             history.note(note_on_names(&self.numbers));
@@ -168,13 +186,16 @@ impl Clients {
 /// True if each operation starts after the one before it of its client. One of unknown outcome is given up
 /// by then. Two that take no time at the same moment only have an order `as_recorded`.
 fn is_in_turn(history: &mut History, as_recorded: bool) -> bool {
+    // Most clients have small numbers, which need no hashing.
+    let mut last_of_small = [None; 256];
     let mut last: HashMap<u32, usize> = HashMap::new();
     for row in (0..history.len()).step_by(2) {
         let process = history.process_column()[row];
-        let Some(before) = last
-            .insert(process, row)
-            .filter(|_| process != Process::NEMESIS)
-        else {
+        let before = match last_of_small.get_mut(process as usize) {
+            Some(last) => last.replace(row),
+            None => last.insert(process, row),
+        };
+        let Some(before) = before.filter(|_| process != Process::NEMESIS) else {
             continue;
         };
         let times = history.time_column();

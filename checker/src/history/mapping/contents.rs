@@ -1,22 +1,25 @@
-//! The argument, the outcome and the answer in a record.
+//! The key, the argument and the answer in a record.
 
 use serde_json::{Value, json};
 
 use super::cell::Cell;
-use super::layout::{Layout, Record, word_of_type};
+use super::endings::Answer;
+use super::layout::{Cells, Layout, Record};
 use super::names::{Kind, Role, Word};
+use super::statements::Field;
 use crate::history::steps::{as_invoked, is_transaction};
 use crate::history::{Type, Unexpected, ValueId, Values};
 
-/// How an operation ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Ending {
-    Is(Type),
-    /// It succeeded, and found no value.
-    Absent,
-    Mismatch,
-    /// It has `"ok": false` and no error, which may be a failure, a timeout or an answer.
-    Unclear,
+/// The key as the list of its parts, if it has several. Flags, and the usual names that a draft repeats, may
+/// also be alternatives of which a record has just one.
+pub(super) fn composite_key(record: &Record, cells: &Cells, layout: &Layout) -> Option<Value> {
+    let is_part = |it: &Field| it.is_from_file && Role::usual(&it.name) != Some(Role::Key);
+    let is_composite = record.has_key_parts || layout.key_parts.iter().any(is_part);
+    let parts = layout.key_parts.iter().map(|part| {
+        let cell = cells.iter().find(|it| layout.names[it.0] == part.name);
+        cell.map_or(Value::Null, |it| it.1.value())
+    });
+    (is_composite && !record[Role::Key].is_null()).then(|| parts.collect())
 }
 
 pub(super) fn argument(
@@ -67,24 +70,9 @@ pub(super) fn argument(
 }
 
 /// The answer of an operation that succeeded. None if it repeats the argument.
-pub(super) fn answer<'a>(
-    record: &'a Record,
-    kind: Kind,
-    layout: &Layout,
-) -> Result<Option<&'a Cell<'a>>, Unexpected> {
+#[inline]
+pub(super) fn answer<'a>(record: &'a Record, kind: Kind, layout: &Layout) -> Option<&'a Cell<'a>> {
     let (output, value) = (&record[Role::Output], &record[Role::Value]);
-    if let Cell::Text(text) = output
-        && let Some(Word::Is(type_)) = Word::parse(text)
-        && (matches!(type_, Type::Fail | Type::Info) || (type_ == Type::Ok && kind == Kind::Read))
-        && !layout.mapping.has(Role::Output)
-        && layout.field(Role::Status).is_none()
-    {
-        let name = layout.field(Role::Output).unwrap_or_default();
-        let found = format!(
-            "{text:?}, which may be an outcome; use --field status={name} or --field output={name}"
-        );
-        return Err(Unexpected::new("an answer", found));
-    }
     let is_answer = match (kind, value) {
         _ if !layout.has_rows => true,
         (Kind::Read, _) | (Kind::Delete | Kind::Lock, Cell::Boolean(_)) => true,
@@ -94,85 +82,52 @@ pub(super) fn answer<'a>(
         }
         _ => !(value.is_null() || record[Role::Input].is_null()),
     };
-    Ok(if is_answer {
+    if is_answer {
         Some(output.or(value))
     } else {
-        (!output.is_null() || kind == Kind::Exchange || layout.field(Role::Output).is_some())
-            .then_some(output)
-    })
-}
-
-/// An error does not show that an operation had no effect, unless the record says that it failed.
-pub(super) fn ending(
-    record: &Record,
-    kind: Kind,
-    layout: &Layout,
-) -> Result<Option<Ending>, Unexpected> {
-    let is_null = |role| record[role].is_null();
-    let is_plain = matches!(record[Role::Status], Cell::Text("ok"));
-    if is_plain && is_null(Role::Type) && is_null(Role::Unknown) {
-        return Ok(Some(Ending::Is(Type::Ok)));
+        (!output.is_null() || kind == Kind::Exchange || layout.has(Role::Output)).then_some(output)
     }
-    let status =
-        match &record[Role::Status] {
-            Cell::Null | Cell::Text("") => None,
-            Cell::Boolean(false) if !layout.mapping.has(Role::Status) => {
-                return Ok(Some(Ending::Unclear));
-            }
-            Cell::Boolean(it) => Some(Word::Is(if *it { Type::Ok } else { Type::Fail })),
-            it => Some(Word::parse(&it.name()).ok_or_else(|| {
-                Unexpected::new("a status such as ok, fail or timeout", it.value())
-            })?),
-        };
-    let type_ = match &record[Role::Type] {
-        Cell::Null => None,
-        Cell::Integer(_) if layout.has_rows => {
-            return Err(layout.lacks("a word in the type", "f=NAME if it is the operation"));
-        }
-        it => Some(word_of_type(it).ok_or_else(|| {
-            Unexpected::new("a type such as call, return, ok, fail or info", it.value())
-        })?),
-    };
-    let error = Some(&record[Role::Error])
-        .filter(|it| !it.is_zero() && !matches!(it, Cell::Text("-" | "none")))
-        .map(|it| match Word::parse(&it.name()) {
-            Some(word @ (Word::Is(Type::Ok) | Word::Absent | Word::Mismatch)) => word,
-            _ => Word::Is(Type::Info),
-        });
-    let unknown = flag(record, Role::Unknown)?
-        .filter(|it| *it)
-        .map(|_| Word::Is(Type::Info));
-    let stated = [unknown, type_, status]
-        .into_iter()
-        .flatten()
-        .filter(|it| *it != Word::Return);
-    let stated = stated.min_by_key(|it| *it == Word::Is(Type::Ok));
-    Ok(match (stated.or(error), kind) {
-        (Some(Word::Is(Type::Invoke)), _) => {
-            return Err(Unexpected::new("an outcome", "an invocation"));
-        }
-        (Some(Word::Is(type_)), _) => Some(Ending::Is(type_)),
-        (Some(Word::Absent), Kind::Read | Kind::Delete) => Some(Ending::Absent),
-        (Some(Word::Absent), _) => Some(Ending::Is(Type::Fail)),
-        (Some(Word::Mismatch), _) => Some(Ending::Mismatch),
-        (Some(Word::Return) | None, _) => None,
-    })
 }
 
 #[inline]
-pub(super) fn flag(record: &Record, role: Role) -> Result<Option<bool>, Unexpected> {
-    match &record[role] {
-        Cell::Null => Ok(None),
-        cell => cell.boolean().map(Some).ok_or_else(|| {
-            Unexpected::new(format!("true or false for {:?}", role.name()), cell.value())
-        }),
+pub(super) fn kind_of_answer(answer: Option<&Cell>, layout: &Layout) -> Answer {
+    match answer {
+        None => Answer::Echo,
+        Some(Cell::Null) => Answer::Null,
+        Some(Cell::Boolean(false)) => Answer::False,
+        Some(Cell::Integer(0)) if !layout.is_nested => Answer::Zero,
+        Some(Cell::Integer(0) | Cell::Text("")) => Answer::Unset,
+        Some(_) => Answer::Data,
     }
 }
 
-/// True if an unknown field may say that an operation did not succeed.
-pub(super) fn may_be_outcome(name: &str, value: &Value) -> bool {
-    const WORDS: &str = "err error errors errno fail failed failure status state code ok success timeout timed aborted committed acked rejected refused denied dropped cancelled canceled conflict";
-    let word = value.as_str().and_then(Word::parse);
-    matches!(word, Some(Word::Is(Type::Fail | Type::Info)))
-        || (!value.is_null() && crate::history::clock::has_word(name, WORDS))
+/// The cell of an answer, if the mapping gives it a meaning or it is a usual word for an outcome.
+#[inline]
+pub(super) fn answer_as_signal<'a>(
+    answer: &Cell,
+    cells: &'a Cells<'a>,
+    kind: Kind,
+    layout: &Layout,
+) -> Option<&'a (usize, Cell<'a>)> {
+    let word = match answer {
+        Cell::Text(text) if layout.has(Role::Output) && !layout.has(Role::Status) => {
+            Word::parse(text)
+        }
+        _ => None,
+    };
+    let is_word = matches!(
+        (word, kind),
+        (Some(Word::Is(Type::Fail | Type::Info) | Word::Error), _)
+            | (Some(Word::Is(Type::Ok)), Kind::Read)
+    );
+    if answer.is_null() || (!is_word && layout.mapping.outcomes.is_empty()) {
+        return None;
+    }
+    let entry = cells
+        .iter()
+        .find(|it| std::ptr::eq(&raw const it.1, answer))?;
+    let may_be_outcome = is_word
+        && layout.roles[entry.0] == Some(Role::Output)
+        && !layout.mapping.has_by_flag(Role::Output);
+    (may_be_outcome || layout.entry(entry.0, answer).is_some()).then_some(entry)
 }

@@ -2,75 +2,57 @@
 
 use hashbrown::HashMap;
 use serde_json::{Map, Value};
+use smallvec::SmallVec;
 
 use super::cell::Cell;
 use super::names::{ROLES, Role, Word, is_one_of};
+use super::statements::{Field, Mapping, Meaning, Mode};
+use crate::history::question::ADVICE;
 use crate::history::{Type, Unexpected};
 
 /// The most distinct names of fields in a file.
 const FIELDS_MAX: usize = 1 << 10;
 
-/// The meanings of fields and the names of operations that are not recognised by themselves.
-///
-/// # Examples
-/// ```
-/// use ordeal_checker::history::{Mapping, ReadOptions};
-///
-/// let mut mapping = Mapping::default();
-/// mapping.set_field("process", "who")?;
-/// let csv = "who,op,value,start,end\n7,write,1,10,20\n";
-/// let history = mapping.read(csv.as_bytes(), ReadOptions::default())?;
-/// assert_eq!(history.op(0).process.to_string(), "7");
-/// # Ok::<(), Box<dyn std::error::Error>>(())
-/// ```
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Mapping {
-    fields: Vec<(Role, String)>,
-    pub(in crate::history) renames: Vec<(String, String)>,
-}
+/// An unknown object with more fields is one value.
+const PARTS_MAX: usize = 16;
 
 impl Mapping {
-    /// Gives a field a meaning such as `process` or `start`. A field within another is named `outer.inner`.
-    ///
-    /// # Errors
-    /// If there is no such meaning, or the field has another one.
-    pub fn set_field(&mut self, meaning: &str, field: &str) -> Result<(), String> {
-        let Some(&(role, ..)) = ROLES.iter().find(|it| it.1 == meaning) else {
-            return Err(format!(
-                "unknown meaning {meaning:?}: must be one of {}",
-                ROLES.map(|it| it.1).join(", ")
-            ));
+    /// Replaces an object that is no operation by its only list of objects, and returns the name of that list.
+    /// The operations inherit the client and the key of the object.
+    pub(in crate::history) fn unwrap_list(&self, value: &mut Value) -> Option<String> {
+        let object = value.as_object_mut()?;
+        let role = |name: &str| self.role(name).or(Role::usual(name));
+        // One of several clients may have done nothing.
+        let is_idle = !self.files.is_empty() && !object.values().any(|it| it[0].is_object());
+        let mut lists = object.iter().filter(|it| {
+            it.1[0].is_object() || (is_idle && it.1.as_array().is_some_and(Vec::is_empty))
+        });
+        let (name, list) = lists.next().filter(|_| lists.next().is_none())?;
+        let has = |object: &Map<String, Value>, roles: &[Role]| {
+            object
+                .keys()
+                .filter_map(|it| role(it))
+                .any(|it| roles.contains(&it))
         };
-        if let Some(other) = self.role(field).filter(|it| *it != role) {
-            return Err(format!(
-                "the field {field:?} cannot be both {} and {meaning}",
-                other.name()
-            ));
+        let is_operation = has(object, &[Role::F, Role::Type, Role::Start]);
+        if is_operation && (object.contains_key("f") || !has(list[0].as_object()?, &[Role::Start]))
+        {
+            return None;
         }
-        self.fields.push((role, field.to_owned()));
-        Ok(())
-    }
-
-    /// Renames operations, each from the first name to the second.
-    pub fn rename_functions(&mut self, names: &[(String, String)]) {
-        self.renames.extend_from_slice(names);
-    }
-
-    pub(in crate::history) fn has_fields(&self) -> bool {
-        !self.fields.is_empty()
-    }
-
-    pub(super) fn has(&self, role: Role) -> bool {
-        self.fields.iter().any(|it| it.0 == role)
-    }
-
-    fn role(&self, field: &str) -> Option<Role> {
-        self.fields.iter().find(|it| it.1 == field).map(|it| it.0)
-    }
-
-    /// True if a field has a meaning, whether stated or usual.
-    pub(in crate::history) fn knows(&self, field: &str) -> bool {
-        self.role(field).or(Role::usual(field)).is_some()
+        let name = name.clone();
+        let mut list = object.remove(&name)?;
+        object.retain(|name, _| matches!(role(name), Some(Role::Process | Role::Key)));
+        for (field, shared) in &*object {
+            let records = list
+                .as_array_mut()?
+                .iter_mut()
+                .filter_map(Value::as_object_mut);
+            for record in records.filter(|it| !has(it, role(field).as_slice())) {
+                record.insert(field.clone(), shared.clone());
+            }
+        }
+        *value = list;
+        Some(name)
     }
 
     /// False if the first record of a file is an op as Ordeal and Jepsen write it, or is nothing known.
@@ -93,20 +75,32 @@ impl Mapping {
 pub(in crate::history) type Cells<'a> = [(usize, Cell<'a>)];
 
 /// The cells of a record by their roles.
-pub(super) struct Record<'a>([&'a Cell<'a>; ROLES.len()]);
+pub(super) struct Record<'a> {
+    cells: [&'a Cell<'a>; ROLES.len()],
+    /// The cells that tell the outcome.
+    pub(super) signals: SmallVec<[&'a (usize, Cell<'a>); 4]>,
+    /// True if two fields for the key differ.
+    pub(super) has_key_parts: bool,
+}
 
 impl Record<'_> {
+    #[inline]
     pub(super) fn empty() -> Self {
         static NULL: Cell = Cell::Null;
-        Record([&NULL; ROLES.len()])
+        Record {
+            cells: [&NULL; ROLES.len()],
+            signals: SmallVec::new(),
+            has_key_parts: false,
+        }
     }
 }
 
 impl<'a> std::ops::Index<Role> for Record<'a> {
     type Output = Cell<'a>;
 
+    #[inline]
     fn index(&self, role: Role) -> &Cell<'a> {
-        self.0[role as usize]
+        self.cells[role as usize]
     }
 }
 
@@ -119,6 +113,8 @@ pub(super) struct Layout {
     pub(super) roles: Vec<Option<Role>>,
     /// By role: the first field that has it.
     firsts: [Option<usize>; ROLES.len()],
+    /// The fields that the user has named as the key, if there are several.
+    pub(super) key_parts: Vec<Field>,
     /// True if some field has no role.
     pub(super) has_unknown: bool,
     /// True if a record is a whole operation, and false if it is an invocation or a completion.
@@ -129,7 +125,11 @@ pub(super) struct Layout {
 
 impl Layout {
     pub(super) fn new(mapping: &Mapping) -> Self {
+        let keys = mapping.fields.iter().filter(|it| it.role == Role::Key);
         Layout {
+            key_parts: Some(keys.cloned().collect::<Vec<_>>())
+                .filter(|it| it.len() > 1)
+                .unwrap_or_default(),
             mapping: mapping.clone(),
             ..Layout::default()
         }
@@ -148,6 +148,27 @@ impl Layout {
         self.numbers.insert(name.to_owned(), self.names.len());
         self.names.push(name.to_owned());
         Ok(self.names.len() - 1)
+    }
+
+    #[inline]
+    pub(super) fn has(&self, role: Role) -> bool {
+        self.firsts[role as usize].is_some()
+    }
+
+    /// What the mapping says about a value of a field.
+    #[inline]
+    pub(super) fn entry(&self, field: usize, cell: &Cell) -> Option<&(String, Meaning)> {
+        let name = &self.names[field];
+        (!self.mapping.outcomes_of(name).is_empty())
+            .then(|| self.mapping.entry(name, &cell.name()))?
+    }
+
+    /// Whether the type of an event is that of an invocation. None if it is not known.
+    pub(super) fn is_invocation(&self, (field, cell): &(usize, Cell)) -> Option<bool> {
+        match self.entry(*field, cell) {
+            Some((_, meaning)) => Some(*meaning == Meaning::Invoke),
+            None => Some(word_of_type(cell)? == Word::Is(Type::Invoke)),
+        }
     }
 
     /// The name of the first field with a role.
@@ -181,36 +202,59 @@ impl Layout {
 
     /// True if the object in a field has parts of the operation, and false if it is a value.
     fn has_parts(&self, name: &str, object: &Map<String, Value>) -> bool {
-        if self.mapping.role(name).is_some() {
-            return false;
-        }
-        let is_within = |it: &(Role, String)| {
-            it.1.strip_prefix(name)
+        let is_within = |field: &str| {
+            field
+                .strip_prefix(name)
                 .is_some_and(|it| it.starts_with('.'))
         };
-        let is_part = |inner: &String| Role::usual(&format!("{name}.{inner}")).is_some();
-        let is_main = |inner: &String| is_one_of(inner, "key value");
-        self.mapping.fields.iter().any(is_within)
-            || match Role::usual(name) {
-                Some(Role::Input | Role::Output | Role::Value) if self.is_nested => true,
-                Some(Role::Input | Role::Output) => {
-                    object.keys().any(is_main) && object.keys().all(is_part)
-                }
-                _ => false,
+        let inner_role = |inner: &String| Role::usual(&format!("{name}.{inner}"));
+        let is_main = |inner: &String| is_one_of(inner, "key value ok error found");
+        let stated = self.mapping.field(name);
+        let usual = Role::usual(name);
+        if stated.is_none() && self.mapping.fields.iter().any(|it| is_within(&it.name)) {
+            return true;
+        }
+        match usual {
+            _ if stated.is_some_and(|it| !it.is_from_file || Some(it.role) != usual) => false,
+            Some(Role::Input | Role::Output | Role::Value) if self.is_nested => true,
+            Some(Role::Input | Role::Output) => {
+                let is_part = |inner| {
+                    inner_role(inner)
+                        .or(self.mapping.role(&format!("{name}.{inner}")))
+                        .is_some()
+                };
+                object.keys().any(is_main) && object.keys().all(is_part)
             }
+            Some(_) => false,
+            None => object.len() <= PARTS_MAX && self.names.len() < FIELDS_MAX / 2,
+        }
     }
 
     fn role_of(&self, name: &str, first: &Cell) -> Option<Role> {
+        let has_outcomes = !self.mapping.outcomes_of(name).is_empty();
+        let has_f = || {
+            !self.mapping.has_by_flag(Role::F)
+                && self.names.iter().any(|it| Role::usual(it) == Some(Role::F))
+        };
         let usual = match (Role::usual(name), first) {
             // As in `"type": "put"`.
-            (Some(Role::Type), Cell::Text(word)) if Word::parse(word).is_none() => Some(Role::F),
+            (Some(Role::Type), Cell::Text(word))
+                if Word::parse(word).is_none() && !has_outcomes && !has_f() =>
+            {
+                Some(Role::F)
+            }
             // As in `"timeout": 30`.
             (Some(Role::Unknown), _) if !first.is_null() && first.boolean().is_none() => None,
             (role, _) => role,
         };
-        self.mapping
+        let is_taken = |role: Role| {
+            self.mapping.has_by_flag(role) || (self.mapping.has(role) && !role.tells_outcome())
+        };
+        let role = self
+            .mapping
             .role(name)
-            .or(usual.filter(|it| !self.mapping.has(*it)))
+            .or(usual.filter(|it| !is_taken(*it)));
+        role.or(has_outcomes.then_some(Role::Outcome))
     }
 
     /// Gives the new fields of a record their roles.
@@ -221,23 +265,29 @@ impl Layout {
         for (field, cell) in cells.iter().filter(|it| it.0 >= known) {
             self.roles[*field] = self.role_of(&self.names[*field], cell);
         }
+        let [has_start, has_end, has_duration, has_type] =
+            [Role::Start, Role::End, Role::Duration, Role::Type]
+                .map(|it| self.roles.contains(&Some(it)));
         if known == 0 {
-            let is_invocation = |(field, cell): &(usize, Cell)| {
-                self.roles[*field] == Some(Role::Type)
-                    && word_of_type(cell) == Some(Word::Is(Type::Invoke))
+            let is_invocation = |it: &(usize, Cell)| {
+                self.roles[it.0] == Some(Role::Type) && self.is_invocation(it) == Some(true)
             };
-            self.has_rows =
-                self.roles.contains(&Some(Role::Start)) && !cells.iter().any(is_invocation);
-            if !self.has_rows && !self.roles.contains(&Some(Role::Type)) {
+            let is_survey = self.mapping.mode == Mode::Survey;
+            let has_times = has_start || (has_end && has_duration) || (is_survey && !has_type);
+            self.has_rows = has_times && !cells.iter().any(is_invocation);
+            if !self.has_rows && !has_type {
                 return Err(self.lacks(
                     "the start and the end of each operation, or the type of each event",
                     "start=NAME,end=NAME",
                 ));
             }
         }
+        let had_durations = self.has(Role::Duration);
         for (role, name) in self.roles.iter_mut().zip(&self.names) {
             let is_unused = match role {
                 Some(Role::Id | Role::Index | Role::Time) => self.has_rows,
+                Some(Role::Duration) => !self.has_rows || (has_start && has_end && !had_durations),
+                Some(Role::End) if had_durations && has_start => true,
                 Some(Role::Start | Role::End) => {
                     !self.has_rows && self.mapping.role(name).is_none()
                 }
@@ -260,13 +310,21 @@ impl Layout {
         if self.roles.len() < self.names.len() {
             self.bind(cells)?;
         }
-        for (field, cell) in cells.iter().filter(|it| !it.1.is_null()) {
+        for entry @ (field, cell) in cells.iter().filter(|it| !it.1.is_null()) {
             let Some(role) = self.roles[*field] else {
                 continue;
             };
-            let earlier = std::mem::replace(&mut record.0[role as usize], cell);
+            if role.tells_outcome() {
+                record.signals.push(entry);
+                continue;
+            }
+            let earlier = std::mem::replace(&mut record.cells[role as usize], cell);
             if !earlier.is_null() && earlier != cell && role != Role::Ignore {
-                return Err(self.ambiguous(role));
+                if role == Role::Key && !self.key_parts.is_empty() {
+                    record.has_key_parts = true;
+                } else if self.mapping.mode != Mode::Survey {
+                    return Err(self.ambiguous(role));
+                }
             }
         }
         Ok(())
@@ -278,7 +336,7 @@ impl Layout {
         let role = role.name();
         Unexpected::new(
             format!("one field for {role:?}"),
-            format!("{names}; choose one with --field {role}=NAME"),
+            format!("{names}; choose one with --field {role}=NAME, or {ADVICE}"),
         )
     }
 
@@ -287,19 +345,21 @@ impl Layout {
         let names = self.list(|_, _| true).join(", ");
         Unexpected::new(
             what,
-            format!("none in the fields {names}; use --field {example}"),
+            format!("none in the fields {names}; use --field {example}, or {ADVICE}"),
         )
     }
 
-    /// Fails if a field that was given a meaning does not occur.
+    /// Fails if a field that was given a meaning does not occur. A mapping file may name fields that only some
+    /// histories have, such as errors.
     pub(super) fn require_stated(&self) -> Result<(), Unexpected> {
-        match self
-            .mapping
-            .fields
-            .iter()
-            .find(|it| !self.numbers.contains_key(&it.1))
-        {
-            Some((_, name)) => Err(Unexpected::new(
+        let is_required = |it: &&Field| {
+            !it.is_from_file
+                || it.role.is_time()
+                || matches!(it.role, Role::Process | Role::F | Role::Key)
+        };
+        let mut required = self.mapping.fields.iter().filter(is_required);
+        match required.find(|it| !self.numbers.contains_key(&it.name)) {
+            Some(Field { name, .. }) => Err(Unexpected::new(
                 format!("the field {name:?}"),
                 format!("only {}", self.list(|_, _| true).join(", ")),
             )),
@@ -328,13 +388,27 @@ impl Layout {
             none if none.is_empty() => none,
             names => format!("; not recognised: {names}"),
         };
+        let stated = self
+            .mapping
+            .fields
+            .iter()
+            .map(|it| &it.name)
+            .chain(self.mapping.outcomes.iter().map(|it| &it.0));
+        let missing: std::collections::BTreeSet<String> = stated
+            .filter(|it| !self.numbers.contains_key(*it))
+            .map(|it| format!("{it:?}"))
+            .collect();
+        let missing = match Vec::from_iter(missing).join(", ") {
+            none if none.is_empty() => none,
+            names => format!("; only in the mapping: {names}"),
+        };
         let record = if self.has_rows {
             "an operation"
         } else {
             "an invocation or a completion"
         };
         format!(
-            "each record was read as {record}, with {}{others}",
+            "each record was read as {record}, with {}{others}{missing}",
             known.join(", ")
         )
     }

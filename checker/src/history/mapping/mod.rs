@@ -3,40 +3,49 @@
 //! A format only supplies named [cells](cell). The [`layout`] gives each field a role, by its usual
 //! [name](names) or by a [`Mapping`]. A record is then a whole operation or one event of it, and
 //! [`contents`] reads its argument and its answer. [`clients`] decides which operations belong together.
+//!
+//! Outcomes are judged at the end: [`endings`] collects them, [`signals`] reads their values, and [`outcomes`]
+//! decides. Whatever allows several outcomes becomes a [question](super::question), and so do the [`suspects`]
+//! among the unknown fields and the [odd answers](mod@odd_answers). The user answers questions with
+//! [`statements`], starting from a [draft](mod@draft).
 
 mod cell;
 mod clients;
 mod contents;
+mod draft;
+mod endings;
 mod layout;
 mod names;
+mod odd_answers;
+mod outcomes;
 mod parts;
+mod signals;
+mod spans;
+mod statements;
+mod suspects;
 
 use serde_json::{Map, Value};
 
-use super::clock::{self, Clock};
+use super::clock::{Clock, Stamp};
+use super::columns::locate;
+use super::question::ADVICE;
 use super::steps::is_transaction;
-use super::{Doubt, History, Process, Type, Unexpected, ValueId, order};
+use super::{Doubt, History, Process, TimeUnit, Type, Unexpected, ValueId, order};
 pub(super) use cell::Cell;
+pub(crate) use cell::truth;
 use clients::Clients;
 pub(super) use clients::note_on_names;
-use contents::{Ending, flag};
-pub use layout::Mapping;
-use layout::{Cells, Layout, Record, word_of_type};
-use names::{Kind, Role, Word};
-pub(crate) use names::{is_one_of, truth};
-
-/// The operations of one name.
-struct Function {
-    kind: Kind,
-    /// Go writes zero into the fields that an operation does not use. So a flag or an answer only counts
-    /// if it is not always zero. These are true once that is known.
-    has_flag: bool,
-    has_answer: bool,
-    /// Completions whose flag is false, each with what that would mean.
-    unflagged: Vec<(usize, Ending)>,
-    /// Completions whose answer is zero.
-    unanswered: Vec<usize>,
-}
+pub(super) use draft::draft;
+use endings::{Endings, Shape};
+use layout::{Cells, Layout, Record};
+use names::Role;
+pub(super) use names::has_other_completions;
+pub(crate) use names::{Kind, is_one_of};
+pub(crate) use odd_answers::{odd_answers, written_value};
+pub use statements::Mapping;
+pub(super) use statements::Mode;
+use suspects::Completion;
+pub(crate) use suspects::is_explained;
 
 /// What the ops of one operation have in common.
 #[derive(Clone, Copy)]
@@ -51,10 +60,15 @@ pub(super) struct Mapper {
     layout: Layout,
     clients: Clients,
     clock: Clock,
-    /// By their numbers in the history.
-    functions: Vec<Function>,
-    /// The first unknown field that may change the meaning of an operation.
-    suspect: Option<usize>,
+    /// By the number of the function.
+    kinds: Vec<Kind>,
+    endings: Endings,
+    /// By operation, if the file has durations in place of starts or ends.
+    durations: Vec<Option<Stamp>>,
+    /// By field: its number among the unknown fields of the history.
+    unknown: Vec<Option<usize>>,
+    /// True if the records come from several files, so that only times can order them.
+    is_joined: bool,
 }
 
 impl Mapper {
@@ -63,8 +77,11 @@ impl Mapper {
             layout: Layout::new(mapping),
             clients: Clients::default(),
             clock: Clock::default(),
-            functions: Vec::new(),
-            suspect: None,
+            kinds: Vec::new(),
+            endings: Endings::default(),
+            durations: Vec::new(),
+            unknown: Vec::new(),
+            is_joined: mapping.files.len() > 1,
         }
     }
 
@@ -73,37 +90,99 @@ impl Mapper {
         self.layout.number(name)
     }
 
+    /// True if a row of a table repeats its header, as where two files were joined.
+    #[inline]
+    pub(super) fn skips_header(&mut self, cells: &Cells) -> bool {
+        // The first cell may begin with a byte order mark.
+        let mut others = cells.iter().skip(1).rev();
+        let is_header = others.len() > 0
+            && others.all(|(field, cell)| match cell {
+                Cell::Text(text) => *text == self.layout.names[*field],
+                Cell::Null => self.layout.names[*field].starts_with("column "),
+                _ => false,
+            });
+        self.is_joined |= is_header;
+        is_header
+    }
+
     pub(super) fn push_object(
         &mut self,
         history: &mut History,
         object: &Map<String, Value>,
+        line: Option<u64>,
     ) -> Result<(), Unexpected> {
         let cells = self.layout.flatten(object)?;
-        self.push(history, &cells)
+        self.push(history, &cells, line)
     }
 
-    pub(super) fn push(&mut self, history: &mut History, cells: &Cells) -> Result<(), Unexpected> {
+    pub(super) fn push(
+        &mut self,
+        history: &mut History,
+        cells: &Cells,
+        line: Option<u64>,
+    ) -> Result<(), Unexpected> {
         let record = &mut Record::empty();
         self.layout.fill(record, cells)?;
-        if !self.layout.has_rows {
-            return self.push_event(history, record, cells);
+        let first = history.len();
+        let is_survey = self.layout.mapping.mode == Mode::Survey;
+        if is_survey {
+            let f = history.try_function("record")?;
+            history.push_row(
+                0,
+                Process::NEMESIS,
+                Type::Info,
+                f,
+                ValueId::NULL,
+                ValueId::NULL,
+            );
+        } else {
+            let file = line
+                .filter(|_| !self.layout.has(Role::Process))
+                .and_then(|it| locate(&self.layout.mapping.files, it));
+            let process = match file {
+                Some((name, _)) => self.clients.number(&Cell::Text(name))?,
+                None => self.clients.number(&record[Role::Process])?,
+            };
+            if self.layout.has_rows {
+                self.push_operation(history, record, cells, process)?;
+            } else {
+                self.push_event(history, record, cells, process)?;
+            }
         }
-        let process = self.clients.number(&record[Role::Process])?;
-        let head = self.head(history, record, process, None)?;
+        if self.layout.has_unknown || is_survey {
+            self.keep_fields(history, cells, first, is_survey);
+        }
+        if let Some(line) = line {
+            history.end_line(line);
+        }
+        Ok(())
+    }
+
+    #[inline]
+    fn push_operation(
+        &mut self,
+        history: &mut History,
+        record: &Record,
+        cells: &Cells,
+        process: Option<u32>,
+    ) -> Result<(), Unexpected> {
+        let head = self.head(history, record, cells, process, None)?;
         let (start, end) = (&record[Role::Start], &record[Role::End]);
-        let has_end = match (start, end) {
-            (_, Cell::Null | Cell::Text("") | Cell::Integer(i64::MAX)) => false,
-            // The zero time of Go.
-            (_, Cell::Text(date)) => !date.starts_with("0001-01-01"),
-            (Cell::Integer(start), Cell::Integer(end @ -1..=0)) => start <= end,
-            _ => true,
+        let (start, end, has_end) = if self.layout.has(Role::Duration) {
+            let duration = spans::duration(&record[Role::Duration])?;
+            self.durations.resize(history.len() / 2, None);
+            self.durations.push(duration);
+            (start.or(end), start.or(end), duration.is_some())
+        } else if spans::has_end(start, end) {
+            (start, end, true)
+        } else {
+            (start, start, false)
         };
-        self.keep_unknown(history, record, cells);
         let time = self.time(history, start)?;
         let argument = self.invoke(history, record, head, time)?;
-        self.keep_unknown(history, record, cells);
-        let time = self.time(history, if has_end { end } else { start })?;
-        self.complete(history, record, head, (time, has_end), argument)
+        let time = self.time(history, end)?;
+        self.complete(history, record, cells, head, (time, has_end), argument);
+        Ok(())
     }
 
     fn push_event(
@@ -111,14 +190,20 @@ impl Mapper {
         history: &mut History,
         record: &Record,
         cells: &Cells,
+        process: Option<u32>,
     ) -> Result<(), Unexpected> {
-        if record[Role::Type].is_null() {
-            return Err(self.layout.lacks("the type of the event", "type=NAME"));
-        }
+        let type_ = record
+            .signals
+            .iter()
+            .find(|it| self.layout.roles[it.0] == Some(Role::Type));
+        let type_ = type_.ok_or_else(|| self.layout.lacks("the type of the event", "type=NAME"))?;
+        let is_invocation = self.layout.is_invocation(type_).ok_or_else(|| {
+            Unexpected::new(
+                "a type such as call, return, ok, fail or info",
+                format!("{}; {ADVICE}", type_.1.value()),
+            )
+        })?;
         let (row, id) = (history.len(), record[Role::Id].intern(history.values_mut()));
-        let process = self.clients.number(&record[Role::Process])?;
-        let is_invocation = word_of_type(&record[Role::Type]) == Some(Word::Is(Type::Invoke));
-        self.keep_unknown(history, record, cells);
         let time = if self.has_stated_clock() {
             let own = &record[if is_invocation {
                 Role::Start
@@ -132,12 +217,12 @@ impl Mapper {
         };
         if is_invocation {
             self.clients.open(row, id, process)?;
-            let head = self.head(history, record, process, None)?;
+            let head = self.head(history, record, cells, process, None)?;
             self.invoke(history, record, head, time)?;
         } else {
             let invocation = self.clients.close(row, id, process)?;
-            let head = self.head(history, record, process, invocation)?;
-            self.complete(history, record, head, (time, true), ValueId::NULL)?;
+            let head = self.head(history, record, cells, process, invocation)?;
+            self.complete(history, record, cells, head, (time, true), ValueId::NULL);
         }
         if let Cell::Integer(index @ 0..) = record[Role::Index] {
             history.set_index(row, index as u64);
@@ -158,6 +243,7 @@ impl Mapper {
         &mut self,
         history: &mut History,
         record: &Record,
+        cells: &Cells,
         process: Option<u32>,
         invocation: Option<usize>,
     ) -> Result<Head, Unexpected> {
@@ -175,7 +261,13 @@ impl Mapper {
             .map(|row| history.key_column()[row])
         {
             Some(known) if !known.is_null() => known,
-            _ => key.intern(history.values_mut()),
+            _ if self.layout.key_parts.is_empty() => key.intern(history.values_mut()),
+            _ => {
+                let parts = contents::composite_key(record, cells, &self.layout);
+                history
+                    .values_mut()
+                    .intern(&parts.unwrap_or_else(|| key.value()))
+            }
         };
         let process = invocation
             .map(|row| history.process_column()[row])
@@ -191,16 +283,9 @@ impl Mapper {
     #[inline]
     fn function(&mut self, history: &mut History, name: &str) -> Result<u16, Unexpected> {
         let number = history.try_function(name)?;
-        if usize::from(number) == self.functions.len() {
+        if usize::from(number) == self.kinds.len() {
             let renamed = self.layout.mapping.renames.iter().find(|it| it.0 == name);
-            let kind = Kind::of(renamed.map_or(name, |it| &it.1));
-            self.functions.push(Function {
-                kind,
-                has_flag: false,
-                has_answer: false,
-                unflagged: Vec::new(),
-                unanswered: Vec::new(),
-            });
+            self.kinds.push(Kind::of(renamed.map_or(name, |it| &it.1)));
         }
         Ok(number)
     }
@@ -226,172 +311,109 @@ impl Mapper {
         head: Head,
         time: u64,
     ) -> Result<ValueId, Unexpected> {
-        let kind = self.functions[usize::from(head.f)].kind;
+        let kind = self.kinds[usize::from(head.f)];
         let argument = contents::argument(record, kind, &self.layout, history.values_mut())?;
         push_op(history, record, head, time, Type::Invoke, argument);
         Ok(argument)
     }
 
+    /// Adds a completion as if it had succeeded. Its outcome is decided at the end.
+    #[inline]
     fn complete(
         &mut self,
         history: &mut History,
         record: &Record,
+        cells: &Cells,
         head: Head,
         (time, has_end): (u64, bool),
         argument: ValueId,
-    ) -> Result<(), Unexpected> {
-        let (row, kind) = (history.len(), self.functions[usize::from(head.f)].kind);
-        let ending = match contents::ending(record, kind, &self.layout)? {
-            None | Some(Ending::Unclear) if !has_end => Ending::Is(Type::Info),
-            Some(Ending::Is(Type::Ok) | Ending::Absent | Ending::Mismatch) if !has_end => {
-                return Err(self
-                    .layout
-                    .lacks("the end of an operation that has an answer", "end=NAME"));
-            }
-            ending => ending.unwrap_or(Ending::Is(Type::Ok)),
+    ) {
+        let row = history.len();
+        let kind = self.kinds[usize::from(head.f)];
+        let answer = contents::answer(record, kind, &self.layout);
+        let shape = Shape {
+            f: head.f,
+            answer: contents::kind_of_answer(answer, &self.layout),
+            has_output: !record[Role::Output].is_null(),
+            has_end,
         };
-        let value = match ending {
-            Ending::Is(Type::Ok) => self.answer(history, record, head.f, argument)?,
-            // A transaction may have results even if it did not succeed.
-            _ if self.layout.has_rows && record[Role::Output].is_zero() => argument,
-            _ => record[Role::Output]
-                .or(&record[Role::Value])
-                .intern(history.values_mut()),
-        };
-        push_op(history, record, head, time, Type::Ok, value);
-        if ending != Ending::Is(Type::Ok) {
-            end(history, row, kind, ending);
-            let error = if ending == Ending::Mismatch {
-                &Cell::Text("mismatch")
-            } else {
-                &record[Role::Error]
-            };
-            if !error.is_zero() && ending != Ending::Absent {
-                let error = history.values_mut().string(&error.name());
-                history.set_error(row, error);
+        match answer.and_then(|it| contents::answer_as_signal(it, cells, kind, &self.layout)) {
+            Some(signal) => {
+                self.endings
+                    .add(row, shape, &[&record.signals[..], &[signal]].concat());
             }
+            None => self.endings.add(row, shape, &record.signals),
         }
+        let value = answer.map_or(argument, |it| it.intern(history.values_mut()));
+        push_op(history, record, head, time, Type::Ok, value);
         if let Cell::Integer(revision @ 0..) = record[Role::Revision] {
             history.set_revision(row, revision as u64);
         }
-        Ok(())
     }
 
-    /// The value of the next op, which completes an operation without an error.
-    #[inline]
-    fn answer(
-        &mut self,
-        history: &mut History,
-        record: &Record,
-        f: u16,
-        argument: ValueId,
-    ) -> Result<ValueId, Unexpected> {
-        let (row, function, is_nested) = (
-            history.len(),
-            &mut self.functions[usize::from(f)],
-            self.layout.is_nested,
-        );
-        let kind = function.kind;
-        let answer = contents::answer(record, kind, &self.layout)?;
-        let (ok, applied) = (flag(record, Role::Ok)?, flag(record, Role::Applied)?);
-        let condition = match kind {
-            Kind::Read | Kind::Delete => flag(record, Role::Found)?.or(applied),
-            Kind::Cas | Kind::Lock => applied.or(ok.filter(|_| is_nested)),
-            Kind::Exchange | Kind::Other => applied,
-        };
-        let meaning = match (ok, condition) {
-            (Some(false), _) if !is_nested => Some((false, Ending::Unclear)),
-            (_, Some(holds)) => Some((holds, Ending::Absent)),
-            (ok, None) => ok.map(|it| (it, Ending::Unclear)),
-        };
-        if let Some((holds, otherwise)) = meaning {
-            let is_certain = match otherwise {
-                Ending::Unclear => !is_nested,
-                _ => {
-                    matches!(kind, Kind::Cas | Kind::Lock)
-                        || (kind == Kind::Read
-                            && !record[Role::Found].is_null()
-                            && answer.is_none_or(Cell::is_zero))
+    /// Records the unknown fields, or `all`, for the ops from the row `first` on.
+    fn keep_fields(&mut self, history: &mut History, cells: &Cells, first: usize, all: bool) {
+        self.unknown.resize(self.layout.names.len(), None);
+        for (field, cell) in cells
+            .iter()
+            .filter(|it| all || self.layout.roles[it.0].is_none())
+        {
+            let number = *self.unknown[*field]
+                .get_or_insert_with(|| history.add_ignored_field(&self.layout.names[*field]));
+            if !cell.is_null() {
+                let value = cell.intern(history.values_mut());
+                for row in first..history.len() {
+                    history.keep_value(number, row, value);
                 }
-            };
-            function.has_flag |= holds || is_certain;
-            function
-                .unflagged
-                .extend((!holds).then_some((row, otherwise)));
-        }
-        if condition == Some(true) && kind != Kind::Read && answer.is_none_or(Cell::is_zero) {
-            return Ok(history.values_mut().intern(&true.into()));
-        }
-        let Some(answer) = answer else {
-            return Ok(argument);
-        };
-        let may_be_unset = is_nested || matches!(answer, Cell::Text(_));
-        if may_be_unset && !matches!(kind, Kind::Read | Kind::Exchange) {
-            function.has_answer |= !answer.is_zero() || matches!(answer, Cell::Boolean(_));
-            function.unanswered.extend(answer.is_zero().then_some(row));
-        }
-        Ok(answer.intern(history.values_mut()))
-    }
-
-    /// Records the unknown fields of the next op.
-    #[inline]
-    fn keep_unknown(&mut self, history: &mut History, record: &Record, cells: &Cells) {
-        if self.layout.has_unknown {
-            self.keep_fields(history, record, cells);
-        }
-    }
-
-    fn keep_fields(&mut self, history: &mut History, record: &Record, cells: &Cells) {
-        for (field, cell) in cells.iter().filter(|it| self.layout.roles[it.0].is_none()) {
-            let (name, value) = (&self.layout.names[*field], cell.value());
-            clock::keep_field(history, name, &value);
-            let has_outcome = !record[Role::Status].is_null()
-                || matches!(word_of_type(&record[Role::Type]), Some(Word::Is(_)));
-            let is_part = self.layout.is_nested && name.contains('.') && !cell.is_zero();
-            if self.suspect.is_none()
-                && (is_part || (!has_outcome && contents::may_be_outcome(name, &value)))
-            {
-                self.suspect = Some(*field);
             }
         }
+    }
+
+    /// Gives each completion its outcome, or its question.
+    fn settle_outcomes(&self, history: &mut History) -> Result<(), Unexpected> {
+        let decisions = outcomes::decide(history, &self.endings, &self.layout, &self.kinds)?;
+        let mut open = outcomes::apply(history, &self.endings, &decisions);
+        if history.origin().is_free_form && !history.ignored_fields().all(is_explained) {
+            let completions = self.endings.rows.iter().map(|&(row, ending)| Completion {
+                row,
+                argument: history.value_column()[self.clients.invocation(row) as usize],
+                kind: self.kinds[history.function_of(row as usize)],
+                basis: decisions[ending as usize].basis,
+            });
+            let is_of_client =
+                |it: &Completion| history.process_column()[it.row as usize] != Process::NEMESIS;
+            let completions: Vec<Completion> = completions.filter(is_of_client).collect();
+            open.extend(suspects::ask(history, &completions));
+        }
+        open.retain(|it| history.process_column()[it.0 as usize] != Process::NEMESIS);
+        history.set_open_rows(open);
+        Ok(())
     }
 
     /// Completes the history, and puts it in order if the times are known.
     pub(super) fn finish(mut self, history: &mut History) -> Result<(), Unexpected> {
-        if history.is_empty() {
+        let roles = self.layout.roles.iter().map(|it| it.map(Role::name));
+        history.origin_mut().fields = self.layout.names.iter().cloned().zip(roles).collect();
+        history
+            .origin_mut()
+            .files
+            .clone_from(&self.layout.mapping.files);
+        if history.is_empty() || self.layout.mapping.mode == Mode::Survey {
             return Ok(());
         }
         self.layout.require_stated()?;
-        let has = |role| self.layout.field(role).is_some();
-        if self.layout.has_rows && !has(Role::End) {
-            return Err(self.layout.lacks("the end of each operation", "end=NAME"));
+        if self.layout.has_rows && !self.layout.has(Role::End) && !self.layout.has(Role::Duration) {
+            return Err(self
+                .layout
+                .lacks("the end or the duration of each operation", "end=NAME"));
         }
-        for function in &self.functions {
-            if self.layout.has_rows
-                && function.kind == Kind::Exchange
-                && !has(Role::Output)
-                && !function.has_flag
-            {
-                return Err(self.layout.lacks(
-                    "the answers of operations that also have an argument",
-                    "output=NAME",
-                ));
-            }
-            for &row in function.unanswered.iter().filter(|_| !function.has_answer) {
-                history.set_value(row, ValueId::NULL);
-            }
-            for &(row, ending) in function.unflagged.iter().filter(|_| function.has_flag) {
-                end(history, row, function.kind, ending);
-            }
-        }
-        if let Some(field) = self.suspect {
-            history.add_unread(format!(
-                "the field {:?} (see --field)",
-                self.layout.names[field]
-            ));
-        }
+        self.settle_outcomes(history)?;
+        self.endings = Endings::default();
         if self.layout.is_nested {
             history.doubt(Doubt::Zeros);
+            if let Some(field) = unknown_part(history) {
+                history.add_unread(format!("the field {field:?} (see --draft-mapping)"));
+            }
         }
         self.put_in_order(history)?;
         let is_unread = |name: &str| {
@@ -404,14 +426,30 @@ impl Mapper {
     fn put_in_order(&mut self, history: &mut History) -> Result<(), Unexpected> {
         if !self.layout.has_rows {
             self.clients.settle_events(history);
-            if !self.has_stated_clock() {
-                self.clock.apply(history, true);
+        }
+        if self.layout.has_rows || self.has_stated_clock() {
+            let fields = [Role::Start, Role::End, Role::Time]
+                .into_iter()
+                .filter_map(|it| self.layout.field(it));
+            let fields: Vec<_> = fields
+                .map(|it| (it, self.layout.mapping.unit(it)))
+                .collect();
+            let scale = self.clock.apply_stamps(history, &fields)?;
+            if self.layout.has(Role::Duration) {
+                spans::add_durations(history, &self.durations, &self.layout, scale)?;
+            }
+        } else {
+            self.clock.apply(history, true);
+            if !self.is_joined {
+                return Ok(());
+            }
+            if history.timing.unit == TimeUnit::Assumed {
+                history.doubt_order(
+                    "the files have no times; name their clock with --field time=NAME".into(),
+                );
                 return Ok(());
             }
         }
-        let fields = [Role::Start, Role::End, Role::Time].map(|it| self.layout.field(it));
-        self.clock
-            .apply_stamps(history, &fields.into_iter().flatten().collect::<Vec<_>>())?;
         if self.layout.has_rows {
             self.clients.settle_rows(history)?;
         }
@@ -419,7 +457,7 @@ impl Mapper {
         if times.len() > 2 && times.iter().all(|it| *it == times[0]) {
             history.doubt_order("all operations have the same time".into());
         } else {
-            order::sort_by_time(history, self.layout.has_rows);
+            order::sort_by_time(history, self.layout.has_rows || self.is_joined);
         }
         Ok(())
     }
@@ -441,18 +479,27 @@ fn push_op(
     }
 }
 
-/// Gives a completion its outcome.
-fn end(history: &mut History, row: usize, kind: Kind, ending: Ending) {
-    let (type_, answer) = match ending {
-        Ending::Is(type_) => return history.set_type(row, type_),
-        Ending::Mismatch => return history.set_type(row, Type::Fail),
-        Ending::Absent => (Type::Ok, (kind != Kind::Read).then_some(false)),
-        Ending::Unclear => {
-            history.doubt(Doubt::Failures);
-            (Type::Info, Some(false))
-        }
+/// An unknown field within the request or the response itself, which may change what an operation does.
+fn unknown_part(history: &History) -> Option<String> {
+    let is_used = |field: &str| {
+        !history
+            .ignored_column(field)
+            .iter()
+            .all(|it| history.values().is_zero(*it))
     };
-    let answer = history.values_mut().intern(&answer.into());
-    history.set_type(row, type_);
-    history.set_value(row, answer);
+    let is_part = |field: &str| {
+        let outer = field.split_once('.').map(|it| it.0);
+        let mut known = history
+            .origin()
+            .fields
+            .iter()
+            .filter(|it| it.1.is_some_and(|role| role != "ignore"));
+        outer.is_some_and(|outer| {
+            Role::usual(outer).is_some() || known.any(|it| it.0.split('.').next() == Some(outer))
+        })
+    };
+    history
+        .ignored_fields()
+        .find(|it| is_part(it) && is_used(it))
+        .map(str::to_owned)
 }

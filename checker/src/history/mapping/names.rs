@@ -1,8 +1,12 @@
 //! The meanings that a field can have, and the usual names of fields, outcomes and operations.
 
-use std::collections::HashMap;
 use std::sync::LazyLock;
 
+use hashbrown::HashMap;
+use smallvec::SmallVec;
+
+use super::cell::Cell;
+use crate::history::question::Outcomes;
 use crate::history::{Type, clock};
 
 /// What a field says about an operation.
@@ -23,9 +27,12 @@ pub(super) enum Role {
     New,
     Start,
     End,
+    Duration,
     Time,
     Status,
     Error,
+    /// Any other field that tells outcomes. It is empty, or has values that the mapping explains.
+    Outcome,
     /// False may be a failure, a timeout, or an answer.
     Ok,
     /// False if the condition of a write did not hold.
@@ -42,7 +49,7 @@ pub(super) enum Role {
 
 /// Each role with its own name, and the other names that are recognised.
 #[rustfmt::skip]
-pub(super) const ROLES: [(Role, &str, &str); 23] = [
+pub(super) const ROLES: [(Role, &str, &str); 25] = [
     (Role::Process, "process", "processid proc pid client clientid cid thread threadid tid worker workerid session sessionid goroutine actor"),
     (Role::Type, "type", "kind event eventtype phase"),
     (Role::Id, "id", "opid operationid callid requestid reqid"),
@@ -55,9 +62,11 @@ pub(super) const ROLES: [(Role, &str, &str); 23] = [
     (Role::New, "new", "newvalue to arg2"),
     (Role::Start, "start", "started begin began call called invoke invoked invocation t0"),
     (Role::End, "end", "ended finish finished stop return returned complete completed completion t1"),
+    (Role::Duration, "duration", "latency elapsed"),
     (Role::Time, "time", ""),
     (Role::Status, "status", "outcome"),
     (Role::Error, "error", "err exception"),
+    (Role::Outcome, "outcome", ""),
     (Role::Ok, "ok", "success succeeded"),
     (Role::Applied, "applied", "swapped acquired"),
     (Role::Found, "found", "exists existed"),
@@ -81,16 +90,23 @@ pub(crate) fn is_one_of(word: &str, list: &str) -> bool {
         .any(|it| letters(word).eq(it.bytes()))
 }
 
-/// The truth that a word stands for.
-pub(crate) fn truth(word: &str) -> Option<bool> {
-    let is_in = |list: [&str; 3]| list.iter().any(|it| word.eq_ignore_ascii_case(it));
-    let holds = is_in(["1", "yes", "true"]);
-    (holds || is_in(["0", "no", "false"])).then_some(holds)
-}
-
 impl Role {
     pub(super) fn name(self) -> &'static str {
         ROLES[self as usize].1
+    }
+
+    pub(super) fn is_time(self) -> bool {
+        matches!(self, Role::Start | Role::End | Role::Duration | Role::Time)
+    }
+
+    /// A record may have several fields with such a role.
+    #[inline]
+    pub(super) fn tells_outcome(self) -> bool {
+        use Role::{Applied, Error, Found, Ok, Outcome, Status, Type, Unknown};
+        matches!(
+            self,
+            Type | Status | Error | Outcome | Ok | Applied | Found | Unknown
+        )
     }
 
     /// The role that a name such as `ClientId`, `start_time_ms` or `Input.Key` usually has.
@@ -107,7 +123,7 @@ impl Role {
                 };
                 let rest: String = clock::words(name).filter(|it| !is_filler(it)).collect();
                 match Role::plain(rest.to_lowercase().trim_end_matches("time"))? {
-                    role @ (Role::Start | Role::End) => Some(role),
+                    role @ (Role::Start | Role::End | Role::Duration) => Some(role),
                     _ => None,
                 }
             })
@@ -119,7 +135,7 @@ impl Role {
                 let names = others.split_ascii_whitespace().chain([own]);
                 names.map(move |name| (name.as_bytes(), role))
             });
-            names.collect()
+            names.filter(|it| it.1 != Role::Outcome).collect()
         });
         BY_NAME.get(&*letters(name).collect::<Vec<u8>>()).copied()
     }
@@ -146,6 +162,8 @@ pub(super) enum Word {
     Is(Type),
     /// A completion whose outcome is in other fields.
     Return,
+    /// Something went wrong, and other fields may say what.
+    Error,
     /// There was no value.
     Absent,
     /// A `cas` found another value.
@@ -154,7 +172,7 @@ pub(super) enum Word {
 
 impl Word {
     pub(super) fn parse(word: &str) -> Option<Word> {
-        const WORDS: [(Word, &str); 7] = [
+        const WORDS: [(Word, &str); 8] = [
             (
                 Word::Is(Type::Invoke),
                 "invoke call start begin invocation inv request callevent",
@@ -170,22 +188,88 @@ impl Word {
             (Word::Is(Type::Fail), "fail failed failure aborted rejected"),
             (
                 Word::Is(Type::Info),
-                "info unknown timeout timedout pending indeterminate error err",
+                "info unknown timeout timedout pending indeterminate",
             ),
+            (Word::Error, "error err"),
             (
                 Word::Absent,
                 "notfound keynotfound errnokey errnotfound empty",
             ),
             (Word::Mismatch, "mismatch"),
         ];
+        static BY_NAME: LazyLock<HashMap<&[u8], Word>> = LazyLock::new(|| {
+            let lists = WORDS.iter();
+            lists
+                .flat_map(|&(word, names)| names.split(' ').map(move |it| (it.as_bytes(), word)))
+                .collect()
+        });
+        /// No word in the lists is as long.
+        const LENGTH_MAX: usize = 16;
         let own = Type::from_name(word.as_bytes()).map(Word::Is);
-        own.or_else(|| WORDS.iter().find(|it| is_one_of(word, it.1)).map(|it| it.0))
+        own.or_else(|| {
+            let letters: SmallVec<[u8; LENGTH_MAX]> = letters(word).take(LENGTH_MAX).collect();
+            BY_NAME.get(&*letters).copied()
+        })
     }
+
+    /// What a status or an error says: a usual word, a status of HTTP, or a message that no answer came.
+    pub(super) fn of(cell: &Cell) -> Option<Word> {
+        match cell {
+            // 202 only promises to try.
+            Cell::Integer(200 | 201 | 204) => Some(Word::Is(Type::Ok)),
+            Cell::Integer(404) => Some(Word::Absent),
+            Cell::Integer(408 | 502..=504) => Some(Word::Is(Type::Info)),
+            Cell::Integer(500) => Some(Word::Error),
+            Cell::Text(text) => match text.parse() {
+                Ok(code) => Word::of(&Cell::Integer(code)),
+                Err(_) => Word::parse(text)
+                    .or_else(|| is_unanswered(text).then_some(Word::Is(Type::Info))),
+            },
+            _ => None,
+        }
+    }
+
+    pub(super) fn outcome(self) -> Option<Outcomes> {
+        match self {
+            Word::Is(Type::Invoke) | Word::Return => None,
+            Word::Is(Type::Ok) => Some(Outcomes::OK),
+            Word::Is(Type::Fail) => Some(Outcomes::FAIL),
+            Word::Is(Type::Info) | Word::Error => Some(Outcomes::UNKNOWN),
+            Word::Absent => Some(Outcomes::ABSENT),
+            Word::Mismatch => Some(Outcomes::MISMATCH),
+        }
+    }
+}
+
+/// True if a message is about a timeout or a lost connection. With a negation, as in "no such key (timeout 5s)",
+/// it may be about anything.
+fn is_unanswered(message: &str) -> bool {
+    let has = |phrase: &&str| {
+        let mut parts = message.as_bytes().windows(phrase.len());
+        parts.any(|it| it.eq_ignore_ascii_case(phrase.as_bytes()))
+    };
+    ["timeout", "timed out", "deadline", "connection re"]
+        .iter()
+        .any(has)
+        && !clock::has_word(message, "no not")
+}
+
+/// True if the first completion in a text has a type such as `return`, which Jepsen does not know.
+pub(in crate::history) fn has_other_completions(start: &[u8]) -> bool {
+    let mut types = memchr::memmem::find_iter(start, b"type").filter_map(|at| {
+        let words = start[at..].split(|it| !it.is_ascii_alphabetic());
+        start[..at].last().filter(|it| b"\":".contains(it))?;
+        str::from_utf8(words.filter(|it| !it.is_empty()).nth(1)?).ok()
+    });
+    let first = types.find(|it| !matches!(*it, "invoke" | "info"));
+    first.is_some_and(|it| {
+        it != "ok" && matches!(Word::parse(it), Some(Word::Return | Word::Is(Type::Ok)))
+    })
 }
 
 /// Tells whether the only value of an operation is its argument or its answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     Read,
     Cas,
     Lock,
@@ -196,7 +280,11 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    pub(super) fn of(f: &str) -> Kind {
+    pub(super) fn is_conditional(self) -> bool {
+        matches!(self, Kind::Cas | Kind::Lock)
+    }
+
+    pub(crate) fn of(f: &str) -> Kind {
         const KINDS: [(Kind, &str); 5] = [
             (
                 Kind::Read,

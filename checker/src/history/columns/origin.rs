@@ -1,0 +1,197 @@
+//! The link between a history and the user's files: the line of each op, and the open questions.
+
+use std::sync::Arc;
+
+use hashbrown::{HashMap, HashSet};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::{History, Sparse};
+use crate::history::question::{Outcomes, Question};
+use crate::history::{Type, ValueId};
+
+/// What a history shares with all histories that are derived from it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Origin {
+    /// If there are several files: the name of each, and the number of lines before it.
+    pub(crate) files: Vec<(String, u64)>,
+    /// Each field of a mapped file, with the name of its role.
+    pub(crate) fields: Vec<(String, Option<&'static str>)>,
+    pub(crate) questions: Vec<Question>,
+    /// True unless Jepsen's `type` states the outcomes. Unknown fields and odd answers may then matter.
+    pub(crate) is_free_form: bool,
+    /// The fields with the answers of reads, and with those of other operations.
+    pub(crate) answer_fields: Option<[String; 2]>,
+    /// Answers that the mapping declares to be ordinary values.
+    pub(crate) plain_answers: HashSet<String>,
+}
+
+/// The file that has a line of several joined files, and the line within it.
+#[inline]
+pub(crate) fn locate(files: &[(String, u64)], line: u64) -> Option<(&str, u64)> {
+    let (name, before) = files[..files.partition_point(|it| it.1 < line)].last()?;
+    Some((name, line - before))
+}
+
+impl History {
+    pub(crate) fn origin(&self) -> &Origin {
+        &self.origin
+    }
+
+    pub(in crate::history) fn origin_mut(&mut self) -> &mut Origin {
+        Arc::make_mut(&mut self.origin)
+    }
+
+    /// Gives this line to the ops that were added since the last call.
+    #[inline]
+    pub(in crate::history) fn end_line(&mut self, line: u64) {
+        while self.line.len() < self.time.len() {
+            self.line.push(line as u32);
+        }
+    }
+
+    /// Gives a line of its own to each op that has none yet.
+    pub(in crate::history) fn end_lines(&mut self, first: u64) {
+        let count = (self.len() - self.line.len()) as u64;
+        self.line.extend((first..first + count).map(|it| it as u32));
+    }
+
+    /// Makes the lines of a piece count from the start of its file.
+    pub(in crate::history) fn shift_lines(&mut self, lines_above: u64) {
+        for line in &mut self.line {
+            *line = line.wrapping_add(lines_above as u32);
+        }
+    }
+
+    /// Gives the new ops the line of an op in another history, and the last of them its question.
+    pub(in crate::history) fn copy_origin(&mut self, other: &History, row: usize) {
+        if let Some(&line) = other.line.get(row) {
+            self.end_line(line.into());
+        }
+        if let Some(question) = other.open.get(row) {
+            self.open.push(self.len() - 1, question);
+        }
+    }
+
+    /// False for binary files, for Ordeal's own recordings, and for histories that a program has built.
+    pub(crate) fn has_lines(&self) -> bool {
+        !self.is_empty() && self.line.len() == self.len()
+    }
+
+    /// The line of an op, with its file if there are several.
+    pub(crate) fn line(&self, row: usize) -> Option<(Option<&str>, u64)> {
+        let line = u64::from(*self.line.get(row)?);
+        let located = locate(&self.origin.files, line);
+        Some(located.map_or((None, line), |(file, line)| (Some(file), line)))
+    }
+
+    /// "line 7", "line 7 of a.csv" or "op 12".
+    pub(crate) fn place(&self, row: usize) -> String {
+        match self.line(row) {
+            Some((Some(file), line)) => format!("line {line} of {file}"),
+            Some((None, line)) => format!("line {line}"),
+            None => format!("op {}", self.index(row)),
+        }
+    }
+
+    /// The completions whose outcomes are open, in order, each with its question.
+    pub(crate) fn open_rows(&self) -> impl ExactSizeIterator<Item = (usize, &Question)> {
+        let pairs = self.open.rows.iter().zip(&self.open.values);
+        pairs.map(|(&row, &number)| (row as usize, &self.origin.questions[number as usize]))
+    }
+
+    /// Returns the number of the question, for [`History::set_open_rows`].
+    pub(in crate::history) fn add_question(&mut self, question: Question) -> u32 {
+        let questions = &mut self.origin_mut().questions;
+        questions.push(question);
+        questions.len() as u32 - 1
+    }
+
+    /// Takes rows with the numbers of their questions. A row may have several.
+    pub(in crate::history) fn set_open_rows(&mut self, mut open: Vec<(u32, u32)>) {
+        open.sort_unstable();
+        // The question with the most outcomes stands for the others.
+        let outcomes = |it: &&(u32, u32)| self.origin.questions[it.1 as usize].outcomes;
+        let widest = open.chunk_by(|a, b| a.0 == b.0).filter_map(|same| {
+            let wider = |a, b| {
+                if outcomes(&b).is_within(outcomes(&a)) {
+                    a
+                } else {
+                    b
+                }
+            };
+            same.iter().reduce(wider).copied()
+        });
+        let (rows, values) = widest.unzip();
+        self.open = Sparse { rows, values };
+    }
+
+    /// The open questions as a copy keeps them: `[index, field, value, outcomes]` for each op.
+    pub(super) fn questions_as_json(&self) -> Option<Value> {
+        let entry = |(row, it): (usize, &Question)| {
+            json!([self.index(row), it.field, it.value, it.outcomes])
+        };
+        (self.open_rows().len() > 0).then(|| self.open_rows().map(entry).collect())
+    }
+
+    /// The reverse of [`History::questions_as_json`]. None for any other value.
+    pub(super) fn restore_questions(&mut self, json: &Value) -> Option<()> {
+        let mut by_index = HashMap::new();
+        for (index, field, value, outcomes) in Vec::<(u64, _, _, _)>::deserialize(json).ok()? {
+            by_index.insert(
+                index,
+                self.add_question(Question {
+                    field,
+                    value,
+                    outcomes,
+                }),
+            );
+        }
+        let completions = (0..self.len()).filter(|&row| self.row(row).type_ != Type::Invoke);
+        let open =
+            completions.filter_map(|row| Some((row as u32, *by_index.get(&self.index(row))?)));
+        self.set_open_rows(open.collect());
+        Some(())
+    }
+
+    /// Opens the outcome of each `info` with the value `false`.
+    pub(super) fn restore_failures(&mut self) {
+        let question = self.add_question(Question {
+            field: "ok".into(),
+            value: "false".into(),
+            outcomes: Outcomes::NOT_OK,
+        });
+        let no = self.values.find(&false.into());
+        let open = self
+            .rows()
+            .zip(0..)
+            .filter(|(op, _)| op.type_ == Type::Info && Some(op.value) == no);
+        self.set_open_rows(open.map(|(_, row)| (row, question)).collect());
+    }
+
+    /// The number of an unknown field, for [`History::keep_value`].
+    pub(in crate::history) fn add_ignored_field(&mut self, name: &str) -> usize {
+        let known = self.ignored_fields().position(|it| it == name);
+        known.unwrap_or_else(|| {
+            self.ignored_fields
+                .push((name.to_owned(), Sparse::default()));
+            self.ignored_fields.len() - 1
+        })
+    }
+
+    #[inline]
+    pub(in crate::history) fn keep_value(&mut self, field: usize, row: usize, value: ValueId) {
+        self.ignored_fields[field].1.push(row, value);
+    }
+
+    /// The value of an unknown field in each row.
+    pub(crate) fn ignored_column(&self, name: &str) -> Vec<ValueId> {
+        let mut column = vec![ValueId::NULL; self.len()];
+        for (_, field) in self.ignored_fields.iter().filter(|it| it.0 == name) {
+            for (&row, &value) in field.rows.iter().zip(&field.values) {
+                column[row as usize] = value;
+            }
+        }
+        column
+    }
+}

@@ -1,0 +1,280 @@
+//! Drafts a mapping file. As long as nobody edits it, it says no more than the mapping that it was drafted with.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+
+use hashbrown::HashMap;
+use serde_json::Value;
+
+use super::cell::Cell;
+use super::names::{ROLES, Role};
+use super::odd_answers::{odd_answers, without_numbers};
+use super::signals;
+use super::statements::{Mapping, OPEN};
+use crate::history::question::quoted;
+use crate::history::{History, clock, name};
+
+/// A field with more open values gets patterns.
+const VALUES_MAX: usize = 20;
+
+/// A longer value gets a pattern.
+const CHARS_MAX: usize = 120;
+
+const FIELDS: &str = "\
+# Replace each OPEN, then run `ordeal check` with `--mapping` and this file.
+# An OPEN that is left stays an open question.
+
+# The meaning of each field:
+#   process, f, key    the client, the name of the operation, its object (several fields can be the key)
+#   value              what a write writes or a read returns; or input and output; old and new for a cas
+#   start, end         when an operation began and ended; or one of them and duration_ms (ns, us, ms, s)
+#   type, time, id     instead, if the invocation and the completion are separate records
+#   outcome            tells how an operation ended; list its values under `outcomes`
+#   node, ignore       the node that answered; nothing that matters
+fields:
+";
+
+const OPERATIONS: &str = "
+# The model's name for each operation, as in `fetch: read`. `ordeal help check` lists the names.
+operations:
+";
+
+const OUTCOMES: &str = "
+# The meaning of each value, by field, as in `code: {0: ok, \"no such *\": absent}`. * stands for any text.
+#   ok         it succeeded
+#   absent     it found no value
+#   mismatch   its condition did not hold, as in a cas
+#   fail       it certainly had no effect
+#   unknown    it may have taken effect, as after a timeout
+#   invoke     in the field for `type`: it begins
+outcomes:
+";
+
+/// How often a value occurs, and one of its rows.
+#[derive(Clone, Copy)]
+struct Uses<'a> {
+    count: usize,
+    history: &'a History,
+    row: usize,
+}
+
+/// `survey` has every field as an unknown one. `read` is the history, unless the file was refused.
+pub(in crate::history) fn draft(
+    mapping: &Mapping,
+    survey: &History,
+    read: Option<&History>,
+    is_operation: &dyn Fn(&str) -> bool,
+) -> String {
+    let odd = read.map(odd_answers).unwrap_or_default();
+    let mut asked: HashMap<&str, BTreeMap<String, Uses>> = HashMap::new();
+    if let Some(history) = read {
+        for (row, question) in history
+            .open_rows()
+            .chain(odd.iter().map(|it| (it.0, &it.1)))
+        {
+            let values = asked.entry(&question.field).or_default();
+            values
+                .entry(question.value.clone())
+                .or_insert(Uses {
+                    count: 0,
+                    history,
+                    row,
+                })
+                .count += 1;
+        }
+    }
+    let [mut fields, mut operations, mut outcomes] =
+        [FIELDS, OPERATIONS, OUTCOMES].map(str::to_owned);
+    let mut names: BTreeMap<String, String> = mapping
+        .renames
+        .iter()
+        .map(|it| (it.0.clone(), scalar(&it.1)))
+        .collect();
+    for (field, role) in &survey.origin().fields {
+        let values = values(survey, field);
+        let is_clock = clock::of_field(field).is_some()
+            && read.is_some_and(|history| history.ignored_fields().all(|it| it != field));
+        let meaning = mapping.field(field).map(|it| &*it.meaning).or(*role);
+        let _ = match meaning {
+            // Odd answers are only found in a history that can be read.
+            Some(meaning @ ("value" | "output")) if read.is_none() => {
+                writeln!(
+                    fields,
+                    "  {}: {meaning}  # {}",
+                    scalar(field),
+                    examples(&values)
+                )
+            }
+            Some(meaning) => writeln!(fields, "  {}: {meaning}", scalar(field)),
+            None if is_clock => writeln!(fields, "  # {}: time", scalar(field)),
+            None => writeln!(
+                fields,
+                "  {}: {OPEN}  # {}",
+                scalar(field),
+                examples(&values)
+            ),
+        };
+        let role = ROLES.iter().find(|it| Some(it.1) == *role).map(|it| it.0);
+        if role == Some(Role::F) {
+            for f in values
+                .iter()
+                .map(|it| name(it.0.clone()))
+                .filter(|f| !is_operation(f))
+                .take(VALUES_MAX)
+            {
+                names.entry(f).or_insert_with(|| OPEN.to_owned());
+            }
+        }
+        let mut open = asked.remove(field.as_str()).unwrap_or_default();
+        let mut defaults = Vec::new();
+        // Once an unknown field tells outcomes, all its values need a meaning.
+        let role = role.or((!open.is_empty()).then_some(Role::Outcome));
+        if let Some(role) = role.filter(|it| it.tells_outcome()) {
+            for (value, uses) in &values {
+                let text = name(value.clone());
+                if open.contains_key(&text) || mapping.entry(field, &text).is_some() {
+                    continue;
+                }
+                let is_asked = match role {
+                    Role::Type => super::layout::word_of_type(&Cell::of(value)).is_none(),
+                    _ => read.is_none() || matches!(role, Role::Status | Role::Outcome),
+                };
+                match signals::usual(role, &Cell::of(value)) {
+                    Some((usual, _)) if usual.is_single() => {
+                        defaults.push((text, usual.names()[0]));
+                    }
+                    Some(_) if is_asked => drop(open.insert(text, *uses)),
+                    _ => {}
+                }
+            }
+        }
+        outcomes.push_str(&section(mapping, field, open, &defaults));
+    }
+    for (old, new) in names {
+        let _ = writeln!(operations, "  {}: {new}", scalar(&old));
+    }
+    fields + &operations + &outcomes
+}
+
+/// The values of a field in the order of the file.
+fn values<'a>(history: &'a History, field: &str) -> Vec<(Value, Uses<'a>)> {
+    let mut numbers = HashMap::new();
+    let mut values = Vec::new();
+    for (row, id) in history
+        .ignored_column(field)
+        .into_iter()
+        .enumerate()
+        .filter(|it| !it.1.is_null())
+    {
+        let number = *numbers.entry(id).or_insert_with(|| {
+            values.push((
+                history.values().value(id),
+                Uses {
+                    count: 0,
+                    history,
+                    row,
+                },
+            ));
+            values.len() - 1
+        });
+        values[number].1.count += 1;
+    }
+    values
+}
+
+/// All values if they are few. Otherwise texts of different forms, or the first few.
+fn examples(values: &[(Value, Uses)]) -> String {
+    const SHOWN_MAX: usize = 12;
+    const OF_A_FORM_MAX: usize = 2;
+    let mut forms: HashMap<String, usize> = HashMap::new();
+    let texts = values.iter().map(|it| name(it.0.clone())).filter(|text| {
+        let count = forms.entry(without_numbers(text)).or_default();
+        *count += 1;
+        values.len() <= SHOWN_MAX || *count <= OF_A_FORM_MAX
+    });
+    let shown: Vec<String> = texts
+        .take(SHOWN_MAX)
+        .map(|it| printable(&quoted(&it)))
+        .collect();
+    match values.len() - shown.len() {
+        _ if shown.is_empty() => "always empty".to_owned(),
+        0 => shown.join(", "),
+        more => format!("{} and {more} more", shown.join(", ")),
+    }
+}
+
+/// The part of `outcomes` for one field.
+fn section(
+    mapping: &Mapping,
+    field: &str,
+    open: BTreeMap<String, Uses>,
+    defaults: &[(String, &str)],
+) -> String {
+    let stated = mapping.outcomes_of(field);
+    let mut lines: Vec<String> = stated
+        .iter()
+        .map(|it| format!("{}: {}", scalar(&it.0), it.1.name()))
+        .collect();
+    let are_many = open.len() > VALUES_MAX;
+    let mut patterns: BTreeMap<String, Uses> = BTreeMap::new();
+    for (value, uses) in open {
+        let mut pattern = Some(without_numbers(&value))
+            .filter(|it| are_many && it != "*")
+            .unwrap_or(value);
+        if let Some((end, _)) = pattern.char_indices().nth(CHARS_MAX) {
+            pattern.replace_range(end.., "*");
+        }
+        let all = patterns.entry(pattern).or_insert(Uses { count: 0, ..uses });
+        all.count += uses.count;
+    }
+    let is_new = |pattern: &str| stated.iter().all(|it| it.0 != pattern);
+    let mut patterns: Vec<(String, Uses)> =
+        patterns.into_iter().filter(|it| is_new(&it.0)).collect();
+    patterns.sort_by_key(|it| usize::MAX - it.1.count);
+    for (pattern, uses) in patterns.iter().take(VALUES_MAX) {
+        let place = printable(&uses.history.place(uses.row));
+        let missing = if pattern == "null" { "no value: " } else { "" };
+        lines.push(format!(
+            "{}: {OPEN}  # {missing}{} ×, as in {place}",
+            scalar(pattern),
+            uses.count
+        ));
+    }
+    if patterns.len() > VALUES_MAX && is_new("*") {
+        lines.push(format!(
+            "\"*\": {OPEN}  # {} other values",
+            patterns.len() - VALUES_MAX
+        ));
+    }
+    let defaults = defaults.iter().take(VALUES_MAX);
+    lines.extend(defaults.map(|(value, outcome)| format!("# {}: {outcome}", scalar(value))));
+    if lines.is_empty() {
+        return String::new();
+    }
+    format!("  {}:\n    {}\n", scalar(field), lines.join("\n    "))
+}
+
+/// A text as YAML, which includes the strings of JSON.
+fn scalar(text: &str) -> String {
+    let is_plain = text.starts_with(|it: char| it.is_ascii_alphanumeric())
+        && text
+            .bytes()
+            .all(|it| it.is_ascii_alphanumeric() || b"_.-".contains(&it))
+        && !text.eq_ignore_ascii_case("null");
+    if is_plain {
+        text.to_owned()
+    } else {
+        printable(&Value::from(text).to_string())
+    }
+}
+
+/// Escapes the characters that YAML does not allow.
+fn printable(text: &str) -> String {
+    let escape = |it: char| match it {
+        _ if it.is_control() || matches!(it, '\u{feff}' | '\u{fffe}' | '\u{ffff}') => {
+            format!("\\u{:04x}", u32::from(it))
+        }
+        _ => it.to_string(),
+    };
+    text.chars().map(escape).collect()
+}

@@ -1,0 +1,165 @@
+//! What one value says about an outcome, and what several values of a record say together.
+//!
+//! A value that is neither stated nor recognised allows every outcome that its field can tell. Two values that
+//! contradict each other allow the outcomes of both.
+
+use serde_json::Value;
+
+use super::cell::Cell;
+use super::layout::Layout;
+use super::names::{Role, Word};
+use super::statements::Meaning;
+use crate::history::Type;
+use crate::history::question::Outcomes;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Source {
+    /// The usual meaning of the value, or the lack of one.
+    Usual,
+    /// The value only says that something went wrong, like `error` or `"ok": false`. Other fields may say what.
+    Generic,
+    Pattern,
+    Stated,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Signal<'a> {
+    pub(super) field: usize,
+    pub(super) role: Role,
+    pub(super) value: &'a Value,
+    pub(super) outcomes: Outcomes,
+    pub(super) source: Source,
+}
+
+impl<'a> Signal<'a> {
+    /// None for a value that says nothing, such as the type `return`.
+    pub(super) fn new(layout: &Layout, field: usize, value: &'a Value) -> Option<Self> {
+        let role = layout.roles[field]?;
+        let cell = Cell::of(value);
+        let mut usual = usual(role, &cell);
+        if role == Role::Status && *value == false && layout.mapping.has_by_flag(role) {
+            usual = Some((Outcomes::FAIL, Source::Usual));
+        }
+        let stated = layout.entry(field, &cell);
+        let (outcomes, source) = match (stated, usual) {
+            // `*` stands for the values that have no meaning yet.
+            (Some((text, _)), Some(usual)) if text == "*" && usual.0.is_single() => usual,
+            (Some((_, Meaning::Outcome(outcome))), Some((_, Source::Generic))) => {
+                (*outcome, Source::Generic)
+            }
+            (Some((text, Meaning::Outcome(outcome))), _) if text.contains('*') => {
+                (*outcome, Source::Pattern)
+            }
+            (Some((_, Meaning::Outcome(outcome))), _) => (*outcome, Source::Stated),
+            _ => usual?,
+        };
+        Some(Signal {
+            field,
+            role,
+            value,
+            outcomes,
+            source,
+        })
+    }
+
+    pub(super) fn is_stated(&self) -> bool {
+        matches!(self.source, Source::Stated | Source::Pattern)
+    }
+
+    pub(super) fn is_ok(&self) -> bool {
+        self.outcomes == Outcomes::OK
+    }
+
+    /// True if it claims success, which an empty error does not.
+    pub(super) fn affirms(&self) -> bool {
+        self.is_ok() && matches!(self.role, Role::Status | Role::Ok)
+    }
+
+    pub(super) fn is_jepsens_type(&self) -> bool {
+        let word = self.value.as_str().filter(|_| self.role == Role::Type);
+        word.is_some_and(|it| Type::from_name(it.as_bytes()).is_some())
+    }
+
+    /// A field with a higher number tells more exactly what happened.
+    pub(super) fn precision(&self) -> u8 {
+        match self.role {
+            Role::Type | Role::Ok => 0,
+            Role::Status => 1,
+            Role::Unknown => 2,
+            Role::Error => 4,
+            _ => 3,
+        }
+    }
+
+    /// Joins two signs of trouble, of which `detail` is the more precise.
+    pub(super) fn refined_by(self, detail: Self) -> Self {
+        let is_refusal = |it: Self| it.outcomes.is_within(Outcomes::REFUSED);
+        let both = Signal {
+            outcomes: self.outcomes | detail.outcomes,
+            ..detail
+        };
+        if detail.source == Source::Generic {
+            let is_better = self.source == Source::Generic && detail.outcomes.is_single();
+            return if is_better { detail } else { self };
+        }
+        if self.source == Source::Generic || !self.outcomes.is_single() {
+            return detail;
+        }
+        if detail.is_stated() {
+            let is_too_broad = detail.source == Source::Pattern && is_refusal(self);
+            return if is_too_broad { self } else { detail };
+        }
+        // Many tests write "failed" for every exception, even for a timeout or a missing key.
+        let is_failure = self.outcomes == Outcomes::FAIL;
+        if !detail.outcomes.is_single() {
+            let is_unexplained = Outcomes::NOT_OK.is_within(detail.outcomes);
+            return if is_failure && is_unexplained && !self.is_stated() {
+                both
+            } else {
+                self
+            };
+        }
+        if is_failure && (is_refusal(detail) || detail.role == Role::Unknown) {
+            detail
+        } else {
+            both
+        }
+    }
+}
+
+/// The default for a value in a field of this role.
+pub(super) fn usual(role: Role, cell: &Cell) -> Option<(Outcomes, Source)> {
+    let outcomes = match (role, cell, cell.boolean()) {
+        (Role::Ok | Role::Applied | Role::Found, _, Some(true))
+        | (Role::Status, Cell::Boolean(true), _)
+        | (Role::Unknown, _, Some(false))
+        | (
+            Role::Error,
+            Cell::Boolean(false) | Cell::Integer(0) | Cell::Text("" | "-" | "none"),
+            _,
+        ) => Outcomes::OK,
+        (_, Cell::Text(""), _) | (Role::Type, _, Some(_)) => return None,
+        (Role::Ok, _, Some(false)) | (Role::Status, Cell::Boolean(false), _) => {
+            return Some((Outcomes::NOT_OK, Source::Generic));
+        }
+        (Role::Error, Cell::Boolean(true), _) => return Some((Outcomes::UNKNOWN, Source::Generic)),
+        (Role::Applied, _, Some(false)) => Outcomes::MISMATCH,
+        (Role::Found, _, Some(false)) => Outcomes::ABSENT,
+        (Role::Unknown, _, Some(true)) => Outcomes::UNKNOWN,
+        (Role::Ok | Role::Applied | Role::Found | Role::Unknown, ..) => Outcomes::ANY,
+        // An answer may be a value that only looks like an outcome.
+        (Role::Output | Role::Value, ..) => {
+            let outcome = Word::of(cell).and_then(Word::outcome);
+            outcome.unwrap_or(Outcomes::ANY) | Outcomes::OK | Outcomes::UNKNOWN
+        }
+        _ => match (role, Word::of(cell)) {
+            (Role::Type | Role::Status, Some(Word::Return)) => return None,
+            (_, Some(Word::Error)) => return Some((Outcomes::UNKNOWN, Source::Generic)),
+            // An error does not show that the operation had no effect.
+            (Role::Error, Some(Word::Is(Type::Fail))) => Outcomes::FAIL | Outcomes::UNKNOWN,
+            (Role::Error, word) => word.and_then(Word::outcome).unwrap_or(Outcomes::NOT_OK),
+            (_, word) => word.and_then(Word::outcome).unwrap_or(Outcomes::ANY),
+        },
+    };
+    Some((outcomes, Source::Usual))
+}

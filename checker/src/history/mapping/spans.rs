@@ -1,0 +1,155 @@
+//! The starts and the ends of whole operations. Each completion directly follows its invocation here.
+
+use hashbrown::HashMap;
+
+use super::cell::Cell;
+use super::layout::Layout;
+use super::names::Role;
+use crate::history::clock::{BILLION, Scale, Stamp};
+use crate::history::{History, Type, Unexpected};
+
+/// False for the ways in which tests leave an end out.
+#[inline]
+pub(super) fn has_end(start: &Cell, end: &Cell) -> bool {
+    match (start, end) {
+        (_, Cell::Null | Cell::Text("") | Cell::Integer(i64::MAX)) => false,
+        // The zero time of Go.
+        (_, Cell::Text(date)) => !date.starts_with("0001-01-01"),
+        (Cell::Integer(start), Cell::Integer(end @ -1..=0)) => start <= end,
+        _ => true,
+    }
+}
+
+/// None if the operation has not ended.
+pub(super) fn duration(cell: &Cell) -> Result<Option<Stamp>, Unexpected> {
+    if !has_end(&Cell::Integer(0), cell) {
+        return Ok(None);
+    }
+    match Stamp::of(&cell.value()) {
+        Some(stamp @ (Stamp::Number(0..) | Stamp::Nanoseconds(0..))) => Ok(Some(stamp)),
+        _ => Err(Unexpected::new(
+            "a duration such as 12, 0.5 or 12ms",
+            cell.value(),
+        )),
+    }
+}
+
+/// Moves the two ops of each operation apart. Both have its start, or both its end.
+pub(super) fn add_durations(
+    history: &mut History,
+    durations: &[Option<Stamp>],
+    layout: &Layout,
+    scale: Scale,
+) -> Result<(), Unexpected> {
+    let field = layout.field(Role::Duration).unwrap_or_default();
+    let anchor = if layout.field(Role::Start).is_some() {
+        Role::Start
+    } else {
+        Role::End
+    };
+    let lacks_unit = |role: Role| {
+        let name = layout.field(role).unwrap_or_default();
+        let found = format!(
+            "none; use --field {}_ms={name} with ns, us, ms or s, or that meaning in a mapping",
+            role.name()
+        );
+        Unexpected::new(format!("the unit of the field {name:?}"), found)
+    };
+    let too_long = || {
+        Unexpected::new(
+            "durations of at most 100 years",
+            format!("more in {field:?}"),
+        )
+    };
+    let unit = layout.mapping.unit(field);
+    let nanoseconds = |duration: &Option<Stamp>| {
+        let in_unit = |billionths: i128, unit| {
+            billionths
+                .saturating_mul(unit)
+                .cast_unsigned()
+                .div_ceil(BILLION as u128)
+        };
+        let count = match (*duration, unit, scale.is_known) {
+            (None, ..) if anchor == Role::End => {
+                return Err(layout.lacks("the start of each operation", "start=NAME"));
+            }
+            (None, ..) => 0,
+            (Some(Stamp::Number(number)), Some(unit), true) => in_unit(number, unit),
+            (Some(Stamp::Number(number)), None, false) => in_unit(number, scale.unit),
+            (Some(Stamp::Nanoseconds(count)), _, true) => count.cast_unsigned(),
+            (.., true) => return Err(lacks_unit(Role::Duration)),
+            (.., false) => return Err(lacks_unit(anchor)),
+        };
+        u64::try_from(count).map_err(|_| too_long())
+    };
+    let durations = durations
+        .iter()
+        .map(nanoseconds)
+        .collect::<Result<Vec<u64>, _>>()?;
+    let longest = durations.iter().copied().max().unwrap_or(0);
+    let mut last = HashMap::new();
+    for (row, duration) in (0..).step_by(2).zip(durations) {
+        let time = history.time_column()[row];
+        let shift = if anchor == Role::Start {
+            duration
+        } else {
+            longest
+        };
+        let end = time.checked_add(shift).ok_or_else(too_long)?;
+        history.set_time(row, end - duration);
+        history.set_time(row + 1, end);
+        let has_clients = layout.field(Role::Process).is_some();
+        if duration > 0
+            && last.insert(history.process_column()[row], time) == Some(time)
+            && has_clients
+        {
+            history.doubt_order(format!(
+                "the field {:?} is too coarse for the durations in {field:?}: two operations of a client have the same time",
+                layout.field(anchor).unwrap_or_default()
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// The processes, starts and ends of the operations that succeeded.
+fn spans(history: &History) -> impl Iterator<Item = (u32, u64, u64)> {
+    let times = history.time_column();
+    let rows = (1..history.len())
+        .step_by(2)
+        .filter(|&row| history.row(row).type_ == Type::Ok);
+    rows.map(|row| (history.process_column()[row], times[row - 1], times[row]))
+}
+
+/// True if the first end is very long after the last start.
+pub(super) fn are_far_apart(history: &History) -> bool {
+    /// Operations that are merely started together stay below this multiple of the time between their starts.
+    const FACTOR: u64 = 1000;
+    let (mut first_start, mut last_start, mut first_end) = (u64::MAX, 0, u64::MAX);
+    for (_, start, end) in spans(history) {
+        first_start = first_start.min(start);
+        last_start = last_start.max(start);
+        first_end = first_end.min(end);
+        if first_end <= last_start {
+            return false;
+        }
+    }
+    first_start < last_start && (first_end - last_start) / FACTOR > last_start - first_start
+}
+
+/// True if the ends of each client follow each other like its starts, but nearly all come too late for its
+/// next start. The operations are sorted by their starts.
+pub(super) fn are_shifted(history: &History) -> bool {
+    let mut last_ends = HashMap::new();
+    let (mut pairs, mut overlaps) = (0_u64, 0);
+    for (process, start, end) in spans(history) {
+        if let Some(last_end) = last_ends.insert(process, end) {
+            if end < last_end {
+                return false;
+            }
+            pairs += 1;
+            overlaps += u64::from(start < last_end);
+        }
+    }
+    overlaps > 1 && 4 * overlaps >= 3 * pairs
+}

@@ -1,0 +1,332 @@
+//! What the user says about a file: by flags, or in a mapping file.
+
+use std::fmt;
+use std::marker::PhantomData;
+
+use serde::de::{self, Deserialize, Deserializer, MapAccess, Visitor};
+
+use super::names::{ROLES, Role};
+use crate::history::clock;
+use crate::history::question::Outcomes;
+
+/// Marks an open question in a mapping file. Such an entry says nothing.
+pub(super) const OPEN: &str = "OPEN";
+
+/// The most entries in one section of a mapping file, which are searched linearly.
+const ENTRIES_MAX: usize = 1 << 10;
+
+/// The meanings of fields, of their values, and of the names of operations. Whatever it leaves out has its
+/// usual meaning, or is an open question.
+///
+/// It can be deserialized from a mapping file, which [`draft_mapping`](crate::draft_mapping) drafts.
+///
+/// # Examples
+/// ```
+/// use ordeal_checker::history::{Mapping, ReadOptions, Type};
+///
+/// let mapping: Mapping = serde_json::from_str(
+///     r#"{"fields": {"who": "process"}, "outcomes": {"error": {"disk * is full": "fail"}}}"#,
+/// )?;
+/// let csv = "who,op,value,start,end,error\n7,write,1,10,20,disk 2 is full\n";
+/// let history = mapping.read(csv.as_bytes(), ReadOptions::default())?;
+/// assert_eq!(history.op(1).process.to_string(), "7");
+/// assert_eq!(history.op(1).type_, Type::Fail);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Mapping {
+    pub(super) fields: Vec<Field>,
+    /// By field: values or patterns, with their meanings.
+    pub(super) outcomes: Vec<(String, Vec<(String, Meaning)>)>,
+    pub(in crate::history) renames: Vec<(String, String)>,
+    /// If the input joins several files: the name of each, and the number of lines before it.
+    pub(in crate::history) files: Vec<(String, u64)>,
+    pub(in crate::history) mode: Mode,
+}
+
+/// How the records of a file are read.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(in crate::history) enum Mode {
+    /// Ops in Jepsen's form are taken as they are.
+    #[default]
+    Detect,
+    Map,
+    /// Each record becomes an op of the nemesis, and all its fields are kept as unknown ones.
+    Survey,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Field {
+    pub(super) name: String,
+    pub(super) role: Role,
+    /// The role as it was written, which may have a unit.
+    pub(super) meaning: String,
+    /// A mapping file serves many histories, and its draft repeats the defaults. So it says less than a flag.
+    pub(super) is_from_file: bool,
+}
+
+/// What a value of a field stands for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Meaning {
+    Invoke,
+    Outcome(Outcomes),
+}
+
+impl Meaning {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Meaning::Invoke => "invoke",
+            Meaning::Outcome(outcome) => outcome.names()[0],
+        }
+    }
+}
+
+impl Mapping {
+    /// Gives a field a meaning such as `process`, `start` or `duration_ms`. A field within another is named
+    /// `outer.inner`.
+    ///
+    /// # Errors
+    /// If there is no such meaning, or the field has another one.
+    pub fn set_field(&mut self, meaning: &str, field: &str) -> Result<(), String> {
+        let role = parse_role(meaning)?;
+        self.fields
+            .retain(|it| !(it.name == field && (it.is_from_file || it.role == role)));
+        if let Some(other) = self.role(field) {
+            return Err(format!(
+                "the field {field:?} cannot be both {} and {meaning}",
+                other.name()
+            ));
+        }
+        self.fields.push(Field {
+            name: field.to_owned(),
+            role,
+            meaning: meaning.to_owned(),
+            is_from_file: false,
+        });
+        Ok(())
+    }
+
+    /// Renames operations, each from the first name to the second.
+    pub fn rename_functions(&mut self, names: &[(String, String)]) {
+        self.renames.extend_from_slice(names);
+    }
+
+    /// True if even ops in Jepsen's form go through the mapping.
+    pub(in crate::history) fn has_fields(&self) -> bool {
+        !self.fields.is_empty() || !self.outcomes.is_empty() || self.mode != Mode::Detect
+    }
+
+    pub(super) fn has(&self, role: Role) -> bool {
+        self.fields.iter().any(|it| it.role == role)
+    }
+
+    pub(super) fn has_by_flag(&self, role: Role) -> bool {
+        self.fields
+            .iter()
+            .any(|it| it.role == role && !it.is_from_file)
+    }
+
+    pub(super) fn field(&self, name: &str) -> Option<&Field> {
+        self.fields.iter().find(|it| it.name == name)
+    }
+
+    pub(super) fn role(&self, field: &str) -> Option<Role> {
+        self.field(field).map(|it| it.role)
+    }
+
+    /// The nanoseconds per unit of a field, if its meaning or its name has a unit.
+    pub(super) fn unit(&self, field: &str) -> Option<i128> {
+        let stated = self
+            .field(field)
+            .and_then(|it| clock::unit_of_name(&it.meaning));
+        stated.or(clock::unit_of_name(field))
+    }
+
+    /// True if a field has a meaning, whether stated or usual.
+    pub(in crate::history) fn knows(&self, field: &str) -> bool {
+        self.role(field).or(Role::usual(field)).is_some()
+    }
+
+    pub(super) fn outcomes_of(&self, field: &str) -> &[(String, Meaning)] {
+        let entries = self.outcomes.iter().find(|it| it.0 == field);
+        entries.map_or(&[], |it| &it.1)
+    }
+
+    /// The entry for a value of a field: its own, or else the longest pattern that matches it.
+    pub(super) fn entry(&self, field: &str, value: &str) -> Option<&(String, Meaning)> {
+        let entries = self.outcomes_of(field);
+        // A cell of CSV does not keep the letter case of these.
+        let is_keyword = matches!(value, "true" | "false" | "null");
+        let is_same =
+            |text: &str| text == value || (is_keyword && text.eq_ignore_ascii_case(value));
+        entries.iter().find(|it| is_same(&it.0)).or_else(|| {
+            let patterns = entries
+                .iter()
+                .filter(|it| !matches!(value, "" | "null") && matches(&it.0, value));
+            patterns.max_by_key(|it| it.0.len())
+        })
+    }
+}
+
+/// True if a pattern has a `*`, which stands for any text, and matches.
+fn matches(pattern: &str, text: &str) -> bool {
+    let Some((first, rest)) = pattern.split_once('*') else {
+        return false;
+    };
+    let (middle, last) = rest.rsplit_once('*').unwrap_or(("", rest));
+    let inner = text
+        .strip_prefix(first)
+        .and_then(|it| it.strip_suffix(last));
+    inner.is_some_and(|inner| {
+        let mut parts = middle.split('*');
+        parts
+            .try_fold(inner, |rest, part| Some(rest.split_once(part)?.1))
+            .is_some()
+    })
+}
+
+fn parse_role(meaning: &str) -> Result<Role, String> {
+    let with_unit = meaning
+        .rsplit_once('_')
+        .filter(|it| clock::unit_of_name(it.1).is_some());
+    let name = with_unit.map_or(meaning, |it| it.0);
+    let role = ROLES.iter().find(|it| it.1 == name).map(|it| it.0);
+    role.filter(|it| with_unit.is_none() || it.is_time())
+        .ok_or_else(|| {
+            format!(
+                "unknown meaning {meaning:?}: must be one of {}",
+                ROLES.map(|it| it.1).join(", ")
+            )
+        })
+}
+
+#[derive(serde::Deserialize)]
+#[serde(
+    deny_unknown_fields,
+    expecting = "a map with fields, operations and outcomes"
+)]
+struct File {
+    fields: Option<Entries<RoleEntry>>,
+    operations: Option<Entries<NameEntry>>,
+    outcomes: Option<Entries<Entries<MeaningEntry>>>,
+}
+
+#[derive(serde::Deserialize)]
+#[serde(try_from = "String")]
+struct RoleEntry(Option<(Role, String)>);
+
+impl TryFrom<String> for RoleEntry {
+    type Error = String;
+
+    fn try_from(word: String) -> Result<Self, String> {
+        let role = (word != OPEN).then(|| parse_role(&word)).transpose()?;
+        Ok(RoleEntry(role.map(|role| (role, word))))
+    }
+}
+
+#[derive(serde::Deserialize)]
+#[serde(try_from = "String")]
+struct NameEntry(Option<String>);
+
+impl TryFrom<String> for NameEntry {
+    type Error = &'static str;
+
+    fn try_from(name: String) -> Result<Self, Self::Error> {
+        match &*name {
+            "" => Err("expected the name of an operation, such as read"),
+            OPEN => Ok(NameEntry(None)),
+            _ => Ok(NameEntry(Some(name))),
+        }
+    }
+}
+
+#[derive(serde::Deserialize)]
+#[serde(try_from = "String")]
+struct MeaningEntry(Option<Meaning>);
+
+impl TryFrom<String> for MeaningEntry {
+    type Error = String;
+
+    fn try_from(word: String) -> Result<Self, String> {
+        let outcomes = Outcomes::NAMES.iter().map(|it| Meaning::Outcome(it.0));
+        match outcomes
+            .chain([Meaning::Invoke])
+            .find(|it| it.name() == word)
+        {
+            None if word != OPEN => Err(format!(
+                "unknown outcome {word:?}: must be one of {}, invoke",
+                Outcomes::ANY.names().join(", ")
+            )),
+            meaning => Ok(MeaningEntry(meaning)),
+        }
+    }
+}
+
+/// A map that keeps its order and rejects a repeated key.
+struct Entries<T>(Vec<(String, T)>);
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for Entries<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_map(EntriesVisitor(PhantomData))
+    }
+}
+
+struct EntriesVisitor<T>(PhantomData<T>);
+
+impl<'de, T: Deserialize<'de>> Visitor<'de> for EntriesVisitor<T> {
+    type Value = Entries<T>;
+
+    fn expecting(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("a map")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Entries<T>, A::Error> {
+        let mut entries: Vec<(String, T)> = Vec::new();
+        while let Some(key) = map.next_key::<String>()? {
+            if entries.iter().any(|it| it.0 == key) {
+                return Err(de::Error::custom(format!(
+                    "{key:?} occurs twice; remove one"
+                )));
+            }
+            if entries.len() == ENTRIES_MAX {
+                return Err(de::Error::custom(format!(
+                    "more than {ENTRIES_MAX} entries; join similar values with *"
+                )));
+            }
+            entries.push((key, map.next_value()?));
+        }
+        Ok(Entries(entries))
+    }
+}
+
+impl<'de> Deserialize<'de> for Mapping {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        fn entries<T>(section: Option<Entries<T>>) -> impl Iterator<Item = (String, T)> {
+            section.into_iter().flat_map(|it| it.0)
+        }
+        let file = File::deserialize(deserializer)?;
+        let fields = entries(file.fields).filter_map(|(name, entry)| {
+            let (role, meaning) = entry.0?;
+            Some(Field {
+                name,
+                role,
+                meaning,
+                is_from_file: true,
+            })
+        });
+        let outcomes = entries(file.outcomes).map(|(field, values)| {
+            let answered = values
+                .0
+                .into_iter()
+                .filter_map(|(value, entry)| Some((value, entry.0?)));
+            (field, answered.collect::<Vec<_>>())
+        });
+        let renames = entries(file.operations).filter_map(|(old, new)| Some((old, new.0?)));
+        Ok(Mapping {
+            fields: fields.collect(),
+            outcomes: outcomes.filter(|it| !it.1.is_empty()).collect(),
+            renames: renames.collect(),
+            ..Mapping::default()
+        })
+    }
+}

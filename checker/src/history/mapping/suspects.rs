@@ -1,0 +1,353 @@
+//! Unknown fields that may tell outcomes.
+//!
+//! A name proves nothing, so the values decide. A read that returned a written value has succeeded. In a field
+//! that tells outcomes, such reads have one value or very few, and any other value may stand for a failure. In a
+//! harmless field, such as a host or a request ID, they have all the values or ever new ones.
+
+use std::cell::LazyCell;
+
+use hashbrown::{HashMap, HashSet};
+
+use super::cell::Cell;
+use super::names::{Kind, Role, Word};
+use super::outcomes::Basis;
+use crate::history::question::{Outcomes, Question};
+use crate::history::{History, ValueId, clock, name};
+
+/// Words in a name that make a field suspect even if the history is too short to show its use.
+const OUTCOME_WORDS: &str = "err error errors errno fail failed failure status state code ok success timeout timed \
+    aborted committed acked rejected refused denied dropped cancelled canceled conflict";
+
+/// The most values that stand for a successful read.
+const SUCCESSES_MAX: usize = 4;
+
+/// So many operations hardly share a value by chance.
+const PROOFS_MIN: usize = 4;
+
+/// So many operations are enough to clear most harmless fields.
+const SAMPLE: usize = 2_000;
+
+#[derive(Clone, Copy)]
+pub(super) struct Completion {
+    pub(super) row: u32,
+    pub(super) argument: ValueId,
+    pub(super) kind: Kind,
+    pub(super) basis: Basis,
+}
+
+/// The rows of the operations that show how a success is recorded.
+struct Proofs {
+    reads: Vec<u32>,
+    /// All other operations that are not known to have failed.
+    writes: Vec<u32>,
+    /// Those whose values were read, or else the first.
+    seen_writes: Vec<u32>,
+}
+
+impl Proofs {
+    fn of(history: &History, completions: &[Completion]) -> Proofs {
+        let answer = |row: u32| history.value_column()[row as usize];
+        let (mut reads, mut writes): (Vec<Completion>, Vec<Completion>) =
+            completions.iter().partition(|it| {
+                let has_steps =
+                    history.row(it.row as usize).f == "txn" && answer(it.row) != it.argument;
+                let only_answers =
+                    it.kind == Kind::Other && it.argument.is_null() && !answer(it.row).is_null();
+                it.kind == Kind::Read || has_steps || only_answers
+            });
+        let written: HashSet<ValueId> = writes.iter().map(|it| it.argument).collect();
+        reads.retain(|it| !history.values().is_zero(answer(it.row)));
+        if reads.iter().any(|it| written.contains(&answer(it.row))) {
+            reads.retain(|it| written.contains(&answer(it.row)));
+        }
+        let read: HashSet<ValueId> = reads.iter().map(|it| answer(it.row)).collect();
+        writes.retain(|it| matches!(it.basis, Basis::Assumed | Basis::Affirmed));
+        let seen = writes.iter().filter(|it| read.contains(&it.argument));
+        let mut seen_writes: Vec<u32> = seen.map(|it| it.row).collect();
+        if seen_writes.is_empty() {
+            seen_writes.extend(writes.first().map(|it| it.row));
+        }
+        let [reads, writes] = [reads, writes].map(|all| all.iter().map(|it| it.row).collect());
+        Proofs {
+            reads,
+            writes,
+            seen_writes,
+        }
+    }
+}
+
+/// The values that stand for success in a field that may tell outcomes.
+struct Successes {
+    of_reads: Vec<ValueId>,
+    of_writes: Vec<ValueId>,
+    /// True if the field clearly behaves like a status. Otherwise it can excuse a violation, but not cause one.
+    is_clear: bool,
+}
+
+struct Column<'a> {
+    history: &'a History,
+    completions: &'a [Completion],
+    values: Vec<ValueId>,
+    is_named: bool,
+}
+
+impl Column<'_> {
+    fn at(&self, row: u32) -> ValueId {
+        self.values[row as usize]
+    }
+
+    fn is_blank(&self, value: ValueId) -> bool {
+        value.is_null() || self.history.values().json_bytes(value) == Some(b"\"\"")
+    }
+
+    fn is_flag(&self, value: ValueId) -> bool {
+        Cell::of(&self.history.values().value(value))
+            .boolean()
+            .is_some()
+    }
+
+    fn usual_outcome(&self, value: ValueId) -> Option<Outcomes> {
+        let word = match value.small_integer() {
+            Some(code) => Word::of(&Cell::Integer(code)),
+            None => Word::of(&Cell::Text(
+                self.history.values().json(value).trim_matches('"'),
+            )),
+        };
+        word?.outcome()
+    }
+
+    /// The values in some rows with their counts, the most frequent first.
+    fn counts(&self, rows: impl IntoIterator<Item = u32>) -> Vec<(ValueId, usize)> {
+        let mut counts: HashMap<ValueId, (usize, u32)> = HashMap::new();
+        for row in rows {
+            counts.entry(self.at(row)).or_insert((0, row)).0 += 1;
+        }
+        let mut counts: Vec<_> = counts.into_iter().collect();
+        counts.sort_unstable_by_key(|(_, (count, first))| (usize::MAX - count, *first));
+        counts
+            .into_iter()
+            .map(|(value, (count, _))| (value, count))
+            .collect()
+    }
+
+    /// True if successful reads have many values, or all that occur.
+    fn is_cleared_by(&self, proofs: &Proofs) -> bool {
+        let of_reads = self.counts(proofs.reads.iter().copied());
+        let is_success = |it: &Completion| of_reads.iter().any(|read| read.0 == self.at(it.row));
+        of_reads.len() > SUCCESSES_MAX
+            || (!self.has_remarks(&of_reads) && self.completions.iter().all(is_success))
+    }
+
+    /// True if a field is mostly blank, and has rare values. A failed read may show the value that it expected.
+    fn has_remarks(&self, of_reads: &[(ValueId, usize)]) -> bool {
+        matches!(of_reads, [usual, .., rare] if self.is_blank(usual.0) && rare.1 < PROOFS_MIN)
+    }
+
+    /// True if the field, with so many distinct values, only renames the operation, the client or the request's URL.
+    fn is_alias(&self, distinct: usize) -> bool {
+        let history = self.history;
+        let renames = |subject: &dyn Fn(usize) -> (usize, ValueId)| {
+            let mut values = HashMap::new();
+            let is_constant = self.completions.iter().all(|it| {
+                *values
+                    .entry(subject(it.row as usize))
+                    .or_insert(self.at(it.row))
+                    == self.at(it.row)
+            });
+            is_constant && values.len() == distinct
+        };
+        let function = |row| (history.function_of(row), ValueId::NULL);
+        let client = |row: usize| (history.process_column()[row] as usize, ValueId::NULL);
+        let request = |row| (history.function_of(row), history.key_column()[row]);
+        let uses = self.completions.len() / distinct;
+        // Of two clients, one may always fail.
+        renames(&function)
+            || (distinct > 2 && uses > 1 && renames(&client))
+            || (uses >= PROOFS_MIN && renames(&request))
+    }
+
+    /// None if the field is harmless.
+    fn successes(&self, proofs: &Proofs) -> Option<Successes> {
+        let all = self.counts(self.completions.iter().map(|it| it.row));
+        let mut of_reads = self.counts(proofs.reads.iter().copied());
+        let blank = all.iter().map(|it| it.0).find(|it| self.is_blank(*it));
+        let is_suggested = self.is_named
+            || of_reads
+                .iter()
+                .any(|it| self.usual_outcome(it.0) == Some(Outcomes::OK));
+        if self.has_remarks(&of_reads) {
+            of_reads.retain(|it| self.is_blank(it.0) || it.1 >= PROOFS_MIN);
+            let usual: Vec<ValueId> = of_reads.iter().map(|it| it.0).take(SUCCESSES_MAX).collect();
+            return Some(Successes {
+                of_writes: usual.clone(),
+                of_reads: usual,
+                is_clear: is_suggested,
+            });
+        }
+        let has_flags = all
+            .iter()
+            .all(|it| self.is_blank(it.0) || self.is_flag(it.0));
+        let is_label = blank.is_none() && !has_flags && (all[0].1 == 1 || self.is_alias(all.len()));
+        let is_varied = of_reads.len() > SUCCESSES_MAX
+            || (of_reads.len() > 1 && of_reads.iter().any(|it| it.1 < PROOFS_MIN));
+        let is_fraction = self.history.values().value(all[0].0).is_f64();
+        if all.len() <= 1 || is_fraction || ((is_label || is_varied) && !is_suggested) {
+            return None;
+        }
+        if of_reads.is_empty() {
+            // Without reads, the first operation is the most likely to have succeeded.
+            let first = self.at(self.completions[0].row);
+            let (usual, count) = all[0];
+            let has_majority = 2 * count >= self.completions.len();
+            let stands_out = usual == first && 2 * count >= 3 * all[1].1 && count >= PROOFS_MIN;
+            let first = (has_majority || stands_out || is_suggested).then_some(first);
+            of_reads.push((blank.or(first)?, 0));
+        }
+        of_reads.truncate(SUCCESSES_MAX);
+        let of_reads: Vec<ValueId> = of_reads.iter().map(|it| it.0).collect();
+        let shared = proofs
+            .writes
+            .iter()
+            .filter(|&&it| of_reads.contains(&self.at(it)))
+            .count();
+        let seen = self.counts(proofs.seen_writes.iter().copied());
+        let is_proven = self.is_blank(of_reads[0])
+            || (proofs.reads.len() > 1 && proofs.reads.len() + shared >= PROOFS_MIN);
+        let mut successes = Successes {
+            is_clear: is_suggested || (shared > 0 && is_proven && of_reads.len() == 1),
+            of_writes: of_reads.clone(),
+            of_reads,
+        };
+        if seen.is_empty() || seen.iter().any(|it| successes.of_reads.contains(&it.0)) {
+            // A flag may be left out of the writes that failed, and of all reads.
+            if seen.first().is_some_and(|it| self.is_flag(it.0)) {
+                successes.of_writes.retain(|it| !self.is_blank(*it));
+            }
+        } else if successes.is_clear || proofs.reads.is_empty() {
+            successes.of_writes.retain(|it| !self.is_blank(*it));
+        } else {
+            // Writes have a vocabulary of their own, unless these are sizes or versions.
+            let (usual, count) = seen[0];
+            let is_number = usual.small_integer().is_some() && !has_flags;
+            let is_unique = all.iter().all(|it| it.1 == 1 || self.is_blank(it.0));
+            if 2 * count < proofs.seen_writes.len() || (is_number && is_unique) {
+                return None;
+            }
+            successes.of_writes.push(usual);
+            successes.is_clear = count >= PROOFS_MIN && 4 * count >= 3 * proofs.seen_writes.len();
+        }
+        Some(successes)
+    }
+
+    /// The outcomes that an operation may have because of this field. None if it changes nothing.
+    fn outcomes(&self, completion: Completion, successes: &Successes) -> Option<Outcomes> {
+        let value = self.at(completion.row);
+        let usual = match completion.kind {
+            Kind::Read => &successes.of_reads,
+            _ => &successes.of_writes,
+        };
+        if usual.contains(&value) {
+            return None;
+        }
+        let is_blank = self.is_blank(value);
+        let is_false = !is_blank && self.history.values().is_zero(value);
+        let is_conditional = completion.kind.is_conditional();
+        match (completion.basis, self.usual_outcome(value)) {
+            (Basis::Settled, _) | (_, Some(Outcomes::OK)) => None,
+            (Basis::Unexplained, word) => {
+                let outcomes = word.unwrap_or(Outcomes::NOT_OK) | Outcomes::FAIL;
+                (!is_blank && successes.is_clear && !outcomes.is_single()).then_some(outcomes)
+            }
+            (_, Some(outcome)) => Some(outcome | Outcomes::OK),
+            (Basis::Affirmed, _) if !is_conditional => (is_false && completion.kind != Kind::Read)
+                .then_some(Outcomes::OK | Outcomes::UNKNOWN),
+            _ if (successes.is_clear && !is_blank) || (is_conditional && is_false) => {
+                Some(Outcomes::ANY)
+            }
+            _ => Some(Outcomes::OK | Outcomes::UNKNOWN),
+        }
+    }
+
+    /// The operations that a field of free text describes with a usual word for a failure.
+    fn described_failures(&self, proofs: &Proofs) -> Vec<(u32, Outcomes)> {
+        let mut known = vec![None; self.history.values().len()];
+        let mut failure = |row: u32| {
+            let value = self.at(row);
+            // Small integers are beyond the list.
+            let outcome = known
+                .get_mut(value.raw() as usize)?
+                .get_or_insert_with(|| self.usual_outcome(value));
+            outcome.filter(|it| *it != Outcomes::OK)
+        };
+        if 2 * proofs.reads.iter().filter_map(|&it| failure(it)).count() > proofs.reads.len() {
+            return Vec::new();
+        }
+        let assumed = self
+            .completions
+            .iter()
+            .filter(|it| it.basis == Basis::Assumed);
+        assumed
+            .filter_map(|it| Some((it.row, failure(it.row)? | Outcomes::OK)))
+            .collect()
+    }
+}
+
+/// True if the name of a field shows that it is a measurement, or a mark that models know.
+pub(crate) fn is_explained(field: &str) -> bool {
+    field.starts_with("final")
+        || clock::of_field(field).is_some()
+        || (clock::words(field).count() > 1 && clock::unit_of_name(field).is_some())
+        || Role::usual(field).is_some_and(Role::is_time)
+}
+
+/// Adds the questions about unknown fields to a history. Returns their rows and their numbers.
+pub(super) fn ask(history: &mut History, completions: &[Completion]) -> Vec<(u32, u32)> {
+    let mut open = Vec::new();
+    for (question, rows) in questions(history, completions) {
+        let number = history.add_question(question);
+        open.extend(rows.into_iter().map(|row| (row, number)));
+    }
+    open
+}
+
+fn questions(history: &History, completions: &[Completion]) -> Vec<(Question, Vec<u32>)> {
+    let sample = Proofs::of(history, &completions[..completions.len().min(SAMPLE)]);
+    let proofs = LazyCell::new(|| Proofs::of(history, completions));
+    let mut questions: Vec<(Question, Vec<u32>)> = Vec::new();
+    for field in history.ignored_fields().filter(|it| !is_explained(it)) {
+        let column = Column {
+            history,
+            completions,
+            values: history.ignored_column(field),
+            is_named: clock::has_word(field, OUTCOME_WORDS),
+        };
+        let successes = (!column.is_cleared_by(&sample)).then(|| column.successes(&proofs));
+        let mut open = column.described_failures(&sample);
+        if let Some(successes) = successes.flatten() {
+            open.extend(
+                completions
+                    .iter()
+                    .filter_map(|it| Some((it.row, column.outcomes(*it, &successes)?))),
+            );
+        }
+        let mut numbers = HashMap::new();
+        for (row, outcomes) in open {
+            let number = *numbers
+                .entry((column.at(row), outcomes))
+                .or_insert_with(|| {
+                    let value = name(history.values().value(column.at(row)));
+                    questions.push((
+                        Question {
+                            field: field.to_owned(),
+                            value,
+                            outcomes,
+                        },
+                        Vec::new(),
+                    ));
+                    questions.len() - 1
+                });
+            questions[number].1.push(row);
+        }
+    }
+    questions
+}

@@ -1,0 +1,93 @@
+//! Values of a user's file whose meaning is not known, and the outcomes that they may stand for.
+
+use std::fmt;
+use std::ops::BitOr;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+pub(crate) const ADVICE: &str = "say what is meant in a mapping, which --draft-mapping FILE drafts";
+
+/// A set of outcomes. A recording is understood if each operation has exactly one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct Outcomes(u8);
+
+impl Outcomes {
+    pub(crate) const OK: Self = Self(1);
+    /// The operation found no value.
+    pub(crate) const ABSENT: Self = Self(2);
+    /// The condition of the operation did not hold.
+    pub(crate) const MISMATCH: Self = Self(4);
+    pub(crate) const FAIL: Self = Self(8);
+    pub(crate) const UNKNOWN: Self = Self(16);
+
+    /// The outcomes without an effect that show something about the state.
+    pub(crate) const REFUSED: Self = Self(Self::ABSENT.0 | Self::MISMATCH.0);
+    pub(crate) const NO_EFFECT: Self = Self(Self::REFUSED.0 | Self::FAIL.0);
+    pub(crate) const NOT_OK: Self = Self(Self::NO_EFFECT.0 | Self::UNKNOWN.0);
+    pub(crate) const ANY: Self = Self(Self::NOT_OK.0 | Self::OK.0);
+
+    pub(crate) const NAMES: [(Self, &str); 5] = [
+        (Self::OK, "ok"),
+        (Self::ABSENT, "absent"),
+        (Self::MISMATCH, "mismatch"),
+        (Self::FAIL, "fail"),
+        (Self::UNKNOWN, "unknown"),
+    ];
+
+    pub(crate) fn intersects(self, other: Self) -> bool {
+        self.0 & other.0 != 0
+    }
+
+    pub(crate) fn is_within(self, other: Self) -> bool {
+        self.0 & !other.0 == 0
+    }
+
+    pub(crate) fn without(self, other: Self) -> Self {
+        Self(self.0 & !other.0)
+    }
+
+    pub(crate) fn is_single(self) -> bool {
+        self.0.is_power_of_two()
+    }
+
+    pub(crate) fn names(self) -> Vec<&'static str> {
+        let members = Self::NAMES.iter().filter(|it| self.intersects(it.0));
+        members.map(|it| it.1).collect()
+    }
+}
+
+impl BitOr for Outcomes {
+    type Output = Self;
+
+    fn bitor(self, other: Self) -> Self {
+        Self(self.0 | other.0)
+    }
+}
+
+/// A value of a field that may stand for several outcomes.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Question {
+    pub(crate) field: String,
+    /// A text itself, or the JSON of any other value.
+    pub(crate) value: String,
+    pub(crate) outcomes: Outcomes,
+}
+
+impl fmt::Display for Question {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &*self.value {
+            "null" => write!(out, "a missing value in the field {:?}", self.field),
+            value => write!(out, "{} in the field {:?}", quoted(value), self.field),
+        }
+    }
+}
+
+/// A text in quotes, cut if it is long.
+pub(crate) fn quoted(text: &str) -> String {
+    const CHARS_MAX: usize = 100;
+    match text.char_indices().nth(CHARS_MAX) {
+        Some((end, _)) => format!("{}…", Value::from(&text[..end])),
+        None => Value::from(text).to_string(),
+    }
+}

@@ -1,0 +1,332 @@
+//! A verdict must hold for every answer to the open questions of a recording.
+//!
+//! An unknown outcome allows whatever any other outcome allows. So a violation is certain if it remains when all
+//! open outcomes are unknown. A history is certainly valid if it remains so under the strictest outcomes: either
+//! an operation succeeded, or it had no effect and saw that there was no value or another one. Most questions
+//! allow only one of these two, so one more check answers them all.
+
+use hashbrown::{HashMap, HashSet};
+use serde_json::{Value, json};
+
+use super::conventions;
+use crate::history::mapping::{Kind, odd_answers};
+use crate::history::question::{ADVICE, Outcomes, Question};
+use crate::history::{History, Type, ValueId};
+use crate::model::Model;
+use crate::model::options::Options;
+use crate::report::{Report, Verdict};
+
+/// Checks a history. A violation is explained if the flag is set.
+type Check<'a> = &'a dyn Fn(&History, bool) -> Report;
+
+/// A completion, and the question about it.
+type Open<'a> = (usize, &'a Question);
+
+/// The field of a report's details for the questions that keep it from a verdict.
+pub(super) const QUESTIONS: &str = "questions";
+
+/// Further readings are checked while they have at most this many ops together.
+const SPARE_OPS: usize = 1_000;
+
+pub(crate) fn check(history: &History, options: &Options, check: Check) -> Report {
+    let report = check(history, true);
+    match report.verdict {
+        Verdict::Valid => confirm_valid(history, &options.model, report, check),
+        Verdict::Invalid => confirm_invalid(history, options, report, check),
+        Verdict::Unknown => report,
+    }
+}
+
+/// Adds the open questions to a report that has no verdict for another reason, which they may have caused.
+pub(crate) fn mention(history: &History, options: &Options, report: &mut Report) {
+    if report.verdict != Verdict::Unknown || !report.details[QUESTIONS].is_null() {
+        return;
+    }
+    let mut odd = odd_answers(history);
+    odd.retain(|it| !is_initial(history, options, it.0));
+    let open: Vec<Open> = history
+        .open_rows()
+        .chain(odd.iter().map(|it| (it.0, &it.1)))
+        .collect();
+    if !open.is_empty() {
+        let list = list(history, &open, report);
+        let reason = report.reason.take().unwrap_or_default();
+        report.reason = Some(if reason.ends_with(ADVICE) {
+            format!("{reason}; also open: {list}")
+        } else {
+            format!("{reason}; not understood: {list}; {ADVICE}")
+        });
+    }
+}
+
+fn confirm_valid(history: &History, model: &Model, report: Report, check: Check) -> Report {
+    let open: Vec<Open> = history.open_rows().collect();
+    if open.is_empty() {
+        return report;
+    }
+    // Each question that allows both strict outcomes gets a bit, which is set if its operations succeeded.
+    let mut bits: HashMap<(&str, &str), usize> = HashMap::new();
+    let has_both = |it: &Question| {
+        it.outcomes.intersects(Outcomes::OK) && it.outcomes.intersects(Outcomes::NO_EFFECT)
+    };
+    let refusals = refusals(history, model);
+    for (row, question) in open.iter().filter(|it| has_both(it.1)) {
+        let answer = refusals[history.function_of(*row)].as_ref();
+        if answer != Some(&Value::Null) || !history.value_column()[*row].is_null() {
+            let next = bits.len();
+            bits.entry((&question.field, &question.value))
+                .or_insert(next);
+        }
+    }
+    let readings = 1_usize << bits.len().min(31);
+    if readings > (SPARE_OPS / history.len()).max(2) {
+        return withdrawn(history, report, &open, "may depend");
+    }
+    for reading in 0..readings {
+        let succeeded = |question: &Question| match bits.get(&(&*question.field, &*question.value))
+        {
+            Some(bit) if has_both(question) => reading >> bit & 1 == 1,
+            _ => question.outcomes.intersects(Outcomes::OK),
+        };
+        let objection = |open: &[Open]| {
+            let other = check(&strict(history, model, open, &succeeded)?, false);
+            (other.verdict != Verdict::Valid && other.missing_evidence().is_none()).then_some(other)
+        };
+        if let Some(other) = objection(&open) {
+            let decisive = decisive(history, &open, &other, &|it| objection(it).is_some());
+            let verb = if other.verdict == Verdict::Invalid {
+                "depends"
+            } else {
+                "may depend"
+            };
+            return withdrawn(history, report, &decisive, verb);
+        }
+    }
+    report
+}
+
+fn confirm_invalid(history: &History, options: &Options, report: Report, check: Check) -> Report {
+    let model = &options.model;
+    let mut odd = odd_answers(history);
+    odd.retain(|(row, _)| match model.operation(history.row(*row).f) {
+        Some(it) if it.is_acknowledged => model.answers.is_none(),
+        Some(it) => {
+            it.answer.accepts_all() && !it.may_write() && !is_initial(history, options, *row)
+        }
+        None => false,
+    });
+    let open = odd
+        .iter()
+        .map(|it| (it.0, &it.1))
+        .chain(history.open_rows());
+    let open: Vec<Open> = open
+        .filter(|it| history.row(it.0).type_ != Type::Info)
+        .collect();
+    if open.is_empty() {
+        return report;
+    }
+    let unwritten: HashSet<usize> = odd.iter().map(|it| it.0).collect();
+    let Some(reading) = lenient(history, &open, &unwritten) else {
+        return report;
+    };
+    // Only the proof of this reading is known not to rest on a guess.
+    let other = check(&reading, true);
+    if other.verdict == Verdict::Invalid {
+        return other;
+    }
+    let is_excuse = |open: &[Open]| {
+        lenient(history, open, &unwritten)
+            .is_some_and(|it| check(&it, false).verdict != Verdict::Invalid)
+    };
+    let decisive = decisive(history, &open, &report, &is_excuse);
+    let is_decided = other.verdict == Verdict::Valid || other.missing_evidence().is_some();
+    withdrawn(
+        history,
+        report,
+        &decisive,
+        if is_decided { "depends" } else { "may depend" },
+    )
+}
+
+fn is_initial(history: &History, options: &Options, row: usize) -> bool {
+    let answer = history.values().value(history.row(row).value);
+    let mut by_key = options.initial.as_object().into_iter().flatten();
+    answer == options.initial
+        || by_key.any(|it| *it.1 == answer)
+        || (answer == "" && options.model.name == "kv")
+}
+
+/// By function: the answer of an operation that finds no value or is refused. None if it just fails then.
+fn refusals(history: &History, model: &Model) -> Vec<Option<Value>> {
+    let refusal = |f: &String| match model.operation(f) {
+        Some(it) if it.answers_a_boolean() || it.refusal.is_some() => Some(json!(false)),
+        Some(it) if conventions::reads_a_counter(model, it) => Some(json!(0)),
+        Some(it) if it.may_write() || it.names[0] == "poll" => None,
+        Some(it) => [Value::Null, json!([])]
+            .into_iter()
+            .find(|empty| it.answer.accepts(empty)),
+        None => (Kind::of(f) == Kind::Read).then_some(Value::Null),
+    };
+    history.functions().iter().map(refusal).collect()
+}
+
+/// The history in which each of these operations has a strict outcome. None if they have it already.
+fn strict(
+    history: &History,
+    model: &Model,
+    open: &[Open],
+    succeeded: &dyn Fn(&Question) -> bool,
+) -> Option<History> {
+    let refusals = refusals(history, model);
+    let mut reading = None;
+    for &(row, question) in open {
+        // A user's model may take a flag for the answer.
+        let is_flag = model.custom.is_some() && question.value == "false";
+        let refusal = refusals[history.function_of(row)]
+            .as_ref()
+            .or(is_flag.then_some(&Value::Bool(false)));
+        let (type_, answer) = match refusal {
+            _ if succeeded(question) => (Type::Ok, None),
+            Some(_) if question.outcomes.intersects(Outcomes::REFUSED) => (Type::Ok, refusal),
+            _ => (Type::Fail, None),
+        };
+        if type_ != history.row(row).type_ || answer.is_some() {
+            let reading = reading.get_or_insert_with(|| history.clone());
+            reading.set_type(row, type_);
+            if let Some(answer) = answer {
+                let answer = reading.values_mut().intern(answer);
+                reading.set_value(row, answer);
+            }
+        }
+    }
+    reading
+}
+
+/// The history in which each of these operations has the outcome that allows the most. None if they have it
+/// already. The rows in `unwritten` have answers that nobody wrote.
+fn lenient(history: &History, open: &[Open], unwritten: &HashSet<usize>) -> Option<History> {
+    let mut arguments = vec![ValueId::NULL; history.len()];
+    for call in history.calls().unwrap_or_default().iter() {
+        if let Some(row) = call.completion() {
+            arguments[row] = history.value_column()[call.invoke as usize];
+        }
+    }
+    let is_read: Vec<bool> = history
+        .functions()
+        .iter()
+        .map(|f| Kind::of(f) == Kind::Read)
+        .collect();
+    let mut reading = None;
+    for &(row, question) in open {
+        let op = history.row(row);
+        let found_nothing = is_read[history.function_of(row)]
+            && question.outcomes == Outcomes::OK | Outcomes::ABSENT
+            && (op.value.is_null() || unwritten.contains(&row));
+        let is_lenient = if found_nothing {
+            op.value.is_null()
+        } else {
+            op.type_ == Type::Fail && question.outcomes.is_within(Outcomes::NO_EFFECT)
+        };
+        if is_lenient {
+            continue;
+        }
+        let reading = reading.get_or_insert_with(|| history.clone());
+        if found_nothing {
+            reading.set_value(row, ValueId::NULL);
+        } else {
+            reading.set_type(row, Type::Info);
+            reading.set_value(row, arguments[row]);
+        }
+    }
+    reading
+}
+
+/// Narrows the questions down to those on the keys of a violation, and in a short history to those that change
+/// the verdict by themselves.
+fn decisive<'a>(
+    history: &History,
+    open: &[Open<'a>],
+    violation: &Report,
+    changes: &dyn Fn(&[Open]) -> bool,
+) -> Vec<Open<'a>> {
+    let keys: HashSet<ValueId> = violation
+        .keys
+        .iter()
+        .filter_map(|it| history.values().find(&it.key))
+        .collect();
+    let mut near: Vec<Open> = open
+        .iter()
+        .copied()
+        .filter(|it| keys.contains(&history.key_column()[it.0]))
+        .collect();
+    if near.is_empty() {
+        near = open.to_vec();
+    }
+    if history.len() > SPARE_OPS {
+        return near;
+    }
+    near.sort_by_key(|(row, it)| (&it.field, &it.value, *row));
+    let groups: Vec<&[Open]> = near
+        .chunk_by(|a, b| a.1.field == b.1.field && a.1.value == b.1.value)
+        .collect();
+    if groups.len() == 1 || groups.len() * history.len() > SPARE_OPS {
+        return near;
+    }
+    let alone: Vec<Open> = groups
+        .into_iter()
+        .filter(|it| changes(it))
+        .flatten()
+        .copied()
+        .collect();
+    if alone.is_empty() { near } else { alone }
+}
+
+fn withdrawn(history: &History, report: Report, open: &[Open], verb: &str) -> Report {
+    let mut unknown = Report {
+        figures: report.figures,
+        notes: report
+            .notes
+            .into_iter()
+            .filter(|it| it.contains("--initial"))
+            .collect(),
+        ..Report::new(&report.model, Verdict::Unknown)
+    };
+    let list = list(history, open, &mut unknown);
+    unknown.reason = Some(format!(
+        "the verdict {verb} on the meaning of {list}; {ADVICE}"
+    ));
+    unknown
+}
+
+/// Names the most frequent questions, and adds them to the details of a report.
+fn list(history: &History, open: &[Open], report: &mut Report) -> String {
+    const NAMED_MAX: usize = 3;
+    const STORED_MAX: usize = 20;
+    let mut counts: HashMap<(&str, &str), (Open, usize)> = HashMap::with_capacity(open.len());
+    for it in open {
+        counts
+            .entry((&it.1.field, &it.1.value))
+            .or_insert((*it, 0))
+            .1 += 1;
+    }
+    let total = counts.len();
+    let counts =
+        super::sources::most_frequent(counts.into_values().collect(), STORED_MAX, |it| it.0);
+    let stored = counts.iter().map(|((_, it), count)| {
+        json!({"field": it.field, "value": it.value, "outcomes": it.outcomes.names(), "count": count})
+    });
+    report.details[QUESTIONS] = stored.collect();
+    let named = counts
+        .iter()
+        .take(NAMED_MAX)
+        .map(|((row, question), count)| match count - 1 {
+            0 => format!("{question} ({})", history.place(*row)),
+            more => format!("{question} ({} and {more} more)", history.place(*row)),
+        });
+    let named = named.collect::<Vec<_>>().join(", ");
+    match total.saturating_sub(NAMED_MAX) {
+        0 => named,
+        1 => format!("{named} and 1 other value"),
+        more => format!("{named} and {more} other values"),
+    }
+}

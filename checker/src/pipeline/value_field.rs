@@ -1,0 +1,108 @@
+//! Recordings that have their answers or their arguments in a field that is not known, such as `"got"`.
+
+use hashbrown::HashSet;
+
+use super::questions::QUESTIONS;
+use crate::history::mapping::{Kind, is_explained};
+use crate::history::question::{ADVICE, quoted};
+use crate::history::{History, Process, Type, ValueId, name};
+use crate::model::Model;
+use crate::report::{Report, Verdict};
+
+/// The reason for an unknown verdict, if an unknown field may hold values that change it.
+pub(super) fn doubt(
+    history: &History,
+    model: &Model,
+    report: &Report,
+    check: &dyn Fn(&History) -> Report,
+) -> Option<String> {
+    let verdict = report.verdict;
+    // Values in an unknown field also look like outcomes, and this is the better explanation.
+    let has_other_reason = verdict == Verdict::Unknown && report.details[QUESTIONS].is_null();
+    if has_other_reason
+        || !history.origin().is_free_form
+        || history.ignored_fields().next().is_none()
+    {
+        return None;
+    }
+    let kinds: Vec<Kind> = history.functions().iter().map(|f| Kind::of(f)).collect();
+    let is_read = |row: &usize| kinds[history.function_of(*row)] == Kind::Read;
+    let rows = |type_| {
+        (0..history.len()).filter(move |&row| {
+            let op = history.row(row);
+            op.type_ == type_ && op.process != Process::Nemesis
+        })
+    };
+    let reads = || rows(Type::Ok).filter(is_read);
+    let writes = || rows(Type::Invoke).filter(|it| !is_read(it));
+    let recorded = history.value_column();
+    let is_zero = |value: ValueId| history.values().is_zero(value);
+    let has_answers = reads().any(|row| !is_zero(recorded[row]));
+    let operations = model.operations_of(history);
+    let mut fields = history.ignored_fields().filter(|it| !is_explained(it));
+    fields.find_map(|field| {
+        let column = history.ignored_column(field);
+        let cell = |row: usize| column[row];
+        let reason = |row: usize, what| reason(history, field, (row, cell(row)), what);
+        let Some(first) = reads().find(|&row| !is_zero(cell(row))) else {
+            let lacks_argument = |row: &usize| {
+                let function = history.function_of(*row);
+                let takes_one = operations[function].is_some_and(|it| !it.argument.is_ignored());
+                takes_one
+                    && match kinds[function] {
+                        Kind::Cas => history.values().json(recorded[*row]).ends_with(",null]"),
+                        kind => kind == Kind::Other && recorded[*row].is_null(),
+                    }
+            };
+            let row = writes()
+                .filter(lacks_argument)
+                .find(|&row| !cell(row).is_null())?;
+            return Some(reason(row, "the arguments"));
+        };
+        // Writes may have an acknowledgement in it.
+        let mut of_writes = writes().map(cell).filter(|it| !is_zero(*it));
+        let acknowledgement = of_writes.next();
+        let is_for_reads =
+            acknowledgement != Some(cell(first)) && of_writes.all(|it| Some(it) == acknowledgement);
+        if has_answers && !is_for_reads {
+            return None;
+        }
+        let written: HashSet<ValueId> = writes()
+            .map(|row| recorded[row])
+            .filter(|it| !it.is_null())
+            .collect();
+        let answers = || reads().map(cell).filter(|it| !is_zero(*it));
+        let has_values =
+            2 * answers().filter(|it| written.contains(it)).count() >= answers().count();
+        if !has_answers {
+            let lacks_values = writes().any(|row| {
+                recorded[row].is_null() && kinds[history.function_of(row)] == Kind::Other
+            });
+            let may_be_derived =
+                acknowledgement.is_none() || !matches!(model.name, "register" | "kv");
+            let varies = column.iter().any(|it| *it != column[0]);
+            let is_suspect =
+                lacks_values || (varies && has_values) || (is_for_reads && may_be_derived);
+            return is_suspect.then(|| reason(first, "the answers"));
+        }
+        // Real answers mostly agree with what the test expected.
+        let agreeing = reads().filter(|&row| cell(row) == recorded[row]).count();
+        let is_suspect = has_values && 2 * agreeing + 1 >= reads().count();
+        let differing = reads()
+            .find(|&row| cell(row) != recorded[row])
+            .filter(|_| is_suspect)?;
+        let mut other = history.clone();
+        reads().for_each(|row| other.set_value(row, cell(row)));
+        (verdict == Verdict::Unknown || check(&other).verdict != verdict)
+            .then(|| reason(differing, "the answers"))
+    })
+}
+
+fn reason(history: &History, field: &str, (row, value): (usize, ValueId), what: &str) -> String {
+    let value = quoted(&name(history.values().value(value)));
+    format!(
+        "the field {field:?} is unknown, and the verdict depends on whether it has {what}, such as \
+         {value} ({}); {ADVICE}",
+        history.place(row)
+    )
+}
