@@ -25,6 +25,7 @@ mod named_levels;
 mod random;
 mod recorded;
 mod references;
+mod styles;
 
 use ordeal_checker::history::{Format, History, Op, ReadError, ReadOptions, read};
 use ordeal_checker::{Report, Verdict};

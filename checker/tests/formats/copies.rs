@@ -5,7 +5,7 @@ use ordeal_checker::{Options, Verdict, check, models};
 
 use crate::read_text;
 
-pub(super) fn copy(history: &History, format: Format) -> History {
+pub(crate) fn copy(history: &History, format: Format) -> History {
     let mut bytes = Vec::new();
     write(history, &mut bytes, format).unwrap();
     read(bytes.as_slice(), ReadOptions::default()).unwrap()

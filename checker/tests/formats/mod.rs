@@ -2,7 +2,7 @@
 //! cases.
 
 mod clocks;
-mod copies;
+pub(crate) mod copies;
 mod etcd;
 mod fuzz;
 mod mapped;
