@@ -1,6 +1,6 @@
 //! Finds and reads the history that a command line names.
 
-use std::io;
+use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -23,28 +23,52 @@ pub(super) struct Reading {
           require_equals = true)]
     independent: Option<bool>,
 
+    /// A YAML file that says what fields, operations and outcomes mean; `ordeal check --draft-mapping` drafts one
+    #[arg(long, value_name = "FILE")]
+    pub(super) mapping: Option<PathBuf>,
+
     /// Rename functions, such as write-set=add,read-set-all=read
     #[arg(long, value_name = "OLD=NEW", value_delimiter = ',', value_parser = renaming)]
     map: Vec<(String, String)>,
 
     /// Say what fields or columns mean, such as process=who,start=sent,key=request.name [default: recognised by their names]
     ///
-    /// The meanings are process, f, key, value, input, output, old, new, start, end, time, type, id, status, error, ok,
-    /// applied, found, unknown, node, index, revision and ignore.
+    /// The meanings are process, f, key, value, input, output, old, new, start, end, duration, time, type, id, status, error,
+    /// outcome, ok, applied, found, unknown, node, index, revision and ignore. Times take a unit, as in duration_ms.
     #[arg(long, value_name = "MEANING=NAME", value_delimiter = ',')]
     field: Vec<String>,
 }
 
 impl Reading {
-    fn mapping(&self) -> Result<Mapping, String> {
-        let mut mapping = Mapping::default();
+    pub(super) fn mapping(&self) -> Result<Mapping, UsageError> {
+        let read = |file: &PathBuf| ordeal_yaml::source::Source::read(file)?.parse::<Mapping>();
+        let mapping = self.mapping.as_ref().map(read).transpose();
+        let mut mapping = mapping
+            .map_err(|error| UsageError(error.to_string()))?
+            .unwrap_or_default();
         mapping.rename_functions(&self.map);
         for field in &self.field {
-            let (meaning, name) =
-                renaming(field).map_err(|_| format!("expected MEANING=NAME, found {field:?}"))?;
-            mapping.set_field(&meaning, &name)?;
+            let pair =
+                renaming(field).map_err(|_| format!("expected MEANING=NAME, found {field:?}"));
+            pair.and_then(|(meaning, name)| mapping.set_field(&meaning, &name))
+                .map_err(|why| UsageError(format!("--field: {why}")))?;
         }
         Ok(mapping)
+    }
+
+    pub(super) fn options(&self) -> ReadOptions {
+        let format = self.format.map(|format| match format {
+            InputFormat::Jsonl => Format::Jsonl,
+            InputFormat::Edn => Format::Edn,
+            InputFormat::Text => Format::Text,
+            InputFormat::Json => Format::Json,
+            InputFormat::PolySi => Format::PolySi,
+        });
+        ReadOptions {
+            format,
+            independent: self.independent,
+            ..ReadOptions::default()
+        }
     }
 }
 
@@ -69,23 +93,10 @@ pub(super) fn read<T>(
     context: &Context,
     consume: impl FnOnce(Source, &Mapping) -> Result<T, ReadError>,
 ) -> anyhow::Result<T> {
-    let mapping = reading
-        .mapping()
-        .map_err(|why| UsageError(format!("--field: {why}")))?;
+    let mapping = reading.mapping()?;
     let path = find(path, context);
     crate::store::version::check(folder(&path))?;
-    let format = reading.format.map(|format| match format {
-        InputFormat::Jsonl => Format::Jsonl,
-        InputFormat::Edn => Format::Edn,
-        InputFormat::Text => Format::Text,
-        InputFormat::Json => Format::Json,
-        InputFormat::PolySi => Format::PolySi,
-    });
-    let options = ReadOptions {
-        format,
-        independent: reading.independent,
-        ..ReadOptions::default()
-    };
+    let options = reading.options();
     let progress = progress(path.display().to_string());
     let result = open(&path, &progress).and_then(|input| {
         consume(
@@ -99,7 +110,48 @@ pub(super) fn read<T>(
         )
     });
     progress.finish_and_clear();
-    result.map_err(|error| match error {
+    result.map_err(|error| explain(error, &path))
+}
+
+/// The names and the contents of the files of one history, which may have `bytes_max` together.
+pub(super) fn load(
+    paths: &[PathBuf],
+    context: &Context,
+    mut bytes_max: u64,
+) -> anyhow::Result<Vec<(String, Vec<u8>)>> {
+    let mut files = Vec::new();
+    let mut seen = std::collections::HashSet::new();
+    for path in paths.iter().map(|it| find(it, context)) {
+        let name = path.display().to_string();
+        if !seen.insert(path.canonicalize().unwrap_or_else(|_| path.clone())) {
+            return Err(UsageError(format!("{name} is named twice; name each file once")).into());
+        }
+        if paths.len() > 1 && folder(&path).join("run.json").exists() {
+            return Err(UsageError(format!(
+                "cannot join {name} with other files: it belongs to a run; check each run by itself"
+            ))
+            .into());
+        }
+        crate::store::version::check(folder(&path))?;
+        let mut bytes = Vec::new();
+        let length = open(&path, &ProgressBar::hidden())
+            .and_then(|input| {
+                Ok(input
+                    .take(bytes_max.saturating_add(1))
+                    .read_to_end(&mut bytes)?)
+            })
+            .map_err(|error| explain(error, &path))?;
+        bytes_max = bytes_max
+            .checked_sub(length as u64)
+            .ok_or(ReadError::OutOfMemory)?;
+        files.push((name, bytes));
+    }
+    Ok(files)
+}
+
+/// Adds the path to an error, and what to do.
+pub(super) fn explain(error: ReadError, path: &Path) -> anyhow::Error {
+    match error {
         limit @ (ReadError::OutOfTime | ReadError::OutOfMemory) => limit.into(),
         ReadError::Syntax { .. } | ReadError::Binary(_) => {
             UsageError(format!("{}: {error}", path.display())).into()
@@ -107,7 +159,11 @@ pub(super) fn read<T>(
         ReadError::Io(error) if error.kind() == io::ErrorKind::NotFound && path.is_dir() => {
             let expected = "expected history.jsonl, history.blocks, history.edn, history.txt, \
                             test.jepsen or test.fressian in it; name the folder of one run, or a file";
-            UsageError(format!("the folder {} has no history: {expected}", path.display())).into()
+            UsageError(format!(
+                "the folder {} has no history: {expected}",
+                path.display()
+            ))
+            .into()
         }
         ReadError::Io(error) if error.kind() == io::ErrorKind::NotFound => {
             let expected = "expected a history, a run's folder, or the name of a run in the store";
@@ -125,7 +181,7 @@ pub(super) fn read<T>(
         ReadError::Io(error) => {
             anyhow::Error::from(error).context(format!("cannot read {}", path.display()))
         }
-    })
+    }
 }
 
 fn open(path: &Path, progress: &ProgressBar) -> Result<Box<dyn io::Read>, ReadError> {
@@ -158,7 +214,7 @@ pub(super) fn folder(path: &Path) -> &Path {
 }
 
 /// A spinner on stderr once it takes over two seconds; hidden if stderr is not a terminal.
-fn progress(what: String) -> ProgressBar {
+pub(super) fn progress(what: String) -> ProgressBar {
     let bar = ProgressBar::new_spinner().with_message(what);
     if let Ok(style) = ProgressStyle::with_template("{spinner} {msg}, {elapsed}") {
         bar.set_style(style);

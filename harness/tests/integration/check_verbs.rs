@@ -214,3 +214,102 @@ fn a_table_is_checked_and_converted_with_the_fields_that_are_named() {
         assert_contains(&run(&format!("{check} {flag}"), 64).stderr, &[error]);
     }
 }
+
+#[test]
+fn one_edit_of_a_draft_leads_from_a_refusal_to_a_verdict() {
+    let folder = Folder::new();
+    let run = |line: &str, code| folder.ordeal(line).exits(code);
+    folder.write(
+        "a.csv",
+        "op,space,key,value,sent,took,error\nwrite,a,x,1,10,900,\nwrite,b,x,2,20,900,\nfetch,a,x,1,30,900,\n\
+         write,a,x,3,40,900,no leader\nfetch,b,x,,50,900,it is gone\n",
+    );
+    assert_contains(&run("check a.csv", 64).stderr, &["--draft-mapping FILE"]);
+    run("check a.csv --draft-mapping m.yaml", 64);
+    run("check a.csv --mapping m.yaml", 64);
+    let mut draft = std::fs::read_to_string(folder.join("m.yaml")).unwrap();
+    for answer in [
+        "space: key",
+        "sent: start_ms",
+        "took: duration_us",
+        "fetch: read",
+        "\"no leader\": unknown",
+    ] {
+        let question = format!("{}: OPEN", answer.split_once(':').unwrap().0);
+        assert_contains(&draft, &[&question]);
+        draft = draft.replace(&question, answer);
+    }
+    for (meaning, code, text) in [
+        ("OPEN", 2, "\"it is gone\" in the field \"error\" (line 6)"),
+        (
+            "fail",
+            0,
+            "1 operation of unknown outcome: 1 × \"no leader\"",
+        ),
+        ("absent", 1, "the proof is in lines 3, 6"),
+    ] {
+        folder.write(
+            "m.yaml",
+            draft.replace("gone\": OPEN", &format!("gone\": {meaning}")),
+        );
+        assert_contains(&run("check a.csv --mapping m.yaml", code).stdout, &[text]);
+    }
+    // A new draft keeps the answers.
+    run("check a.csv --mapping m.yaml --draft-mapping n.yaml", 1);
+    let report = run("check a.csv --mapping n.yaml --json", 1).json();
+    assert_eq!(report["details"]["unknown_outcomes"]["count"], 1);
+    assert_contains(
+        &run("check a.csv --draft-mapping m.yaml", 64).stderr,
+        &["m.yaml exists"],
+    );
+    assert_contains(
+        &run("check a.csv --mapping m.yaml --html m.yaml", 64).stderr,
+        &["the mapping itself"],
+    );
+    for (text, error) in [
+        ("fields:\n  sent: begin\n", "unknown meaning \"begin\""),
+        (
+            "outcomes:\n  error: {gone: lost}\n",
+            "unknown outcome \"lost\"",
+        ),
+        ("fields:\noutcome:\n", "outcomes"),
+    ] {
+        folder.write("m.yaml", text);
+        assert_contains(
+            &run("check a.csv --mapping m.yaml", 64).stderr,
+            &["m.yaml:2:", error],
+        );
+    }
+}
+
+#[test]
+fn the_files_of_several_clients_are_one_history() {
+    let folder = Folder::new();
+    let run = |line: &str, code| folder.ordeal(line).exits(code);
+    folder.write("a.csv", "op,value,start,end\nwrite,1,1,2\nwrite,2,3,4");
+    folder.write("b.csv", "# reader\nop,value,start,end\nread,1,5,6\n");
+    assert_contains(
+        &run("check a.csv b.csv", 1).stdout,
+        &["lines 2, 3 of a.csv; line 3 of b.csv"],
+    );
+    // Each file is a client.
+    run("check a.csv b.csv --level sequential", 0);
+    folder.write("c.csv", "op,value,start,end\nread,1,5\n");
+    folder.write("d.csv", "op,start,end,value\nread,5,6,7\n");
+    for (other, error) in [
+        ("a.csv", "named twice"),
+        ("c.csv", "c.csv: line 2"),
+        ("d.csv", "header differs"),
+    ] {
+        assert_contains(&run(&format!("check a.csv {other}"), 64).stderr, &[error]);
+    }
+}
+
+#[test]
+fn the_history_in_a_folder_may_be_packed() {
+    let folder = Folder::new();
+    folder
+        .ordeal("history generate --ops 50 -o history.edn.gz")
+        .exits(0);
+    folder.ordeal("check .").exits(0);
+}

@@ -1,24 +1,30 @@
 //! `ordeal check`: decides whether a recorded history is consistent, whichever tool recorded it.
 
+mod text;
+
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use anyhow::{Context as _, bail};
 use clap::{Args, ValueEnum};
-use ordeal_checker::history::ReadError;
+use ordeal_checker::history::{History, ReadError, ReadOptions};
 use ordeal_checker::models::{Answers, Setting};
 use ordeal_checker::transactions::NamedLevel;
-use ordeal_checker::{Budget, Model, Options, Report, Task, Verdict, check_mapped, models};
+use ordeal_checker::{
+    Budget, Model, Options, Report, Task, Verdict, check_mapped, draft_mapping, models,
+};
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::cli::history_input::{Reading, find, folder, read};
+use crate::cli::history_input::{Reading, explain, find, folder, load, progress, read};
 use crate::cli::model::{ModelChoice, ProgramOptions, Started};
 use crate::cli::{Context, Exit, UsageError};
 use crate::report::page_of_history;
 use crate::runner::checks::{judge, program};
 use crate::stderr::note;
 use crate::store::record::{Part, RunRecord};
+use text::text;
 
 /// Check a recorded history: JSON, CSV, Jepsen's EDN, logs and store folders, and others
 #[derive(Debug, Args)]
@@ -26,14 +32,16 @@ use crate::store::record::{Part, RunRecord};
     ordeal check latest\n  \
     ordeal check history.edn --model register\n  \
     ordeal check operations.csv --field process=who --html report.html\n  \
+    ordeal check operations.csv --draft-mapping mapping.yaml\n  \
+    ordeal check client-*.csv --mapping mapping.yaml --json\n  \
     ordeal check history.edn --model ./semaphore.py --option permits=3\n  \
     zcat big.jsonl.gz | ordeal check - --model list-append --budget 5m,8GB\n  \
     ordeal check history.jsonl --certify proof.json\n\n\
     Exit codes: 0 valid, 1 invalid, 2 unknown, 3 the file could not be read or the model failed, 64 bad input.")]
 pub(super) struct Check {
-    /// A history file, - for stdin, or a run: its name in the store or its folder
-    #[arg(value_name = "FILE|RUN")]
-    history: PathBuf,
+    /// A history file, - for stdin, or a run: its name in the store or its folder; several files, such as one for each client, are one history
+    #[arg(value_name = "FILE|RUN", required = true)]
+    history: Vec<PathBuf>,
 
     /// Consistency model, or a program with one [default: that of the run's playbook, or the one that understands the history]
     #[arg(long, long_help = models_help())]
@@ -93,6 +101,10 @@ pub(super) struct Check {
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
 
+    /// Write a new mapping file for --mapping, with OPEN for whatever is not understood
+    #[arg(long, value_name = "FILE")]
+    draft_mapping: Option<PathBuf>,
+
     /// Number of threads [default: number of cores]
     #[arg(long, value_name = "N")]
     threads: Option<usize>,
@@ -111,7 +123,7 @@ enum By {
 
 impl Check {
     pub(super) fn run(self, context: &Context) -> anyhow::Result<Exit> {
-        let recorded = recorded_parts(&find(&self.history, context));
+        let recorded = recorded_parts(&find(&self.history[0], context));
         let started = self.program.start(self.model.as_ref(), |file| {
             let part = recorded.iter().find(|part| part.has_program(file));
             part.map(|it| it.options.clone()).unwrap_or_default()
@@ -121,24 +133,7 @@ impl Check {
             .map_err(UsageError)?;
         self.protect_input()?;
         let mut whole = None;
-        let checked = read(
-            &self.history,
-            &self.reading,
-            context,
-            |mut source, mapping| {
-                source.options.deadline = Instant::now().checked_add(self.budget.time);
-                source.options.memory_bytes = Some(self.budget.memory_bytes);
-                if self.html.is_none() {
-                    return check_mapped(source, mapping, &tasks);
-                }
-                let history = whole.insert(mapping.read(source.input, source.options)?);
-                Ok(tasks
-                    .iter()
-                    .map(|it| it.check(history, source.options.deadline))
-                    .collect())
-            },
-        );
-        let mut reports = match checked {
+        let mut reports = match self.check(&tasks, context, &mut whole) {
             Ok(reports) => reports,
             Err(error)
                 if matches!(
@@ -185,7 +180,7 @@ impl Check {
         let texts: Vec<String> = reports.iter().map(|it| text(it, self.explain)).collect();
         context.print(&one_or_list(&reports)?, texts.join("\n\n"))?;
         if let Some(path) = &self.html {
-            let page = page_of_history(&self.history, &whole.unwrap_or_default(), &reports)?;
+            let page = page_of_history(&self.history[0], &whole.unwrap_or_default(), &reports)?;
             std::fs::write(path, page)
                 .with_context(|| format!("cannot write the page to {}", path.display()))?;
         }
@@ -197,16 +192,78 @@ impl Check {
         })
     }
 
-    fn protect_input(&self) -> Result<(), UsageError> {
-        let input = self.history.canonicalize().ok();
-        let mut outputs = self.html.iter().chain(&self.certify);
-        match outputs.find(|it| input.is_some() && it.canonicalize().ok() == input) {
-            Some(path) => Err(UsageError(format!(
-                "{} is the history itself: write to another file",
-                path.display()
-            ))),
-            None => Ok(()),
+    /// Reads and checks the history. Leaves it in `whole` if it had to be in memory.
+    fn check(
+        &self,
+        tasks: &[Task],
+        context: &Context,
+        whole: &mut Option<History>,
+    ) -> anyhow::Result<Vec<Report>> {
+        let options = ReadOptions {
+            deadline: Instant::now().checked_add(self.budget.time),
+            memory_bytes: Some(self.budget.memory_bytes),
+            ..self.reading.options()
+        };
+        let check_whole = |history| {
+            let history = whole.insert(history);
+            tasks
+                .iter()
+                .map(|it| it.check(history, options.deadline))
+                .collect()
+        };
+        if let ([path], None) = (&self.history[..], &self.draft_mapping) {
+            return read(path, &self.reading, context, |mut source, mapping| {
+                source.options = options;
+                match self.html {
+                    None => check_mapped(source, mapping, tasks),
+                    Some(_) => mapping.read(source.input, options).map(check_whole),
+                }
+            });
         }
+        let mapping = self.reading.mapping()?;
+        let files = load(&self.history, context, self.budget.memory_bytes)?;
+        let explain = |error| match error {
+            ReadError::Binary(message) if self.history.len() > 1 => UsageError(message).into(),
+            error => explain(error, &self.history[0]),
+        };
+        if let Some(path) = &self.draft_mapping {
+            write_draft(
+                &draft_mapping(&files, &mapping, options).map_err(explain)?,
+                path,
+            )?;
+        }
+        let progress = progress("checking".into());
+        let history = mapping.read_files(&files, options);
+        drop(files);
+        let reports = history.map(check_whole);
+        progress.finish_and_clear();
+        reports.map_err(explain)
+    }
+
+    fn protect_input(&self) -> Result<(), UsageError> {
+        if let Some(path) = self.draft_mapping.as_ref().filter(|it| it.exists()) {
+            let path = path.display();
+            return Err(UsageError(format!(
+                "cannot draft a mapping: {path} exists; use it with --mapping {path}, or name a new file"
+            )));
+        }
+        let histories = self.history.iter().map(|it| (it, "history"));
+        let mappings = self.reading.mapping.iter().chain(&self.draft_mapping);
+        let resolved = |path: &PathBuf| {
+            path.canonicalize()
+                .or_else(|_| std::path::absolute(path))
+                .ok()
+        };
+        for (input, what) in histories.chain(mappings.map(|it| (it, "mapping"))) {
+            let mut outputs = self.html.iter().chain(&self.certify);
+            if let Some(path) = outputs.find(|it| resolved(it) == resolved(input)) {
+                return Err(UsageError(format!(
+                    "{} is the {what} itself: write to another file",
+                    path.display()
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// The checks of the run's workloads that have the given model, or else of the whole history.
@@ -384,6 +441,17 @@ fn one_or_list(items: &[impl Serialize]) -> serde_json::Result<Value> {
     }
 }
 
+fn write_draft(draft: &str, path: &Path) -> anyhow::Result<()> {
+    let name = path.display();
+    std::fs::File::create_new(path)
+        .and_then(|mut file| file.write_all(draft.as_bytes()))
+        .with_context(|| format!("cannot write the mapping to {name}"))?;
+    note(format!(
+        "wrote {name}: replace each OPEN in it, then check again with --mapping {name}"
+    ));
+    Ok(())
+}
+
 fn write_certificates(reports: &[Report], path: &Path) -> anyhow::Result<()> {
     let proof = |report: &Report| {
         serde_json::json!({
@@ -396,69 +464,6 @@ fn write_certificates(reports: &[Report], path: &Path) -> anyhow::Result<()> {
     let proofs: Vec<Value> = reports.iter().map(proof).collect();
     std::fs::write(path, serde_json::to_vec_pretty(&one_or_list(&proofs)?)?)
         .with_context(|| format!("cannot write the proof to {}", path.display()))
-}
-
-/// The number of lines of an explanation that are shown without `--explain`.
-const SHORT: usize = 12;
-
-fn text(report: &Report, explain: bool) -> String {
-    let figures = &report.figures;
-    let level = report.details["expected"].as_str();
-    let mut lines = vec![format!(
-        "{}: {}{}, {}, {}, {:.1} ms",
-        report.verdict.name(),
-        report.model,
-        level.map_or_else(String::new, |level| format!(" ({level})")),
-        count(figures.ops, "operation"),
-        count(figures.keys, "key"),
-        figures.elapsed_ms
-    )];
-    lines.extend(report.reason.iter().cloned());
-    lines.extend(report.notes.iter().map(|note| format!("note: {note}")));
-    if !report.not_understood.is_empty() {
-        lines.push(
-            "hint: `ordeal help check` lists the operations of each model; --map renames yours"
-                .into(),
-        );
-    }
-    let findings = report.findings();
-    // The report's explanation may repeat that of its worst anomaly.
-    let anomalies = findings.iter().filter(|it| it.is_anomaly);
-    if !anomalies
-        .clone()
-        .any(|it| it.explanation == report.explanation)
-    {
-        lines.extend(indented(report.explanation.clone(), explain));
-    }
-    for finding in anomalies {
-        let at_least = if finding.is_minimum { "at least " } else { "" };
-        let times = count(finding.count, "time");
-        lines.push(format!("{}: {at_least}{times}", finding.id));
-        let is_new = |line: &&String| {
-            let reason = report.reason.as_deref();
-            reason.is_none_or(|reason| !reason.contains(line.as_str()))
-        };
-        let mut new: Vec<String> = finding.explanation.iter().filter(is_new).cloned().collect();
-        // The explanation of a cycle lists its transactions, but not their times.
-        if explain || finding.transactions.is_empty() {
-            new.extend(finding.operations.iter().map(ToString::to_string));
-        }
-        lines.extend(indented(new, explain));
-    }
-    lines.join("\n")
-}
-
-/// Indents an explanation. Shortens it unless `explain` is true.
-fn indented(mut lines: Vec<String>, explain: bool) -> Vec<String> {
-    if !explain && lines.len() > SHORT {
-        lines.truncate(SHORT);
-        lines.push("… more with --explain".into());
-    }
-    lines.iter().map(|line| format!("  {line}")).collect()
-}
-
-fn count(number: u64, what: &str) -> String {
-    format!("{number} {what}{}", if number == 1 { "" } else { "s" })
 }
 
 fn json(text: &str) -> Result<Value, String> {
