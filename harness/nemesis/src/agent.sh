@@ -67,18 +67,15 @@ start_again() { # PIDFILE
             [ "$pidfile" != "$1" ] || sed -i 's/^resume /wake /' "$home/undo/$pause"
         done
     fi
-    sh "$home/daemon" again "$1" >/dev/null
-}
-
-undo_down() { undo_start "$1"; }
-
-undo_start() { # PIDFILE
-    ! is_spared start "$1" || return 0
     exits=$(cat -- "$1.exits" 2>/dev/null)
-    start_again "$1" && return
-    # If the daemon started and exited at once, the fault is healed and the exit is blamed on the system.
+    sh "$home/daemon" again "$1" >/dev/null && return
+    # If the daemon started and exited at once, the exit is blamed on the system.
     [ "$(cat -- "$1.exits" 2>/dev/null)" != "$exits" ] && tail -n 1 -- "$1.exits" | grep -qvx '12[67]'
 }
+
+undo_down() { start "$1"; }
+
+undo_start() { start "$1"; }
 
 undo_end() { # PIDFILE
     sh "$home/daemon" kill "$1" >/dev/null && rm -f -- "$1" "$1".*

@@ -98,7 +98,8 @@ $pidfile"*) return 1 ;;
     esac
 }
 
-begun_or_ended() { begun || ! lives "$parent"; }
+is_recorded() { ! lives "$parent"; }
+begun_or_ended() { begun || is_recorded; }
 gone() { ! (find_daemon) && [ -z "$(processes)" ] && ! is_watched; } # the cheapest check first
 paused() { [ -z "$(processes T)" ]; }
 awake() { find_daemon && [ "$state" != T ] && [ "$state" != t ]; }
@@ -248,7 +249,11 @@ start) # LOG CWD ARGV...
     parent=$!
     wait_for 500 begun_or_ended
     # A program that replaces itself has no command line for a moment.
-    begun || { find_daemon && lives "$parent"; } || fail "the daemon did not start; last lines of its log: $(tail -n 3 -- "$log")"
+    begun || { find_daemon && lives "$parent"; } || {
+        # The caller tells an early exit from a failure of the host by PIDFILE.exits.
+        wait_for 500 is_recorded
+        fail "the daemon did not start; last lines of its log: $(tail -n 3 -- "$log")"
+    }
     echo "started $pid"
     ;;
 again) # start with the previous arguments
