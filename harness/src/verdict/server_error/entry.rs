@@ -1,146 +1,114 @@
-//! Splits a log into entries: a line with its level and message, and the lines of its stack trace.
+//! Splits a log into entries: a line, and the lines of its stack trace or its report.
 
-use serde_json::Value;
-
+use super::line::{Line, Rank};
 use super::pattern;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Rank {
-    /// Its level is a warning or less.
-    Routine,
-    /// It states no level.
-    Plain,
-    Error,
-    Fatal,
-    /// The language's runtime reports it.
-    Panic,
-}
-
-#[derive(Debug)]
-pub(super) struct Entry<'a> {
-    pub(super) rank: Rank,
-    /// The first line, without its time, level, thread and logger.
-    pub(super) message: String,
-    pub(super) lines: Vec<&'a str>,
-}
 
 pub(super) const TRACEBACK: &str = "Traceback (most recent call last)";
 
+/// The line before and after the report of a race detector.
+const RULE: &str = "==================";
+
+#[derive(Debug)]
+pub(super) struct Entry<'a> {
+    pub(super) head: Line,
+    pub(super) lines: Vec<&'a str>,
+}
+
 pub(super) fn parse(log: &str) -> Vec<Entry<'_>> {
+    let lines: Vec<&str> = log.lines().filter(|it| !it.trim().is_empty()).collect();
     let mut entries: Vec<Entry> = Vec::new();
-    for line in log.lines().filter(|it| !it.trim().is_empty()) {
-        let (rank, message) = read(line);
-        match entries.last_mut() {
-            Some(last) if last.goes_on_with(line, rank) => last.lines.push(line),
-            _ => entries.push(Entry {
-                rank,
-                message,
-                lines: vec![line],
-            }),
+    let mut rest = &lines[..];
+    while let [line, later @ ..] = rest {
+        if let Some(entry) = uncaught_in_node(rest) {
+            rest = &rest[entry.lines.len()..];
+            entries.push(entry);
+            continue;
         }
+        let mut head = Line::read(line);
+        match entries.last_mut() {
+            Some(last) if last.goes_on_with(line, head.rank, later.first().unwrap_or(&"")) => {
+                last.add(line);
+            }
+            last => {
+                // Go prints only the address of a value with which a logger panics.
+                if pattern!(r"^panic: \(\S+\) \(?0x").is_match(line)
+                    && let Some(logged) = last.filter(|it| it.head.rank == Rank::Fatal)
+                {
+                    head.message.clone_from(&logged.head.message);
+                }
+                entries.push(Entry {
+                    head,
+                    lines: vec![line],
+                });
+            }
+        }
+        rest = later;
     }
     entries
 }
 
-impl Entry<'_> {
-    fn goes_on_with(&self, line: &str, rank: Rank) -> bool {
+/// Node.js prints the place, the line of source and a caret before an uncaught error.
+fn uncaught_in_node<'a>(lines: &[&'a str]) -> Option<Entry<'a>> {
+    let all @ [place, _, caret, message] = lines.first_chunk()?;
+    let is_header = caret.trim_start().starts_with('^') && pattern!(r"^\S+:\d+$").is_match(place);
+    is_header.then(|| Entry {
+        head: Line::new(Rank::Panic, message),
+        lines: all.to_vec(),
+    })
+}
+
+fn is_indented(line: &str) -> bool {
+    line.starts_with([' ', '\t'])
+}
+
+impl<'a> Entry<'a> {
+    /// Its stack trace, among other text.
+    pub(super) fn trace(&self) -> String {
+        self.head
+            .trace
+            .clone()
+            .unwrap_or_else(|| self.lines.join("\n"))
+    }
+
+    fn add(&mut self, line: &'a str) {
+        // An exception that reaches the top of the program ends it.
+        let is_at_top = self.head.rank == Rank::Error && line.ends_with(", in <module>");
+        if is_at_top || line.starts_with("Node.js v") {
+            self.head.rank = self.head.rank.max(Rank::Fatal);
+        }
+        self.lines.push(line);
+    }
+
+    fn goes_on_with(&self, line: &str, rank: Rank, next: &str) -> bool {
         let (first, last) = (self.lines[0], self.lines[self.lines.len() - 1]);
-        let is_indented = |it: &str| it.starts_with([' ', '\t']);
         let is_trace = pattern!(
-            r"^(Caused by|([a-z]\w*\.)+[\w$]+(Exception|Error)\b|During handling of|The above exception)"
+            r"^(Caused by|([a-z]\w*\.)+[\w$]+(Exception|Error)\b|During handling of|The above exception|goroutine \d|\}$|Node\.js v|\*\*\* Check failure|(?i:stack ?(back)?trace:))"
         );
-        let has_level = !matches!(self.rank, Rank::Plain | Rank::Panic);
-        if line.starts_with(TRACEBACK) {
-            return is_trace.is_match(last) || (self.rank == Rank::Error && self.lines.len() == 1);
+        let has_level = !matches!(self.head.rank, Rank::Plain | Rank::Panic);
+        let is_single = self.lines.len() == 1;
+        if line.contains(TRACEBACK) && !line.starts_with("   ") && !line.starts_with('{') {
+            return is_trace.is_match(last)
+                || (self.head.rank >= Rank::Error && has_level && is_single);
         }
+        // The exception of Python follows its frames, and the message of Rust its location.
+        if (is_indented(last)
+            && self
+                .lines
+                .iter()
+                .take(2)
+                .any(|it| it.starts_with(TRACEBACK)))
+            || (is_single && first.contains(" panicked at ") && first.ends_with(':'))
+        {
+            return true;
+        }
+        let is_of_race = pattern!("WARNING: (DATA RACE|ThreadSanitizer)").is_match(first)
+            && (last != RULE || pattern!(r"^(Found|ThreadSanitizer: reported) \d").is_match(line));
+        let is_of_erlang = first.starts_with('=') && line.starts_with(['*', '{', 'E']);
+        let is_go_frame = pattern!(r"^\t\S+\.(go|s):\d").is_match(next);
+        let is_of_report =
+            self.head.rank == Rank::Panic || is_of_race || is_of_erlang || is_go_frame;
         (is_indented(line) && rank != Rank::Panic)
-            || (is_trace.is_match(line) && (has_level || self.lines.len() > 1))
-            // The exception of Python follows its frames, and the message of Rust its location.
-            || (is_indented(last) && self.lines.iter().take(2).any(|it| it.starts_with(TRACEBACK)))
-            || (self.lines.len() == 1 && first.contains(" panicked at ") && first.ends_with(':'))
-            || (self.rank == Rank::Panic && rank == Rank::Plain)
+            || (is_trace.is_match(line) && (has_level || !is_single))
+            || (rank == Rank::Plain && is_of_report)
     }
-
-    pub(super) fn is_of_network(&self) -> bool {
-        let words = pattern!(
-            r"(?i)connection (refused|reset|closed|broken|lost)|broken pipe|timed? ?out|deadline exceeded|unreachable|no route to|Socket\w*Exception"
-        );
-        self.lines.iter().take(2).any(|it| words.is_match(it))
-    }
-}
-
-fn rank_of(level: &str) -> Rank {
-    match &*level.to_lowercase() {
-        "f" | "c" | "ftl" | "fatal" | "panic" | "dpanic" | "crit" | "critical" | "emerg" => {
-            Rank::Fatal
-        }
-        "e" | "err" | "error" | "severe" => Rank::Error,
-        _ => Rank::Routine,
-    }
-}
-
-fn read(line: &str) -> (Rank, String) {
-    let line = pattern!(r"\x1b\[[0-9;]*m").replace_all(line, "");
-    if let Some(read) = read_fields(&line) {
-        return read;
-    }
-    let of_runtime = pattern!(
-        r#"^(?:panic|fatal error): (.*)|^(thread '.*panicked at .*)|^Exception in thread "main" (.*)|(Assertion .*failed.*|failed Assert\(.*\)|\w+Sanitizer: [\w-]+)|:\d+: (runtime error: .*)"#
-    );
-    if let Some(found) = of_runtime.captures(&line) {
-        let message = found.iter().skip(1).flatten().next();
-        return (Rank::Panic, message.map_or("", |it| it.as_str()).to_owned());
-    }
-    if pattern!(r"^(Traceback \(|Exception in thread |([a-z]\w*\.)+[\w$]+(Exception|Error)\b)")
-        .is_match(&line)
-    {
-        return (
-            Rank::Error,
-            pattern!(r#"^Exception in thread "[^"]*" "#)
-                .replace(&line, "")
-                .into(),
-        );
-    }
-    // A word in capitals or in brackets, or the letter of glog or capnslog.
-    let level = pattern!(
-        r"\b(TRACE|DEBUG|DBG|INFO|INF|LOG|NOTICE|WARN|WARNING|WRN|ERR|ERROR|SEVERE|FATAL|FTL|PANIC|CRITICAL)\b\]?|(?i:\[(debug|info|note|notice|warn|warning|error|fatal|critical)\]|^(error|fatal):)|^([IWEF])\d{4} [^\]]*\]| ([DINWEC]) \| "
-    );
-    let found = level.captures(&line);
-    let (rank, rest) = match found
-        .as_ref()
-        .and_then(|it| it.get(0).zip(it.iter().skip(1).flatten().next()))
-    {
-        Some((whole, name)) => (rank_of(name.as_str()), &line[whole.end()..]),
-        None => (Rank::Plain, &*line),
-    };
-    (rank, without_prefix(rest).to_owned())
-}
-
-/// A line of JSON or of logfmt.
-fn read_fields(line: &str) -> Option<(Rank, String)> {
-    let fields = serde_json::from_str(line).unwrap_or_else(|_| {
-        let pairs = pattern!(r#"(\w+)=(?:"((?:[^"\\]|\\.)*)"|(\S+))"#).captures_iter(line);
-        let pairs =
-            pairs.filter_map(|it| Some((it[1].to_owned(), it.get(2).or(it.get(3))?.as_str())));
-        pairs.collect::<Value>()
-    });
-    let text = |names: &[&str]| {
-        let mut places = [&fields, &fields["fields"], &fields["attr"]].into_iter();
-        places.find_map(|place| names.iter().find_map(|name| place[name].as_str()))
-    };
-    let rank = rank_of(text(&["level", "@level", "log.level", "severity", "s"])?);
-    let message = text(&["msg", "message", "@message"])?;
-    let error = text(&["error", "err"]).map(|it| format!(": {it}"));
-    Some((rank, format!("{message}{}", error.unwrap_or_default())))
-}
-
-/// Leaves out the times, brackets and names of loggers before a message.
-fn without_prefix(mut text: &str) -> &str {
-    let prefix = pattern!(
-        r"^(?:\s+|[-:|#*]+\s|:\w+:|\[.*?\] -+ |\[[^\]]*\]|<[\d.]+>|\d\S*\s(?:[A-Z][a-z]{2} \d+\s)?|[\w$]+(?:(?:\.|::)[\w$]+)+(?::\d+)?(?::| -+)\s)"
-    );
-    while let Some(found) = prefix.find(text).filter(|it| it.end() < text.len()) {
-        text = &text[found.end()..];
-    }
-    text
 }

@@ -2,10 +2,14 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// Each title with its log, in which `#` stands for any number.
-fn examples() -> impl Iterator<Item = (&'static str, &'static str)> {
+/// Each title with its former title and its log, in which `#` stands for any number.
+fn examples() -> impl Iterator<Item = (&'static str, &'static str, &'static str)> {
     let examples = include_str!("examples.txt").split("=== ").skip(1);
-    examples.map(|it| it.split_once('\n').unwrap())
+    examples.map(|example| {
+        let (titles, log) = example.split_once('\n').unwrap();
+        let (title, former) = titles.split_once(" | ").unwrap_or((titles, titles));
+        (title, former, log)
+    })
 }
 
 fn title(log: &str) -> String {
@@ -13,12 +17,20 @@ fn title(log: &str) -> String {
 }
 
 #[test]
-fn the_title_is_the_first_error_of_the_last_burst() {
-    let titles = examples().map(|(expected, log)| (expected, title(&log.replace('#', "7"))));
+fn the_title_has_the_cause_and_its_function() {
+    let titles = examples().map(|(expected, _, log)| (expected, title(&log.replace('#', "7"))));
     let wrong: Vec<_> = titles
         .filter(|(expected, found)| expected != found)
         .collect();
     assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+#[test]
+fn former_titles_stay_the_same() {
+    for (_, expected, log) in examples() {
+        let title = former::of_exit(&log.replace('#', "7"), 1);
+        assert_eq!(title.as_deref().unwrap_or("none"), expected);
+    }
 }
 
 #[test]
@@ -42,8 +54,8 @@ proptest! {
 
     #[test]
     fn a_title_depends_on_neither_numbers_nor_earlier_errors(number: u32, is_windows: bool) {
-        let earlier = format!("ERROR a client has left\n{}", "INFO working\n".repeat(GAP_MAX));
-        for (expected, log) in examples() {
+        let earlier = format!("ERROR a client has left\n{}", "INFO working\n".repeat(cause::GAP_MAX));
+        for (expected, _, log) in examples() {
             let log = format!("{earlier}{log}").replace('#', &number.to_string());
             let log = log.replace('\n', if is_windows { "\r\n" } else { "\n" });
             prop_assert_eq!(title(&log), expected);
@@ -52,7 +64,7 @@ proptest! {
 
     #[test]
     fn a_damaged_log_gives_a_title_of_one_line(at: prop::sample::Index, noise in "(?s).{0,20}") {
-        for (_, log) in examples() {
+        for (.., log) in examples() {
             let (before, after) = log.split_at(at.index(log.len()));
             for log in [&[before, &noise, after].concat(), before, after] {
                 prop_assert!(!title(log).contains('\n'));

@@ -1,101 +1,97 @@
-//! The title of an entry of a log: its message, without what differs between runs.
-
-use regex_lite::Captures;
+//! The title of an entry of a log: its error without what differs between runs, and its function.
 
 use super::entry::{Entry, TRACEBACK};
-use super::pattern;
+use super::frames::first_own;
+use super::line::capture;
+use super::text::generalise;
+use super::{erlang, pattern};
 
-const CHARS_MAX: usize = 160;
+/// The error as it was logged, and its function or else its file.
+type Parts = (String, Option<String>);
 
-/// If many places in a program can have the same message, the title also names the place.
 pub(super) fn of(entry: &Entry<'_>) -> String {
     let (message, place) = parts(entry);
     let title = generalise(&message);
     match place {
-        Some(place) => format!("{title} ({place})"),
+        Some(place) => format!("{title} in {place:.120}"),
         None => title,
     }
 }
 
-/// The message as it was logged, and its place.
+/// An exception counts by its root cause, because the text around it depends on the caller.
 pub(super) fn parts(entry: &Entry<'_>) -> Parts {
-    let (message, trace) = (entry.message.trim_end(), entry.lines.join("\n"));
-    rust(&trace)
-        .or_else(|| python(message, &trace))
-        .or_else(|| java(message, &trace))
-        .unwrap_or_else(|| go(message, &trace))
+    let trace = entry.trace();
+    let languages = [rust, python, java, node, cpp, erlang::parts];
+    languages
+        .iter()
+        .find_map(|read| read(&trace))
+        .unwrap_or_else(|| {
+            let of_jvm =
+                pattern!(r"^# A fatal error.*\n#\n# +(?:Internal Error.*\n# +(.+)|([^(\n]+))");
+            let message = capture(of_jvm, &trace).unwrap_or(&entry.head.message);
+            let file = capture(pattern!(r"^\S*?([^/\s]+):\d+:\d+: runtime error"), &trace);
+            (
+                message.trim_end().to_owned(),
+                first_own(&trace).or(file.map(str::to_owned)),
+            )
+        })
 }
 
-type Parts = (String, Option<String>);
-
 fn rust(trace: &str) -> Option<Parts> {
-    let panic = pattern!(
-        r"^thread '.* panicked at (?:'(.*)', )?\S*?([\w-]+(?:/mod)?\.rs):\d+:\d+(?::\n(.*))?"
-    );
+    let panic =
+        pattern!(r"^.* panicked at (?:'(.*)', )?\S*?([\w-]+(?:/mod)?\.rs):\d+:\d+(?::\n(.*))?");
     let found = panic.captures(trace)?;
     let message = found
         .get(1)
         .or(found.get(3))
         .map_or("panic", |it| it.as_str());
-    Some((message.to_owned(), Some(found[2].to_owned())))
+    let place = first_own(trace).unwrap_or_else(|| found[2].to_owned());
+    Some((message.to_owned(), Some(place)))
 }
 
-fn python(message: &str, trace: &str) -> Option<Parts> {
-    let (_, frames) = trace.split_once(TRACEBACK)?;
-    let found = pattern!(r", in (\S+)\n(?:    .*\n)*(([\w.]+).*)").captures(frames)?;
-    Some(
-        if message.starts_with(TRACEBACK) || message.starts_with("Exception in thread") {
-            (found[2].to_owned(), Some(found[1].to_owned()))
-        } else {
-            (message.to_owned(), Some(found[3].to_owned()))
-        },
-    )
+fn python(trace: &str) -> Option<Parts> {
+    // Of a group of exceptions, the first member counts.
+    let member = trace.split_once("-- 1 --").map_or(trace, |it| it.1);
+    let member = pattern!(r"(?m)^ +\| ").replace_all(member, "");
+    // An exception that was being handled is no cause.
+    let unhandled = member.rsplit("\nDuring handling of").next()?;
+    let (_, frames) = unhandled.split_once(TRACEBACK)?;
+    let found = pattern!(r"\n(?:(?:\w+\.)+([A-Z].*)|(\w.*))").captures(frames)?;
+    let exception = found.get(1).or(found.get(2))?;
+    Some((
+        exception.as_str().to_owned(),
+        first_own(&frames[..exception.start()]),
+    ))
 }
 
-fn java(message: &str, trace: &str) -> Option<Parts> {
-    let class = pattern!(
-        r#"(?m)^(?:Caused by: |Exception in thread ".*" )?(?:[a-z]\w*\.)+([\w$]+(?:Exception|Error))\b"#
-    );
-    let root = class.captures_iter(trace).last()?;
-    let frames = pattern!(r"\sat (?:\S+/)?(\w+)\.(?:\w+\.)*([\w$]+\.[\w$<>]+)\(");
-    let mut frames = frames.captures_iter(&trace[root.get(0)?.end()..]);
-    let own = frames.find(|it| !["java", "jdk", "sun"].contains(&&it[1]));
-    let is_vague =
-        pattern!("^(NullPointer|Assertion|Illegal|ClassCast|Runtime|NoSuchElement)|OutOfBounds")
-            .is_match(&root[1]);
-    let message =
-        pattern!(r"\b(?:[a-z]\w*\.)+([\w$]+(?:Exception|Error))").replace_all(message, "$1");
-    let place = match (own.filter(|_| is_vague), message.contains(&root[1])) {
-        (Some(frame), true) => Some(frame[2].to_owned()),
-        (Some(frame), false) => Some(format!("{} in {}", &root[1], &frame[2])),
-        (None, is_named) => (!is_named).then(|| root[1].to_owned()),
+fn java(trace: &str) -> Option<Parts> {
+    let exception = pattern!(concat!(
+        r#"(?m)^(?:Caused by: |Exception in thread ".*" )?"#,
+        r"(?:[a-z]\w*\.)+([\w$]*(?:Exception|Error)\b.*?)(?:: null)?$",
+    ));
+    // Go's functions look alike.
+    let is_java = pattern!(r"(?m)^\s+(at |\.\.\. \d)").is_match(trace);
+    let root = exception
+        .captures_iter(trace)
+        .last()
+        .filter(|_| is_java)?
+        .get(1)?;
+    let function = first_own(&trace[root.end()..]).or_else(|| first_own(trace));
+    Some((root.as_str().to_owned(), function))
+}
+
+fn node(trace: &str) -> Option<Parts> {
+    let error = pattern!(r"(?m)^(\w*Error)(?: \[\w+\])?(:.*)(?s:.*?)\n    at ");
+    let found = error.captures(trace)?;
+    Some((format!("{}{}", &found[1], &found[2]), first_own(trace)))
+}
+
+fn cpp(trace: &str) -> Option<Parts> {
+    let uncaught = pattern!(r"^terminate called after .*? '(.*)'(?:\n +what\(\): +(.*))?");
+    let found = uncaught.captures(trace)?;
+    let message = match found.get(2) {
+        Some(what) => format!("{}: {}", &found[1], what.as_str()),
+        None => format!("uncaught {}", &found[1]),
     };
-    Some((message.into_owned(), place))
-}
-
-fn go(message: &str, trace: &str) -> Parts {
-    let mut frames = pattern!(r"(?m)^(?:\S*/)?([\w-]+\.\S+)\(.*\)\n\t").captures_iter(trace);
-    let own = frames.find(|it| !it[1].starts_with("runtime."));
-    let own = own.filter(|_| message.starts_with("runtime error"));
-    let message = message.split(" [recovered").next().unwrap_or(message);
-    (message.to_owned(), own.map(|it| it[1].to_owned()))
-}
-
-/// Replaces the paths in a text by `PATH`, and its numbers, addresses and IDs by `N`.
-fn generalise(text: &str) -> String {
-    let path = pattern!(r"(?:\w+://|\B\.*/|[\w.-]+/[\w-]*[./])[\w.$@%=+/-]*\w(?::\d+)*");
-    let text = path.replace_all(text, "PATH");
-    let text = pattern!(r"[a-zA-Z0-9]+").replace_all(&text, |found: &Captures| {
-        let word = &found[0];
-        let is_hex = word.len() >= 8 && word.chars().all(|it| it.is_ascii_hexdigit());
-        let is_name = pattern!(r"^(?i:crc|sha|utf|u?int|base|ipv|md|ext)\d+$").is_match(word);
-        let is_number = is_hex || (word.contains(char::is_numeric) && !is_name);
-        if is_number { "N" } else { word }.to_owned()
-    });
-    let text = pattern!(r"(?:\B-)?\bN(?:(?:[.:_-]|, ?| )-?N)*\b").replace_all(&text, "N");
-    let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    text.trim_end_matches(['.', ':'])
-        .chars()
-        .take(CHARS_MAX)
-        .collect()
+    Some((message, first_own(trace)))
 }
