@@ -20,6 +20,7 @@ pub mod wall_clock;
 
 pub use remote::{
     Call, Channel, ConnectProblem, Control, ControlError, Output, Session, daemon, lock, route,
+    starts,
 };
 
 /// The seed of a random test: `ORDEAL_SEED`, or a new one.

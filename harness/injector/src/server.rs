@@ -163,7 +163,8 @@ impl Server {
             if active.rule.flip > 0.0 {
                 disks.drop_caches()?;
             }
-            return Ok(format!("affected {affected}"));
+            let starts = active.last_start().map(|it| format!("\nstarts {it}"));
+            return Ok(format!("affected {affected}{}", starts.unwrap_or_default()));
         }
         if let Some((_, affected)) = self.relay.as_ref().and_then(|relay| relay.rules.remove(id)) {
             return Ok(format!("affected {affected}"));

@@ -216,13 +216,18 @@ note() { # LINE...
 # Undoes fault $id. Keeps its file if a step fails.
 heal() {
     [ -e "$home/undo/$id" ] || { reply absent; return 0; }
-    healed=0
+    healed=0 removed=
     while read -r what rest; do
         case $what in
         chain | outgoing | wake | resume | start | down | end | qdisc | queue | remove | mount | remount | rule | thaw | command | clock) "undo_$what" "$rest" || healed=1 ;;
         *) echo "unknown undo step: $what" >&2; healed=1 ;;
         esac
     done <"$home/undo/$id"
+    # The injector reports the starts before its last failed call, which is more exact.
+    case $removed in
+    *starts*) ;;
+    *) [ ! -e "$home/daemons/starts" ] || reply starts "$(wc -l <"$home/daemons/starts")" ;;
+    esac
     [ "$healed" = 0 ] && rm -f -- "$home/undo/$id"
 }
 

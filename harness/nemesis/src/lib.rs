@@ -128,6 +128,8 @@ pub struct Healed {
     pub affected: Option<u64>,
     /// Packets of other programs, such as SSH, that the fault has affected.
     pub unrelated_packets: u64,
+    /// For each host, the last [start](ordeal_control::starts) whose process can have met the fault.
+    pub last_starts: BTreeMap<String, u64>,
 }
 
 impl Nemesis {
@@ -355,6 +357,11 @@ impl Nemesis {
             match reply {
                 Reply::Affected(count) => *healed.affected.get_or_insert(0) += count,
                 Reply::Unrelated(count) => healed.unrelated_packets += count,
+                Reply::Starts(count) => {
+                    // A host also replies before each of its reboots.
+                    let last = healed.last_starts.entry(host.clone()).or_insert(*count);
+                    *last = (*last).max(*count);
+                }
                 Reply::Overflow(count) => lost += count,
                 Reply::Absent => _ = early.insert(host),
                 _ => {}

@@ -295,8 +295,7 @@ impl Daemon {
         }))
     }
 
-    /// The last 256 KiB that the process behind an [exit](Self::exit) has logged. In a container, that can
-    /// include its other processes.
+    /// The last 256 KiB that the process behind an [exit](Self::exit) has logged.
     pub async fn output(&self, session: &Session, exit: usize) -> Result<String, ControlError> {
         let script = r#"log=$1
             set -- $(grep -s "^$3 " "$2.spans" | tail -n 1)
@@ -330,9 +329,10 @@ impl Daemon {
         Ok(sum)
     }
 
-    /// Deletes the daemon's log, the record of its exits, and the roles of an earlier deployment.
+    /// Deletes the daemon's log, the records of starts and exits, and the roles of an earlier deployment.
     pub async fn forget(&self, session: &Session) -> Result<(), ControlError> {
         let mut files = [self.records("roles"), self.records("user")].concat();
+        files.push(super::starts::FILE.into());
         if !self.roles.is_empty() {
             files.extend(self.records("start"));
         }

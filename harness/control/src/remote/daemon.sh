@@ -5,6 +5,7 @@
 # script stopped it, the shell adds a line with its exit code to PIDFILE.exits. PIDFILE.told names the
 # process that a command is stopping, and the only exit code that the command explains, if it has one.
 # PIDFILE.spans has the index of each exit, and the size of the log at the start and at the end of its process.
+# The file `starts` beside the pidfiles of systems has a line for each start; see starts.rs.
 # If PIDFILE.roles exists, the daemon stands for those whose pidfiles it lists.
 #
 # On the host of a container, ORDEAL_CONTAINER is set, and the daemon is the container's first process. The
@@ -224,6 +225,8 @@ start) # LOG CWD ARGV...
     cd -- "$cwd" || exit 1
     ulimit -n "$(ulimit -Hn)" 2>/dev/null
     rm -f -- "$pidfile"
+    [ "${pidfile%/*}" != /run/ordeal/daemons ] ||
+        echo $(cat "$pidfile.exits" 2>/dev/null | wc -l) $(wc -c <"$log") "$pidfile" >>/run/ordeal/daemons/starts
     setsid sh -c '
         pidfile=$1
         log=$2

@@ -24,6 +24,7 @@ pub mod route;
 mod session;
 mod shells;
 mod ssh;
+pub mod starts;
 mod upload;
 
 use std::fs;

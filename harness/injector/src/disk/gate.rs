@@ -29,6 +29,9 @@ const HOLD: Duration = Duration::from_millis(10);
 /// their disks do that together.
 const STANDSTILL: Duration = Duration::from_millis(100);
 
+/// Has a line for each start of a daemon on this host.
+const STARTS: &str = "/run/ordeal/daemons/starts";
+
 pub(crate) struct Gate {
     pub(crate) rules: Rules<Active>,
     pub(super) triggers: Arc<Triggers>,
@@ -40,12 +43,35 @@ pub(crate) struct Active {
     pub(crate) rule: DiskRule,
     /// The number of calls that it would have failed without `nth`.
     candidates: Cell<u64>,
+    /// The size of [`STARTS`] at the last call that it has failed.
+    starts_bytes: Cell<u64>,
 }
 
 impl From<DiskRule> for Active {
     fn from(rule: DiskRule) -> Active {
-        let candidates = Cell::new(0);
-        Active { rule, candidates }
+        Active {
+            rule,
+            candidates: Cell::new(0),
+            starts_bytes: Cell::new(0),
+        }
+    }
+}
+
+impl Active {
+    /// The number of starts before the last failed call. None if a process can meet the rule in another way, too.
+    pub(crate) fn last_start(&self) -> Option<usize> {
+        let rule = &self.rule;
+        let shows_no_space = rule.full && rule.nth.is_none();
+        if shows_no_space
+            || rule.lie
+            || rule.flip > 0.0
+            || !rule.slow.max(rule.stall_fsync).is_zero()
+        {
+            return None;
+        }
+        let starts = std::fs::read_to_string(STARTS).ok()?;
+        let before = starts.get(..usize::try_from(self.starts_bytes.get()).ok()?)?;
+        Some(before.lines().count())
     }
 }
 
@@ -142,10 +168,18 @@ impl Gate {
     }
 
     fn decide(&self, call: Call, paths: Paths) -> Result<Execute, Errno> {
-        let effect = self.rules.apply(|Active { rule, candidates }| {
+        let effect = self.rules.apply(|active| {
+            let Active {
+                rule,
+                candidates,
+                starts_bytes,
+            } = active;
             let fail = |error| {
                 candidates.set(candidates.get() + 1);
                 let is_due = rule.nth.is_none_or(|nth| nth == candidates.get());
+                if is_due {
+                    starts_bytes.set(std::fs::metadata(STARTS).map_or(u64::MAX, |it| it.len()));
+                }
                 is_due.then_some(Err(match error {
                     DiskError::Eio => Errno::EIO,
                     DiskError::Enospc => Errno::ENOSPC,

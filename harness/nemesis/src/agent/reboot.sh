@@ -40,7 +40,7 @@ save_state() { # LOG...
         offset=$((size > saved_log_bytes ? size - saved_log_bytes : 0))
         echo "$offset" >"logs/$number.offset" && tail -c "+$((offset + 1))" -- "$log" >"logs/$number" || exit 1
     done
-    for name in undo logs commands assertions daemons/*.start daemons/*.roles daemons/*.exits; do
+    for name in undo logs commands assertions daemons/*.start daemons/*.roles daemons/*.exits daemons/starts; do
         [ ! -e "$name" ] || echo "$name"
     done | tar -cf - -T -
 }

@@ -33,6 +33,8 @@ pub(crate) enum Reply {
     Disarmed,
     /// The number of the system's calls, messages or packets that a fault has affected.
     Affected(u64),
+    /// A fault has affected no process after this many starts of daemons on the host.
+    Starts(u64),
     /// The number of other programs' packets that a fault has affected.
     Unrelated(u64),
     /// The number of packets that did not fit into the packet engine's queue.
@@ -114,6 +116,7 @@ impl Reply {
             ("healed", [fault]) => Self::Healed((*fault).into()),
             ("fired" | "unfired", []) => Self::Disarmed,
             ("affected", [count]) => Self::Affected(count.parse().ok()?),
+            ("starts", [count]) => Self::Starts(count.parse().ok()?),
             ("unrelated", [count]) => Self::Unrelated(count.parse().ok()?),
             ("overflow", [count]) => Self::Overflow(count.parse().ok()?),
             ("address", [address]) => Self::Address(address.parse().ok()?),

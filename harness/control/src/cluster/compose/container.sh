@@ -31,6 +31,8 @@ END
 # Runs the container once, and sets `code`. Succeeds if it has ended by itself.
 run_once() {
     started=$(inspect '{{.State.StartedAt}}') || exit
+    exits=$(grep -sc '' "$pidfile.exits") from=$(wc -c <"$log")
+    echo "${exits:=0} $from $pidfile" >>"${pidfile%/*}/starts"
     project engine start --attach "$name" &
     attached=$!
     until find_process || ! kill -0 $attached 2>/dev/null; do sleep 0.02; done
@@ -57,16 +59,17 @@ may_restart() {
 
 # Runs the container, and starts it again as its policy says.
 supervise() {
-    restarts=0 patience=3
+    restarts=0 patience=3 log=$(readlink /proc/$$/fd/1)
     while since=$(now) && run_once; do
         if [ "$code" = 0 ] && $may_be_job; then
             cut -d ' ' -f 1 /proc/uptime >$life/completed
         elif is_starting && may_restart && { [ "$code" -le 128 ] || [ "$code" -gt 192 ]; }; then # not by a signal
-            log=$(readlink /proc/$$/fd/1) patience=$(($(now) - since + 3))
+            patience=$(($(now) - since + 3))
             wc -c <"$log" >"$log.from"
             touch $life/restarted "$pidfile.fine"
         else
             rm -f -- "$pidfile.fine"
+            echo "$exits $from $(wc -c <"$log")" >>"$pidfile.spans"
             echo "$code" >>"$pidfile.exits"
         fi
         may_restart || break
