@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use ordeal_nemesis::Strain;
 
-use super::checks::crashes::describe;
+use super::checks::crashes::{describe, former_title};
 use super::ending::{Cause, Ending};
 use super::plan::Plan;
 use crate::verdict::{CRASHES, DaemonExit};
@@ -19,7 +19,8 @@ pub(super) struct Awaited {
 
 impl Awaited {
     pub(super) fn new(plan: &Plan, ending: &Ending) -> Awaited {
-        let failure = plan.awaits.as_ref();
+        // A run that ends at an undecided exit could not show that the node stays down.
+        let failure = plan.awaits.as_ref().filter(|it| !it.is_undecided());
         let has_no_excuse = plan
             .loaded
             .playbook
@@ -40,7 +41,10 @@ impl Awaited {
             .error
             .as_ref()
             .map_or_else(|| describe(exit.code), |it| it.title.clone());
-        if self.error.as_ref() == Some(&title)
+        if self
+            .error
+            .as_ref()
+            .is_some_and(|it| *it == title || *it == former_title(exit))
             && !self.has_shown.swap(true, Relaxed)
             && let Some(ending) = &self.ending
         {

@@ -179,7 +179,8 @@ async fn search_for_crashes(
     is_complete: bool,
     seen: &mut Observations,
 ) {
-    let patterns = crashes::patterns(&deployment.system().definition.crash_log());
+    seen.crashes.crash_log = deployment.system().definition.crash_log();
+    let patterns = crashes::patterns(&seen.crashes.crash_log);
     let errors = seen.collect(deployment.search_logs(&patterns).await);
     seen.crashes.errors = errors.unwrap_or_default();
     let elapsed = seen.began.map(|began| began.elapsed()).unwrap_or_default();

@@ -26,6 +26,7 @@ pub(super) async fn add_late_exits(deployment: &Deployment, seen: &mut Observati
             seen.crashes.exits.push(DaemonExit {
                 node: node.name.clone(),
                 role: None,
+                start: None,
                 time_ns,
                 code: 0,
                 log,

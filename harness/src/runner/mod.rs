@@ -50,7 +50,7 @@ pub use trial::{TriedOperation, try_operations};
 
 use crate::store::RunFolder;
 use crate::store::record::RunRecord;
-use crate::verdict::{Figures, Property, RECOVERY, REPLICAS, Results};
+use crate::verdict::{CRASHES, Figures, Property, RECOVERY, REPLICAS, Results};
 use assertions::Inbox;
 use checks::{coverage, judge};
 use observations::Observations;
@@ -203,8 +203,11 @@ async fn check(
         // What the nodes did wrong by themselves stands, even without working clients.
         observed.retain(|it| {
             let is_of_first_start = !seen.has_been_ready && it.name == RECOVERY;
+            let has_exits = it.name == CRASHES && it.verdict == Verdict::Unknown;
             seen.disturbance.is_none()
-                && (is_of_first_start || it.verdict == Verdict::Invalid && it.needs_no_clients())
+                && (is_of_first_start
+                    || has_exits
+                    || it.verdict == Verdict::Invalid && it.needs_no_clients())
         });
         return observed;
     }

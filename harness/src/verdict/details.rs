@@ -2,6 +2,8 @@
 //!
 //! The checker's types keep these as JSON, which is also how they are stored. Only this module knows the keys.
 
+use std::collections::BTreeSet;
+
 use ordeal_checker::{Anomaly, Report};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -9,14 +11,18 @@ use serde_json::{Value, json};
 const PROGRAM_FAILED: &str = "program_failed";
 const EXIT_NS: &str = "exit_ns";
 const INCIDENTS: &str = "incidents";
+const UNDECIDED: &str = "undecided_incidents";
 
-/// One of the crashes or failed recoveries that make a property invalid.
+/// One of the crashes or failed recoveries that make a property invalid or unknown.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Incident {
-    /// What the node does: `crashes` or `does not start`.
+    /// What the node does, such as `crashes`, `exits` or `does not start`.
     pub(crate) behaviour: String,
     /// The title of the server's own error, or else its signal.
     pub(crate) error: Option<String>,
+    /// The other titles that earlier releases give that error.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) former_errors: BTreeSet<String>,
     /// A time by which it had happened.
     pub(crate) time_ns: Option<u64>,
     /// Its part of the property's explanation.
@@ -24,17 +30,44 @@ pub(crate) struct Incident {
 }
 
 impl Incident {
+    /// Those that are violations.
     pub(crate) fn all(report: &Report) -> Vec<Incident> {
         Vec::deserialize(&report.details[INCIDENTS]).unwrap_or_default()
     }
 
+    /// Those that no fault explains for certain, and that prove no bug.
+    pub(crate) fn undecided(report: &Report) -> Vec<Incident> {
+        Vec::deserialize(&report.details[UNDECIDED]).unwrap_or_default()
+    }
+
+    pub(crate) fn note_in(all: Vec<Incident>, report: &mut Report) {
+        Incident::note_under(INCIDENTS, all, report);
+    }
+
+    /// Leaves out the errors that are already noted as violations.
+    pub(crate) fn note_undecided_in(mut all: Vec<Incident>, report: &mut Report) {
+        let violations = Incident::all(report);
+        all.retain(|own| violations.iter().all(|it| it.error != own.error));
+        Incident::note_under(UNDECIDED, all, report);
+    }
+
     /// Notes the first incident of each kind, in order of time.
-    pub(crate) fn note_in(mut all: Vec<Incident>, report: &mut Report) {
-        let mut seen = std::collections::BTreeSet::new();
+    fn note_under(key: &str, mut all: Vec<Incident>, report: &mut Report) {
         all.sort_by_key(|it| it.time_ns.unwrap_or(u64::MAX));
-        all.retain(|it| seen.insert((it.behaviour.clone(), it.error.clone())));
-        if !all.is_empty() {
-            report.details[INCIDENTS] = json!(all);
+        let mut distinct: Vec<Incident> = Vec::new();
+        for mut next in all {
+            next.former_errors
+                .retain(|it| Some(it) != next.error.as_ref());
+            match distinct
+                .iter_mut()
+                .find(|it| it.behaviour == next.behaviour && it.error == next.error)
+            {
+                Some(first) => first.former_errors.extend(next.former_errors),
+                None => distinct.push(next),
+            }
+        }
+        if !distinct.is_empty() {
+            report.details[key] = json!(distinct);
         }
     }
 }

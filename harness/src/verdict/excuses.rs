@@ -2,6 +2,7 @@
 //!
 //! `docs/verdicts.md` has the resulting table, which a test holds against the checks.
 //!
+//! A fault that leaves the data intact only excuses the processes that met it, and never a later start.
 //! A removed node is excused until the next attempt to add it begins. A lying disk counts as damage from the next power cut
 //! of its node. A slow disk or a wrong clock casts no doubt on a panic within 5 s of a restart. While a
 //! damaged member is down, other members that do not recover leave the verdict unknown.
@@ -36,12 +37,25 @@ pub(crate) fn find<'a>(
     turns: &'a [FaultRecord],
     behaviour: Behaviour,
     node: &str,
+    between_ns: (u64, u64),
+) -> Option<(&'a FaultRecord, Verdict)> {
+    find_for_process(turns, behaviour, (node, None), between_ns)
+}
+
+/// The same for one process of a node, if the number of its start is known.
+pub(crate) fn find_for_process<'a>(
+    turns: &'a [FaultRecord],
+    behaviour: Behaviour,
+    (node, start): (&str, Option<u64>),
     (from_ns, until_ns): (u64, u64),
 ) -> Option<(&'a FaultRecord, Verdict)> {
     let applies = |excuse: &Excuse| {
         let mut nodes = excuse.nodes.iter();
         excuse.behaviours.contains(&behaviour)
             && nodes.all(|nodes| nodes.iter().any(|it| it == node))
+            && start
+                .zip(excuse.last_start)
+                .is_none_or(|(own, last)| own <= last)
             && excuse.overlaps(from_ns, until_ns)
     };
     let all = turns
@@ -71,8 +85,22 @@ impl Excuse {
             nodes: nodes.map(<[String]>::to_vec),
             from_ns: period.0,
             until_ns: period.1,
+            last_start: None,
             is_certain: true,
         }
+    }
+
+    /// One excuse for each node, limited to the processes that have met a turn.
+    fn for_processes_of(self, turn: &FaultRecord) -> Vec<Self> {
+        let Some(nodes) = &self.nodes else {
+            return vec![self];
+        };
+        let for_node = |node: &String| Self {
+            nodes: Some(vec![node.clone()]),
+            last_start: turn.last_starts.get(node).copied(),
+            ..self.clone()
+        };
+        nodes.iter().map(for_node).collect()
     }
 
     fn in_doubt(mut self) -> Self {
@@ -113,20 +141,33 @@ fn of_effect(turn: &FaultRecord, all: &[FaultRecord]) -> Vec<Excuse> {
     let during = (turn.start_ns, turn.end_ns.map(|end_ns| end_ns + GRACE_NS));
     let for_good = (turn.start_ns, None);
     let mut excuses = vec![Excuse::new(&[Outage], None, (turn.start_ns, turn.end_ns))];
+    let exposed = |behaviours: &[Behaviour], period| {
+        Excuse::new(behaviours, targets, period).for_processes_of(turn)
+    };
     match turn.strain() {
         Strain::Ordinary => {}
         Strain::Timing => {
-            excuses.push(Excuse::new(&[Exit], targets, during));
+            excuses.extend(exposed(&[Exit], during));
             // A watchdog may abort the daemon, but hardly while it is starting.
             for node in &turn.targets {
                 let periods = outside_recovery(during, node, all).into_iter();
                 let node = Some(std::slice::from_ref(node));
-                excuses.extend(periods.map(|it| Excuse::new(&[Panic], node, it).in_doubt()));
+                let doubts = periods.map(|it| Excuse::new(&[Panic], node, it).in_doubt());
+                excuses.extend(doubts.flat_map(|it| it.for_processes_of(turn)));
             }
         }
-        Strain::Shortage => excuses.push(Excuse::new(&[Exit, Panic], targets, during)),
+        Strain::Shortage => {
+            excuses.extend(exposed(&[Exit, Panic], during));
+            // A process can keep an error for any time, such as until its next checkpoint.
+            let later = exposed(&[Exit, Panic], for_good).into_iter();
+            excuses.extend(
+                later
+                    .filter(|it| it.last_start.is_some())
+                    .map(Excuse::in_doubt),
+            );
+        }
         Strain::FalseSync => {
-            excuses.push(Excuse::new(&[Exit, Panic], targets, during));
+            excuses.extend(exposed(&[Exit, Panic], during));
             for node in &turn.targets {
                 let mut later = acting_on(node, all).filter(|it| it.start_ns >= turn.start_ns);
                 let cut = later.find(|it| Fault::properties_of(&it.kind).discards_unsynced_writes);
@@ -135,10 +176,11 @@ fn of_effect(turn: &FaultRecord, all: &[FaultRecord]) -> Vec<Excuse> {
             }
         }
         Strain::Damage => excuses.push(Excuse::new(ANY_END, targets, for_good)),
-        Strain::Undeclared => excuses.extend([
-            Excuse::new(&[Exit, Panic, Segfault], targets, during),
-            Excuse::new(&[Panic, StayDown], targets, for_good).in_doubt(),
-        ]),
+        Strain::Undeclared => {
+            excuses.extend(exposed(&[Exit, Panic, Segfault], during));
+            excuses.push(Excuse::new(&[Segfault], targets, during).in_doubt());
+            excuses.push(Excuse::new(&[Panic, StayDown], targets, for_good).in_doubt());
+        }
         Strain::Membership => excuses.extend(of_failed_addition(turn, all)),
         Strain::Operator => excuses.extend([
             Excuse::new(&[Exit], None, during),

@@ -24,6 +24,11 @@ pub struct Failure {
     behaviour: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     error: Option<String>,
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    former_errors: BTreeSet<String>,
+    /// True if it only makes its run unknown.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_undecided: bool,
 }
 
 impl Failure {
@@ -39,6 +44,45 @@ impl Failure {
         violated.flat_map(Failure::of_property).collect()
     }
 
+    /// The exits of a run that no fault explains and the playbook does not allow, but that prove no bug.
+    pub(crate) fn undecided(results: &Results) -> Vec<Failure> {
+        let open = results
+            .properties
+            .iter()
+            .filter(|it| it.name == CRASHES && it.verdict != Verdict::Valid);
+        let incidents = open.flat_map(|it| Incident::undecided(&it.report));
+        let failures = incidents.map(|incident| Failure {
+            property: CRASHES.into(),
+            anomaly: None,
+            broken: BTreeSet::new(),
+            behaviour: Some(incident.behaviour),
+            error: incident.error,
+            former_errors: incident.former_errors,
+            is_undecided: true,
+        });
+        failures.collect()
+    }
+
+    pub(crate) fn is_undecided(&self) -> bool {
+        self.is_undecided
+    }
+
+    pub(crate) fn verdict(&self) -> Verdict {
+        if self.is_undecided {
+            Verdict::Unknown
+        } else {
+            Verdict::Invalid
+        }
+    }
+
+    /// The same failure under each other title that earlier releases give it.
+    pub(crate) fn former(&self) -> impl Iterator<Item = Failure> {
+        self.former_errors.iter().map(|error| Failure {
+            error: Some(error.clone()),
+            ..self.clone()
+        })
+    }
+
     /// In a history, the later anomalies are usually symptoms of the first.
     fn of_property(Property { name, report, .. }: &Property) -> Vec<Failure> {
         let first = Failure {
@@ -47,11 +91,14 @@ impl Failure {
             broken: broken_levels(report),
             behaviour: None,
             error: None,
+            former_errors: BTreeSet::new(),
+            is_undecided: false,
         };
         let incidents = Incident::all(report).into_iter();
         let of_incidents = incidents.map(|it| Failure {
             behaviour: Some(it.behaviour),
             error: it.error,
+            former_errors: it.former_errors,
             ..first.clone()
         });
         let are_independent = [INVARIANTS, ASSERTIONS].contains(&name.as_str());
@@ -124,8 +171,13 @@ impl Failure {
     }
 
     fn incident(&self, property: &Property) -> Option<Incident> {
-        let mut incidents = Incident::all(&property.report).into_iter();
+        let incidents = if self.is_undecided {
+            Incident::undecided(&property.report)
+        } else {
+            Incident::all(&property.report)
+        };
         incidents
+            .into_iter()
             .find(|it| Some(&it.behaviour) == self.behaviour.as_ref() && it.error == self.error)
     }
 
@@ -168,9 +220,10 @@ impl Failure {
         if results.properties.iter().any(|it| self.is_of(it)) {
             return Some(self.clone());
         }
+        let signature = self.signature();
         Failure::all(results)
             .into_iter()
-            .find(|it| it.signature() == self.signature())
+            .find(|it| it.signature() == signature || it.former_errors.contains(&signature))
     }
 
     /// True if a server has crashed or does not recover. Otherwise its data is wrong.
@@ -184,7 +237,8 @@ impl Failure {
     pub fn is_of(&self, property: &Property) -> bool {
         let mut anomalies = property.report.anomalies.iter();
         let has = |name: &String| anomalies.any(|anomaly| anomaly.name == *name);
-        property.verdict == Verdict::Invalid
+        (property.verdict == Verdict::Invalid
+            || (self.is_undecided && property.verdict == Verdict::Unknown))
             && property.name == self.property
             && self.anomaly.as_ref().is_none_or(has)
             && (self.behaviour.is_none() || self.incident(property).is_some())

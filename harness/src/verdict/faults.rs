@@ -42,6 +42,9 @@ pub struct FaultRecord {
     /// The fault of the playbook's entry. Only a run in progress has it.
     #[serde(skip)]
     pub(crate) planned: Option<Fault>,
+    /// For each host, the last start whose process can have met the fault. Only a run in progress has it.
+    #[serde(skip)]
+    pub(crate) last_starts: BTreeMap<String, u64>,
     /// The number of the system's packets, messages or calls that the fault touched, if they are counted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub affected: Option<u64>,
@@ -97,6 +100,9 @@ pub struct Excuse {
     pub from_ns: u64,
     /// None for the rest of the run.
     pub until_ns: Option<u64>,
+    /// Processes with a later `start` on the node have not met the fault, and are not excused.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_start: Option<u64>,
     /// False if the turn only may be the cause. The verdict is then unknown.
     pub is_certain: bool,
 }
@@ -161,6 +167,7 @@ impl FaultRecord {
             excuses: Vec::new(),
             settled: None,
             planned: None,
+            last_starts: BTreeMap::new(),
             affected: None,
             losses: Vec::new(),
             leadership: None,

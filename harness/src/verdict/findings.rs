@@ -5,7 +5,8 @@ use ordeal_checker::history::Type;
 use ordeal_checker::{Report, Verdict};
 
 use super::{
-    ASSERTIONS, AVAILABILITY, COMMAND, CRASHES, INVARIANTS, Property, RECOVERY, REPLICAS, Results,
+    ASSERTIONS, AVAILABILITY, COMMAND, CRASHES, INVARIANTS, Incident, Property, RECOVERY, REPLICAS,
+    Results,
 };
 
 const WAIVED: &str = "waived by the playbook";
@@ -102,11 +103,21 @@ impl Property {
         let Ok(symptom) = regex_lite::Regex::new(symptom) else {
             return false;
         };
+        // The expression may quote the title that an earlier release gives an error.
+        let incidents = Incident::all(&self.report);
+        let titles = incidents
+            .iter()
+            .flat_map(|it| it.error.iter().cycle().zip(&it.former_errors));
+        let titles: Vec<_> = titles.collect();
         self.violations().into_iter().any(
             |Finding {
                  id, explanation, ..
              }| {
-                symptom.is_match(&format!("{id}: {}", explanation.join(" ")).replace('\n', " "))
+                let text = format!("{id}: {}", explanation.join(" ")).replace('\n', " ");
+                let mut former = titles
+                    .iter()
+                    .map(|(title, former)| text.replace(*title, former));
+                symptom.is_match(&text) || former.any(|it| symptom.is_match(&it))
             },
         )
     }

@@ -177,6 +177,9 @@ pub struct DaemonExit {
     /// The role of the daemon, if the system has roles.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<String>,
+    /// The number of the process's start, among those of all daemons on its node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start: Option<u64>,
     /// Nanoseconds since the start of the run.
     pub time_ns: u64,
     /// The exit code, or 128 plus the number of the signal.

@@ -42,6 +42,7 @@ pub use definition::parameters::check_parameters;
 pub use definition::promises::{Promises, Scene};
 pub use definition::{Argument, Definition};
 pub use deploy::files::{NodeUpload, find_program};
+pub use deploy::logs::LoggedError;
 pub use deploy::{Deployment, disk, injector};
 pub use members::configuration::{Change, ChangeStep, Configuration, Join, quorum};
 pub use members::{Members, Observation};

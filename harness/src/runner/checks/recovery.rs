@@ -182,6 +182,7 @@ impl Case<'_> {
             error: error
                 .map(|it| it.title.clone())
                 .or(exit.map(|it| crashes::describe(it.code))),
+            former_errors: exit.map(crashes::former_title).into_iter().collect(),
             time_ns: first_ns.or(Some(problem.time_ns)),
             explanation: [
                 vec![text.to_owned()],

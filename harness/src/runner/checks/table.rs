@@ -43,6 +43,7 @@ fn cells(fault: &str, outcome: TurnOutcome, node: &str) -> Vec<String> {
         10..30,
         outcome,
     )];
+    faults[0].last_starts.insert("n1".into(), 1);
     excuses::settle(&mut faults, &[]);
     let of_outage = |from: u64| {
         let second = |at: u64| {
@@ -64,6 +65,7 @@ fn cells(fault: &str, outcome: TurnOutcome, node: &str) -> Vec<String> {
         let exits = vec![DaemonExit {
             node,
             role: None,
+            start: Some(1),
             error: None,
             time_ns: second * SECOND_NS,
             code,

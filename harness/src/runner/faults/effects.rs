@@ -80,6 +80,7 @@ pub(super) fn record_end(
         Err(error) => return Some(chain(&format!("cannot heal {}", record.kind), &error)),
     };
     record.healed = true;
+    record.last_starts.clone_from(&healed.last_starts);
     record_counters(record, &healed);
     let value = json!({
         "id": record.id, "targets": record.targets,

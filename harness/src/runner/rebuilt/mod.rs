@@ -38,7 +38,7 @@ use super::plan::Plan;
 use super::recorder::Recorder;
 use super::tally::{Access, Duties};
 use crate::store::RunFolder;
-use crate::verdict::{CRASHES, Property, RECOVERY};
+use crate::verdict::{CRASHES, Property, RECOVERY, ServerError};
 use history::History;
 use nodes::Nodes;
 
@@ -463,7 +463,9 @@ impl Rebuilder {
                 .find_map(|log| log[self.errors.find(log)?.start()..].lines().next());
             let (what, line) = match (exits.first(), error) {
                 (Some((part, code)), _) => {
-                    let what = format!("exited ({})", crashes::describe(*code));
+                    let own = ServerError::of_exit(&logs[*part], *code);
+                    let title = own.map(|it| format!(": {}", it.title)).unwrap_or_default();
+                    let what = format!("exited ({}){title}", crashes::describe(*code));
                     (what, error.or(logs[*part].lines().next_back()))
                 }
                 (None, Some(_)) => ("reported an error in the program".to_owned(), error),

@@ -8,10 +8,49 @@ use anyhow::{Result, bail, ensure};
 use futures::future::{join_all, try_join_all};
 use ordeal_control::cluster::Kind;
 use ordeal_control::daemon::Daemon;
+use ordeal_control::starts::Starts;
 use ordeal_control::{Call, Session};
 
 use super::{Deployment, trace_file};
 use crate::Node;
+
+/// The lines after a match that may have its stack trace.
+const TRACE_LINES: usize = 60;
+
+/// A line of a log that a search has found.
+#[derive(Clone, Debug)]
+pub struct LoggedError {
+    /// The line, and those that its process wrote next.
+    pub text: String,
+    /// The [start](Starts) of that process.
+    pub start: Option<u64>,
+}
+
+impl LoggedError {
+    /// Reads the output of `grep -b -A`. `start_at` gives the start for an offset.
+    pub fn parse(output: &str, start_at: impl Fn(u64) -> Option<u64>) -> Vec<Self> {
+        // After the offset, grep marks a match with `:` and the next lines with `-`.
+        let lines = output.lines().filter_map(|line| {
+            let (offset, text) = line.split_once([':', '-'])?;
+            let is_match = line[offset.len()..].starts_with(':');
+            Some((start_at(offset.parse().ok()?), is_match, text))
+        });
+        let lines: Vec<_> = lines.collect();
+        let mut errors = Vec::new();
+        for (at, &(start, is_match, _)) in lines.iter().enumerate() {
+            if is_match {
+                let own = lines[at..]
+                    .iter()
+                    .take(1 + TRACE_LINES)
+                    .take_while(|it| it.0 == start);
+                let text = own.map(|it| it.2).collect::<Vec<_>>().join("\n");
+                let text = ordeal_control::secrets::mask(&text).into_owned();
+                errors.push(Self { text, start });
+            }
+        }
+        errors
+    }
+}
 
 impl Deployment {
     /// The name, the session and the path of each log. The names are those of [`Daemon::logs`].
@@ -23,20 +62,25 @@ impl Deployment {
         all.collect()
     }
 
-    /// Finds the first lines in each log that match one of these extended regular expressions, each
-    /// joined with the line after it.
-    pub async fn search_logs(&self, patterns: &[String]) -> Result<BTreeMap<String, Vec<String>>> {
+    /// Finds the first lines in each log that match one of these extended regular expressions.
+    pub async fn search_logs(
+        &self,
+        patterns: &[String],
+    ) -> Result<BTreeMap<String, Vec<LoggedError>>> {
         // LOG.from has the number of bytes that a container logged before its start succeeded.
-        let script = "if [ -s \"$2.from\" ]; then
-                tail -c \"+$(($(cat \"$2.from\") + 1))\" \"$2\" >\"$2.rest\" || exit 2
-                set -- \"$1\" \"$2.rest\"
+        let script = r#"from=0 log=$2
+            if [ -s "$2.from" ]; then
+                from=$(cat "$2.from") log=$2.rest
+                tail -c "+$((from + 1))" "$2" >"$log" || exit 2
             fi
-            [ ! -e \"$2\" ] || LC_ALL=C grep -anE -m 50 -A 1 --no-group-separator -e \"$1\" -- \"$2\"";
+            echo "$from"
+            [ ! -e "$log" ] || LC_ALL=C grep -abE -m 50 -A "$3" -e "$1" -- "$log""#;
+        let lines = TRACE_LINES.to_string();
         let patterns = patterns.join("\n");
         let mut found = BTreeMap::new();
         let logs = self.logs();
         let searches = logs.iter().map(|(_, session, path)| {
-            session.attempt(Call::script(script, [patterns.as_str(), *path]))
+            session.attempt(Call::script(script, [patterns.as_str(), *path, &lines]))
         });
         let outputs = try_join_all(searches.collect::<Vec<_>>()).await?;
         for ((name, session, path), output) in logs.iter().zip(outputs) {
@@ -47,18 +91,25 @@ impl Deployment {
                     output.stderr.trim()
                 );
             }
-            for line in output.stdout.lines() {
-                let errors: &mut Vec<String> = found.entry(name.clone()).or_default();
-                // After the line number, grep marks a match with `:` and the next line with `-`.
-                let line = line.trim_start_matches(|c: char| c.is_ascii_digit());
-                if let Some(error) = line.strip_prefix(':') {
-                    errors.push(error.to_owned());
-                } else if let Some(error) = errors.last_mut() {
-                    error.push_str(&line.replacen('-', "\n", 1));
-                }
+            let (from, matches) = output.stdout.split_once('\n').unwrap_or_default();
+            if matches.is_empty() {
+                continue;
             }
+            let from: u64 = from.trim().parse()?;
+            let mut writers = self.daemons[Daemon::node_of_log(name)].parts();
+            writers.retain(|(_, part)| part.log == *path);
+            let starts = match writers[..] {
+                [(_, only)] => Starts::read(session, &only.pidfile).await?,
+                _ => Starts::default(),
+            };
+            let errors = LoggedError::parse(matches, |offset| starts.of_log_offset(from + offset));
+            found.insert(name.clone(), errors);
         }
         Ok(found)
+    }
+
+    pub async fn starts(&self, node: &str, part: &Daemon) -> Result<Starts> {
+        Ok(Starts::read(self.session(node), &part.pidfile).await?)
     }
 
     /// What the process behind an exit of a node's daemon has logged.

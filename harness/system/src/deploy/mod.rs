@@ -7,7 +7,7 @@ mod folders;
 mod footprint;
 mod health;
 pub mod injector;
-mod logs;
+pub(crate) mod logs;
 mod needs;
 mod operated;
 pub(crate) mod preparation;

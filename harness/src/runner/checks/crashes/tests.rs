@@ -1,7 +1,9 @@
 //! Which exits and log lines are crashes. The table in `docs/verdicts.md` covers single faults.
 
 use super::*;
+use crate::verdict::Results;
 use crate::verdict::TurnOutcome::{Effective, Uncertain};
+use crate::verdict::failure::Failure;
 
 const SECOND_NS: u64 = 1_000_000_000;
 const ABORTED: u8 = 134;
@@ -10,6 +12,7 @@ fn exit(code: u8, second: u64, log: &str) -> DaemonExit {
     DaemonExit {
         error: ServerError::of_exit(log, code),
         role: None,
+        start: None,
         node: "n2".into(),
         time_ns: second * SECOND_NS,
         code,
@@ -29,7 +32,13 @@ fn judged(seen: &Evidence, faults: &[FaultRecord], departed: &[String]) -> Prope
 }
 
 fn evidence(exits: &[DaemonExit], errors: &[&str]) -> Evidence {
-    let lines = errors.iter().map(|line| (*line).to_owned()).collect();
+    let lines = errors
+        .iter()
+        .map(|line| LoggedError {
+            text: (*line).to_owned(),
+            start: None,
+        })
+        .collect();
     Evidence {
         exits: exits.to_vec(),
         errors: BTreeMap::from([("n2".to_owned(), lines)]),
@@ -247,4 +256,116 @@ fn an_excused_exit_is_not_cited_as_the_crash() {
     let exits = [20, 40].map(|second| exit(ABORTED, second, ""));
     let property = judged(&evidence(&exits, &[]), &faults, &[]);
     assert_eq!(property.cited_exit(&exits), Some(&exits[1]));
+}
+
+/// Adds the panic of a process, with or without its exit.
+fn add_panic(seen: &mut Evidence, start: u64, exit_second: Option<u64>, text: &str) {
+    let start = Some(start);
+    seen.exits.extend(exit_second.map(|second| DaemonExit {
+        start,
+        ..exit(2, second, text)
+    }));
+    let text = text.to_owned();
+    seen.errors
+        .entry("n2".into())
+        .or_default()
+        .push(LoggedError { text, start });
+}
+
+/// A disk error that the first process of n2 has met.
+fn disk_error() -> [FaultRecord; 1] {
+    let mut fault = turn("disk: {fail: write}", &["n2"], 1);
+    fault.last_starts.insert("n2".into(), 1);
+    [fault]
+}
+
+#[test]
+fn a_disk_error_only_excuses_the_process_that_met_it() {
+    let gap = "panic: the log has a gap";
+    let failed = "panic: sync: input/output error";
+    for (start, second, text, expected) in [
+        (1, Some(3), gap, Verdict::Valid),
+        (1, Some(60), gap, Verdict::Unknown),
+        (1, Some(60), failed, Verdict::Valid),
+        (1, Some(0), gap, Verdict::Invalid),
+        (2, Some(1), gap, Verdict::Invalid),
+        (2, Some(3), gap, Verdict::Invalid),
+        (2, None, gap, Verdict::Invalid),
+        (2, Some(3), failed, Verdict::Unknown),
+    ] {
+        let mut seen = Evidence::default();
+        add_panic(&mut seen, start, second, text);
+        let verdict = judged(&seen, &disk_error(), &[]).verdict;
+        assert_eq!(verdict, expected, "{start} {second:?} {text}");
+    }
+}
+
+#[test]
+fn an_excused_panic_does_not_cover_that_of_the_next_process() {
+    for first in ["panic: no space left on device", "panic: torn"] {
+        let mut seen = Evidence::default();
+        add_panic(&mut seen, 1, Some(1), first);
+        add_panic(&mut seen, 2, Some(3), "panic: torn");
+        assert_eq!(judged(&seen, &disk_error(), &[]).verdict, Verdict::Invalid);
+    }
+}
+
+#[test]
+fn a_hint_of_a_crash_is_neither_valid_nor_invalid() {
+    let searched = regex_lite::Regex::new(&patterns(&[]).join("|")).unwrap();
+    for hint in [
+        "worker 7 exited on signal 11",
+        "exited: db (terminated by SIGSEGV)",
+    ] {
+        assert!(searched.is_match(hint));
+        let mut seen = evidence(&[], &[hint]);
+        assert_eq!(judged(&seen, &[], &[]).verdict, Verdict::Unknown);
+        seen.crash_log.push("exited".into());
+        assert_eq!(judged(&seen, &[], &[]).verdict, Verdict::Invalid);
+    }
+    for harmless in [
+        "installed a handler for SIGSEGV",
+        "received signal 15",
+        "WARNING: ThreadSanitizer: memory layout is incompatible",
+    ] {
+        assert!(!searched.is_match(harmless), "{harmless}");
+    }
+}
+
+#[test]
+fn an_unexplained_exit_is_an_undecided_failure_that_repeats_no_violation() {
+    let results = |property| Results::unfinished(false).with_properties(vec![property]);
+    let [exited, aborted] =
+        [1, ABORTED].map(|code| evidence(&[exit(code, 1, "FATAL crc mismatch")], &[]));
+    let [unknown, invalid] = [&exited, &aborted].map(|seen| results(judged(seen, &[], &[])));
+    let [failure] = &Failure::undecided(&unknown)[..] else {
+        panic!()
+    };
+    assert_eq!(failure.to_string(), "exits: crc mismatch");
+    assert!(failure.is_in(&unknown) && failure.is_in(&invalid));
+    assert!(Failure::of(&unknown).is_none() && !Failure::of(&invalid).unwrap().is_in(&unknown));
+    for explained in [
+        judged(&exited, &disk_error(), &[]),
+        judge(Tolerance::Allowed, &exited, &[]),
+    ] {
+        assert!(Failure::undecided(&results(explained)).is_empty());
+    }
+}
+
+#[test]
+fn a_failure_with_a_former_title_is_repeated_in_any_function() {
+    let [apply, load] = ["apply", "load"].map(|function| {
+        let mut seen = Evidence::default();
+        add_panic(
+            &mut seen,
+            1,
+            Some(1),
+            &format!("panic: torn\nmain.{function}()\n\tdb.go:7"),
+        );
+        Results::unfinished(false).with_properties(vec![judged(&seen, &[], &[])])
+    });
+    let stored = serde_json::json!({"property": "crashes", "broken": [], "behaviour": "crashes", "error": "torn"});
+    let stored: Failure = serde_json::from_value(stored).unwrap();
+    assert!(stored.is_in(&apply) && stored.is_in(&load));
+    assert!(!Failure::of(&apply).unwrap().is_in(&load));
 }

@@ -28,6 +28,11 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// The shortest pause between two searches of the logs.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
 
+/// The exit code after SIGKILL.
+const KILLED: u8 = 137;
+
+const LOG_LINES_KEPT: usize = 20;
+
 /// Records the daemons that exit on their own, until the run is over.
 pub(crate) async fn watch_exits(
     deployment: Arc<Deployment>,
@@ -108,11 +113,20 @@ impl Part<'_> {
     ) -> DaemonExit {
         let output = deployment.output(self.node, self.daemon, number).await;
         let output = output.unwrap_or_else(|_| log.clone());
+        let starts = deployment.starts(self.node, self.daemon).await;
+        // The end of the log can have the errors of other processes. After SIGKILL, it has the kernel's reason.
+        let log = if code == KILLED {
+            log
+        } else {
+            let lines: Vec<&str> = output.trim_end().lines().collect();
+            lines[lines.len().saturating_sub(LOG_LINES_KEPT)..].join("\n")
+        };
         // Reading a long log must not hold up the clients.
         let error = spawn_blocking(move || ServerError::of_exit(&output, code)).await;
         DaemonExit {
             node: self.node.to_owned(),
             role: self.role.map(str::to_owned),
+            start: starts.ok().and_then(|it| it.of_exit(number)),
             time_ns,
             error: error.ok().flatten(),
             code,
