@@ -1,4 +1,4 @@
-//! The findings of a store: its violations, grouped by their [signatures](Failure::signature).
+//! The findings of a store: its violations and unexplained exits, grouped by their [signatures](Failure::signature).
 //!
 //! Many bugs can have the same anomaly, or die of the same signal. Such violations are also told apart by the kinds of
 //! faults that they *need*: as far as the store shows, the fewest that came before one of them on the same build.
@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use anyhow::Result;
+use ordeal_checker::Verdict;
 use ordeal_control::digest::sha256;
 use serde::Serialize;
 
@@ -22,7 +23,7 @@ use crate::verdict::Results;
 use crate::verdict::failure::Failure;
 use known::Known;
 
-/// One violation in one run.
+/// One violation or unexplained exit in one run.
 #[derive(Debug, Clone, Serialize)]
 pub(crate) struct Occurrence {
     pub(crate) run: String,
@@ -70,6 +71,11 @@ pub(crate) struct Finding {
     pub(crate) title: String,
     pub(crate) system: String,
     pub(crate) state: State,
+    /// Unknown if none of the runs that decide the state proves a bug. Otherwise invalid.
+    pub(crate) verdict: Verdict,
+    /// The ID from an earlier release under which the list has it. That entry may cover other findings, too.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) listed_as: Option<String>,
     pub(crate) link: Option<String>,
     /// The build on which `retest` has found it fixed.
     pub(crate) fixed_in: Option<String>,
@@ -85,7 +91,7 @@ pub(crate) struct Finding {
     /// The kinds of faults that are part of its ID.
     #[serde(skip)]
     needs: Kinds,
-    /// The IDs that it may have had before smaller runs showed what it needs.
+    /// The IDs that it may have had in earlier releases, or before smaller runs showed what it needs.
     #[serde(skip)]
     pub(crate) former_ids: BTreeSet<String>,
 }
@@ -115,7 +121,7 @@ fn circumstances(faults: &[String]) -> String {
 }
 
 impl Occurrence {
-    /// The violations of a run, each signature once.
+    /// Those of a run, each signature once.
     pub(crate) fn all(
         name: &str,
         folder: &RunFolder,
@@ -123,8 +129,9 @@ impl Occurrence {
         results: &Results,
     ) -> Vec<Occurrence> {
         // A failed recovery comes after its crash, and says more.
-        let failures = Failure::all(results)
+        let failures = Failure::undecided(results)
             .into_iter()
+            .chain(Failure::all(results))
             .map(|it| (it.signature(), it));
         let failures: BTreeMap<String, Failure> = failures.collect();
         let occurrences = failures.into_values().map(|failure| {
@@ -174,7 +181,28 @@ impl Occurrence {
 
     /// The entry that covers it: the one that is still open, and then the one with the most faults.
     fn entry<'a>(&self, known: &'a Known) -> Option<&'a known::Entry> {
-        let signatures = self.failure.signatures();
+        self.entry_with(&self.failure.signatures(), known)
+    }
+
+    /// The entry that covers it under a title of earlier releases.
+    fn former_entry<'a>(&self, known: &'a Known) -> Option<&'a known::Entry> {
+        let signatures: Vec<String> = self.failure.former().map(|it| it.signature()).collect();
+        self.entry_with(&signatures, known)
+    }
+
+    /// Its IDs if it needs all its faults: under its title, and under those of earlier releases.
+    fn ids(&self) -> Vec<String> {
+        let former = self.failure.former().map(|failure| Occurrence {
+            failure,
+            ..self.clone()
+        });
+        former
+            .map(|it| it.id(&it.kinds()))
+            .chain([self.id(&self.kinds())])
+            .collect()
+    }
+
+    fn entry_with<'a>(&self, signatures: &[String], known: &'a Known) -> Option<&'a known::Entry> {
         let covers = |it: &&known::Entry| {
             let mut ids = signatures.iter().map(|own| self.id_with(own, &it.faults));
             it.faults.iter().all(|kind| self.faults.contains(kind)) && ids.any(|id| id == it.id)
@@ -199,7 +227,9 @@ pub(crate) fn known_in(folder: &RunFolder, results: &Results, known: &Known) -> 
     let all = folder
         .read_json("run.json")
         .map(|it| Occurrence::all("", folder, &it, results));
-    let is_known = |it: &Occurrence| it.state(it.entry(known)) == State::Known;
+    let is_known = |it: &Occurrence| {
+        it.state(it.entry(known).or_else(|| it.former_entry(known))) == State::Known
+    };
     let all = all.into_iter().flatten().filter(is_known);
     all.map(|it| it.failure.signature()).collect()
 }
@@ -240,17 +270,26 @@ pub(crate) fn group<'a>(
     }
     let findings = groups.into_iter().filter_map(|(id, (needs, mut own))| {
         own.sort_by_key(|it| &it.started);
-        let entry = known.entry(&id);
+        let former_entry = || own.iter().find_map(|it| it.former_entry(known));
+        let entry = known.entry(&id).or_else(former_entry);
+        let listed_as = entry.map(|it| it.id.clone()).filter(|it| *it != id);
         // A repetition of the milder form recognises both.
         let is_gravest = |it: &Occurrence| it.failure.signatures().len() == 1;
-        let example = *own
-            .iter()
-            .min_by_key(|it| (it.state(entry), it.faults.len(), is_gravest(it), it.ops))?;
+        let example = *own.iter().min_by_key(|it| {
+            (
+                it.state(entry),
+                it.failure.is_undecided(),
+                it.faults.len(),
+                is_gravest(it),
+                it.ops,
+            )
+        })?;
         let is_common = |kind: &&String| own.iter().all(|it| it.faults.contains(kind));
         Some(Finding {
             title: title(example, needs),
             system: example.system.clone(),
             state: example.state(entry),
+            verdict: example.failure.verdict(),
             link: entry.and_then(|it| it.link.clone()).map(String::from),
             fixed_in: entry.and_then(|it| Some(it.fixed.as_ref()?.build.clone())),
             faults: example.faults.iter().filter(is_common).cloned().collect(),
@@ -259,7 +298,12 @@ pub(crate) fn group<'a>(
             example: example.clone(),
             runs: own.iter().map(|it| it.run.clone()).collect(),
             only_with: Vec::new(),
-            former_ids: own.iter().map(|it| it.id(&it.kinds())).collect(),
+            former_ids: own
+                .iter()
+                .flat_map(|it| it.ids())
+                .chain(listed_as.clone())
+                .collect(),
+            listed_as,
             needs: needs.clone(),
             id,
         })

@@ -177,3 +177,45 @@ fn the_list_keeps_its_comments_and_shows_a_mistake_at_its_line() {
         assert!(error.contains("known.yaml:5:"), "{error}");
     }
 }
+
+/// A crash whose failure has one more field.
+fn seen_with(day: u8, error: &str, field: &str, value: serde_json::Value) -> Occurrence {
+    let plain = seen(day, Some(error), &[]);
+    let mut failure = json!(plain.failure);
+    failure[field] = value;
+    let failure = serde_json::from_value(failure).unwrap();
+    Occurrence { failure, ..plain }
+}
+
+#[test]
+fn an_entry_covers_one_function_and_one_of_an_earlier_release_covers_all() {
+    let all = ["torn page in apply", "torn page in load"]
+        .map(|error| seen_with(1, error, "former_errors", json!(["torn page"])));
+    let states = |known: &Known| {
+        group(&all, known)
+            .iter()
+            .map(|it| it.state)
+            .collect::<Vec<_>>()
+    };
+    let mut known = Known::default();
+    let first = group(&all, &known).remove(0);
+    assert!(first.former_ids.contains("F1e95521e"));
+    first.note_in(&mut known);
+    assert_eq!(states(&known), [State::New, State::Known]);
+    known.entry_or_new("F1e95521e");
+    assert_eq!(states(&known), [State::Known; 2]);
+}
+
+#[test]
+fn a_finding_is_unknown_until_one_of_its_runs_is_invalid() {
+    let all = [
+        seen_with(1, "torn page", "is_undecided", json!(true)),
+        seen(2, Some("torn page"), &["kill"]),
+    ];
+    let [before, after] = [1, 2].map(|runs| group(&all[..runs], &Known::default()).remove(0));
+    assert_eq!(
+        [before.verdict, after.verdict],
+        [Verdict::Unknown, Verdict::Invalid]
+    );
+    assert_eq!(before.id, after.id);
+}

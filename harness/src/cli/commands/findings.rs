@@ -29,7 +29,7 @@ pub(super) struct Findings {
     #[command(subcommand)]
     action: Option<Action>,
 
-    /// Exit with 1 if a finding is new or back, and with 2 if there is no run or one cannot be read
+    /// Exit with 1 if a finding is new or back, and with 2 if its verdict is unknown, there is no run, or one cannot be read
     #[arg(long)]
     check: bool,
 }
@@ -139,8 +139,12 @@ fn list(context: &Context, known: &Known, checks: bool) -> anyhow::Result<Exit> 
         );
     }
     context.print(&all, text)?;
+    let is_proven = all
+        .iter()
+        .any(|it| it.state <= State::New && it.verdict == Verdict::Invalid);
     Ok(match urgent {
-        1.. if checks => Exit::Invalid,
+        1.. if checks && is_proven => Exit::Invalid,
+        1.. if checks => Exit::Unknown,
         _ if checks && (runs == 0 || !errors.is_empty()) => Exit::Unknown,
         _ => Exit::Valid,
     })
@@ -167,6 +171,15 @@ fn describe(finding: &Finding) -> String {
         let _ = write!(
             seen,
             "\n            only together with {others}, which may be the same bug"
+        );
+    }
+    if finding.verdict == Verdict::Unknown {
+        seen += "\n  verdict:  unknown; no fault explains it, but it proves no bug";
+    }
+    if let Some(listed) = &finding.listed_as {
+        let _ = write!(
+            seen,
+            "\n  listed:   as {listed}, which may cover other findings too"
         );
     }
     let link = finding

@@ -7,6 +7,7 @@ mod crashes;
 mod hunt;
 mod leader;
 mod reported;
+mod restarts;
 mod sweep;
 mod upstream;
 mod verdicts;
