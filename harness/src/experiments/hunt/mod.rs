@@ -18,6 +18,7 @@ mod reach;
 mod scenarios;
 mod scenes;
 mod schedule;
+mod side_findings;
 mod sources;
 mod stages;
 pub(crate) mod standard;
@@ -169,6 +170,7 @@ pub(crate) struct Hunter {
     sweeps: Vec<Plan>,
     /// For each sweep of this command, the classes that were tried, and all.
     swept: Vec<(usize, usize)>,
+    sweep_folders: Vec<std::path::PathBuf>,
     scenes: Scenes,
     /// The number of latest runs in which the harness failed.
     harness_failures: u32,
@@ -228,6 +230,7 @@ impl Hunter {
             stages,
             sweeps,
             swept: Vec::new(),
+            sweep_folders: Vec::new(),
             scenes,
             basics: (basics, BTreeSet::new()),
             summary,
@@ -301,13 +304,23 @@ impl Hunter {
         self.summary.stages = rows;
     }
 
-    /// Gives the findings their IDs, and writes the page. Its name is the same for all parts of a hunt.
+    /// Completes the findings from the store, and writes the page. Its name is the same for all parts of a hunt.
     pub(crate) fn publish(&mut self) -> anyhow::Result<()> {
-        if self.summary.runs == 0 {
+        if self.summary.runs == 0 && self.sweep_folders.is_empty() {
             return Ok(());
         }
         let (of_store, _) = crate::findings::of_store(&self.place.store, &self.options.listed)?;
         self.summary.findings.take_ids(&of_store);
+        let runs = side_findings::runs(
+            &self.place.store,
+            &self.summary.findings,
+            &self.sweep_folders,
+        )?;
+        self.summary
+            .add_side_findings(&of_store, &runs, &self.options.known);
+        if self.summary.runs == 0 {
+            return Ok(());
+        }
         let name = format!("hunt-{:.8}.html", sha256(self.tracks[0].id.as_bytes()));
         let system = &self.tracks[0].plan.system.definition.name;
         self.summary.write_page(system, self.place.store.join(name))

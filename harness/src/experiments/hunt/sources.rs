@@ -147,6 +147,7 @@ impl<'a> Hunt<'a> {
                 shard,
             };
             let swept = Sweep::open(&pool.place, plan, options, &pool.progress).and_then(|sweep| {
+                self.hunter().sweep_folders.push(sweep.folder.clone());
                 let Some(recorded) = sweep.record(pool)? else {
                     return Ok(());
                 };

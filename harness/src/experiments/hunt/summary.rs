@@ -5,16 +5,19 @@ use std::fmt;
 use std::path::PathBuf;
 
 use minijinja::value::{Serde, Value};
+use ordeal_checker::Verdict;
 use serde::Serialize;
 
 use super::findings::{Finding, Findings};
 use super::reach::Reach;
+use super::side_findings::SideFinding;
 use super::stages::Row;
 use super::subject::Dropped;
 use crate::exit::Exit;
 use crate::experiments::shrink::{RECIPE, Shrunk};
 use crate::experiments::{Place, page};
 use crate::report::{clip, many, plain};
+use crate::store::RunFolder;
 use crate::verdict::Property;
 use crate::verdict::failure::Failure;
 
@@ -27,6 +30,8 @@ pub(crate) struct Summary {
     pub(super) undecided: usize,
     pub(super) behaviours: usize,
     pub(super) findings: Findings,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) side_findings: Vec<SideFinding>,
     /// For each kind of fault of the hunt, the number of turns that had an effect.
     pub(super) faults: BTreeMap<String, usize>,
     /// The scenarios that have had no run.
@@ -68,6 +73,46 @@ impl Summary {
         self.findings.entry(failure, property, known)
     }
 
+    /// Adds each error of a server that some of the runs have, and that is not yet among the findings.
+    pub(super) fn add_side_findings(
+        &mut self,
+        of_store: &[crate::findings::Finding],
+        runs: &BTreeMap<String, RunFolder>,
+        known: &[String],
+    ) {
+        for finding in of_store {
+            let error = finding.example.failure.error();
+            if error.is_none() || self.failures().any(|it| it.error() == error) {
+                continue;
+            }
+            let matches = |failure: &Failure, property: Option<&Property>| {
+                self.unmatched.retain(|it| !is_known(failure, property, it));
+                known.iter().any(|it| is_known(failure, property, it))
+            };
+            let side = SideFinding::of(finding, (&self.place.store, runs), matches);
+            self.side_findings.extend(side);
+        }
+    }
+
+    fn count_findings(&self) -> usize {
+        self.findings.causes().count() + self.side_findings.len()
+    }
+
+    fn write_side_findings(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for finding in &self.side_findings {
+            let known = if finding.known { " (known)" } else { "" };
+            writeln!(f, "\n\n{}{known}", finding.title)?;
+            writeln!(f, "  verdict:    {}", finding.verdict.name())?;
+            writeln!(f, "  found in:   {}", many(finding.runs.len(), "run"))?;
+            write!(
+                f,
+                "  read it:    {}",
+                self.place.command_to_read("report", &finding.id)
+            )?;
+        }
+        Ok(())
+    }
+
     /// Writes the page into the store, beside the runs.
     pub(super) fn write_page(&mut self, system: &str, path: PathBuf) -> anyhow::Result<()> {
         let (kinds, idle): (Vec<_>, Vec<_>) =
@@ -80,7 +125,7 @@ impl Summary {
         };
         let headline = format!(
             "{} in {}",
-            many(self.findings.causes().count(), "finding"),
+            many(self.count_findings(), "finding"),
             many(self.runs, "run")
         );
         let html = page::render(
@@ -167,9 +212,15 @@ impl Summary {
     }
 
     pub(crate) fn exit(&self) -> Exit {
-        if self.findings.all.iter().any(|it| !it.known) {
+        let has_side = |verdict| {
+            self.side_findings
+                .iter()
+                .any(|it| !it.known && it.verdict == verdict)
+        };
+        if self.findings.all.iter().any(|it| !it.known) || has_side(Verdict::Invalid) {
             Exit::Invalid
         } else if self.undecided + self.unconfirmed.len() + self.cut_short.len() > 0
+            || has_side(Verdict::Unknown)
             || (self.faults.values().all(|turns| *turns == 0) && !self.has_swept())
         {
             Exit::Unknown
@@ -180,7 +231,8 @@ impl Summary {
 }
 
 fn is_known(failure: &Failure, property: Option<&Property>, pattern: &str) -> bool {
-    let headings = [failure.to_string(), failure.heading()];
+    let mut headings = vec![failure.to_string(), failure.heading()];
+    headings.extend(failure.former().map(|it| it.to_string()));
     let details = property.into_iter();
     let details = details.flat_map(|it| it.report.explanation.iter().chain([&it.reason]));
     let mut texts = details.chain(&headings);
@@ -194,7 +246,7 @@ impl fmt::Display for Summary {
         let (runs, findings) = (self.runs, &self.findings);
         write!(f, "runs: {runs}, undecided: {}, ", self.undecided)?;
         write!(f, "behaviours: {}, ", self.behaviours)?;
-        write!(f, "findings: {}", findings.causes().count())?;
+        write!(f, "findings: {}", self.count_findings())?;
         if self.reach.episodes > 0 {
             write!(f, ", episodes: {}", self.reach.episodes)?;
         }
@@ -272,7 +324,7 @@ impl fmt::Display for Summary {
                 self.place.command_to_read("report", id)
             )?;
         }
-        Ok(())
+        self.write_side_findings(f)
     }
 }
 
@@ -287,6 +339,46 @@ mod tests {
         let results =
             crate::verdict::Results::unfinished(false).with_properties(vec![property.clone()]);
         (Failure::of(&results).unwrap(), property)
+    }
+
+    #[test]
+    fn an_exit_in_a_run_of_the_shrinking_is_listed_and_one_in_another_run_is_not() {
+        let store = tempfile::tempdir().unwrap();
+        let fixture = "/tests/fixtures/fa31b004/store/20261230T114910-valid/run.json";
+        let record = std::fs::read_to_string(env!("CARGO_MANIFEST_DIR").to_owned() + fixture);
+        let mut record: serde_json::Value = serde_json::from_str(&record.unwrap()).unwrap();
+        let mut run = |error: &str, purpose: Option<String>| {
+            let mut crashes = Property::new("crashes", Verdict::Unknown, None);
+            let exit =
+                serde_json::json!([{"behaviour": "exits", "error": error, "explanation": []}]);
+            crate::verdict::Incident::note_undecided_in(
+                serde_json::from_value(exit).unwrap(),
+                &mut crashes.report,
+            );
+            let results = crate::verdict::Results::unfinished(false).with_properties(vec![crashes]);
+            record["purpose"] = purpose.into();
+            let folder = RunFolder::create(store.path(), error).unwrap();
+            folder.write_json("run.json", &record).unwrap();
+            folder.write_json("results.json", &results).unwrap();
+            folder
+        };
+        let own = run("torn", None);
+        run("unready", Some(crate::experiments::shrink::purpose(&own)));
+        run("unrelated", None);
+        let mut summary = Summary {
+            faults: [("kill".into(), 1)].into(),
+            ..Summary::default()
+        };
+        summary.findings.conclude(own.name(), [].iter());
+        let listed = crate::findings::known::Known::default();
+        let (all, _) = crate::findings::of_store(store.path(), &listed).unwrap();
+        let runs = super::super::side_findings::runs(store.path(), &summary.findings, &[]).unwrap();
+        summary.add_side_findings(&all, &runs, &["torn".into()]);
+        let text = summary.to_string();
+        for expected in ["findings: 2", "exits: torn (known)", "exits: unready\n"] {
+            assert!(text.contains(expected), "{text}");
+        }
+        assert_eq!(summary.exit(), Exit::Unknown);
     }
 
     #[test]

@@ -32,6 +32,7 @@ use crate::runtime::runtime;
 use crate::signals;
 use crate::stderr::note;
 use crate::store::RunFolder;
+use crate::verdict::failure::Failure;
 
 /// The size of the separate disk of each node, for faults that need one.
 const DISK_MB: u32 = 512;
@@ -348,6 +349,12 @@ impl Launcher {
         {
             self.progress
                 .log(&format!("the nodes' data is not kept: {error:#}"));
+        }
+        // A search reports only what it looks for.
+        for exit in Failure::undecided(&results) {
+            self.progress.log(&format!(
+                "{name}: a daemon {exit}; `ordeal findings` lists it"
+            ));
         }
         self.progress.phase("report");
         let remarked = self.services.iter().try_for_each(|it| it.end(&folder));

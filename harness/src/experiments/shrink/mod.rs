@@ -52,6 +52,11 @@ pub(crate) struct Shrunk {
     pub(crate) has_recipe: bool,
 }
 
+/// The purpose of the runs that shrink a recorded one.
+pub(crate) fn purpose(recorded: &RunFolder) -> String {
+    format!("shrink {}", recorded.name())
+}
+
 /// Searches for the smallest plan with a failure of a recorded run.
 pub(crate) fn shrink(
     pool: &Pool,
@@ -66,7 +71,7 @@ pub(crate) fn shrink(
         pool,
         limits,
         is_unfinished: false,
-        purpose: format!("shrink {}", recorded.name()),
+        purpose: purpose(recorded),
         smallest: Failing {
             folder: recorded.clone(),
             plan,

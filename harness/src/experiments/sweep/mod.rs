@@ -84,7 +84,7 @@ pub(crate) struct Sweep<'a> {
     options: Options,
     is_in_lab: bool,
     notes: Vec<String>,
-    folder: PathBuf,
+    pub(crate) folder: PathBuf,
     _lock: File,
 }
 
