@@ -111,6 +111,11 @@ impl Stack {
         defaults.extend(std::env::vars_os().filter_map(|(name, value)| {
             Some((name.into_string().ok()?, value.into_string().ok()?))
         }));
+        if let Ok(folder) = std::env::current_dir() {
+            defaults
+                .entry("PWD".into())
+                .or_insert(folder.to_string_lossy().into());
+        }
         Self::of(Recipe::read(files, defaults)?)
     }
 

@@ -27,14 +27,7 @@ impl Stack {
             return Some(service);
         };
         let top = &self.recipe.document;
-        let folder = self
-            .file()
-            .parent()
-            .and_then(Path::file_name)
-            .unwrap_or_default();
-        let project = top
-            .get("name")
-            .map_or(folder.to_string_lossy().to_lowercase(), text);
+        let project = &self.recipe.name;
         self.services
             .iter()
             .filter(|it| matches!(it.image, Image::Built(_)))

@@ -74,23 +74,37 @@ fn merge(key: &str, base: &mut Value, new: Value) {
             *base = new;
         }
         (Value::Array(base), Value::Array(new)) => {
-            for item in new {
-                match base
-                    .iter_mut()
-                    .find(|it| identity(key, it) == identity(key, &item))
-                {
-                    Some(old) => *old = item,
-                    None => base.push(item),
-                }
-            }
+            extend(key, base, new);
         }
         (Value::Object(_) | Value::Array(_), Value::Null) => {}
         (base, new) => *base = new,
     }
 }
 
+fn extend(list: &str, base: &mut Vec<Value>, new: Vec<Value>) {
+    for item in new {
+        match base
+            .iter_mut()
+            .find(|it| identity(list, it) == identity(list, &item))
+        {
+            Some(old) => *old = item,
+            None => base.push(item),
+        }
+    }
+}
+
+/// The items of a list, each identity at its first position.
+pub(super) fn distinct(list: &str, items: Vec<Value>) -> Vec<Value> {
+    let mut distinct = Vec::new();
+    extend(list, &mut distinct, items);
+    distinct
+}
+
 /// An item of a list replaces the inherited one with the same identity.
 fn identity<'v>(list: &str, item: &'v Value) -> &'v Value {
+    if list == "env_file" {
+        return &item["path"];
+    }
     let is_mount = ["volumes", "secrets", "configs"].contains(&list);
     item.get("target")
         .or(item.get("source"))

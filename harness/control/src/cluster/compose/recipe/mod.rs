@@ -2,12 +2,17 @@
 //!
 //! The copy of the services is made from that document, and a run stores it.
 
+#[cfg(test)]
+mod comparison;
+mod env_file;
 mod merge;
 mod private;
 mod reader;
+mod settings;
 mod spelling;
 #[cfg(test)]
 mod tests;
+mod unquoted;
 mod variables;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,6 +48,8 @@ pub struct Inputs {
 pub struct Recipe {
     pub inputs: Inputs,
     pub(super) document: Value,
+    /// The name that Compose gives the user's project.
+    pub(super) name: String,
     /// The names of the services, in the order of the files.
     pub(super) order: Vec<String>,
     private: Private,
@@ -92,6 +99,13 @@ fn list<'p>(files: impl IntoIterator<Item = &'p PathBuf>, separator: &str) -> St
     files.join(separator)
 }
 
+/// Does not follow a link to the file itself, because Compose looks for `.env` and other files beside the link.
+fn absolute(file: &Path) -> std::io::Result<PathBuf> {
+    file.metadata()?;
+    let folder = file.with_file_name(".").canonicalize()?;
+    Ok(folder.join(file.file_name().unwrap_or_default()))
+}
+
 impl Recipe {
     /// Reads at least one file, and masks its secrets from now on. The variables override those of `.env`.
     pub(super) fn read(
@@ -100,11 +114,10 @@ impl Recipe {
     ) -> Result<Self, ClusterError> {
         let real = named
             .iter()
-            .map(|it| it.canonicalize().map_err(ClusterError::path("read", it)));
+            .map(|it| absolute(it).map_err(ClusterError::path("read", it)));
         let files: Vec<PathBuf> = real.collect::<Result<_, _>>()?;
         let mut reader = Reader::default();
-        let (document, variables) =
-            reader.project(&files, None, &[], &Variables::default().or(variables))?;
+        let (document, variables) = reader.project(&files, &Variables::default().or(variables))?;
         let mut variables = variables.used();
         reader.assigned.extend(variables.clone());
         let private = Private::find(&document, &reader.assigned);
@@ -112,10 +125,7 @@ impl Recipe {
             *value = private.mask(value);
         }
         let overrides = ["override.yaml", "override.yml"].map(|it| files[0].with_extension(it));
-        let is_left_out = |file: &PathBuf| {
-            file.canonicalize()
-                .is_ok_and(|it| !reader.files.contains(&it))
-        };
+        let is_left_out = |file: &PathBuf| file.exists() && !reader.files.contains(file);
         let left_out = overrides.into_iter().filter(is_left_out).collect();
         reader.files.retain(|it| !files.contains(it));
         let mut seen = BTreeSet::new();
@@ -130,6 +140,7 @@ impl Recipe {
                 variables,
             },
             document,
+            name: reader.name,
             order: reader.order,
             private,
         })

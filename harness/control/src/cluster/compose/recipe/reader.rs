@@ -1,20 +1,26 @@
 //! Follows the references of Compose files: variables, `extends`, `include`, `env_file` and profiles.
 
 use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use ordeal_yaml::source::Source;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
-use super::merge::Layer;
+use super::env_file::{Assignments, Format};
+use super::merge::{Layer, distinct};
 use super::spelling::Surroundings;
 use super::variables::Variables;
+use super::{settings, unquoted};
 use crate::cluster::ClusterError;
 use crate::cluster::compose::options::{change_texts, entries, items, text};
 use crate::secrets::MASK;
 
 /// The longest chain of `include` and `extends`.
 const DEPTH_MAX: usize = 16;
+
+const ENV_FILE_BYTES_MAX: usize = 1 << 20;
 
 #[derive(Debug, Default)]
 pub(super) struct Reader {
@@ -24,6 +30,8 @@ pub(super) struct Reader {
     pub(super) assigned: Vec<(String, String)>,
     /// The names of the services in each file.
     pub(super) order: Vec<String>,
+    /// The name of the project.
+    pub(super) name: String,
     depth: usize,
 }
 
@@ -41,41 +49,74 @@ fn take(map: &mut Value, key: &str) -> Value {
 }
 
 impl Reader {
-    /// Merges files whose paths are relative to one folder, by default that of the first. Also returns their variables.
+    /// Resolves files whose paths are relative to the folder of the first. Also returns their variables.
     pub(super) fn project(
         &mut self,
         files: &[PathBuf],
-        folder: Option<PathBuf>,
-        env_files: &[PathBuf],
         given: &Variables,
     ) -> Result<(Value, Variables), ClusterError> {
-        let folder = folder.unwrap_or_else(|| files[0].with_file_name(""));
-        let usual = Some(folder.join(".env")).filter(|it| env_files.is_empty() && it.is_file());
-        let mut defaults = Vec::new();
-        for file in env_files.iter().chain(&usual) {
-            defaults.extend(self.assignments(file, given)?);
+        let folder = files[0].with_file_name("");
+        let env_files =
+            settings::env_files(&folder, given).map_err(|why| invalid(&files[0], why))?;
+        // Compose reads its own settings first, so the lines before them see them too.
+        let settings = self
+            .with_defaults(given, &env_files)?
+            .with_prefix("COMPOSE_");
+        let variables = self.with_defaults(&given.or(settings), &env_files)?;
+        if let Some(name) = settings::FILE_SETTINGS
+            .iter()
+            .find(|it| variables.get(it) != given.get(it))
+        {
+            let why = format!("{name} is not supported in a file; set it in the environment");
+            return Err(invalid(&env_files[0], why));
         }
+        let mut stated = None;
+        for file in files {
+            let document: ordeal_yaml::Mapping = Source::read(file)?.parse()?;
+            let name = document.get("name").and_then(ordeal_yaml::Value::as_str);
+            stated = name
+                .filter(|it| !it.is_empty())
+                .map(str::to_owned)
+                .or(stated);
+        }
+        self.name = settings::project_name(stated.as_deref(), &folder, &variables)
+            .map_err(|why| invalid(&files[0], why))?;
+        let mut outermost = variables.clone();
+        outermost.set(settings::PROJECT_NAME, &self.name);
         let around = Surroundings {
             folder,
-            variables: given.or(defaults),
+            variables: outermost.clone(),
+            outermost,
         };
+        let mut whole = self.merged(files, &around)?;
+        settings::apply_profiles(&mut whole, &around.variables);
+        for (_, service) in whole["services"].as_object_mut().into_iter().flatten() {
+            self.read_env_files(service, &around.variables)?;
+        }
+        Ok((whole, variables))
+    }
+
+    fn merged(&mut self, files: &[PathBuf], around: &Surroundings) -> Result<Value, ClusterError> {
         let mut whole = json!({"services": {}});
         for file in files {
-            let mut layer = self.layer(file, &around)?;
+            let mut layer = self.layer(file, around)?;
             for included in items(take(&mut layer.value, "include")) {
-                let other = self.nested(file, |it| it.included(file, &included, &around))?;
+                let other = self.nested(file, |it| it.included(file, &included, around))?;
                 Layer::of(other).cover(&mut whole);
             }
             for (name, _) in entries(layer.value["services"].clone()) {
-                layer.value["services"][&name] = self.extended(file, &layer, &name, &around)?;
+                layer.value["services"][&name] = self.extended(file, &layer, &name, around)?;
             }
             layer.cover(&mut whole);
         }
-        apply_profiles(&mut whole, &around.variables);
         for (_, service) in whole["services"].as_object_mut().into_iter().flatten() {
-            self.complete(service, &around)?;
+            if let Some(Value::Object(build)) = service.get_mut("build") {
+                build
+                    .entry("context")
+                    .or_insert(around.path("").to_string_lossy().into());
+            }
         }
-        Ok((whole, around.variables))
+        Ok(whole)
     }
 
     fn nested(
@@ -99,7 +140,8 @@ impl Reader {
 
     fn layer(&mut self, file: &Path, around: &Surroundings) -> Result<Layer, ClusterError> {
         let source = Source::read(file)?;
-        if source.text.contains(MASK) && file.with_file_name("run.json").exists() {
+        let is_stored = file.with_file_name("run.json").exists();
+        if is_stored && source.text.contains(MASK) {
             return Err(invalid(
                 file,
                 "the secrets of this copy are not stored; use the original Compose file",
@@ -116,6 +158,9 @@ impl Reader {
         let value =
             serde_json::to_value(&document).map_err(|error| invalid(file, error.to_string()))?;
         let (mut layer, mut outcome) = (Layer::of(value), Ok(()));
+        if !is_stored {
+            unquoted::convert(&mut layer.value, &source)?;
+        }
         change_texts(
             &mut layer.value,
             &mut |it| match around.variables.substitute(it) {
@@ -150,8 +195,18 @@ impl Reader {
             return Err(invalid(file, "include: expected a path"));
         }
         let folder = paths(&item["project_directory"]).pop();
-        let (mut other, _) =
-            self.project(&files, folder, &paths(&item["env_file"]), &around.variables)?;
+        let folder = folder.unwrap_or_else(|| files[0].with_file_name(""));
+        let mut env_files = paths(&item["env_file"]);
+        if env_files.is_empty() {
+            env_files = settings::usual_env_file(&folder);
+        }
+        let variables = self.with_defaults(&around.variables, &env_files)?;
+        let around = Surroundings {
+            folder,
+            variables,
+            outermost: around.outermost.clone(),
+        };
+        let mut other = self.merged(&files, &around)?;
         for key in ["name", "x-ordeal-nodes"] {
             take(&mut other, key);
         }
@@ -181,6 +236,7 @@ impl Reader {
             let around = Surroundings {
                 folder: file.with_file_name(""),
                 variables: around.variables.clone(),
+                outermost: around.outermost.clone(),
             };
             let layer = reader.layer(&file, &around)?;
             reader.extended(&file, &layer, &name, &around)
@@ -189,72 +245,83 @@ impl Reader {
         Ok(whole)
     }
 
-    fn assignments(
+    fn assign(
         &mut self,
         file: &Path,
-        known: &Variables,
-    ) -> Result<Vec<(String, String)>, ClusterError> {
-        let text = std::fs::read_to_string(file)
-            .map_err(|error| format!("cannot read this `env_file`: {error}"));
-        let assigned = text
-            .and_then(|it| known.read(&it))
+        format: Format,
+        assignments: &mut Assignments<'_>,
+    ) -> Result<(), ClusterError> {
+        read_text(file)
+            .and_then(|text| assignments.read(&text, format))
             .map_err(|why| invalid(file, why))?;
         self.files.insert(file.to_owned());
-        self.assigned.extend_from_slice(&assigned);
-        Ok(assigned)
+        self.assigned.extend(assignments.values.clone());
+        Ok(())
     }
 
-    /// Fills in what is only known when all files are merged.
-    fn complete(&mut self, service: &mut Value, around: &Surroundings) -> Result<(), ClusterError> {
-        let mut environment = Map::new();
-        for file in items(take(service, "env_file")) {
+    /// Adds the variables of some files that are not set yet.
+    fn with_defaults(
+        &mut self,
+        given: &Variables,
+        files: &[PathBuf],
+    ) -> Result<Variables, ClusterError> {
+        let mut defaults = Assignments::new(given);
+        for file in files {
+            self.assign(file, Format::Dotenv, &mut defaults)?;
+        }
+        Ok(given.or(defaults.values))
+    }
+
+    /// Moves the variables of `env_file` into `environment`, where an entry without a value unsets them.
+    fn read_env_files(
+        &mut self,
+        service: &mut Value,
+        variables: &Variables,
+    ) -> Result<(), ClusterError> {
+        let own = entries(take(service, "environment"));
+        let set = own.iter().filter(|it| !it.1.is_null());
+        let outer = variables.or(set.map(|(name, value)| (name.clone(), text(value))));
+        let mut assignments = Assignments::new(&outer);
+        for file in distinct("env_file", items(take(service, "env_file"))) {
             let path = PathBuf::from(text(&file["path"]));
+            let format = if file["format"] == "raw" {
+                Format::Raw
+            } else {
+                Format::Dotenv
+            };
             if file["required"] != false || path.exists() {
-                let assigned = self.assignments(&path, &around.variables)?;
-                environment.extend(assigned.into_iter().map(|(name, it)| (name, it.into())));
+                self.assign(&path, format, &mut assignments)?;
             }
         }
-        environment.extend(
-            entries(take(service, "environment"))
-                .into_iter()
-                .filter(|it| !it.1.is_null()),
-        );
-        if !environment.is_empty() {
-            service["environment"] = environment.into();
+        let mut environment = assignments.values;
+        for (name, value) in own {
+            match value {
+                Value::Null => environment.remove(&name),
+                value => environment.insert(name, text(&value)),
+            };
         }
-        if let Some(Value::Object(build)) = service.get_mut("build") {
-            build
-                .entry("context")
-                .or_insert(around.path("").to_string_lossy().into());
+        if !environment.is_empty() {
+            service["environment"] = json!(environment);
         }
         Ok(())
     }
 }
 
-/// Removes the services whose profiles are not enabled.
-fn apply_profiles(whole: &mut Value, variables: &Variables) {
-    let Some(services) = whole["services"].as_object_mut() else {
-        return;
-    };
-    let enabled: Vec<&str> = variables
-        .get("COMPOSE_PROFILES")
-        .unwrap_or_default()
-        .split(',')
-        .collect();
-    let mut removed = Vec::new();
-    services.retain(|name, service| {
-        let own = items(take(service, "profiles"));
-        let stays = own.is_empty()
-            || enabled
-                .iter()
-                .any(|it| *it == "*" || own.contains(&json!(it)));
-        removed.extend((!stays).then(|| name.clone()));
-        stays
-    });
-    for needs in services
-        .values_mut()
-        .filter_map(|it| it.get_mut("depends_on")?.as_object_mut())
-    {
-        needs.retain(|name, _| !removed.contains(name));
+/// A file with at most [`ENV_FILE_BYTES_MAX`] bytes of UTF-8.
+fn read_text(file: &Path) -> Result<String, String> {
+    let mut bytes = Vec::new();
+    let size = File::open(file)
+        .and_then(|it| {
+            it.take(ENV_FILE_BYTES_MAX as u64 + 1)
+                .read_to_end(&mut bytes)
+        })
+        .map_err(|error| format!("cannot read this `env_file`: {error}"))?;
+    if size > ENV_FILE_BYTES_MAX {
+        return Err(format!(
+            "file too large: at most {ENV_FILE_BYTES_MAX} bytes are allowed"
+        ));
     }
+    String::from_utf8(bytes).map_err(|_| {
+        "cannot read this `env_file`: it is not UTF-8; save it in that encoding".into()
+    })
 }

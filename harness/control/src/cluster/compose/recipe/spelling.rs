@@ -12,6 +12,8 @@ use crate::cluster::compose::options::{Keys, entries, items, text};
 pub(super) struct Surroundings {
     pub(super) folder: PathBuf,
     pub(super) variables: Variables,
+    /// The same without the variables that only an included project has.
+    pub(super) outermost: Variables,
 }
 
 impl Surroundings {
@@ -37,16 +39,59 @@ impl Surroundings {
     }
 
     /// An entry without a value has that of the variable.
-    fn assignments(&self, value: Value) -> Value {
+    fn assignments(variables: &Variables, value: Value) -> Result<Value, String> {
+        let is_nested = |it: &Value| it.is_array() || it.is_object();
+        let is_understood = match &value {
+            Value::Array(items) => items.iter().all(Value::is_string),
+            Value::Object(map) => !map.values().any(is_nested),
+            _ => true,
+        };
+        if !is_understood {
+            return Err("a variable is not text; write `- NAME=VALUE` or `NAME: \"VALUE\"`".into());
+        }
         let assignment = |(name, value): (String, Value)| {
             let value = if value.is_null() {
-                json!(self.variables.get(&name))
+                json!(variables.get(&name))
             } else {
                 text(&value).into()
             };
             (name, value)
         };
-        entries(value).into_iter().map(assignment).collect()
+        Ok(entries(value).into_iter().map(assignment).collect())
+    }
+
+    fn environment(&self, value: Value) -> Result<Value, String> {
+        let mut bare = value
+            .as_object()
+            .into_iter()
+            .flatten()
+            .filter(|it| it.1.is_null());
+        // Whether Compose finds such a variable depends on how it has merged the service.
+        if let Some((name, _)) =
+            bare.find(|it| self.variables.get(it.0) != self.outermost.get(it.0))
+        {
+            return Err(format!(
+                "{name} has no value, and only the included project sets it; write `{name}: ${{{name}}}`"
+            ));
+        }
+        Self::assignments(&self.variables, value)
+    }
+
+    fn env_file(&self, item: Value) -> Result<Value, String> {
+        let mut keys = Keys::of(self.located(item, "path"))?;
+        let path = keys.text("path").ok_or("expected a `path`")?;
+        let required = keys
+            .text("required")
+            .map_or(Some(true), |it| ordeal_yaml::scalar::boolean(&it));
+        let required = required.ok_or("`required` must be true or false")?;
+        let format = keys.text("format");
+        if let Some(other) = format.as_ref().filter(|it| *it != "raw") {
+            return Err(format!(
+                "unknown format `{other}`; write `raw`, or leave it out"
+            ));
+        }
+        keys.finish(&[])?;
+        Ok(json!({"path": path, "required": required, "format": format}))
     }
 
     /// Also removes the extensions of others, which only hold anchors.
@@ -81,11 +126,11 @@ impl Surroundings {
 
     fn long_form(&self, key: &str, value: Value) -> Result<Value, String> {
         Ok(match key {
-            "environment" => self.assignments(value),
+            "environment" => self.environment(value)?,
             "env_file" => items(value)
                 .into_iter()
-                .map(|it| self.located(it, "path"))
-                .collect(),
+                .map(|it| self.env_file(it).map_err(|why| format!("env_file: {why}")))
+                .collect::<Result<_, _>>()?,
             "annotations" | "labels" | "networks" | "sysctls" => {
                 entries(value).into_iter().collect()
             }
@@ -101,7 +146,7 @@ impl Surroundings {
             "build" => {
                 let mut build = self.located(value, "context");
                 if let Some(arguments) = build.get_mut("args") {
-                    *arguments = self.assignments(arguments.take());
+                    *arguments = Self::assignments(&self.outermost, arguments.take())?;
                 }
                 build
             }

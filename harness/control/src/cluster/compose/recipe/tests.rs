@@ -82,6 +82,37 @@ services:
 }
 
 #[test]
+fn a_service_sees_the_project_its_environment_and_its_earlier_files() {
+    let folder = tempfile::tempdir().unwrap();
+    let text = "name: Shop
+services:
+  a:
+    profiles: [b]
+    env_file: [a.env, b.env, {path: raw.env, format: raw}]
+    environment: {OWN: $COMPOSE_PROJECT_NAME, UNSET: null, MASK: 022}";
+    let files = [
+        ("compose.yaml", text),
+        (".env", "COMPOSE_PROFILES: a, b"),
+        ("a.env", "A=1\nA=2\nUNSET=x"),
+        ("b.env", "B=$A-$OWN"),
+        ("raw.env", "RAW='a${b"),
+    ];
+    let recipe = read(folder.path(), &files, 1).unwrap();
+    let expected = json!({"A": "2", "B": "2-shop", "MASK": "18", "OWN": "shop", "RAW": "'a${b"});
+    assert_eq!(recipe.document["services"]["a"]["environment"], expected);
+    for (keys, why) in [
+        ("env_file: [{path: a.env, format: toml}]", "unknown format"),
+        ("env_file: [{path: a.env, fromat: raw}]", "fromat"),
+        ("environment: [{A: 1}]", "not text"),
+        ("environment: {A: 2024-01-02}", "quotes"),
+    ] {
+        let text = format!("services: {{a: {{{keys}}}}}");
+        let error = read(folder.path(), &[("compose.yaml", &text)], 1).unwrap_err();
+        assert!(error.to_string().contains(why), "{error}");
+    }
+}
+
+#[test]
 fn secrets_are_masked_and_ordinary_values_are_not() {
     let folder = tempfile::tempdir().unwrap();
     let text = "services:

@@ -1,4 +1,4 @@
-//! The variables of a Compose file: `${NAME:-default}`, and files such as `.env`.
+//! The variables of a Compose file: `$NAME` and `${NAME:-default}`.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -6,6 +6,11 @@ use std::rc::Rc;
 
 /// The deepest nesting of defaults, as in `${A:-${B:-x}}`.
 const DEPTH_MAX: usize = 16;
+
+/// Linux starts no program with a longer variable or argument.
+const VALUE_BYTES_MAX: usize = 128 << 10;
+
+type Lookup<'f, 'v> = &'f dyn Fn(&str) -> Option<&'v str>;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Variables {
@@ -27,17 +32,24 @@ fn split_name(text: &str) -> (&str, &str) {
 }
 
 /// The position of the brace that closes `${`, in the text after it.
+///
+/// Compose ignores the character after an opening brace. If the braces then do not balance, it takes the last one of the line.
 fn closing_brace(text: &str) -> Option<usize> {
     let mut depth = 0_usize;
-    text.char_indices().find_map(|(at, letter)| {
-        match letter {
-            '{' => depth += 1,
-            '}' if depth == 0 => return Some(at),
-            '}' => depth -= 1,
+    let mut bytes = text.bytes().enumerate();
+    while let Some((at, byte)) = bytes.next() {
+        match byte {
+            b'\n' => break,
+            b'{' if !text[at..].starts_with("{\n") => {
+                depth += 1;
+                bytes.next();
+            }
+            b'}' if depth == 0 => return Some(at),
+            b'}' => depth -= 1,
             _ => {}
         }
-        None
-    })
+    }
+    text.lines().next()?.rfind('}')
 }
 
 impl Variables {
@@ -49,9 +61,18 @@ impl Variables {
         }
     }
 
+    pub(super) fn set(&mut self, name: &str, value: &str) {
+        self.values.insert(name.to_owned(), value.to_owned());
+    }
+
     pub(super) fn get(&self, name: &str) -> Option<&str> {
         self.asked.borrow_mut().insert(name.to_owned());
         self.values.get(name).map(String::as_str)
+    }
+
+    pub(super) fn with_prefix(mut self, prefix: &str) -> BTreeMap<String, String> {
+        self.values.retain(|name, _| name.starts_with(prefix));
+        self.values
     }
 
     /// The variables that are set and were looked up.
@@ -61,121 +82,74 @@ impl Variables {
         used
     }
 
-    /// Replaces the variables in a text. One that is not set is empty.
     pub(super) fn substitute(&self, text: &str) -> Result<String, String> {
-        self.substitute_at(text, 0)
+        substitute(text, &|name| self.get(name))
     }
+}
 
-    fn substitute_at(&self, text: &str, depth: usize) -> Result<String, String> {
-        if depth > DEPTH_MAX {
-            return Err(format!("more than {DEPTH_MAX} nested variables"));
-        }
-        let (mut result, mut rest) = (String::new(), text);
-        while let Some((plain, after)) = rest.split_once('$') {
-            result += plain;
-            rest = if let Some(after) = after.strip_prefix('$') {
-                result.push('$');
-                after
-            } else if let Some(inner) = after.strip_prefix('{') {
-                let end = closing_brace(inner).ok_or(format!("`}}` is missing in `{text}`"))?;
-                result += &self.expression(&inner[..end], depth)?;
-                &inner[end + 1..]
-            } else {
-                let (name, after) = split_name(after);
-                result += match name {
-                    "" => "$",
-                    name => self.get(name).unwrap_or_default(),
-                };
-                after
+/// Replaces the variables in a text. One that is not set is empty.
+pub(super) fn substitute(text: &str, lookup: Lookup<'_, '_>) -> Result<String, String> {
+    substitute_at(text, lookup, 0)
+}
+
+fn substitute_at(text: &str, lookup: Lookup<'_, '_>, depth: usize) -> Result<String, String> {
+    if depth > DEPTH_MAX {
+        return Err(format!("more than {DEPTH_MAX} nested variables"));
+    }
+    let (mut result, mut rest) = (String::new(), text);
+    while let Some((plain, after)) = rest.split_once('$') {
+        result += plain;
+        rest = if let Some(after) = after.strip_prefix('$') {
+            result.push('$');
+            after
+        } else if let Some(inner) = after.strip_prefix('{') {
+            let end = closing_brace(inner).ok_or_else(|| {
+                format!(
+                    "`}}` is missing after `${{{}`; write `$$` for a dollar sign",
+                    split_name(inner).0
+                )
+            })?;
+            result += &expression(&inner[..end], lookup, depth)?;
+            &inner[end + 1..]
+        } else {
+            let (name, after) = split_name(after);
+            result += match name {
+                "" => "$",
+                name => lookup(name).unwrap_or_default(),
             };
-        }
-        Ok(result + rest)
-    }
-
-    /// The value of the text between `${` and `}`.
-    fn expression(&self, text: &str, depth: usize) -> Result<String, String> {
-        let (name, operation) = split_name(text);
-        let (value, operation) = match operation.strip_prefix(':') {
-            Some(rest) if !rest.is_empty() => (self.get(name).filter(|it| !it.is_empty()), rest),
-            _ => (self.get(name), operation),
+            after
         };
-        let mut letters = operation.chars();
-        let operator = letters.next();
-        let argument = || self.substitute_at(letters.as_str(), depth + 1);
-        match (operator, value) {
-            _ if name.is_empty() => Err(format!("invalid variable `${{{text}}}`")),
-            (None | Some('-' | '?'), Some(value)) => Ok(value.to_owned()),
-            (None | Some('+'), None) => Ok(String::new()),
-            (Some('-'), None) | (Some('+'), Some(_)) => argument(),
-            (Some('?'), None) => Err(format!("the variable {name} is required: {}", argument()?)),
-            _ => Err(format!("invalid variable `${{{text}}}`")),
+        if result.len() > VALUE_BYTES_MAX {
+            return Err(format!(
+                "the value has more than {VALUE_BYTES_MAX} bytes; mount it as a file"
+            ));
         }
     }
+    Ok(result + rest)
+}
 
-    /// Reads the assignments of a file such as `.env`. Its values can use these variables, and its earlier ones.
-    pub(super) fn read(&self, text: &str) -> Result<Vec<(String, String)>, String> {
-        let (mut known, mut assigned) = (self.clone(), Vec::new());
-        let mut rest = text.trim_start_matches('\u{feff}');
-        while !rest.is_empty() {
-            let (line, next) = rest.split_once('\n').unwrap_or((rest, ""));
-            let words = line.trim();
-            let words = words.strip_prefix("export ").unwrap_or(words).trim_start();
-            let Some((name, _)) = words.split_once('=').filter(|_| !words.starts_with('#')) else {
-                assigned.extend(self.get(words).map(|it| (words.to_owned(), it.to_owned())));
-                rest = next;
-                continue;
-            };
-            let name = name.trim_end().to_owned();
-            let (_, after) = rest.split_once('=').expect("the line has one");
-            let value = known.value(after.trim_start_matches([' ', '\t']));
-            let (value, after) = value.map_err(|why| format!("{name}: {why}"))?;
-            known
-                .values
-                .entry(name.clone())
-                .or_insert_with(|| value.clone());
-            assigned.push((name, value));
-            rest = after.split_once('\n').unwrap_or_default().1;
-        }
-        Ok(assigned)
-    }
-
-    /// Reads the value at the start of a text, and returns it with the rest. Only quotes can span lines.
-    fn value<'t>(&self, text: &'t str) -> Result<(String, &'t str), String> {
-        let Some(quote) = text.chars().next().filter(|it| matches!(it, '"' | '\'')) else {
-            let (line, rest) = text.split_at(text.find('\n').unwrap_or(text.len()));
-            let value = line.split(" #").next().unwrap_or_default();
-            return Ok((self.substitute(value.trim_end())?, rest));
-        };
-        let (mut value, mut letters) = (String::new(), text[1..].chars());
-        while let Some(letter) = letters.next() {
-            let escaped = letters.clone().next().filter(|_| letter == '\\');
-            let meant = match (quote, escaped) {
-                ('\'', _) if letter == quote => return Ok((value, letters.as_str())),
-                _ if letter == quote => return Ok((self.substitute(&value)?, letters.as_str())),
-                ('\'', Some('\'')) => "'",
-                ('"', Some('"')) => "\"",
-                ('"', Some('\\')) => "\\",
-                ('"', Some('$')) => "$$",
-                ('"', Some('n')) => "\n",
-                ('"', Some('r')) => "\r",
-                ('"', Some('t')) => "\t",
-                _ => {
-                    value.push(letter);
-                    continue;
-                }
-            };
-            value += meant;
-            letters.next();
-        }
-        Err(format!("the closing {quote} is missing"))
+/// The value of the text between `${` and `}`.
+fn expression(text: &str, lookup: Lookup<'_, '_>, depth: usize) -> Result<String, String> {
+    let (name, operation) = split_name(text);
+    let (value, operation) = match operation.strip_prefix(':') {
+        Some(rest) if !rest.is_empty() => (lookup(name).filter(|it| !it.is_empty()), rest),
+        _ => (lookup(name), operation),
+    };
+    let mut letters = operation.chars();
+    let operator = letters.next();
+    let argument = || substitute_at(letters.as_str(), lookup, depth + 1);
+    match (operator, value) {
+        _ if name.is_empty() => Err(format!("invalid variable `${{{text}}}`")),
+        (None | Some('-' | '?'), Some(value)) => Ok(value.to_owned()),
+        (None | Some('+'), None) => Ok(String::new()),
+        (Some('-'), None) | (Some('+'), Some(_)) => argument(),
+        (Some('?'), None) => Err(format!("the variable {name} is required: {}", argument()?)),
+        _ => Err(format!("invalid variable `${{{text}}}`")),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use rand::seq::IndexedRandom;
-    use rand::{RngExt, SeedableRng};
-
     use super::*;
 
     fn variables() -> Variables {
@@ -195,43 +169,6 @@ mod tests {
         }
         for text in ["${NONE:?set it}", "${A", "${}", "${A:}", "${A/x/y}"] {
             assert!(variables().substitute(text).is_err(), "{text}");
-        }
-    }
-
-    #[test]
-    fn a_file_has_comments_quotes_and_earlier_variables() {
-        let text = "# x=1\r\nexport B = b$A # why\r\nC='$B\n#'\nD=\"$B\\n\\$B\" # why\nA\nNONE\nE=";
-        let read = variables().read(text).unwrap();
-        let expected = [
-            ("B", "ba"),
-            ("C", "$B\n#"),
-            ("D", "ba\n$B"),
-            ("A", "a"),
-            ("E", ""),
-        ];
-        assert_eq!(read, expected.map(|(k, v)| (k.to_owned(), v.to_owned())));
-    }
-
-    #[test]
-    fn any_text_survives_escaping_and_none_panics() {
-        let mut rng = rand::rngs::StdRng::seed_from_u64(crate::test_seed());
-        let letters: Vec<char> = "${}:-+?A1é \n#='\"\\".chars().collect();
-        for _ in 0..20_000 {
-            let length = rng.random_range(0..12);
-            let text: String = (0..length)
-                .filter_map(|_| letters.choose(&mut rng))
-                .collect();
-            let _ = (variables().substitute(&text), variables().read(&text));
-            assert_eq!(
-                variables().substitute(&text.replace('$', "$$")),
-                Ok(text.clone())
-            );
-            let quoted = text
-                .replace('\\', "\\\\")
-                .replace('"', "\\\"")
-                .replace('$', "\\$");
-            let read = variables().read(&format!("X=\"{quoted}\"\n"));
-            assert_eq!(read, Ok(vec![("X".into(), text)]));
         }
     }
 }
