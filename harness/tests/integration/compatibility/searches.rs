@@ -49,7 +49,7 @@ fn a_hunt_keeps_the_strikes_of_its_scenes() {
         return;
     };
     assert!(stored["stages"][0]["made"].as_u64() > Some(0));
-    let line = "hunt --system ./staged.yaml --scenario scene:start-after-crash --for 0s --labs 1";
+    let line = "hunt --system /proc/self/cwd/staged.yaml --scenario scene:start-after-crash --for 0s --labs 1";
     let opened = lab.json(line);
     for field in ["runs", "stages"] {
         assert_eq!(opened[field], stored[field], "{field}");
