@@ -37,7 +37,7 @@ use text::text;
     ordeal check history.edn --model ./semaphore.py --option permits=3\n  \
     zcat big.jsonl.gz | ordeal check - --model list-append --budget 5m,8GB\n  \
     ordeal check history.jsonl --certify proof.json\n\n\
-    Exit codes: 0 valid, 1 invalid, 2 unknown, 3 the file could not be read or the model failed, 64 bad input.")]
+    Exit codes: 0 valid, 1 invalid, 2 unknown, 3 unreadable file or failed model, 64 bad input.")]
 pub(super) struct Check {
     /// A history file, - for stdin, or a run: its name in the store or its folder; several files, such as one for each client, are one history
     #[arg(value_name = "FILE|RUN", required = true)]
@@ -101,7 +101,7 @@ pub(super) struct Check {
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
 
-    /// Write a new mapping file for --mapping, with OPEN for whatever is not understood
+    /// Draft a file for --mapping, with OPEN for all that is not understood
     #[arg(long, value_name = "FILE")]
     draft_mapping: Option<PathBuf>,
 
