@@ -67,7 +67,7 @@ impl Recipe {
         if system.definition.health.is_none()
             && let Ok(present) =
                 ordeal_system::find(&system.definition.name, std::path::Path::new("/"))
-            && present.file == self.source.file
+            && ordeal_system::shipped::is_edition_of(&self.source.file, &present.file)
             && present.text != self.source.text
             && let Ok(present) = ordeal_system::compile(&present, &parameters, system.nodes.clone())
         {

@@ -115,6 +115,18 @@ pub fn contains(file: &Path) -> bool {
     file.ancestors().any(is_unpacked) || folder().is_ok_and(|it| file.starts_with(it))
 }
 
+/// True if `file` is where some release, on some machine, has put the shipped file `present`.
+pub fn is_edition_of(file: &Path, present: &Path) -> bool {
+    let Some(name) = folder().ok().and_then(|it| present.strip_prefix(it).ok()) else {
+        return false;
+    };
+    let root = file
+        .iter()
+        .nth_back(name.iter().count())
+        .unwrap_or_default();
+    file == present || file.ends_with(name) && root.to_string_lossy().starts_with("playbooks-")
+}
+
 /// The folder that has the Python modules.
 pub(crate) fn python_modules() -> io::Result<PathBuf> {
     unpack("modules", PYTHON_MODULES)
