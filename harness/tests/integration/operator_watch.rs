@@ -70,3 +70,25 @@ fn a_cluster_that_is_down_is_upgraded_and_only_founded_again_on_request() {
     serves("kv put b 2");
     assert_ne!(lineage(), first);
 }
+
+#[test]
+fn a_voter_whose_files_are_deleted_while_it_runs_is_not_counted() {
+    let Some(lab) = Lab::deployed("deleted", 3) else {
+        return;
+    };
+    lab.ordeal("members transfer n1").exits(0);
+    lab.exec("n3", &["sh", "-c", "rm -r /var/lib/ordeal/data/*"])
+        .exits(0);
+    assert_contains(
+        &lab.ordeal("cluster health").exits(1).stdout,
+        &[
+            "survives no failure",
+            "files were deleted",
+            "`ordeal cluster restart n3`",
+        ],
+    );
+    lab.ordeal("cluster stop n2").exits(1);
+    for line in ["cluster restart n3", "members readmit n3", "cluster health"] {
+        lab.ordeal(line).exits(0);
+    }
+}

@@ -104,7 +104,9 @@ impl Operator<'_> {
             let alarms = alarms
                 .filter(|all| !all.is_empty())
                 .map(|all| all.join(", "));
-            evidence.unwritable = evidence.unwritable.or(alarms);
+            let is_deleted = state.responds && self.writes_to_deleted_files(host, &evidence, &seen);
+            let deleted = is_deleted.then(|| "its files were deleted while it runs".to_owned());
+            evidence.unwritable = evidence.unwritable.or(alarms).or(deleted);
             (host, state, evidence)
         });
         let (mut hosts, unready) = tokio::join!(join_all(asking), self.unready_voters(&seen));
@@ -249,6 +251,23 @@ impl Operator<'_> {
             pending: identity.entry.pending,
             ..HostState::default()
         }
+    }
+
+    /// Such a voter still acknowledges writes, and forgets all of them when it stops. A system file
+    /// without `health` does not promise that voters have files.
+    fn writes_to_deleted_files(
+        &self,
+        host: &Host,
+        evidence: &HostEvidence,
+        seen: &Observation,
+    ) -> bool {
+        let (system, name) = (&self.system.definition, &host.name);
+        let votes = seen
+            .configuration
+            .iter()
+            .any(|now| now.voters.contains(name) && !now.wiped.contains(name));
+        let needs_files = votes && system.health.is_some() && !system.data.is_empty();
+        needs_files && evidence.presence == Presence::Running && !evidence.has_data
     }
 
     /// The voters that answer this machine, but cannot serve clients.

@@ -141,7 +141,11 @@ impl Snapshot {
                 .way_around_taken_address(node)
                 .or_else(|| Some(for_moved(node)));
         }
-        if host.responds || !self.has_quorum() {
+        let is_unwritable = self
+            .members
+            .iter()
+            .any(|now| now.unwritable.contains_key(node));
+        if host.responds && !is_unwritable || !self.has_quorum() {
             return None;
         }
         let gone = format!("if it is gone, run `ordeal members remove {node}`");
@@ -173,6 +177,9 @@ impl Snapshot {
         let first = match host.presence {
             Presence::Absent => format!("`ordeal cluster deploy --join {node}`, then "),
             Presence::Stopped => format!("`ordeal cluster start {node}`, then "),
+            Presence::Running if !host.has_data => {
+                format!("`ordeal cluster restart {node}`, then ")
+            }
             _ => String::new(),
         };
         Some(format!(
