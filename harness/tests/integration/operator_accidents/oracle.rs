@@ -11,7 +11,7 @@ use crate::support::{Hosts, Output, Run, has_root, install, wait_until};
 
 /// The number of hosts that can be members.
 pub(super) const HOSTS: u8 = 4;
-pub(super) const KILL: &str = "pkill -9 -x 'ordeal-node|etcd'; while pgrep -x -r R,S,D,T 'ordeal-node|etcd'; do sleep 0.05; done";
+pub(super) const KILL: &str = "for name in ordeal-node etcd; do while pkill -9 -x -r R,S,D,T $name; do sleep 0.05; done; done";
 
 /// How the cluster came to be, before it grew from n1 to three voters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
