@@ -2,6 +2,7 @@
 
 use hashbrown::HashSet;
 
+use super::key_field;
 use super::questions::QUESTIONS;
 use crate::history::mapping::{Kind, is_explained};
 use crate::history::question::{ADVICE, quoted};
@@ -17,8 +18,10 @@ pub(super) fn doubt(
     check: &dyn Fn(&History) -> Report,
 ) -> Option<String> {
     let verdict = report.verdict;
-    // Values in an unknown field also look like outcomes, and this is the better explanation.
-    let has_other_reason = verdict == Verdict::Unknown && report.details[QUESTIONS].is_null();
+    // Values in an unknown field also look like outcomes or keys, and this is the better explanation.
+    let has_other_reason = verdict == Verdict::Unknown
+        && report.details[QUESTIONS].is_null()
+        && !key_field::has_withdrawn(report);
     if has_other_reason
         || !history.origin().is_free_form
         || history.ignored_fields().next().is_none()

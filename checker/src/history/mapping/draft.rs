@@ -22,7 +22,7 @@ const CHARS_MAX: usize = 120;
 
 const FIELDS: &str = "\
 # Replace each OPEN, then run `ordeal check` with `--mapping` and this file.
-# An OPEN that is left stays an open question.
+# An OPEN that is left stays an open question. Add `--draft-mapping NEW` to list those that come up next.
 
 # The meaning of each field:
 #   process, f, key    the client, the name of the operation, its object (several fields can be the key)
@@ -30,6 +30,7 @@ const FIELDS: &str = "\
 #   start, end         when an operation began and ended; or one of them and duration_ms (ns, us, ms, s)
 #   type, time, id     instead, if the invocation and the completion are separate records
 #   outcome            tells how an operation ended; list its values under `outcomes`
+#   status, ok, error  the same, with usual meanings for HTTP statuses, booleans and errors
 #   node, ignore       the node that answered; nothing that matters
 fields:
 ";

@@ -86,6 +86,15 @@ pub(super) fn add_durations(
         .iter()
         .map(nanoseconds)
         .collect::<Result<Vec<u64>, _>>()?;
+    if layout.field(Role::Process).is_some()
+        && let Some(role) = evident_anchor(history, &durations).filter(|it| *it != anchor)
+    {
+        let (name, role) = (layout.field(anchor).unwrap_or_default(), role.name());
+        history.doubt_order(format!(
+            "the operations of each client only follow each other if the field {name:?} is their {role}: \
+             use --field {role}={name}, or that meaning in a mapping"
+        ));
+    }
     let longest = durations.iter().copied().max().unwrap_or(0);
     let mut last = HashMap::new();
     for (row, duration) in (0..).step_by(2).zip(durations) {
@@ -110,6 +119,27 @@ pub(super) fn add_durations(
         }
     }
     Ok(())
+}
+
+/// Whether the times are starts or ends, if the operations of a client overlap under only one of the two.
+fn evident_anchor(history: &History, durations: &[u64]) -> Option<Role> {
+    const OVERLAPS_MIN: u64 = 3;
+    let mut last = HashMap::new();
+    let (mut as_starts, mut as_ends) = (0, 0);
+    for (row, &duration) in (0..).step_by(2).zip(durations) {
+        let time = history.time_column()[row];
+        if let Some((before, taken)) = last.insert(history.process_column()[row], (time, duration))
+        {
+            let gap = time.checked_sub(before)?;
+            as_starts += u64::from(taken > gap);
+            as_ends += u64::from(duration > gap);
+        }
+    }
+    match (as_starts, as_ends) {
+        (0, OVERLAPS_MIN..) => Some(Role::Start),
+        (OVERLAPS_MIN.., 0) => Some(Role::End),
+        _ => None,
+    }
 }
 
 /// The processes, starts and ends of the operations that succeeded.
