@@ -139,7 +139,7 @@ fn begin_history(
     record: &mut RunRecord,
     seen: &mut Observations,
 ) -> Result<Arc<Recorder>> {
-    let (began, on_wall_clock) = both_clocks();
+    let (began, on_wall_clock) = both_clocks(Instant::now, SystemTime::now);
     seen.began = Some(began);
     let recorder = Recorder::create(context.folder.path(), began);
     let recorder = recorder.context("cannot create the history")?;
@@ -150,10 +150,13 @@ fn begin_history(
 
 /// One moment on both clocks. A sweep orders the nodes' calls and the clients' operations by these, and a busy
 /// machine can pause this thread between two readings. So this is the closest of several pairs.
-fn both_clocks() -> (Instant, SystemTime) {
+fn both_clocks(
+    mut monotonic: impl FnMut() -> Instant,
+    wall: impl Fn() -> SystemTime,
+) -> (Instant, SystemTime) {
     let pairs = (0..5).map(|_| {
-        let (before, wall) = (Instant::now(), SystemTime::now());
-        (before.elapsed(), before, wall)
+        let (before, wall) = (monotonic(), wall());
+        (monotonic() - before, before, wall)
     });
     let (_, instant, wall) = pairs.min().expect("there are five");
     (instant, wall)
@@ -502,5 +505,19 @@ async fn sync(recording: Arc<Recording>, ending: Ending) {
     tokio::select! {
         () = Arc::clone(&recording.recorder).sync_until_error() => ending.add(Cause::NotRecorded),
         _ = recording.failure.wait() => ending.add(Cause::ClientFailed),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pause_between_the_two_clocks_is_left_out() {
+        let start = Instant::now();
+        let at = |ms| start + Duration::from_millis(ms);
+        let mut readings = [0, 90, 100, 101, 110, 115, 120, 125, 130, 135].into_iter();
+        let (moment, _) = both_clocks(|| at(readings.next().unwrap()), SystemTime::now);
+        assert_eq!(moment, at(100));
     }
 }

@@ -71,6 +71,9 @@ fn commands_that_would_lose_the_quorum_are_refused() {
         &["1 of 3 voters reachable, 2 required; use --force to override"],
     );
 
+    let twice = lab.ordeal("members set n2 n3 n3").exits(64).stderr;
+    assert_contains(&twice, &["n3 is named twice"]);
+
     lab.ordeal("cluster kill n1").exits(0);
     let second = lab.ordeal("cluster stop n2").exits(1).stderr;
     assert!(

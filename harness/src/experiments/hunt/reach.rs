@@ -259,6 +259,18 @@ mod tests {
     use super::*;
 
     #[test]
+    fn only_episodes_show_that_a_situation_never_occurs() {
+        let mut reach = Reach::default();
+        reach.add(Reached {
+            nodes: 3,
+            situations: [("election".into(), false)].into(),
+            has_no_episode: true,
+            ..Reached::default()
+        });
+        assert!(!reach.to_string().contains("never occurred"));
+    }
+
+    #[test]
     fn empty_cells_are_preferred_and_named_but_not_waited_for_forever() {
         let mut reach = Reach::default();
         let aim = |name: &str, has_struck| (name.to_owned(), "kill".to_owned(), has_struck);

@@ -249,3 +249,9 @@ fn a_toolchain_is_only_replaced_if_it_is_missing_or_too_old() {
         assert_eq!(seen, [expected], "{version}: {message}");
     }
 }
+
+#[test]
+fn a_source_can_have_several_debian_packages() {
+    let pins = Registry::Debian.parse("redis-server/trixie=8.0 redis-tools/trixie=8.0");
+    assert_eq!(pins.map(|all| all.len()), Ok(2));
+}

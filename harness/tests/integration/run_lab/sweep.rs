@@ -96,6 +96,18 @@ fn a_write_in_place_is_found_by_a_kill_and_comes_with_a_playbook() {
 }
 
 #[test]
+fn an_invalid_recording_ends_a_sweep_with_advice() {
+    let Some(lab) = lab("garbage") else { return };
+    lab.folder.write(
+        "system.yaml",
+        SYSTEM.replace("value: json", "value: '987654321'"),
+    );
+    let summary = sweep(&lab, "no-sync", "--models kill", 1);
+    assert_eq!(summary["findings"][0]["run"], summary["recorded_run"]);
+    assert_contains(&summary["notes"].to_string(), &["another --seed"]);
+}
+
+#[test]
 fn missing_syncs_are_found_by_a_power_cut() {
     let Some(lab) = lab("no-sync") else { return };
     for flaw in ["no-sync", "no-folder-sync"] {
