@@ -10,7 +10,7 @@ nodes: 3
 founders: 1
 seed: 4
 time: {before: 1s, during: 18s, after: 2s}
-workloads: [{kind: register, clients: 1n, keys: 5}]
+workloads: [{kind: register, clients: 1n, keys: 5, rate: 200/s}]
 faults:
   - membership: add
     at: 0s
@@ -36,7 +36,7 @@ system: {use: raft-node}
 nodes: 3
 founders: 2
 time: {before: 1s, during: 1s, after: 2s}
-workloads: [{kind: register, clients: 1n, keys: 5}]
+workloads: [{kind: register, clients: 1n, keys: 5, rate: 200/s}]
 faults:
   - manual: add n3
     at: 0s
@@ -51,7 +51,7 @@ system: {use: raft-node}
 nodes: 3
 founders: 2
 time: {before: 1s, during: 6s, after: 1s}
-workloads: [{kind: register, clients: 1n, keys: 5}]
+workloads: [{kind: register, clients: 1n, keys: 5, rate: 200/s}]
 faults:
   - kill: leader
     at: 0s

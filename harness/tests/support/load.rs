@@ -279,7 +279,7 @@ impl Load {
         let shared = Arc::new(Shared::default());
         let (state, start) = (Arc::clone(&shared), Instant::now());
         let thread = inside(lab, async move |hosts| {
-            let (api, pause) = (Api::RaftNode, Duration::from_millis(2));
+            let (api, pause) = (Api::RaftNode, Duration::from_millis(20));
             let nodes: Vec<_> = hosts
                 .iter()
                 .map(|it| SocketAddr::new(it.address, api.port()))

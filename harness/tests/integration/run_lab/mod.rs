@@ -45,7 +45,7 @@ name: long
 system: {use: raft-node}
 nodes: 3
 time: {before: 1s, during: 10m, after: 1s}
-workloads: [{kind: register, clients: 1n}]
+workloads: [{kind: register, clients: 1n, rate: 200/s}]
 faults:
   - partition: one
     at: 0s
@@ -108,7 +108,7 @@ name: part
 system: {use: raft-node}
 nodes: 3
 time: {before: 1s, during: 3s, after: 1s}
-workloads: [{kind: register, clients: 1n}]
+workloads: [{kind: register, clients: 1n, rate: 200/s}]
 faults: [{partition: leader, at: 0s, for: 2s}]
 ";
     lab.run(text).exits(0);
