@@ -1,8 +1,9 @@
 //! The seed and the length of random tests, for unit tests too.
 
-/// The seed: `ORDEAL_SEED`, or a new one. It is printed, so that a failure can be repeated.
+/// The seed: `ORDEAL_SEED`, or else a fixed one, or a new one with `ORDEAL_LONG`. It is printed, so that a failure can be repeated.
 pub(crate) fn seed() -> u64 {
-    let seed = variable("ORDEAL_SEED").unwrap_or_else(rand::random);
+    let seed = variable("ORDEAL_SEED")
+        .unwrap_or_else(|| variable("ORDEAL_LONG").map_or(0, |_| rand::random()));
     println!("ORDEAL_SEED={seed}");
     seed
 }

@@ -14,22 +14,24 @@ use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use crate::random::rounds;
+use crate::random::{rounds, seed};
 use crate::references::CASES;
 use crate::references::simulation::{self, Call, show};
 use generator::{draw, history, templates};
 
-/// Histories of each model. They are the same each time, unless `ORDEAL_SEED` chooses others.
-const ROUNDS: u64 = 250;
+/// The number of histories of each model.
+fn histories() -> u64 {
+    rounds(std::env::var_os("ORDEAL_LONG").map_or(250, |_| 1_000))
+}
 
 /// Seeds whose histories are rare, and have shown bugs.
 const RARE: [u64; 4] = [477, 761, 873, 1131];
 
 /// Runs a property on each history of each model, and reports the first failure of each model.
 fn for_all(mut property: impl FnMut(Model, &[Call], &mut ChaCha8Rng) -> Result<(), String> + Send) {
-    let seed: u64 = std::env::var("ORDEAL_SEED").map_or(0, |it| it.parse().unwrap());
+    let seed = seed();
     let first_failure = |&model: &Model| {
-        (0..rounds(ROUNDS)).chain(RARE).find_map(|round| {
+        (0..histories()).chain(RARE).find_map(|round| {
             let rng = &mut ChaCha8Rng::seed_from_u64(seed.wrapping_add(round));
             let calls = draw(model, rng);
             let why = property(model, &calls, rng).err()?;
@@ -168,7 +170,7 @@ fn no_model_gives_a_wrong_verdict_at_any_level() {
         Ok(())
     });
     println!("valid, invalid and unknown: {counts:?}");
-    counts.retain(|_, it| it[0].min(it[1]) < rounds(ROUNDS) / 50);
+    counts.retain(|_, it| it[0].min(it[1]) < histories() / 50);
     assert!(
         counts.is_empty(),
         "too few are valid or invalid: {counts:?}"
@@ -301,5 +303,5 @@ fn the_reason_nearly_always_names_the_answer_that_ends_the_shortest_invalid_pref
         Ok(())
     });
     println!("{exact} of {blamed} reasons name that very answer");
-    assert!(blamed > rounds(ROUNDS) && exact > blamed * 95 / 100);
+    assert!(blamed > histories() && exact > blamed * 95 / 100);
 }

@@ -28,7 +28,8 @@ pub use remote::{
 fn test_seed() -> u64 {
     let given = std::env::var("ORDEAL_SEED").ok();
     let seed = given.and_then(|seed| seed.parse().ok());
-    let seed = seed.unwrap_or_else(rand::random);
+    let seed =
+        seed.unwrap_or_else(|| std::env::var_os("ORDEAL_LONG").map_or(1, |_| rand::random()));
     println!("ORDEAL_SEED={seed}");
     seed
 }

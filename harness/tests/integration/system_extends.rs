@@ -58,8 +58,10 @@ fn merging_changes_no_value() {
         let original: Value = source(text).parse().unwrap();
         assert_eq!(merged(&["extends: x", text]), original, "{name}");
     }
-    let seed =
-        std::env::var("ORDEAL_SEED").map_or_else(|_| rand::random(), |it| it.parse().unwrap());
+    let seed = std::env::var("ORDEAL_SEED").map_or_else(
+        |_| std::env::var_os("ORDEAL_LONG").map_or(1, |_| rand::random()),
+        |it| it.parse().unwrap(),
+    );
     let mut rng = rand_chacha::ChaCha8Rng::seed_from_u64(seed);
     let pieces = [
         "a", " ", "\n", "\t", "\"", "'", "\\", ": ", " #", "- ", "{{", "${x}", "é", "\0", "null",

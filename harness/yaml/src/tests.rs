@@ -19,8 +19,10 @@ fn source(text: &str) -> Source {
 
 /// A generator with a printed seed, which `ORDEAL_SEED` repeats.
 fn random() -> StdRng {
-    let seed =
-        std::env::var("ORDEAL_SEED").map_or_else(|_| rand::random(), |it| it.parse().unwrap());
+    let seed = std::env::var("ORDEAL_SEED").map_or_else(
+        |_| std::env::var_os("ORDEAL_LONG").map_or(1, |_| rand::random()),
+        |it| it.parse().unwrap(),
+    );
     println!("ORDEAL_SEED={seed}");
     StdRng::seed_from_u64(seed)
 }

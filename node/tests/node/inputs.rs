@@ -57,7 +57,8 @@ fn random_requests_get_json_and_never_a_server_error() {
     let seed = std::env::var("ORDEAL_SEED")
         .ok()
         .and_then(|seed| seed.parse().ok());
-    let seed: u64 = seed.unwrap_or_else(rand::random);
+    let seed: u64 =
+        seed.unwrap_or_else(|| std::env::var_os("ORDEAL_LONG").map_or(1, |_| rand::random()));
     println!("ORDEAL_SEED={seed}");
     let mut runner = TestRunner::new(Config {
         cases: 300,

@@ -24,7 +24,7 @@ use std::sync::{Arc, mpsc};
 fn seeded() -> StdRng {
     let seed = match std::env::var("ORDEAL_SEED") {
         Ok(seed) => seed.parse().expect("ORDEAL_SEED is a number"),
-        Err(_) => rand::random(),
+        Err(_) => std::env::var_os("ORDEAL_LONG").map_or(1, |_| rand::random()),
     };
     println!("ORDEAL_SEED={seed}");
     StdRng::seed_from_u64(seed)
