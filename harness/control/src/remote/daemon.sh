@@ -91,7 +91,7 @@ wait_for() {
 # Succeeds once the daemon has replaced the shell that starts it, which is called `ordeal`.
 begun() {
     find_daemon || return 1
-    line=$(tr '\0' '\n' <"/proc/$pid/cmdline" 2>/dev/null)
+    line=$(tr '\0' '\n' 2>/dev/null <"/proc/$pid/cmdline")
     case $line in
     "" | *"
 ordeal
