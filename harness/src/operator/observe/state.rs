@@ -115,6 +115,16 @@ impl Operator<'_> {
         let mut members = seen.configuration.clone();
         if let Some(now) = &mut members {
             now.unready = unready;
+            // A voter that has only now heard from its peers may have learned that it lost its data.
+            let informed = &(&seen.uninformed & &now.voters) - &now.unready;
+            if !informed.is_empty() && now.has_quorum() {
+                let later = Box::pin(self.observe())
+                    .await
+                    .configuration
+                    .unwrap_or_default();
+                now.wiped.extend(&informed & &later.wiped);
+                now.unready.extend(&informed - &later.reachable);
+            }
             now.never_leading
                 .clone_from(&self.site.never_leading.borrow());
             now.reachable.clear();

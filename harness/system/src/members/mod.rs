@@ -122,7 +122,9 @@ impl Members {
         let of_leader = leader.as_deref().and_then(|leader| reports.get(leader));
         let first = configuration.iter();
         let others = first.flat_map(|first| self.other_groups(&reports, first, groups.len()));
+        let uninformed = reports.iter().filter(|(_, it)| it.view.voters.is_empty());
         Observation {
+            uninformed: uninformed.map(|(node, _)| (*node).to_owned()).collect(),
             other_groups: others.collect(),
             lags: of_leader.map_or_else(BTreeMap::new, |it| self.lags_in(&it.answer)),
             responding,
@@ -249,6 +251,8 @@ pub struct Observation {
     pub lags: BTreeMap<String, u64>,
     /// All nodes that respond, members or not.
     pub responding: BTreeSet<String>,
+    /// The nodes that respond, but know no members yet.
+    pub uninformed: BTreeSet<String>,
 }
 
 /// A node's response to the view's request.
