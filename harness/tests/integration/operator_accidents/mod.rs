@@ -39,7 +39,10 @@ fn random_command(random: &mut StdRng, voters: &[u8]) -> String {
     ];
     match verbs.get(random.random_range(0..verbs.len() + 2)) {
         Some(verb) => format!("{verb} n{}", voters.choose(random).expect("a voter")),
-        None => format!("members set --retire {}", random_voters(random)),
+        None => format!(
+            "members set --retire --within 20s {}",
+            random_voters(random)
+        ),
     }
 }
 
