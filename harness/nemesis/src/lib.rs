@@ -359,8 +359,8 @@ impl Nemesis {
                 Reply::Unrelated(count) => healed.unrelated_packets += count,
                 Reply::Starts(count) => {
                     // A host also replies before each of its reboots.
-                    let last = healed.last_starts.entry(host.clone()).or_insert(*count);
-                    *last = (*last).max(*count);
+                    let start = healed.last_starts.entry(host.clone()).or_insert(*count);
+                    *start = (*start).max(*count);
                 }
                 Reply::Overflow(count) => lost += count,
                 Reply::Absent => _ = early.insert(host),

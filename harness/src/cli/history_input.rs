@@ -34,7 +34,7 @@ pub(super) struct Reading {
     /// Say what fields or columns mean, such as process=who,start=sent,key=request.name [default: recognised by their names]
     ///
     /// The meanings are process, f, key, value, input, output, old, new, start, end, duration, time, type, id, status, error,
-    /// outcome, ok, applied, found, unknown, node, index, revision and ignore. Times take a unit, as in duration_ms.
+    /// outcome, ok, applied, found, unknown, node, index, revision and ignore. Times take a unit, as in `duration_ms`.
     #[arg(long, value_name = "MEANING=NAME", value_delimiter = ',')]
     field: Vec<String>,
 }

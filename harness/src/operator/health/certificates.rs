@@ -67,6 +67,10 @@ mod tests {
     use super::EXPIRING;
 
     #[test]
+    #[expect(
+        clippy::print_stdout,
+        reason = "`cargo verify` lists the skipped tests"
+    )]
     fn only_a_certificate_that_expires_soon_is_named() {
         if ordeal_control::programs::find("openssl").is_none() {
             return println!("SKIPPED the expiry of certificates: requires openssl");

@@ -24,11 +24,11 @@ pub(super) fn first_own(trace: &str) -> Option<String> {
             .find(|it| !it.is_empty())?;
         let raises = pattern!(r"(?i)(^|[.:])(d?panic|fatal)(f|ln|w)?$");
         let mut top = frames.iter().take(REPORTING_FRAMES_MAX);
-        let raised = top.rposition(|it| raises.is_match(&it.function));
+        let origin = top.rposition(|it| raises.is_match(&it.function));
         let asserts = pattern!(
             r"(?i)(^|[.:])_*(\w*assert\w*|must\d?|die|abort|checkErr(or)?|Preconditions\.\w+)$"
         );
-        let mut callers = frames.into_iter().skip(raised.map_or(0, |at| at + 1));
+        let mut callers = frames.into_iter().skip(origin.map_or(0, |at| at + 1));
         let own = callers.find(|it| !it.is_of_runtime && !asserts.is_match(&it.function))?;
         Some(own.function)
     })

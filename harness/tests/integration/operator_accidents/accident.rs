@@ -48,7 +48,7 @@ impl Accident {
             cluster.sh(
                 node,
                 &format!("iptables -w -A INPUT -s 10.77.0.1{to} -j DROP"),
-            )
+            );
         };
         match self {
             Self::Crash => cluster.sh(victim, KILL),

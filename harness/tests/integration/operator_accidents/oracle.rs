@@ -101,9 +101,9 @@ impl Cluster {
     pub(super) fn ordeal(&self, line: &str) -> Output {
         if self.lists_outsider {
             let line = format!("{line} --cluster n{}", self.voters()[0]);
-            return self.ordeal_on(&Vec::from_iter(1..=HOSTS + 1), &line);
+            return self.ordeal_on(&(1..=HOSTS + 1).collect::<Vec<_>>(), &line);
         }
-        self.ordeal_on(&Vec::from_iter(1..=HOSTS), line)
+        self.ordeal_on(&(1..=HOSTS).collect::<Vec<_>>(), line)
     }
 
     pub(super) fn ordeal_on(&self, listed: &[u8], line: &str) -> Output {

@@ -163,7 +163,7 @@ impl Engine {
                 Some(chosen) if self.promise_lineage(chosen).is_ok() => self.naming.start_over(),
                 Some(_) => {}
                 None => {
-                    self.prepare_when_due(peers.get(..1).unwrap_or_default(), Lineage::random())
+                    self.prepare_when_due(peers.get(..1).unwrap_or_default(), Lineage::random());
                 }
             }
             return;
