@@ -38,8 +38,10 @@ fn a_hunt_finds_a_broken_invariant_and_resumes() {
         .arg(&playbook)
         .exits(0);
     assert_contains(&known.stdout, &["vote-lost in invariants (known)"]);
-    let without_name = lab.ordeal("report").exits(64).stderr;
-    assert_contains(&without_name, &["run `ordeal runs` for a list"]);
+    for line in ["report", "report ./store"] {
+        let no_run = lab.ordeal(line).exits(64).stderr;
+        assert_contains(&no_run, &["run `ordeal runs` for a list"]);
+    }
     let run = finding["smallest"]["run"].as_str().expect("a name");
     let issue = lab.ordeal("report --upstream").arg(run).exits(0).stdout;
     assert_contains(

@@ -179,6 +179,7 @@ fn a_server_that_never_starts_after_a_kill_in_its_first_start_fails_on_the_archi
         "`n1.tar.gz`",
     ];
     assert_contains(&issue, &parts);
+    assert!(issue.find("Unpack the attachment") < issue.find(command));
     assert!(
         !issue.contains(&*lab.folder.path().to_string_lossy()) && !issue.contains("10.77."),
         "{issue}"
