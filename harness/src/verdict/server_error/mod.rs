@@ -1,6 +1,6 @@
 //! Finds the error with which a server has died in its log, and gives it a title that is the same in every run.
 //!
-//! A log is read as [lines](line), which form [entries](entry). One of these is the [cause] of the exit. Its [title]
+//! A log is read as [lines](mod@line), which form [entries](entry). One of these is the [cause] of the exit. Its [title]
 //! has the error, and the first function of the program's own among its [frames].
 
 mod cause;
