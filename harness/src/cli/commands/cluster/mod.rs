@@ -30,8 +30,8 @@ use status::{health, status};
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  \
     ordeal cluster deploy n1 n2 n3         create a cluster on three hosts\n  \
-    ordeal cluster deploy n4 --join        start a node that waits to be added\n  \
     ordeal cluster deploy --system etcd --set election_ms=1000\n  \
+    ordeal cluster status\n  \
     ordeal cluster backup friday.tgz       raft-node only, like restore and recover\n  \
     ordeal cluster restore friday.tgz      to one host; then the others join\n  \
     ordeal cluster recover n2 --force      continue with one survivor after losing a majority\n\n\
