@@ -64,3 +64,21 @@ fn later_commands_see_the_machines_that_vagrant_up_has_started() {
         assert_contains(&vagrant(&Folder::new(), wrong).exits(1).stderr, &["154"]);
     }
 }
+
+#[test]
+fn machines_are_only_emulated_without_kvm_and_then_on_the_right_model() {
+    if !has_root() {
+        return;
+    }
+    install("ruby", "ruby");
+    let script = "[['vmx', true, false], ['fpu', true, false], ['asimd', true, true], ['asimd', false, true]].each do |flags, device, arm|
+        host = Processor.new(cpuinfo: flags, has_device: device, is_arm: arm)
+        puts host.kvm? ? 'kvm' : host.emulated_model
+    end";
+    let output = Command::new("ruby")
+        .arg("-r")
+        .arg(repository("vagrant/processor.rb"))
+        .args(["-e", script])
+        .exits(0);
+    assert_eq!(output.stdout, "kvm\nqemu64\nkvm\ncortex-a57\n");
+}

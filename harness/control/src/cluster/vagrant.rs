@@ -22,7 +22,15 @@ use crate::programs;
 /// The user created by our provisioning. Its sudo rights are limited to what faults need.
 const PROVISIONED_USER: &str = "ordeal";
 
-const NONE_RUNNING: &str = "no machine is running; run `vagrant up`";
+const NONE_RUNNING: &str =
+    "no machine is running; run `vagrant up`, and then ordeal as the same user";
+
+/// Prints the machine's addresses, and `provisioned` if the user `ordeal` takes the same key. Trying that login instead would
+/// fail on other machines, and `sshd` punishes failed logins.
+const QUESTION: &str = "sh -c 'hostname -I || exit; [ -d ~ordeal ] && sudo -n cmp -s .ssh/authorized_keys ~ordeal/.ssh/authorized_keys && echo provisioned; :'";
+
+/// The default key exchange takes seconds on an emulated machine.
+const KEY_EXCHANGES: &str = "curve25519-sha256,curve25519-sha256@libssh.org,ecdh-sha2-nistp256";
 
 /// Opens the machines of the Vagrantfile in `VAGRANT_CWD`, `vagrant/` or the current folder.
 pub(super) fn open() -> Result<Cluster, ClusterError> {
@@ -32,25 +40,12 @@ pub(super) fn open() -> Result<Cluster, ClusterError> {
         return Err(failed(NONE_RUNNING));
     }
     let known_hosts = known_hosts(&folder, &machines)?;
-    let ask =
-        |at: usize, user: Option<&str>| run(&machines[at].1, user, &known_hosts, "hostname -I");
-    let [answers, provisioned] = std::thread::scope(|scope| {
-        let start = |user: Option<&'static str>| -> Vec<_> {
-            let users = machines.iter().map(|(_, ssh)| user.or(ssh.user.as_deref()));
-            users
-                .enumerate()
-                .map(|(at, user)| scope.spawn(move || ask(at, user)))
-                .collect()
-        };
-        [None, Some(PROVISIONED_USER)].map(start).map(|all| {
-            let answers = all.into_iter().map(|it| it.join().ok().flatten());
-            answers.collect::<Vec<_>>()
-        })
-    });
+    let answers = on_each(&machines, |(_, ssh)| ask(ssh, &known_hosts));
     let is_provisioned = answers
         .iter()
-        .position(Option::is_some)
-        .is_some_and(|first| provisioned[first].is_some());
+        .flatten()
+        .all(|it| it.ends_with("provisioned\n"))
+        && answers.iter().any(Option::is_some);
     let all: Vec<Vec<IpAddr>> = machines
         .iter()
         .zip(answers)
@@ -60,6 +55,8 @@ pub(super) fn open() -> Result<Cluster, ClusterError> {
     let mut hosts = Vec::new();
     for (((name, mut ssh), address), id) in machines.into_iter().zip(addresses).zip(1..) {
         ssh.known_hosts = Some(known_hosts.clone());
+        ssh.options
+            .push(("KexAlgorithms".into(), KEY_EXCHANGES.into()));
         if is_provisioned {
             ssh.user = Some(PROVISIONED_USER.into());
         }
@@ -69,6 +66,20 @@ pub(super) fn open() -> Result<Cluster, ClusterError> {
         });
     }
     Ok(Cluster::new(Kind::Inventory, "vagrant", "vagrant", hosts))
+}
+
+/// On all machines at once.
+fn on_each<T: Send>(
+    machines: &[(String, Ssh)],
+    work: impl Fn(&(String, Ssh)) -> T + Sync,
+) -> Vec<T> {
+    std::thread::scope(|scope| {
+        let threads: Vec<_> = machines.iter().map(|it| scope.spawn(|| work(it))).collect();
+        threads
+            .into_iter()
+            .map(|it| it.join().expect("the work does not panic"))
+            .collect()
+    })
 }
 
 fn failed(detail: impl Into<String>) -> ClusterError {
@@ -214,7 +225,9 @@ fn addresses(machines: &[(String, Ssh)], all: &[Vec<IpAddr>]) -> Result<Vec<IpAd
     let is_unique = |address: &IpAddr| all.iter().filter(|own| own.contains(address)).count() == 1;
     let choose = |is_wanted: fn(&IpAddr) -> bool| -> Option<Vec<IpAddr>> {
         let of = |((_, ssh), own): (&(String, Ssh), &Vec<IpAddr>)| match &own[..] {
-            [] => inventory::resolve(&ssh.host).ok(),
+            [] => inventory::resolve(&ssh.host)
+                .ok()
+                .filter(|it| !it.is_loopback()),
             own => own
                 .iter()
                 .copied()
@@ -231,6 +244,11 @@ fn addresses(machines: &[(String, Ssh)], all: &[Vec<IpAddr>]) -> Result<Vec<IpAd
             .iter()
             .map(|(_, ssh)| inventory::resolve(&ssh.host).map_err(failed))
             .collect();
+    }
+    if let Some(((name, _), _)) = machines.iter().zip(all).find(|it| it.1.is_empty()) {
+        return Err(failed(format!(
+            "{name} does not tell its addresses; try `vagrant ssh {name} -c 'hostname -I'`"
+        )));
     }
     choose(IpAddr::is_ipv4)
         .ok_or_else(|| failed("the machines share no network; give each a private_network"))
@@ -305,8 +323,7 @@ fn known_hosts(folder: &Path, machines: &[(String, Ssh)]) -> Result<PathBuf, Clu
     if path.exists() {
         return Ok(path);
     }
-    let mut keys = String::new();
-    for (name, ssh) in machines {
+    let keys = on_each(machines, |(name, ssh)| {
         let port = ssh.port.unwrap_or(22).to_string();
         let output = Command::new("ssh-keyscan")
             .args(["-T", "60", "-p", &port, "--", &ssh.host])
@@ -318,27 +335,36 @@ fn known_hosts(folder: &Path, machines: &[(String, Ssh)]) -> Result<PathBuf, Clu
             );
             return Err(failed(what));
         }
-        keys.push_str(&String::from_utf8_lossy(&output.stdout));
-    }
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    });
+    let keys: String = keys.into_iter().collect::<Result<_, _>>()?;
     fs::write(&path, keys).map_err(ClusterError::path("write", &path))?;
     Ok(path)
 }
 
-/// The output of a command on a machine. `None` if the login or the command fails.
-fn run(ssh: &Ssh, user: Option<&str>, known_hosts: &Path, line: &str) -> Option<String> {
+fn login(ssh: &Ssh, known_hosts: &Path) -> Command {
     let mut command = Command::new("ssh");
     command
         .args(["-o", "BatchMode=yes"])
         .args(["-o", "IdentitiesOnly=yes"])
         .args(["-o", "ConnectTimeout=30"])
         .arg("-o")
-        .arg(format!("UserKnownHostsFile={}", known_hosts.display()))
+        .arg(format!("UserKnownHostsFile=\"{}\"", known_hosts.display()))
+        .args(["-o", &format!("KexAlgorithms={KEY_EXCHANGES}")])
         .args(["-p", &ssh.port.unwrap_or(22).to_string()])
-        .args(user.iter().flat_map(|user| ["-l", user]));
+        .args(ssh.user.iter().flat_map(|user| ["-l", user]));
     if let Some(key) = &ssh.identity {
         command.arg("-i").arg(key);
     }
-    let output = command.args(["--", &ssh.host, line]).output().ok()?;
+    command
+}
+
+/// A machine's answer to [`QUESTION`]. `None` if the login or the command fails.
+fn ask(ssh: &Ssh, known_hosts: &Path) -> Option<String> {
+    let output = login(ssh, known_hosts)
+        .args(["--", &ssh.host, QUESTION])
+        .output()
+        .ok()?;
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     output.status.success().then_some(text)
 }
@@ -380,6 +406,16 @@ mod tests {
         let whole = chosen(Some("192.168.121.9 192.168.56.102"));
         assert_eq!(whole, "[192.168.56.101, 192.168.56.102]");
         assert_eq!(chosen(None), whole);
+    }
+
+    #[test]
+    fn a_forwarded_port_is_never_the_address_of_a_node() {
+        let machines = ["n1", "n2"].map(|it| (it.to_owned(), Ssh::to("127.0.0.1")));
+        let error = addresses(&machines, &[vec![[192, 168, 56, 101].into()], vec![]]).unwrap_err();
+        assert!(
+            error.to_string().contains("n2 does not tell its addresses"),
+            "{error}"
+        );
     }
 
     #[test]
