@@ -71,7 +71,8 @@ daemon:
     - {when: pre_vote is not none, args: ["--pre-vote={{ pre_vote | tojson }}"]}
     - --logger=zap
     - --log-outputs=stderr
-  env: {GOFAIL_FAILPOINTS: "{{ failpoints }}"}
+  # Without the second, etcd 3.4 refuses to run on arm64.
+  env: {GOFAIL_FAILPOINTS: "{{ failpoints }}", ETCD_UNSUPPORTED_ARCH: arm64}
   log: /var/log/ordeal-etcd.log
 
 messages: {ports: ["{{ peer_port }}"]}
