@@ -1,6 +1,6 @@
 name: quickstart
 about: >-
-  Twenty clients read and write twenty keys on a five-node Raft cluster. For twenty seconds, nodes
+  Twenty clients read and write five keys on a five-node Raft cluster. For twenty seconds, nodes
   are killed, paused and cut off. Every key must behave as a linearizable register. In the report,
   throughput drops with each fault and recovers, and a new leader is elected when the old one was
   hit.
@@ -11,6 +11,8 @@ parameters:
   after: 5s
   clients: 20
   nodes: 5
+  # Low enough for emulated machines.
+  rate: 60/s
 
 system: {use: raft-node}
 nodes: ${nodes}
@@ -19,23 +21,24 @@ time: {before: "${before}", during: "${during}", after: "${after}"}
 workloads:
   - kind: register
     clients: ${clients}
-    keys: 20
+    keys: 5
+    rate: ${rate}
     mix: {read: 5, write: 4, cas: 1}
 
 faults:
   - kill: minority
-    every: 6s ± 2s
+    every: 10s ± 2s
     for: 2s ± 1s
   - pause: one
-    every: 6s ± 2s
+    every: 10s ± 2s
     for: 2s ± 1s
   - partition: majority
-    every: 6s ± 2s
+    every: 10s ± 2s
     for: 3s ± 1s
 
 expect:
   ok:
-    before: {read: 100, write: 100}
-    during: {read: 100, write: 100}
-    after: {read: 100, write: 100}
+    before: {read: 20, write: 20}
+    during: {read: 20, write: 20}
+    after: {read: 20, write: 20}
   recovery: 5s

@@ -50,7 +50,7 @@ impl<'a> Timetable<'a> {
 
     /// Begins the planned turns, until the time is over or the run ends early.
     ///
-    /// On slow hosts, time can run out before the goals are met. The phase then goes into
+    /// On slow hosts, time can run out before the planned turns are over and the goals are met. The phase then goes into
     /// [overtime](Time::overtime), in which repeated faults keep their schedules. Until each entry has had its first
     /// turn, the time that the hosts take to install and heal faults does not count towards it.
     pub(crate) async fn run(mut self) {
@@ -87,7 +87,7 @@ impl<'a> Timetable<'a> {
                     Duration::ZERO
                 };
                 deadline = lasts + Time::overtime(during) + allowance;
-                self.skip_repetitions();
+                self.skip_repetitions(lasts);
                 if let Some(due) = spare.next_if(|it| it.at <= now)
                     && self.is_wanted(due.entry)
                 {
@@ -96,6 +96,7 @@ impl<'a> Timetable<'a> {
                 let is_done = planned.peek().is_none()
                     && self.waiting.is_empty()
                     && self.active().iter().all(|struck| *struck < lasts)
+                    && !self.owes_time(now)
                     && !self.lacks_operations()
                     && !spare.clone().any(|it| self.is_wanted(it.entry));
                 if is_done || now >= deadline {
@@ -216,10 +217,20 @@ impl<'a> Timetable<'a> {
             || self.lacks_operations()
     }
 
-    /// Skips the waiting faults that the goals do not need.
-    fn skip_repetitions(&mut self) {
+    /// True if a turn has struck late, and has not lasted as planned yet.
+    fn owes_time(&self, now: Duration) -> bool {
+        let is_short = |it: &Turn| {
+            it.stage == Stage::Installed
+                && it.entry.when.after.is_none()
+                && now < it.struck + it.lasts
+        };
+        self.board.borrow().timed().any(is_short)
+    }
+
+    /// Skips the waiting faults that the goals do not need, unless they were planned before the `end`, and only slow hosts have held them up.
+    fn skip_repetitions(&mut self, end: Duration) {
         for (planned, condition) in std::mem::take(&mut self.waiting) {
-            if self.is_wanted(planned.entry) {
+            if self.is_wanted(planned.entry) || condition.is_none() && planned.at < end {
                 self.waiting.push((planned, condition));
             } else {
                 self.turns.skip(self.turn(&planned), &why_late(condition));
