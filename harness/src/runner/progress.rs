@@ -1,6 +1,7 @@
-//! Progress on stderr: one updated line on a terminal, otherwise one line per phase and per minute.
+//! Progress on stderr: one updated line on a terminal, otherwise a line for each phase, and one whenever that is silent.
 
 use std::io::IsTerminal;
+use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -10,7 +11,10 @@ use super::recorder::Recorder;
 use super::tally::Tally;
 use crate::stderr::{note, printable};
 
-/// Without a terminal, a run shows its counts after each such number of seconds.
+/// Without a terminal, a phase says after this long that it goes on.
+const SILENCE_MAX: Duration = Duration::from_millis(4500);
+
+/// Without a terminal, a run of a campaign shows its counts after each such number of seconds.
 const COUNTS_EVERY: u64 = 60;
 
 /// Its clones share their line on the terminal.
@@ -24,6 +28,8 @@ pub struct Progress {
     /// Position in a campaign, such as `3/20`.
     position: Arc<Mutex<String>>,
     start: Instant,
+    /// Dropping the sender ends the reminders of a phase.
+    reminders: Arc<Mutex<Option<Sender<()>>>>,
 }
 
 impl Progress {
@@ -43,6 +49,7 @@ impl Progress {
             brief: false,
             position: Arc::default(),
             start: Instant::now(),
+            reminders: Arc::default(),
         }
     }
 
@@ -63,6 +70,7 @@ impl Progress {
     pub fn phase(&self, name: &str) {
         if !self.terminal && !self.quiet && !self.brief {
             line(self.start, name);
+            self.remind_of(name);
         }
         if self.bar.is_finished() {
             self.bar.reset();
@@ -74,6 +82,28 @@ impl Progress {
         let prefix = [position.as_str(), name].join(" ");
         self.bar.set_prefix(prefix.trim_start().to_owned());
         self.bar.set_message("");
+    }
+
+    fn remind_of(&self, phase: &str) {
+        let (sender, end) = channel();
+        *self.reminders.lock().expect("no holder panics") = Some(sender);
+        let (start, bar, phase) = (self.start, self.bar.clone(), phase.to_owned());
+        std::thread::spawn(move || {
+            while end.recv_timeout(SILENCE_MAX) == Err(RecvTimeoutError::Timeout) {
+                let counts = bar.message();
+                line(
+                    start,
+                    &format!(
+                        "{phase}: {}",
+                        if counts.is_empty() {
+                            "still working"
+                        } else {
+                            &counts
+                        }
+                    ),
+                );
+            }
+        });
     }
 
     /// Shows a message on a line of its own.
@@ -100,7 +130,7 @@ impl Progress {
         total: Duration,
     ) -> impl Future<Output = ()> + use<> {
         let (bar, tally, recorder) = (self.bar.clone(), Arc::clone(tally), Arc::clone(recorder));
-        let (start, has_lines) = (self.start, !self.terminal && !self.quiet);
+        let (start, has_lines) = (self.start, !self.terminal && !self.quiet && self.brief);
         async move {
             let mut last = 0;
             for tick in 1_u64.. {
@@ -130,6 +160,7 @@ impl Progress {
 
     /// Clears the progress line.
     pub fn finish(&self) {
+        self.reminders.lock().expect("no holder panics").take();
         self.bar.finish_and_clear();
     }
 }
