@@ -2,10 +2,11 @@
 //!
 //! The harness starts the injector with a [`Setup`] before the daemon under test. From then on, the
 //! daemon's files, clock and connections can pass through it. A fault is a [`Rule`] that the harness
-//! adds and later removes. Both are passed as JSON on the command line.
+//! adds and later removes. Both reach it through the [`agent`], which is another mode of the same program.
 //!
 //! This crate is internal to `ordeal`: any release may change its API.
 
+pub mod agent;
 mod clock;
 pub mod crash;
 mod disk;

@@ -8,6 +8,7 @@
 
 pub mod clock_code;
 pub mod connect_trap;
+pub mod spawn;
 pub mod trace;
 
 use std::io::{Error, Result};
@@ -40,17 +41,67 @@ pub fn stop_thread(process: i32, thread: i32) -> Result<()> {
 
 /// Waits until a file is readable, a signal arrives, or the timeout expires.
 pub fn wait_readable(fd: RawFd, timeout: Duration) {
-    let mut file = libc::pollfd {
-        fd,
+    wait_any_readable([Some(fd)], timeout);
+}
+
+/// The same for several files. Tells which of them can be read without waiting.
+pub fn wait_any_readable<const N: usize>(fds: [Option<RawFd>; N], timeout: Duration) -> [bool; N] {
+    let mut files = fds.map(|fd| libc::pollfd {
+        fd: fd.unwrap_or(-1),
         events: libc::POLLIN,
         revents: 0,
-    };
+    });
     let timeout = libc::timespec {
         tv_sec: timeout.as_secs().cast_signed(),
         tv_nsec: timeout.subsec_nanos().into(),
     };
-    // SAFETY: both pointers are valid for one element, and the signal mask may be null.
-    unsafe { libc::ppoll(&raw mut file, 1, &raw const timeout, std::ptr::null()) };
+    // SAFETY: the pointers are valid for `N` files and one timeout, and the signal mask may be null.
+    unsafe {
+        libc::ppoll(
+            files.as_mut_ptr(),
+            N as libc::nfds_t,
+            &raw const timeout,
+            std::ptr::null(),
+        )
+    };
+    files.map(|file| file.revents != 0)
+}
+
+/// `time_ms` counts from the Unix epoch.
+pub fn set_wall_clock(time_ms: i64) -> Result<()> {
+    let time = libc::timespec {
+        tv_sec: time_ms / 1000,
+        tv_nsec: time_ms % 1000 * 1_000_000,
+    };
+    // SAFETY: `time` is valid.
+    check(unsafe { libc::clock_settime(libc::CLOCK_REALTIME, &raw const time) }).map(drop)
+}
+
+/// The last 256 KiB of the kernel's log.
+pub fn kernel_log() -> Result<Vec<u8>> {
+    const READ_ALL: i32 = 3;
+    let mut log = vec![0_u8; 256 << 10];
+    // SAFETY: the buffer has the given length.
+    let length =
+        check(unsafe { libc::klogctl(READ_ALL, log.as_mut_ptr().cast(), log.len() as i32) })?;
+    log.truncate(length as usize);
+    Ok(log)
+}
+
+/// Makes glibc look up names only in the ways that it has built in. A statically linked program would otherwise load the
+/// host's modules, which belong to another glibc. Call it before any thread starts.
+#[cfg(target_env = "gnu")]
+pub fn use_built_in_name_services() {
+    unsafe extern "C" {
+        fn __nss_configure_lookup(
+            database: *const libc::c_char,
+            services: *const libc::c_char,
+        ) -> i32;
+    }
+    for (database, services) in [(c"hosts", c"files dns"), (c"passwd", c"files")] {
+        // SAFETY: both are C strings that live for ever.
+        unsafe { __nss_configure_lookup(database.as_ptr(), services.as_ptr()) };
+    }
 }
 
 /// Sets the size of a socket's receive buffer, also beyond the limit for ordinary users.

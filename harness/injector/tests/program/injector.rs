@@ -1,4 +1,4 @@
-//! The program `ordeal-injector`, for this crate's tests.
+//! The program `ordeal-injector`, for this crate's tests and for hosts with another processor.
 
 use std::process::ExitCode;
 
