@@ -14,5 +14,12 @@ fn main() -> ExitCode {
         std::process::exit(ordeal::cli::Exit::Usage as i32)
     });
     ordeal_system::shipped::embed(include!(concat!(env!("OUT_DIR"), "/shipped.rs")));
+    ordeal_control::programs::build_missing_agents_with(|processor| {
+        let sources = include!(concat!(env!("OUT_DIR"), "/agent_sources.rs"));
+        let built = ordeal_system::build_agent(processor, sources, &|line| {
+            ordeal::stderr::note(format_args!("{line}"));
+        });
+        built.map_err(|error| format!("{error:#}"))
+    });
     ordeal::cli::main()
 }

@@ -7,12 +7,13 @@ use std::time::Duration;
 use futures::future::{join_all, try_join_all};
 use ordeal_control::cluster::Kind;
 use ordeal_control::daemon::State;
+use ordeal_injector::agent::faults::{HostFault, Surprise};
 use ordeal_system::disk::{Inspection, Ownership};
 use ordeal_system::{Deployment, Node, Probes};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
-use super::{Action, Nemesis, NemesisError, Notes, Plan};
+use super::{Action, Loss, Nemesis, NemesisError, Notes, Plan};
 
 /// How long a daemon may take to shut down before it is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -141,85 +142,86 @@ impl Nemesis {
         role: Option<&str>,
         action: &Action,
     ) -> Result<Notes, NemesisError> {
-        let session = self.session(host);
-        let agent = self.agent(host);
-        match action {
-            Action::Agent(verb, arguments) | Action::AgentKill(verb, arguments) => {
-                return agent.install(verb, id, arguments, None).await;
-            }
-            Action::AgentExclusive(verb, arguments, needs) => {
-                return agent.install(verb, id, arguments, Some(*needs)).await;
-            }
-            Action::Drop { from, share } => {
-                let network = self.network().await?;
-                network.drop_packets(agent, id, from, *share).await?;
-            }
-            Action::Shape { to, netem } => {
-                let network = self.network().await?;
-                network.shape_packets(agent, id, to, netem).await?;
-            }
-            Action::Kill => {
-                let daemon = self.daemon(host, role)?;
-                agent.note(id, &format!("down {}", daemon.pidfile)).await?;
-                if !daemon.kill(session).await? {
-                    return Ok(vec![format!("{host} was not running")].into());
-                }
-            }
-            Action::Stop => return Ok(self.stop(id, host, role, "down").await?.into()),
+        let daemon = || {
+            self.daemon(host, role)
+                .map(ordeal_control::daemon::Daemon::path)
+        };
+        let fault = match action {
+            Action::Agent(fault) | Action::AgentKill(fault) => fault.clone(),
+            Action::Drop { from, share } => HostFault::Network(self.network().await?.dropping(
+                self.agent(host),
+                id,
+                from,
+                *share,
+            )),
+            Action::Shape { to, netem } => HostFault::Network(
+                self.network()
+                    .await?
+                    .shaping(self.agent(host), id, to, netem)
+                    .await?,
+            ),
+            Action::Kill => HostFault::Kill(daemon()?),
+            Action::Pause => HostFault::Pause(daemon()?),
+            Action::Stop => return self.stop(id, host, role, true).await,
             Action::Upgrade(with) => return Ok(self.upgrade(id, host, with).await?.into()),
             Action::Restart { after } => {
                 sleep(*after).await;
-                let mut notes = self.stop(id, host, role, "start").await?;
-                if !agent
-                    .start_daemon(id, &self.daemon(host, role)?.pidfile)
-                    .await?
-                {
-                    notes.push(format!("another fault keeps {host} down"));
-                }
-                return Ok(notes.into());
+                let mut notes = self.stop(id, host, role, false).await?;
+                notes.add(
+                    self.install_on(id, host, HostFault::Start(daemon()?))
+                        .await?,
+                );
+                return Ok(notes);
             }
             Action::Reboot { .. } => unreachable!("it needs the host for itself"),
-            Action::Pause => {
-                let daemon = self.daemon(host, role)?;
-                agent
-                    .note(id, &format!("resume {}", daemon.pidfile))
-                    .await?;
-                // The plan cannot know this: the daemon may have crashed, or another fault may have
-                // stopped it.
-                if !daemon.pause(session).await? {
-                    return Err(NemesisError::Busy {
-                        host: host.to_owned(),
-                        reason: "its daemon is not running".into(),
-                    });
-                }
-            }
-        }
-        Ok(Notes::default())
+        };
+        self.install_on(id, host, fault).await
     }
 
-    /// Shuts a daemon down, and kills it after [`STOP_TIMEOUT`]. `undo` is the agent's undo step:
-    /// `down` if the daemon stays down until the fault is healed, or else `start`.
+    pub(super) async fn install_on(
+        &self,
+        id: u64,
+        host: &str,
+        fault: HostFault,
+    ) -> Result<Notes, NemesisError> {
+        let remarks = self.agent(host).install(id, fault).await?;
+        let surprise = remarks.surprise.map(|it| match it {
+            Surprise::WasNotRunning => format!("{host} was not running"),
+            Surprise::WasKilled => {
+                format!("{host} did not stop within {STOP_TIMEOUT:?} and was killed")
+            }
+            Surprise::IsKeptDown => format!("another fault keeps {host} down"),
+        });
+        let losses = remarks.losses.into_iter().map(|(bytes, file)| Loss {
+            node: host.to_owned(),
+            file,
+            bytes,
+        });
+        Ok(Notes {
+            texts: remarks.notes.into_iter().chain(surprise).collect(),
+            losses: losses.collect(),
+        })
+    }
+
+    /// Shuts a daemon down, and kills it after [`STOP_TIMEOUT`]. If it `stays_down`, no other fault starts it.
     pub(super) async fn stop(
         &self,
         id: u64,
         host: &str,
         role: Option<&str>,
-        undo: &str,
-    ) -> Result<Vec<String>, NemesisError> {
-        let (session, daemon) = (self.session(host), self.daemon(host, role)?);
-        self.agent(host)
-            .note(id, &format!("{undo} {}", daemon.pidfile))
-            .await?;
-        match daemon.stop(session, STOP_TIMEOUT).await {
-            Ok(()) => Ok(Vec::new()),
-            Err(error) if error.is_connection() => Err(error.into()),
-            Err(_) => {
-                daemon.kill(session).await?;
-                Ok(vec![format!(
-                    "{host} did not stop within {STOP_TIMEOUT:?} and was killed"
-                )])
-            }
-        }
+        stays_down: bool,
+    ) -> Result<Notes, NemesisError> {
+        let daemon = self.daemon(host, role)?.path();
+        self.install_on(
+            id,
+            host,
+            HostFault::Stop {
+                daemon,
+                grace: STOP_TIMEOUT,
+                stays_down,
+            },
+        )
+        .await
     }
 
     /// Upgrades a node when its turn has come. Returns notes for the fault's description.
@@ -252,12 +254,14 @@ impl Nemesis {
         if self.daemon(host, None)?.status(self.session(host)).await? == State::Stopped {
             return Ok(vec![format!("{host} was not running")]);
         }
-        let mut notes = self.stop(id, host, None, "start").await?;
-        let (agent, daemon) = (self.agent(host), self.daemon(host, None)?);
-        match agent.start_daemon(id, &daemon.pidfile).await {
-            Ok(false) => notes.push(format!("another fault keeps {host} down")),
-            Err(error) if error.is_connection() => return Err(error.into()),
-            // Any other error means that the daemon exited immediately.
+        let mut notes = self.stop(id, host, None, false).await?.texts;
+        match self
+            .install_on(id, host, HostFault::Start(self.daemon(host, None)?.path()))
+            .await
+        {
+            Ok(kept_down) if !kept_down.texts.is_empty() => notes.extend(kept_down.texts),
+            Err(NemesisError::Control(error)) if error.is_connection() => return Err(error.into()),
+            // Any other error means that the new program cannot run.
             _ => {
                 if let Some(problem) = self.wait_upgraded(node, probes).await? {
                     *halted = Some(id);

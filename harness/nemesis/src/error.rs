@@ -3,6 +3,7 @@
 
 use ordeal_control::ControlError;
 use ordeal_control::journal::JournalError;
+use ordeal_injector::agent::Rejection;
 
 use crate::Attempt;
 
@@ -67,10 +68,28 @@ pub enum NemesisError {
     #[error("there is no active fault with id {0}")]
     NoSuchFault(u64),
     #[error(transparent)]
-    Control(#[from] ControlError),
+    Control(ControlError),
     /// Without a journal entry, no fault is installed.
     #[error(transparent)]
     Journal(#[from] JournalError),
+}
+
+impl From<ControlError> for NemesisError {
+    fn from(error: ControlError) -> Self {
+        match error {
+            ControlError::Rejected {
+                host,
+                why: Rejection::Unsupported(reason),
+                ..
+            } => Self::Unsupported { host, reason },
+            ControlError::Rejected {
+                host,
+                why: Rejection::Busy(reason),
+                ..
+            } => Self::Busy { host, reason },
+            error => Self::Control(error),
+        }
+    }
 }
 
 impl NemesisError {

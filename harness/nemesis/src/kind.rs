@@ -1,5 +1,6 @@
 //! Every fault declares its [`Properties`] and implements [`FaultKind`].
 
+use ordeal_injector::agent::faults::Ability;
 use ordeal_system::System;
 use ordeal_system::injector::Layer;
 use rand::Rng;
@@ -78,8 +79,8 @@ pub struct Properties {
     pub(super) shapes_packets: bool,
     /// True if a target with a role selects that daemon. Other faults affect the whole node.
     pub(super) acts_on_role: bool,
-    /// The agent's command for this fault, if some hosts do not support it.
-    pub(super) host_requirement: Option<&'static str>,
+    /// What this fault needs that some hosts lack.
+    pub(super) host_requirement: Option<Ability>,
     /// Set if the fault stops or freezes the daemon.
     pub outage: Option<Outage>,
     /// The targets or shapes that `ordeal hunt` tries in place of the options. Empty if the fault

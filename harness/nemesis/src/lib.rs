@@ -41,6 +41,8 @@ use futures::future::{BoxFuture, join_all};
 use ordeal_control::daemon::Daemon;
 use ordeal_control::journal::{Entry, Journal};
 use ordeal_control::{Control, Session, names};
+use ordeal_injector::agent::facts::SurveySockets;
+use ordeal_injector::agent::faults::Counters;
 use ordeal_system::{Members, System};
 use parking_lot::Mutex;
 use rand::Rng;
@@ -49,12 +51,12 @@ use tokio::sync::OnceCell;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
-use agent::{Agent, Boots, Reply, Watchdogs};
+use agent::{Agent, Boots, Watchdogs};
 pub use error::NemesisError;
 pub use faults::Fault;
 use kind::FaultKind;
 pub use kind::{Outage, Properties, Strain};
-pub use network::NetworkTrials;
+pub use network::network_trials;
 use network::{Network, netem};
 pub use notes::Loss;
 use notes::Notes;
@@ -87,7 +89,7 @@ pub struct Nemesis {
     prepared: OnceCell<(Watchdogs, Network)>,
     boots: Arc<Boots>,
     /// For each fault, the counters that its hosts reported before they rebooted.
-    counted: Mutex<BTreeMap<u64, Vec<(String, Reply)>>>,
+    counted: Mutex<BTreeMap<u64, Vec<(String, Counters)>>>,
 }
 
 /// A fault that was installed and verified.
@@ -173,19 +175,18 @@ impl Nemesis {
         self
     }
 
-    /// Deploys the agent and its watchdog to every host. [`install`](Self::install) does this if
+    /// Starts the watchdog on every host. [`install`](Self::install) does this if
     /// needed, but calling it early makes the first fault faster and reveals problems sooner.
     pub async fn prepare(&self) -> Result<(), NemesisError> {
         self.network().await.map(drop)
     }
 
-    /// The addresses of the hosts, which they report when their watchdogs start.
+    /// The addresses of the hosts. The first call also starts their watchdogs.
     async fn network(&self) -> Result<&Network, NemesisError> {
         let start = || async {
             let starting =
                 Watchdogs::start(Arc::clone(&self.control), self.tag.clone(), &self.boots);
-            let (watchdogs, replies) = starting.await?;
-            Ok::<_, NemesisError>((watchdogs, Network::new(&self.control, replies)))
+            tokio::try_join!(starting, Network::survey(&self.control))
         };
         Ok(&self.prepared.get_or_try_init(start).await?.1)
     }
@@ -217,7 +218,7 @@ impl Nemesis {
                 network.check_shaping(agent).await?;
             }
             match properties.host_requirement {
-                Some(verb) => agent.check_support(verb).await,
+                Some(ability) => agent.check_support(ability).await,
                 None => Ok(()),
             }
         });
@@ -226,10 +227,10 @@ impl Nemesis {
 
     /// True if a process of a host's daemon, or of one of its roles, listens on a port.
     pub async fn listens(&self, host: &str, role: Option<&str>) -> Result<bool, NemesisError> {
-        self.prepare().await?;
-        let command = ["sockets", &self.daemon(host, role)?.pidfile];
-        let replies = self.agent(host).ask(&command).await?;
-        Ok(network::daemon_listens(&replies))
+        let pidfile = self.daemon(host, role)?.path();
+        Ok(network::daemon_listens(
+            &self.session(host).ask(SurveySockets { pidfile }).await?,
+        ))
     }
 
     /// Refuses faults that would reach beyond a container: its clock and its volumes are the machine's.
@@ -347,25 +348,24 @@ impl Nemesis {
     /// Heals a fault and verifies that it is gone. Returns an error if it was gone before, because
     /// then it was shorter than recorded.
     pub async fn heal(&self, id: u64) -> Result<Healed, NemesisError> {
-        let (plan, replies) = self.undo(id).await?;
+        let (plan, all) = self.undo(id).await?;
         let mut healed = Healed {
             id,
             ..Healed::default()
         };
         let (mut lost, mut early) = (0, BTreeSet::new());
-        for (host, reply) in &replies {
-            match reply {
-                Reply::Affected(count) => *healed.affected.get_or_insert(0) += count,
-                Reply::Unrelated(count) => healed.unrelated_packets += count,
-                Reply::Starts(count) => {
-                    // A host also replies before each of its reboots.
-                    let start = healed.last_starts.entry(host.clone()).or_insert(*count);
-                    *start = (*start).max(*count);
-                }
-                Reply::Overflow(count) => lost += count,
-                Reply::Absent => _ = early.insert(host),
-                _ => {}
+        for (host, counters) in &all {
+            if let Some(count) = counters.affected {
+                *healed.affected.get_or_insert(0) += count;
             }
+            if let Some(count) = counters.starts {
+                // A host also replies before each of its reboots.
+                let start = healed.last_starts.entry(host.clone()).or_insert(count);
+                *start = count.max(*start);
+            }
+            healed.unrelated_packets += counters.unrelated;
+            lost += counters.overflow;
+            early.extend(counters.was_absent.then_some(host));
         }
         if lost > 0 {
             return Err(NemesisError::Overflow(lost));
@@ -386,22 +386,28 @@ impl Nemesis {
         hosts.ok_or(NemesisError::NoSuchFault(id))
     }
 
-    /// Undoes a fault. Returns its plan, and the replies of its hosts.
-    async fn undo(&self, id: u64) -> Result<(Plan, Vec<(String, Reply)>), NemesisError> {
+    /// Undoes a fault. Returns its plan, and the counters of its hosts.
+    async fn undo(&self, id: u64) -> Result<(Plan, Vec<(String, Counters)>), NemesisError> {
         let plan = self.active.lock().get(&id).cloned();
         let plan = plan.ok_or(NemesisError::NoSuchFault(id))?;
-        let (hosts, may_touch_daemon) = (plan.hosts(), !plan.is_network());
+        let hosts = plan.hosts();
         let undoing = hosts.iter().map(async |host| {
             let _up = self.boots.of(host).read().await;
-            self.agent(host).heal(id, may_touch_daemon).await
+            self.agent(host).heal(id).await
         });
         let mut all = Vec::new();
-        for (host, replies) in hosts.iter().zip(join_all(undoing).await) {
-            all.extend(replies?.into_iter().map(|reply| (host.clone(), reply)));
+        for (host, counters) in hosts.iter().zip(join_all(undoing).await) {
+            all.push((host.clone(), counters?));
         }
         if let (Some(_), Some(system)) = (plan.clients, &self.system) {
             let affected = system.gate.remove(id).await;
-            all.push((String::new(), Reply::Affected(affected)));
+            all.push((
+                String::new(),
+                Counters {
+                    affected: Some(affected),
+                    ..Counters::default()
+                },
+            ));
         }
         all.extend(self.counted.lock().remove(&id).into_iter().flatten());
         self.active.lock().remove(&id);
@@ -425,10 +431,16 @@ impl Nemesis {
         self.active.lock().keys().copied().collect()
     }
 
-    /// Stops the watchdogs. Faults that are still active remain until `ordeal heal`.
+    /// Stops the watchdogs. Where a fault is still active, the watchdog stays and heals it.
     pub async fn close(self) {
         if let Some((watchdogs, _)) = self.prepared.into_inner() {
-            watchdogs.stop().await;
+            let faulty: Vec<String> = self
+                .active
+                .into_inner()
+                .values()
+                .flat_map(Plan::hosts)
+                .collect();
+            watchdogs.stop(&faulty).await;
         }
     }
 

@@ -5,10 +5,10 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use ordeal_injector::Rule;
+use ordeal_injector::agent::faults::HostFault;
 use ordeal_system::gate::Effect;
 use ordeal_system::{Change, ChangeStep};
 
-use super::agent::Exclusive;
 use super::{Grudge, NemesisError};
 
 /// A fault with its random choices made.
@@ -36,12 +36,6 @@ impl Plan {
     pub(crate) fn hosts(&self) -> Vec<String> {
         let hosts: BTreeSet<&String> = self.actions.iter().map(|(host, _)| host).collect();
         hosts.into_iter().cloned().collect()
-    }
-
-    /// True if the actions only change how packets travel.
-    pub(crate) fn is_network(&self) -> bool {
-        let mut actions = self.actions.iter();
-        actions.all(|(_, action)| matches!(action, Action::Drop { .. } | Action::Shape { .. }))
     }
 
     /// A node that one of two plans has yet to add to the cluster, and that the other one stops.
@@ -81,12 +75,10 @@ impl Plan {
 
 #[derive(Clone, Debug)]
 pub(crate) enum Action {
-    /// Runs a command of the agent, which also knows how to undo it.
-    Agent(&'static str, Vec<String>),
-    /// The same, for a command that kills the daemon until the fault is healed.
-    AgentKill(&'static str, Vec<String>),
-    /// The same, for a command that changes something which faults cannot share.
-    AgentExclusive(&'static str, Vec<String>, Exclusive),
+    /// A fault that the agent installs, and knows how to undo.
+    Agent(HostFault),
+    /// The same, for one that kills the daemon until it is healed.
+    AgentKill(HostFault),
     /// Drops a share of the packets from some addresses.
     Drop {
         from: Vec<IpAddr>,
@@ -116,14 +108,17 @@ pub(crate) enum Action {
 impl Action {
     /// Gives a rule to the injector.
     pub(crate) fn inject(rule: &Rule) -> Action {
-        Action::Agent("inject", vec![rule.to_json()])
+        Action::Agent(HostFault::Inject {
+            rule: rule.clone(),
+            freezes: None,
+        })
     }
 
     /// True if the action must be repeated after a reboot to stay in effect.
     pub(crate) fn ends_with_host(&self) -> bool {
         matches!(
             self,
-            Self::Agent(..) | Self::AgentExclusive(..) | Self::Drop { .. } | Self::Shape { .. }
+            Self::Agent(..) | Self::Drop { .. } | Self::Shape { .. }
         )
     }
 

@@ -10,28 +10,22 @@
 use std::process::Stdio;
 use std::time::Duration;
 
+use ordeal_control::Session;
 use ordeal_control::cluster::{Kind, Reset};
-use ordeal_control::{Call, Session};
+use ordeal_injector::agent::faults::{
+    Ability, AskBoot, BeginReboot, CheckReboot, DescribeDisks, HostFault, PowerLoss, RestoreState,
+    SaveState,
+};
 use tokio::process::Command;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{Action, Agent, Nemesis, NemesisError, Notes, Reply};
+use super::{Action, Nemesis, NemesisError, Notes};
 
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
-
-/// Prints the ID of the boot once the host has started its services and mounted its disks.
-const BOOTED: &str = "case $(systemctl is-system-running 2>/dev/null) in initializing | starting | stopping) exit 1 ;; esac
-    cat \"$1\"";
-
-/// Keeps the systemd units of operated clusters from starting their daemons at the next boot.
-const HOLD: &str = "for record in /var/lib/ordeal/clusters/*.json; do
-        [ ! -e \"$record\" ] || { : >\"${record%.json}.held\" && sync \"${record%/*}\"; }
-    done";
 
 /// A server with much memory tests it for minutes.
 const BOOT_TIMEOUT: Duration = Duration::from_secs(900);
 const RESET_TIMEOUT: Duration = Duration::from_secs(120);
-const ASK_TIMEOUT: Duration = Duration::from_secs(20);
 const ASK_INTERVAL: Duration = Duration::from_secs(1);
 
 fn failed(host: &str, why: impl Into<String>) -> NemesisError {
@@ -47,12 +41,12 @@ impl Nemesis {
         self.boots.of(host).read().await.clone()
     }
 
-    fn data_folders(&self) -> Vec<&str> {
+    fn data_folders(&self) -> Vec<String> {
         let folders = self
             .system
             .iter()
             .flat_map(|system| &system.definition.data);
-        folders.map(String::as_str).collect()
+        folders.cloned().collect()
     }
 
     /// Fails unless a host may be rebooted, and can be.
@@ -60,7 +54,7 @@ impl Nemesis {
         let (session, agent) = (self.session(host), self.agent(host));
         if self.control.kind() == Kind::Lab {
             return if is_hard {
-                agent.check_support("cut-power").await
+                agent.check_support(Ability::CutPower).await
             } else {
                 Ok(())
             };
@@ -69,9 +63,8 @@ impl Nemesis {
             let (host, reason) = (host.to_owned(), reason.to_owned());
             Err(NemesisError::Unsupported { host, reason })
         };
-        let how = match &session.host().reset {
-            Some(Reset::Kernel) if is_hard => "kernel",
-            Some(_) => "other",
+        let needs_sysrq = match &session.host().reset {
+            Some(reset) => is_hard && matches!(reset, Reset::Kernel),
             None => {
                 return refuse(
                     "a reboot hits everything on it, so its inventory must allow that: add `reboot: true`, \
@@ -87,15 +80,24 @@ impl Nemesis {
             return refuse("it is a jump host, and cannot be rebooted");
         }
         let own = std::fs::read_to_string(BOOT_ID).unwrap_or_default();
-        if session.run(["cat", BOOT_ID]).await?.stdout == own {
+        if session
+            .ask(AskBoot {
+                must_be_complete: false,
+            })
+            .await?
+            == own
+        {
             return refuse(
                 "it is the machine that runs Ordeal, or a container on it, and cannot be rebooted",
             );
         }
-        agent
-            .ask(&[&["can-reboot", &self.tag, how], &self.data_folders()[..]].concat())
-            .await
-            .map(drop)
+        Ok(session
+            .ask(CheckReboot {
+                tag: self.tag.clone(),
+                needs_sysrq,
+                folders: self.data_folders(),
+            })
+            .await?)
     }
 
     /// Reboots a host, and returns when it is ready for the daemon.
@@ -114,56 +116,65 @@ impl Nemesis {
         );
         let mut notes = Notes::default();
         if !is_hard {
-            notes.texts = self.stop(id, host, None, "down").await?;
+            notes = self.stop(id, host, None, true).await?;
         }
         if self.control.kind() == Kind::Lab {
-            let folder = self.data_folders().first().copied().unwrap_or("/var/lib");
-            let mut arguments = vec![daemon.pidfile.clone(), folder.to_owned()];
+            let folders = self.data_folders();
+            let folder = folders.first().map_or("/var/lib", String::as_str);
             if is_hard {
                 self.check_disk(host, folder).await?;
-                arguments.push(id.to_string());
             }
+            let loss = is_hard.then(|| PowerLoss {
+                daemon: daemon.path(),
+                folder: folder.into(),
+                seed: id,
+                ..PowerLoss::default()
+            });
             notes.add(
-                agent
-                    .install("imitate-reboot", id, &arguments, None)
-                    .await?,
+                self.install_on(
+                    id,
+                    host,
+                    HostFault::ImitateReboot {
+                        folder: folder.into(),
+                        loss,
+                    },
+                )
+                .await?,
             );
             return Ok(notes);
         }
         if is_hard {
-            for step in ["resume", "down"] {
-                agent
-                    .note(id, &format!("{step} {}", daemon.pidfile))
-                    .await?;
-            }
-            daemon.pause(session).await?;
+            agent
+                .install(id, HostFault::FreezeForReset(daemon.path()))
+                .await?;
         }
-        let describing = [&["disks"], &self.data_folders()[..]].concat();
+        let describe_disks = || {
+            session.ask(DescribeDisks {
+                folders: self.data_folders(),
+            })
+        };
         let (disks, old) = (
-            agent.ask(&describing).await?,
-            session.run(["cat", BOOT_ID]).await?.stdout,
+            describe_disks().await?,
+            session
+                .ask(AskBoot {
+                    must_be_complete: false,
+                })
+                .await?,
         );
-        let logs: Vec<&str> = daemon
+        let logs: Vec<String> = daemon
             .logs(host)
             .into_iter()
-            .map(|(_, path)| path)
+            .map(|(_, path)| path.into())
             .collect();
-        let saved =
-            tempfile::NamedTempFile::new().map_err(|error| failed(host, error.to_string()))?;
         let lifted = self.lift_faults(host).await?;
-        agent.save_state(&logs, saved.path()).await?;
-        session.run_with(Call::script(HOLD, [""; 0])).await?;
+        let ((), saved) = session.fetch(SaveState { logs: logs.clone() }).await?;
 
         let began = Instant::now();
         match &session.host().reset {
             Some(Reset::Command(command)) if is_hard => {
                 reset_by(command).await.map_err(|why| failed(host, why))?;
             }
-            _ => {
-                agent
-                    .ask(&["reboot", if is_hard { "kernel" } else { "clean" }])
-                    .await?;
-            }
+            _ => session.ask(BeginReboot { is_hard }).await?,
         }
         *boot = Some(await_boot(session, &old).await?);
         notes.texts.push(format!(
@@ -171,9 +182,10 @@ impl Nemesis {
             began.elapsed().as_secs_f64()
         ));
 
-        Agent::deploy(session, &self.tag).await?;
-        agent.restore_state(&logs, saved.path()).await?;
-        if agent.ask(&describing).await? != disks {
+        session.feed(RestoreState { logs }, &saved).await?;
+        let has_disks = describe_disks().await? == disks;
+        self.restore_helpers(host, has_disks).await?;
+        if !has_disks {
             // The daemon would start without its data, and be blamed for that.
             agent.clear_undo_steps(id).await?;
             return Err(failed(
@@ -181,7 +193,6 @@ impl Nemesis {
                 "the disk with the system's data was not mounted again; add it to /etc/fstab",
             ));
         }
-        self.restore_helpers(host).await?;
         for (other, action) in lifted {
             match self.act(other, host, None, &action).await {
                 // It needs a running daemon.
@@ -206,11 +217,14 @@ impl Nemesis {
                 .into_iter()
                 .find(|it| it.0 == host && it.1.ends_with_host());
             let Some((host, action)) = own else { continue };
-            let replies = self.agent(&host).heal(id, true).await?;
+            let counters = self.agent(&host).lift(id).await?;
             // Its installation has not come here yet, or its healing has been here.
-            if !replies.contains(&Reply::Absent) {
-                let replies = replies.into_iter().map(|reply| (host.clone(), reply));
-                self.counted.lock().entry(id).or_default().extend(replies);
+            if !counters.was_absent {
+                self.counted
+                    .lock()
+                    .entry(id)
+                    .or_default()
+                    .push((host, counters));
                 lifted.push((id, action));
             }
         }
@@ -218,16 +232,16 @@ impl Nemesis {
     }
 
     /// Starts the injector and the watchdog again.
-    async fn restore_helpers(&self, host: &str) -> Result<(), NemesisError> {
+    async fn restore_helpers(&self, host: &str, has_disks: bool) -> Result<(), NemesisError> {
         if let Some(deployment) = self.upgrader.as_ref().map(|it| &it.deployment)
+            && has_disks
             && let Some(node) = deployment.system().node(host)
         {
             let started = deployment.start_injector(node).await;
             started.map_err(|error| failed(host, format!("{error:#}")))?;
         }
-        if let Some((watchdogs, network)) = self.prepared.get() {
-            network.forget_engine(host);
-            watchdogs.restart(self.agent(host)).await?;
+        if let Some((watchdogs, _)) = self.prepared.get() {
+            watchdogs.start_on(self.session(host)).await?;
         }
         Ok(())
     }
@@ -258,10 +272,12 @@ async fn await_boot(session: &Session, old: &str) -> Result<String, NemesisError
         sleep(ASK_INTERVAL).await;
         session.disconnect().await;
         let why = match session
-            .run_with(Call::script(BOOTED, [BOOT_ID]).limit(ASK_TIMEOUT))
+            .ask(AskBoot {
+                must_be_complete: true,
+            })
             .await
         {
-            Ok(output) if output.stdout != old => return Ok(output.stdout),
+            Ok(boot) if boot != old => return Ok(boot),
             Ok(_) => "it did not reboot".to_owned(),
             Err(error) => error.to_string(),
         };

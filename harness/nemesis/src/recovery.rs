@@ -3,8 +3,9 @@
 use futures::future::join_all;
 use ordeal_control::journal::{Entry, Journal, Outstanding};
 use ordeal_control::{Control, ControlError};
+use ordeal_injector::agent::faults::HealAll;
 
-use super::{Agent, NemesisError};
+use super::NemesisError;
 
 /// The result of healing from a journal.
 #[derive(Debug, Default)]
@@ -40,8 +41,7 @@ pub async fn heal_outstanding(
 pub async fn heal_tag(control: &Control, tag: &str) -> HealReport {
     let mut report = HealReport::default();
     let healing = control.sessions().map(async |session| {
-        let agent = Agent::deploy(session, tag).await?;
-        let undone = agent.heal_all().await?;
+        let undone = session.ask(HealAll { tag: tag.into() }).await?;
         let name = |fault| format!("{} {fault}", session.name());
         Ok(undone.into_iter().map(name).collect::<Vec<_>>())
     });

@@ -3,6 +3,7 @@
 //! A trigger can freeze the daemon, so it is journaled and healed like a fault.
 
 use futures::future::select_all;
+use ordeal_injector::agent::faults::HostFault;
 use ordeal_injector::{Rule, Trigger};
 use rand::Rng;
 
@@ -26,13 +27,17 @@ impl Nemesis {
         self.prepare().await?;
         let waiting = format!("waiting for `{}`", trigger.first.pattern.as_str());
         let freezes = trigger.freeze;
-        let rule = Rule::Trigger(trigger).to_json();
+        let rule = Rule::Trigger(trigger);
         let plan = Plan::on_each(nodes, &waiting, |node| {
-            let mut arguments = vec![rule.clone()];
-            if freezes {
-                arguments.push(self.daemon(node, None)?.pidfile.clone());
-            }
-            Ok(Action::Agent("arm", arguments))
+            let freezes = if freezes {
+                Some(self.daemon(node, None)?.path())
+            } else {
+                None
+            };
+            Ok(Action::Agent(HostFault::Inject {
+                rule: rule.clone(),
+                freezes,
+            }))
         })?;
         Ok(self.execute(&plan).await?.0)
     }

@@ -7,5 +7,7 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
+    #[cfg(static_glibc)]
+    ordeal_sys::use_built_in_name_services();
     ordeal_node::cli::main()
 }

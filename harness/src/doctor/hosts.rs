@@ -1,23 +1,22 @@
 //! Checks the hosts of a cluster.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use anyhow::{Result, anyhow, bail};
+use anyhow::{Result, bail};
 use futures::future::join_all;
 use ordeal_control::cluster::{Access, Cluster, Host, Kind};
 use ordeal_control::lock::{ClusterLock, Use};
-use ordeal_control::{Call, Control, ControlError, Session, daemon, wall_clock};
-use ordeal_nemesis::NetworkTrials;
+use ordeal_control::{Control, ControlError, Session, wall_clock};
+use ordeal_injector::agent::facts::{ReadClock, SurveyAddresses, TryHost};
+use ordeal_injector::agent::faults::ShapingDevices;
 use ordeal_system::System;
 
 use super::needs::Needs;
-use super::{Finding, Grade, network, ports, requirements};
+use super::{Finding, Grade, fitness, network, ports, requirements};
 use crate::consent;
 use crate::runner::{Plan, Progress};
 use crate::stderr::note;
-
-const SCRIPT: &str = include_str!("host.sh");
 
 /// With a larger offset, logs of different hosts are hard to compare.
 const OFFSET_MAX_MS: i128 = 200;
@@ -27,11 +26,9 @@ pub async fn examine_hosts(cluster: &Cluster, needs: &Needs) -> Result<Vec<Findi
     let (control, errors) = Control::connect_reachable(cluster).await?;
     let control = Arc::new(control);
     let unreachable = errors.iter().map(|error| {
-        requirements::missing_timeout(error).unwrap_or_else(|| {
-            let text = error.to_string();
-            let (found, fix) = text.rsplit_once("; ").unwrap_or((&text, ""));
-            Finding::bad(error.host().unwrap_or("ssh"), "ssh", found, fix)
-        })
+        let text = error.to_string();
+        let (found, fix) = text.rsplit_once("; ").unwrap_or((&text, ""));
+        Finding::bad(error.host().unwrap_or("ssh"), "ssh", found, fix)
     });
     let mut findings: Vec<Finding> = unreachable.collect();
     // Before the other checks, which would make the round trip longer.
@@ -72,7 +69,12 @@ async fn examine_ports(control: &Arc<Control>, needs: &Needs) -> Result<Vec<Find
 
 /// Checks the hosts that runs are about to use, and asks the user if they are new. Does nothing on hosts
 /// that Ordeal has made. Call it before locking the cluster.
-pub async fn admit(cluster: &Cluster, plans: &[&Plan], progress: &Progress) -> Result<()> {
+pub async fn admit(
+    cluster: &Cluster,
+    control: &Control,
+    plans: &[&Plan],
+    progress: &Progress,
+) -> Result<()> {
     if matches!(cluster.kind, Kind::Lab | Kind::Services) {
         return Ok(());
     }
@@ -80,15 +82,11 @@ pub async fn admit(cluster: &Cluster, plans: &[&Plan], progress: &Progress) -> R
     let needs = Needs::of_plans(plans, cluster);
     let mut used = cluster.clone();
     used.hosts.retain(|host| needs.uses(&host.name));
-    let connected = Control::connect(&used).await;
-    let control = connected.map_err(|error| match requirements::missing_timeout(&error) {
-        Some(finding) => anyhow!("{finding}"),
-        None => error.into(),
-    })?;
-    let control = Arc::new(control);
+    let control = Arc::new(control.with_hosts(&used).await?);
     require(requirements::examine(&control, &needs).await?)?;
     progress.finish();
     consent::ask(&control, &needs.systems).await?;
+    progress.phase("check ports");
     // If the cluster is in use, the run says so when it locks it.
     if let Ok(_lock) = ClusterLock::acquire(&control, Use::Run).await {
         for finding in require(ports::examine(&control, &needs).await?)? {
@@ -157,22 +155,22 @@ async fn examine(session: &Session, needs: &Needs) -> Result<Vec<Finding>, Contr
         ),
     });
     let is_container = matches!(session.host().access, Access::Exec(_));
-    let call = Call::script(
-        SCRIPT,
-        [
-            daemon::SCRIPT,
-            if is_container { "container" } else { "machine" },
-        ],
-    )
-    .limit(Duration::from_secs(60));
-    let output = session.run_with(call).await?.stdout;
-    findings.extend(output.lines().filter_map(|line| finding(name, line)));
-    findings.extend(network_faults(session, needs).await?);
+    let host = requirements::Survey::take(session, vec!["iptables".into()], Vec::new()).await?;
+    findings.extend(fitness::findings(
+        name,
+        session.ask(TryHost).await?,
+        host.processor(),
+        is_container,
+    ));
+    findings.extend(network_faults(session, &host, needs).await?);
     Ok(findings)
 }
 
-async fn network_faults(session: &Session, needs: &Needs) -> Result<Vec<Finding>, ControlError> {
-    let host = requirements::Survey::take(session, ["find=iptables".to_owned()]).await?;
+async fn network_faults(
+    session: &Session,
+    host: &requirements::Survey,
+    needs: &Needs,
+) -> Result<Vec<Finding>, ControlError> {
     // That is reported with the requirements, and says nothing about the kernel.
     if !host.can_filter_packets() {
         return Ok(Vec::new());
@@ -190,43 +188,38 @@ async fn network_faults(session: &Session, needs: &Needs) -> Result<Vec<Finding>
         ("packet delay, reorder, duplicate, rate", Grade::Limited),
         ("message faults", Grade::Limited),
     ];
-    let survey = session.attempt(Call::new(NetworkTrials::survey())).await?;
+    let has_netem = !session
+        .ask(ShapingDevices {
+            to: vec![[127, 0, 0, 1].into()],
+        })
+        .await?
+        .is_empty();
     let mut findings = Vec::new();
-    for (trial, subject) in network::trials(&survey.stdout).iter().zip(subjects) {
-        let output = session.attempt(Call::new(&trial.argv)).await?;
-        let errors = (output.code != Some(0)).then_some(&*output.stderr);
-        findings.push(trial.finding(session.name(), subject, errors, host.distribution()));
+    for (trial, subject) in network::trials(session.ask(SurveyAddresses).await?, has_netem)
+        .iter()
+        .zip(subjects)
+    {
+        let errors = match session.ask(trial.request.clone()).await {
+            Err(ControlError::Rejected { why, .. }) => Some(why.to_string()),
+            tried => tried.map(|()| None)?,
+        };
+        findings.push(trial.finding(
+            session.name(),
+            subject,
+            errors.as_deref(),
+            host.distribution(),
+        ));
     }
     Ok(findings)
-}
-
-fn finding(place: &str, line: &str) -> Option<Finding> {
-    let mut parts = line.splitn(4, '|');
-    let (subject, grade, found) = (parts.next()?, parts.next()?, parts.next()?);
-    let grade = match grade {
-        "good" => Grade::Good,
-        "limited" => Grade::Limited,
-        _ => Grade::Bad,
-    };
-    let fix = parts
-        .next()
-        .filter(|fix| !fix.is_empty())
-        .map(str::to_owned);
-    Some(Finding {
-        grade,
-        fix,
-        ..Finding::good(place, subject, found)
-    })
 }
 
 /// Measures the offset between the host's clock and the local clock. Assumes that a response takes
 /// half of the round trip.
 async fn clock_offset(session: &Session) -> Result<Finding, ControlError> {
     let (before, before_ns) = (Instant::now(), wall_clock::unix_ns());
-    let output = session.run(["date", "+%s%N"]).await?.stdout;
+    let remote = session.ask(ReadClock).await?.as_nanos().cast_signed();
     let round_trip = before.elapsed();
     let local = i128::from(before_ns) + round_trip.as_nanos().cast_signed() / 2;
-    let remote: i128 = output.trim().parse().unwrap_or_default();
     let offset_ms = (remote - local) / 1_000_000;
     let found = format!(
         "{offset_ms:+} ms from the local clock (± {} ms)",

@@ -38,12 +38,12 @@ const TRIALS: [(&str, &str, &str); 2] = [
 /// `run` executes a script in namespaces of its own.
 pub(super) fn examine(place: &str, run: impl Fn(&str) -> Result<(), String>) -> Vec<Finding> {
     let Ok(program) = find_program("ordeal-injector", Path::new("."), Kind::Lab) else {
-        let found = "not found; needed for faults of disks, clocks and messages, and of packets without netem";
-        return vec![Finding::limited(
+        let found = "not found; every command on a host needs it";
+        return vec![Finding::bad(
             place,
             "ordeal-injector",
             found,
-            "cargo build --release --package ordeal",
+            "install Ordeal again, with all its programs",
         )];
     };
     let program = program.to_string_lossy().replace('\'', r"'\''");

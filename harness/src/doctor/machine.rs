@@ -8,7 +8,8 @@ use std::time::Instant;
 
 use ordeal_control::cluster::{Access, Cluster, ClusterError, Kind, lab};
 use ordeal_control::{packages, programs};
-use ordeal_nemesis::NetworkTrials;
+use ordeal_injector::agent::facts::HostAddresses;
+use ordeal_injector::agent::faults::has_netem;
 use rustix::process::{Resource, getrlimit};
 
 use super::distribution::Distribution;
@@ -118,17 +119,22 @@ pub fn fix_machine() -> anyhow::Result<Vec<&'static str>> {
 
 /// Tries the faults in an empty network, like that of a lab's node.
 fn network_faults() -> Vec<Finding> {
-    let survey = output_isolated("ip link set lo up; exec \"$@\"", &NetworkTrials::survey());
-    let survey = survey.unwrap_or_default();
     let subjects = [
         ("partitions (iptables)", Grade::Bad),
         ("packet loss (iptables)", Grade::Bad),
         ("packet faults", Grade::Limited),
         ("message faults", Grade::Limited),
     ];
-    let trials = network::trials(&survey).into_iter().zip(subjects);
+    let trials = network::trials(HostAddresses::default(), has_netem())
+        .into_iter()
+        .zip(subjects);
     let findings = trials.map(|(trial, subject)| {
-        let errors = output_isolated("exec \"$@\"", &trial.argv).err();
+        let errors = trial
+            .request
+            .run_isolated()
+            .map_or(Some("cannot create a network namespace".into()), |it| {
+                it.err().map(|error| format!("{error:#}"))
+            });
         trial.finding(
             HERE,
             subject,
@@ -192,19 +198,14 @@ fn lab_size(sysctl: impl Fn(&str) -> Option<String>) -> Finding {
 
 /// Runs a script in new namespaces, so that nothing needs to be undone.
 fn run_isolated(script: &str) -> Result<(), String> {
-    output_isolated(script, &[]).map(drop)
-}
-
-fn output_isolated(script: &str, arguments: &[String]) -> Result<String, String> {
     let output = Command::new("unshare")
         .args(["--net", "--pid", "--mount", "--uts", "--ipc"])
-        .args(["--fork", "--kill-child", "sh", "-c", script, "sh"])
-        .args(arguments)
+        .args(["--fork", "--kill-child", "sh", "-c", script])
         .env("PATH", programs::PATH)
         .output()
         .map_err(|error| format!("cannot run unshare: {error}"))?;
     if output.status.success() {
-        return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
+        return Ok(());
     }
     let error = String::from_utf8_lossy(&output.stderr);
     Err(error

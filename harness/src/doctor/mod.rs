@@ -6,6 +6,7 @@
 //! [`requirements`] and [`ports`] as `ordeal doctor`.
 
 mod distribution;
+mod fitness;
 mod hosts;
 mod injector;
 mod machine;

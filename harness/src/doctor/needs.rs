@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ordeal_control::cluster::Cluster;
-use ordeal_system::injector::Layer;
 use ordeal_system::{Node, System};
 
 use crate::runner::Plan;
@@ -14,7 +13,6 @@ pub struct Needs {
     /// Compiled for the cluster, without duplicates.
     pub systems: Vec<Arc<System>>,
     pub(super) network_faults: bool,
-    pub(super) injector: bool,
     pub(super) client_hosts: BTreeSet<String>,
 }
 
@@ -35,11 +33,6 @@ impl Needs {
         for plan in plans {
             let playbook = &plan.loaded.playbook;
             needs.network_faults |= playbook.faults.iter().any(|it| it.fault.is_on_network());
-            needs.injector |= playbook
-                .faults
-                .layers()
-                .iter()
-                .any(|it| *it != Layer::DiskInLab);
             needs.client_hosts.extend(playbook.client_hosts.clone());
             let identities = plan.systems().map(|system| {
                 let parameters = serde_json::json!(system.parameters).to_string();

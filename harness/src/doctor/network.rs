@@ -1,13 +1,10 @@
-//! Tries the faults of packets and messages with their own commands.
+//! Tries the faults of packets and messages with their own rules.
 
-use ordeal_nemesis::NetworkTrials;
-use ordeal_system::injector;
+use ordeal_injector::agent::facts::HostAddresses;
+use ordeal_injector::agent::faults::NetworkTrial;
 
 use super::distribution::Distribution;
 use super::{Finding, Grade};
-
-/// Runs its arguments in a new network namespace, if that is allowed.
-const ISOLATE: &str = r#"! unshare --net true 2>/dev/null || set -- unshare --net "$@"; exec "$@""#;
 
 /// A part of a rule, and the kernel module for it.
 const MODULES: [(&str, &str); 6] = [
@@ -20,36 +17,31 @@ const MODULES: [(&str, &str); 6] = [
 ];
 
 pub(super) struct Trial {
-    pub(super) argv: Vec<String>,
+    pub(super) request: NetworkTrial,
     /// The modules that it needs besides those of its rules.
     modules: &'static str,
 }
 
-/// The trials of partitions, packet loss, packet delay and message faults. `survey` is the output of
-/// [`NetworkTrials::survey`].
-pub(super) fn trials(survey: &str) -> [Trial; 4] {
-    let NetworkTrials {
+/// The trials of partitions, packet loss, packet delay and message faults.
+pub(super) fn trials(addresses: HostAddresses, has_netem: bool) -> [Trial; 4] {
+    let [partition, loss, delay, relay] =
+        ordeal_nemesis::network_trials(addresses, has_netem).map(|request| Trial {
+            request,
+            modules: "nft_compat",
+        });
+    [
         partition,
         loss,
-        delay,
-    } = NetworkTrials::after(survey);
-    let trial = |command: Vec<String>, modules| {
-        let isolate = ["sh", "-c", ISOLATE, "ordeal"].map(String::from);
         Trial {
-            argv: isolate.into_iter().chain(command).collect(),
-            modules,
-        }
-    };
-    [
-        trial(partition, "nft_compat"),
-        trial(loss, "nft_compat"),
-        trial(delay, "nft_compat sch_netem sch_prio cls_u32"),
-        trial(injector::relay_trial(), "nft_compat"),
+            modules: "nft_compat sch_netem sch_prio cls_u32",
+            ..delay
+        },
+        relay,
     ]
 }
 
 impl Trial {
-    /// `grade` applies if the command has failed, with these `errors`.
+    /// `grade` applies if the trial has failed, with these `errors`.
     pub(super) fn finding(
         &self,
         place: &str,
@@ -62,7 +54,7 @@ impl Trial {
         };
         let used = MODULES
             .iter()
-            .filter(|(part, _)| self.argv.iter().any(|it| it.contains(part)));
+            .filter(|(part, _)| self.request.rules().iter().any(|it| it.contains(part)));
         let modules: Vec<&str> = [self.modules]
             .into_iter()
             .chain(used.map(|it| it.1))

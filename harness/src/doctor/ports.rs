@@ -1,6 +1,6 @@
 //! Checks that the system's ports are free, and open to the harness and to the other nodes.
 //!
-//! A small program listens on each port meanwhile, so the cluster must be locked.
+//! The agent listens on each port meanwhile, so the cluster must be locked.
 //!
 //! | port | must be open to | if it is closed |
 //! | --- | --- | --- |
@@ -9,9 +9,6 @@
 //! | `messages.ports` | the nodes | the run stops |
 //! | a parameter `…_port` with `peer`, `cluster`, `raft`, `election`, `quorum` or `gossip` in its name | the nodes | the run stops |
 //! | without these two: any other port in the daemon's command or files | the nodes | a warning |
-//!
-//! The listener needs `perl` or `python3` on the host. Without one, a firewall that drops packets is still
-//! found, but not one that rejects them, nor a port that is in use.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
@@ -22,14 +19,13 @@ use anyhow::Result;
 use futures::future::{join_all, try_join_all};
 use ordeal_control::cluster::Access;
 use ordeal_control::daemon::{Daemon, State};
-use ordeal_control::{Call, Control, Session};
+use ordeal_control::{Control, Session};
+use ordeal_injector::agent::facts::{Connect, FindFirewall, Firewall, Listen, Listeners, Reach};
 
 use super::needs::Needs;
 use super::{Finding, Grade};
 
-const SCRIPT: &str = include_str!("ports.sh");
-
-/// As in the script. Each connection is tried twice.
+/// As in the agent. Each connection is tried twice.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Each node is tested from this many others, because all pairs of a large cluster take too long.
@@ -46,9 +42,6 @@ struct Target<'a> {
     /// The ports that the system will listen on.
     own: BTreeSet<u16>,
 }
-
-/// The output of the script's `listen`.
-struct Listening(String);
 
 /// A connection that failed.
 struct Failure<'a> {
@@ -70,7 +63,12 @@ pub(super) async fn examine(control: &Control, needs: &Needs) -> Result<Vec<Find
     let from_nodes = try_join_all((0..targets.len()).map(|at| connect_from_node(&targets, at)));
     let (from_harness, from_nodes) = tokio::join!(from_harness, from_nodes);
     let hosts = || targets.iter().zip(&listening);
-    try_join_all(hosts().map(|(target, listening)| listening.stop(target.session))).await?;
+    try_join_all(targets.iter().map(|it| {
+        it.session.ask(Listen {
+            addresses: Vec::new(),
+        })
+    }))
+    .await?;
 
     let from_nodes = from_nodes?.into_iter().flatten();
     let failures = from_harness.into_iter().flatten().chain(from_nodes);
@@ -115,17 +113,22 @@ impl<'a> Target<'a> {
         Ok(target)
     }
 
-    async fn listen(&self) -> Result<Listening> {
+    async fn listen(&self) -> Result<Listeners> {
         let all = self.from_harness.iter().chain(self.from_nodes.keys());
         let all: BTreeSet<&SocketAddr> = all.collect();
-        Ok(Listening(script(self.session, "listen", all).await?))
+        Ok(self
+            .session
+            .ask(Listen {
+                addresses: all.into_iter().copied().collect(),
+            })
+            .await?)
     }
 
     /// Finds ports that another program uses. A run replaces the system's own daemon.
-    async fn taken(&self, listening: &Listening, needs: &Needs) -> Result<Vec<Finding>> {
+    async fn taken(&self, listening: &Listeners, needs: &Needs) -> Result<Vec<Finding>> {
         let host = self.session.name();
         let own = self.own.iter().copied();
-        let taken: Vec<u16> = own.filter(|port| listening.is_taken(*port)).collect();
+        let taken: Vec<u16> = own.filter(|port| listening.taken.contains(port)).collect();
         if taken.is_empty() {
             return Ok(Vec::new());
         }
@@ -148,7 +151,7 @@ impl<'a> Target<'a> {
 
     async fn closed(
         &self,
-        listening: &Listening,
+        listening: &Listeners,
         failures: &[Failure<'_>],
         all: &[Target<'_>],
         needs: &Needs,
@@ -162,7 +165,7 @@ impl<'a> Target<'a> {
             } else {
                 self.from_nodes.get(&failure.to).copied()
             };
-            let is_closed = !failure.is_refused || listening.is_open(failure.to);
+            let is_closed = !failure.is_refused || listening.open.contains(&failure.to);
             if let Some(its_grade) = its_grade.filter(|_| is_closed) {
                 grade = grade.max(its_grade);
                 let sources = closed.entry(failure.to.port()).or_default();
@@ -180,9 +183,9 @@ impl<'a> Target<'a> {
         let sources = others.filter(|other| other.name != host);
         let sources = sources.map(ordeal_control::cluster::Host::peer);
         let sources = sources.chain(self.session.control_address()).collect();
-        let firewall = script(self.session, "firewall", []).await?;
+        let firewall = self.session.ask(FindFirewall).await?;
         let fix = remedy(
-            firewall.trim(),
+            firewall.as_ref(),
             &closed.keys().copied().collect::<Vec<_>>(),
             &sources,
         );
@@ -192,43 +195,6 @@ impl<'a> Target<'a> {
         let finding = Finding::bad(host, "firewall", found, fix);
         Ok(vec![finding.graded(grade)])
     }
-}
-
-impl Listening {
-    fn has(&self, line: &str) -> bool {
-        self.0.lines().any(|own| own == line)
-    }
-
-    fn is_open(&self, address: SocketAddr) -> bool {
-        self.has(&format!("open {} {}", address.ip(), address.port()))
-    }
-
-    fn is_taken(&self, port: u16) -> bool {
-        self.has(&format!("taken {port}"))
-    }
-
-    async fn stop(&self, session: &Session) -> Result<()> {
-        let mut lines = self.0.lines();
-        if let Some(pid) = lines.find_map(|line| line.strip_prefix("listener ")) {
-            session
-                .run_with(Call::script(SCRIPT, ["stop", pid]))
-                .await?;
-        }
-        Ok(())
-    }
-}
-
-async fn script(
-    session: &Session,
-    verb: &str,
-    addresses: impl IntoIterator<Item = &SocketAddr>,
-) -> Result<String> {
-    let mut arguments = vec![verb.to_owned()];
-    for address in addresses {
-        arguments.extend([address.ip().to_string(), address.port().to_string()]);
-    }
-    let output = session.run_with(Call::script(SCRIPT, arguments)).await?;
-    Ok(output.stdout)
 }
 
 /// Finds nothing if even the port of SSH is out of reach: the host is behind a jump host, then.
@@ -268,22 +234,29 @@ async fn connect_from_node<'a>(targets: &[Target<'a>], at: usize) -> Result<Vec<
     let session = targets[at].session;
     let others = targets[at + 1..].iter().chain(&targets[..at]);
     let others = others.take(SOURCES_MAX);
-    let addresses = others.flat_map(|other| other.from_nodes.keys());
-    let output = script(session, "connect", addresses.collect::<Vec<_>>()).await?;
-    let failures = output.lines().filter_map(|line| {
-        let (outcome, address) = line.split_once(' ')?;
-        let (address, port) = address.split_once(' ')?;
-        Some(Failure {
-            from: session.name(),
-            to: SocketAddr::new(address.parse().ok()?, port.parse().ok()?),
-            is_refused: outcome == "refused",
+    let addresses: Vec<SocketAddr> = others
+        .flat_map(|other| other.from_nodes.keys())
+        .copied()
+        .collect();
+    let reached = session
+        .ask(Connect {
+            addresses: addresses.clone(),
         })
+        .await?;
+    let failures = addresses
+        .into_iter()
+        .zip(reached)
+        .filter(|it| it.1 != Reach::Open);
+    let failures = failures.map(|(to, reach)| Failure {
+        from: session.name(),
+        to,
+        is_refused: reach == Reach::Refused,
     });
     Ok(failures.collect())
 }
 
-/// The commands that open ports to these sources only. `firewall` is the output of the script.
-fn remedy(firewall: &str, ports: &[u16], sources: &BTreeSet<IpAddr>) -> String {
+/// The commands that open ports to these sources only.
+fn remedy(firewall: Option<&Firewall>, ports: &[u16], sources: &BTreeSet<IpAddr>) -> String {
     let list = join(ports, ",");
     let (v4, v6): (Vec<&IpAddr>, Vec<&IpAddr>) = sources.iter().partition(|it| it.is_ipv4());
     let families = [(v4, "ip", "ipv4"), (v6, "ip6", "ipv6")].into_iter();
@@ -291,25 +264,27 @@ fn remedy(firewall: &str, ports: &[u16], sources: &BTreeSet<IpAddr>) -> String {
     let commands = commands.map(|(sources, ip, family)| {
         let each = format!("for a in {}; do", join(&sources, " "));
         let sources = join(&sources, ",");
-        Some(match firewall.split_once(' ').unwrap_or((firewall, "")) {
-            ("ufw", _) => format!("{each} ufw allow proto tcp from $a to any port {list}; done"),
-            ("firewalld", _) => format!(
+        Some(match firewall? {
+            Firewall::Ufw => format!("{each} ufw allow proto tcp from $a to any port {list}; done"),
+            Firewall::Firewalld => format!(
                 "{each} for p in {}; do firewall-cmd --add-rich-rule=\"rule family={family} source \
                  address=$a port port=$p protocol=tcp accept\"; done; done",
                 join(ports, " ")
             ),
-            ("nft", chain) => format!(
+            Firewall::Nftables(chain) => format!(
                 "nft insert rule {chain} {ip} saddr '{{{sources}}}' tcp dport '{{{list}}}' accept"
             ),
-            ("iptables", _) => format!(
+            Firewall::Iptables => format!(
                 "{ip}tables -I INPUT -s {sources} -p tcp -m multiport --dports {list} -j ACCEPT"
             ),
-            _ => return None,
+            Firewall::Ordeal => return None,
         })
     });
     match commands.collect::<Option<Vec<String>>>() {
         Some(commands) if !commands.is_empty() => commands.join("; "),
-        _ if firewall == "ordeal" => "an earlier fault is still active; run `ordeal heal`".into(),
+        _ if firewall == Some(&Firewall::Ordeal) => {
+            "an earlier fault is still active; run `ordeal heal`".into()
+        }
         _ => format!(
             "the host has no rule against it; allow TCP to {list} in the security group, router or \
              network policy, or correct the host's address in the inventory"
@@ -330,10 +305,13 @@ mod tests {
     fn a_remedy_opens_ports_to_the_cluster_only() {
         let sources = ["10.0.0.2", "fd00::3"].map(|it| it.parse().unwrap()).into();
         let remedy = |firewall| remedy(firewall, &[70, 71], &sources);
-        assert!(remedy("ufw").starts_with(
+        assert!(remedy(Some(&Firewall::Ufw)).starts_with(
             "for a in 10.0.0.2; do ufw allow proto tcp from $a to any port 70,71; done; for a in fd"
         ));
-        assert!(remedy("firewalld").contains("family=ipv6 source address=$a port port=$p"));
-        assert!(remedy("").contains("security group"));
+        assert!(
+            remedy(Some(&Firewall::Firewalld))
+                .contains("family=ipv6 source address=$a port port=$p")
+        );
+        assert!(remedy(None).contains("security group"));
     }
 }

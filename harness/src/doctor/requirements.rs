@@ -5,31 +5,19 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use futures::future::try_join_all;
-use ordeal_control::{Call, Control, ControlError, Session};
-use ordeal_system::{find_program, injector};
+use ordeal_control::{Control, ControlError, Session};
+use ordeal_injector::agent::PROGRAM_PATH;
+use ordeal_injector::agent::facts::{Equipment, SurveyEquipment};
 
 use super::distribution::Distribution;
 use super::needs::Needs;
 use super::program::{Program, version};
 use super::{Finding, Grade};
 
-const SCRIPT: &str = include_str!("survey.sh");
-
 /// Every run needs these.
-const TOOLS: [&str; 10] = [
-    "date",
-    "flock",
-    "setsid",
-    "sha256sum",
-    "realpath",
-    "find",
-    "xargs",
-    "awk",
-    "grep",
-    "sed",
-];
+const TOOLS: [&str; 1] = ["grep"];
 
-const TOOLS_FOR_NETWORK_FAULTS: [&str; 3] = ["iptables", "ip", "bash"];
+const TOOLS_FOR_NETWORK_FAULTS: [&str; 1] = ["iptables"];
 
 /// Tools that only some commands need, with their purposes.
 const OPTIONAL_TOOLS: [(&str, &str); 5] = [
@@ -37,13 +25,11 @@ const OPTIONAL_TOOLS: [(&str, &str); 5] = [
         "tar",
         "servers from `sources`, reboots, rollbacks and backups",
     ),
-    ("umount", "disk faults"),
+    ("rm", "servers from `sources`"),
+    ("mount", "power cuts of a real disk"),
+    ("ip", "packet faults"),
     ("tc", "packet faults"),
-    ("findmnt", "disk faults"),
-    ("ps", "`cluster status`"),
 ];
-
-const CAP_NET_ADMIN: u32 = 12;
 
 /// With less free space, the programs and the first data do not fit.
 const FREE_MB_MIN: u64 = 32;
@@ -57,10 +43,9 @@ struct Upload {
     grade: Grade,
 }
 
-/// The output of `survey.sh`.
 pub(super) struct Survey {
     host: String,
-    facts: String,
+    facts: Equipment,
 }
 
 pub(super) async fn examine(control: &Control, needs: &Needs) -> Result<Vec<Finding>> {
@@ -68,7 +53,12 @@ pub(super) async fn examine(control: &Control, needs: &Needs) -> Result<Vec<Find
     for session in control.sessions() {
         uploads.push(uploads_to(session.name(), control, needs)?);
     }
-    let files: BTreeSet<&PathBuf> = uploads.iter().flatten().map(|it| &it.from).collect();
+    let files: BTreeSet<&PathBuf> = uploads
+        .iter()
+        .flatten()
+        .filter(|it| it.to != PROGRAM_PATH)
+        .map(|it| &it.from)
+        .collect();
     let programs = files.into_iter();
     let programs = programs.filter_map(|file| Some((file.as_path(), Program::read(file)?)));
     let programs: BTreeMap<&Path, Program> = programs.collect();
@@ -86,13 +76,9 @@ fn uploads_to(host: &str, control: &Control, needs: &Needs) -> Result<Vec<Upload
     if needs.client_hosts.contains(host) {
         let to = "/opt/ordeal-worker/ordeal".to_owned();
         files.insert((std::env::current_exe()?, to), Grade::Bad);
-    } else if let Ok(from) = find_program("ordeal-injector", Path::new("."), control.kind()) {
-        let grade = if needs.injector {
-            Grade::Bad
-        } else {
-            Grade::Limited
-        };
-        files.insert((from, injector::PROGRAM_PATH.to_owned()), grade);
+    } else if let Some(from) = ordeal_control::programs::find_own("ordeal-injector") {
+        // An agent runs already. Without its place, each command uploads it again.
+        files.insert((from, PROGRAM_PATH.to_owned()), Grade::Limited);
     }
     let files = files.into_iter();
     let uploads = files.map(|((from, to), grade)| Upload { from, to, grade });
@@ -113,9 +99,8 @@ async fn examine_host(
         .chain(["apt-get"])
         .chain(packages.values().copied())
         .chain(programs.values().filter_map(|it| it.loader.as_deref()));
-    let mut arguments: Vec<String> = wanted.map(|name| format!("find={name}")).collect();
-    arguments.extend(uploads.iter().map(|upload| format!("place={}", upload.to)));
-    let survey = Survey::take(session, arguments).await?;
+    let places = uploads.iter().map(|upload| upload.to.clone()).collect();
+    let survey = Survey::take(session, wanted.map(String::from).collect(), places).await?;
 
     let has_network_faults = needs.network_faults && !needs.client_hosts.contains(host);
     let has_sources = needs
@@ -128,20 +113,18 @@ async fn examine_host(
     for upload in uploads {
         findings.push(survey.upload(upload, programs.get(upload.from.as_path())));
     }
-    if survey.missing(&TOOLS).is_empty() {
-        for (system, node) in needs.nodes_on(host) {
-            let conflicts = system.conflicts(session, node).await?;
-            findings.extend(conflicts.refused.iter().map(|why| {
-                let unless = (why.as_str(), "name another path in the system file");
-                let (found, fix) = why.rsplit_once("; ").unwrap_or(unless);
-                Finding::bad(host, "paths", found, fix)
-            }));
-            findings.extend(conflicts.moved.iter().map(|(folder, aside)| {
-                let found = format!("{folder} has files that Ordeal did not write");
-                let fix = format!("a run renames it to {aside}");
-                Finding::limited(host, "paths", found, fix)
-            }));
-        }
+    for (system, node) in needs.nodes_on(host) {
+        let conflicts = system.conflicts(session, node).await?;
+        findings.extend(conflicts.refused.iter().map(|why| {
+            let unless = (why.as_str(), "name another path in the system file");
+            let (found, fix) = why.rsplit_once("; ").unwrap_or(unless);
+            Finding::bad(host, "paths", found, fix)
+        }));
+        findings.extend(conflicts.moved.iter().map(|(folder, aside)| {
+            let found = format!("{folder} has files that Ordeal did not write");
+            let fix = format!("a run renames it to {aside}");
+            Finding::limited(host, "paths", found, fix)
+        }));
     }
     Ok(findings)
 }
@@ -149,44 +132,36 @@ async fn examine_host(
 impl Survey {
     pub(super) async fn take(
         session: &Session,
-        arguments: impl IntoIterator<Item = String>,
+        wanted: Vec<String>,
+        places: Vec<String>,
     ) -> Result<Self, ControlError> {
         Ok(Self {
             host: session.name().to_owned(),
-            facts: session
-                .run_with(Call::script(SCRIPT, arguments))
-                .await?
-                .stdout,
+            facts: session.ask(SurveyEquipment { wanted, places }).await?,
         })
     }
 
+    pub(super) fn processor(&self) -> &str {
+        &self.facts.processor
+    }
+
     pub(super) fn distribution(&self) -> Distribution {
-        Distribution::of(self.value("distribution"))
+        Distribution::of(&self.facts.distribution)
     }
 
     pub(super) fn can_filter_packets(&self) -> bool {
-        self.missing(&["iptables"]).is_empty() && !self.lacks_net_admin()
-    }
-
-    fn lacks_net_admin(&self) -> bool {
-        let bits = u64::from_str_radix(self.value("capabilities"), 16);
-        bits.is_ok_and(|bits| bits & (1 << CAP_NET_ADMIN) == 0)
-    }
-
-    fn values(&self, name: &str) -> Vec<&str> {
-        let facts = self.facts.lines().filter_map(|line| line.split_once(' '));
-        let named = facts.filter(|(key, _)| *key == name);
-        named.map(|(_, value)| value).collect()
-    }
-
-    fn value(&self, name: &str) -> &str {
-        self.values(name).first().copied().unwrap_or_default()
+        self.missing(&["iptables"]).is_empty() && self.facts.has_net_admin
     }
 
     fn missing<'a>(&self, names: &[&'a str]) -> Vec<&'a str> {
-        let missing = self.values("missing");
-        let names = names.iter().copied();
-        names.filter(|name| missing.contains(name)).collect()
+        let lacks = |name: &&str| {
+            self.facts
+                .missing
+                .iter()
+                .chain(&self.facts.unfit)
+                .any(|it| it == name)
+        };
+        names.iter().copied().filter(lacks).collect()
     }
 
     fn tools(&self, has_network_faults: bool, has_sources: bool) -> Vec<Finding> {
@@ -199,13 +174,13 @@ impl Survey {
         let required = TOOLS.map(|tool| (tool, "every run", Grade::Bad));
         let network = TOOLS_FOR_NETWORK_FAULTS.map(|tool| (tool, "network faults", for_network));
         let optional = OPTIONAL_TOOLS.map(|(tool, purpose)| match tool {
-            "tar" if has_sources => (tool, purpose, Grade::Bad),
+            "tar" | "rm" if has_sources => (tool, purpose, Grade::Bad),
             _ => (tool, purpose, Grade::Limited),
         });
         let mut findings = Vec::new();
         for (tool, purpose, grade) in required.into_iter().chain(network).chain(optional) {
             if !self.missing(&[tool]).is_empty() {
-                let found = if self.values("unfit").contains(&tool) {
+                let found = if self.facts.unfit.iter().any(|it| it == tool) {
                     format!("lacks options, as that of busybox does; they are needed for {purpose}")
                 } else {
                     format!("not installed; needed for {purpose}")
@@ -217,7 +192,7 @@ impl Survey {
         if findings.is_empty() {
             findings.push(Finding::good(host, "tools", "all installed"));
         }
-        if self.lacks_net_admin() {
+        if !self.facts.has_net_admin {
             let found = "root lacks NET_ADMIN, which network faults need";
             let fix = "add NET_ADMIN, NET_RAW and SYS_ADMIN to the capabilities of the container";
             findings.push(Finding::bad(host, "capabilities", found, fix).graded(for_network));
@@ -243,7 +218,7 @@ impl Survey {
     }
 
     fn disk_space(&self) -> Option<Finding> {
-        let free_mb: u64 = self.value("free").parse().ok()?;
+        let free_mb = self.facts.free_mb?;
         let found = format!("{free_mb} MB free in /var/lib");
         let finding = Finding::bad(&self.host, "disk space", found, "free some space");
         Some(match free_mb {
@@ -256,7 +231,7 @@ impl Survey {
     fn upload(&self, upload: &Upload, program: Option<&Program>) -> Finding {
         let name = upload.from.file_name().unwrap_or_default();
         let name = name.to_string_lossy();
-        let problem = if self.values("noexec").contains(&upload.to.as_str()) {
+        let problem = if self.facts.noexec.contains(&upload.to) {
             Some((
                 format!("{} is on a file system with the option noexec", upload.to),
                 "mount that without noexec, or mount another file system on the folder".to_owned(),
@@ -272,24 +247,24 @@ impl Survey {
 
     /// The reason why a program cannot run, and the remedy.
     fn incompatibility(&self, program: &Program) -> Option<(String, String)> {
-        let machine = self.value("processor");
+        let machine = self.processor();
         let processor = program.processor.unwrap_or(machine);
         let link_statically = format!(
             "use a statically linked build; for Rust, `cargo build --release --target \
              {machine}-unknown-linux-musl`"
         );
         if !program.fits(machine) {
-            let is_emulated = |name: &&str| name.contains(processor) || *name == "rosetta";
+            let is_emulated = |name: &String| name.contains(processor) || *name == "rosetta";
             let found = format!("it is built for {processor}, but the host is {machine}");
             let fix = format!("upload a build for {machine}, or run ordeal on such a machine");
-            return (!self.values("emulator").iter().any(is_emulated)).then_some((found, fix));
+            return (!self.facts.emulators.iter().any(is_emulated)).then_some((found, fix));
         }
         let loader = program.loader.as_deref()?;
         if !self.missing(&[loader]).is_empty() {
             let found = format!("it needs {loader}, but the host has another C library");
             return Some((found, link_statically));
         }
-        let (needed, has) = (program.glibc.as_ref()?, self.value("glibc"));
+        let (needed, has) = (program.glibc.as_ref()?, self.facts.glibc.as_ref()?);
         (*needed > version(has)?).then(|| {
             let needed: Vec<String> = needed.iter().map(u32::to_string).collect();
             let needed = needed.join(".");
@@ -298,20 +273,4 @@ impl Survey {
             (found, fix)
         })
     }
-}
-
-/// Explains a failed connection whose cause is the one tool that every command on a host needs.
-pub(super) fn missing_timeout(error: &ControlError) -> Option<Finding> {
-    let ControlError::Failed { host, output, .. } = error else {
-        return None;
-    };
-    let is_missing = output.starts_with("env:") && output.contains("timeout");
-    (is_missing || output.contains("kill-after") || output.contains("BusyBox")).then(|| {
-        Finding::bad(
-            host,
-            "timeout",
-            "not installed, or that of busybox; needed for every command",
-            "install the package coreutils, with `apk add coreutils` on Alpine",
-        )
-    })
 }

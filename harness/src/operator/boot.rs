@@ -5,15 +5,12 @@
 
 use futures::future::join_all;
 use ordeal_control::cluster::{Host, Kind};
-use ordeal_control::{Call, daemon};
+use ordeal_injector::agent::operated::SetUnit;
 use ordeal_system::{Change, ChangeStep};
 
 use super::daemons::Verb;
 use super::job::Job;
 use super::plan::Step;
-use super::record::FOLDER;
-
-const SCRIPT: &str = include_str!("boot.sh");
 
 impl Job<'_> {
     /// Updates the units after a step. The step itself has worked, so a failure is only a warning.
@@ -59,26 +56,12 @@ impl Job<'_> {
         ) else {
             return Ok(());
         };
-        let record = format!("{FOLDER}/{}.json", system.name);
-        let applies = Call::new(["test", "-d", "/run/systemd/system", "-a", "-e", &record]);
-        if session.attempt(applies).await?.code != Some(0) {
-            return Ok(());
-        }
-        let mut arguments = vec![
-            if runs { "on" } else { "off" }.to_owned(),
-            system.name.clone(),
-        ];
-        if runs {
-            for (name, script) in [("boot.sh", SCRIPT), ("daemon.sh", daemon::SCRIPT)] {
-                session
-                    .write_file(&format!("{FOLDER}/{name}"), script, 0o600)
-                    .await?;
-            }
-            arguments.extend(system.data.iter().cloned().chain(["--".into()]));
-            let daemon = self.operator.daemon(host).await?;
-            arguments.extend(daemon.parts().iter().map(|(_, part)| part.log.clone()));
-        }
-        session.run_with(Call::script(SCRIPT, arguments)).await?;
-        Ok(())
+        Ok(session
+            .ask(SetUnit {
+                system: system.name.clone(),
+                is_enabled: runs,
+                data: system.data.clone(),
+            })
+            .await?)
     }
 }

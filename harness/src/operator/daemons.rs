@@ -2,8 +2,9 @@
 
 use std::fmt;
 
-use ordeal_control::daemon::Daemon;
-use ordeal_control::{Call, Session};
+use ordeal_control::Session;
+use ordeal_control::daemon::{Daemon, State};
+use ordeal_injector::agent::files::Extent;
 
 /// An action on a node's daemon.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,6 +44,16 @@ pub enum DaemonState {
 }
 
 impl DaemonState {
+    /// `state` is `None` for a daemon that was never deployed.
+    pub fn of(state: Option<State>) -> Self {
+        match state {
+            Some(State::Running(pid)) => Self::Running(pid),
+            Some(State::Paused(pid)) => Self::Paused(pid),
+            Some(State::Stopped | State::Ended) => Self::Stopped,
+            None => Self::NeverStarted,
+        }
+    }
+
     pub fn is_up(self) -> bool {
         matches!(self, Self::Running(_) | Self::Paused(_))
     }
@@ -61,23 +72,34 @@ impl fmt::Display for DaemonState {
 
 /// The length of a daemon's log.
 pub async fn log_bytes(session: &Session, daemon: &Daemon) -> u64 {
-    let size = session.attempt(Call::new(["stat", "-c", "%s", "--", &daemon.log]));
-    let size = size
+    session
+        .file_size(&daemon.log)
         .await
         .ok()
-        .and_then(|size| size.stdout.trim().parse().ok());
-    size.unwrap_or(0)
+        .flatten()
+        .unwrap_or(0)
 }
 
 /// The lines of a daemon's log after this offset. Of many, the first few and the last ones: a complaint about a
 /// flag comes before a long usage text.
 pub async fn log_since(session: &Session, daemon: &Daemon, bytes: u64) -> String {
-    let script = r#"tail -c "+$2" -- "$1" | awk 'NR <= 3 { print; next } { last[NR % 10] = $0 }
-        END { if (NR > 13) print "..."; for (n = (NR > 13 ? NR - 9 : 4); n <= NR; n++) print last[n % 10] }'"#;
-    let call = Call::script(script, [daemon.log.clone(), (bytes + 1).to_string()]);
-    match session.attempt(call).await {
-        Ok(output) if output.stdout.trim().is_empty() => "it wrote nothing to its log".into(),
-        Ok(output) => format!("last lines of its log:\n{}", output.stdout.trim_end()),
-        Err(error) => format!("its log cannot be read: {error}"),
+    let log = match session
+        .read_file(
+            &daemon.log,
+            Extent::Range {
+                offset: bytes,
+                bytes: u64::MAX,
+            },
+        )
+        .await
+    {
+        Ok(Some(log)) if !log.trim().is_empty() => log,
+        Ok(_) => return "it wrote nothing to its log".into(),
+        Err(error) => return format!("its log cannot be read: {error}"),
+    };
+    let mut lines: Vec<&str> = log.trim_end().lines().collect();
+    if lines.len() > 13 {
+        lines.splice(3..lines.len() - 10, ["..."]);
     }
+    format!("last lines of its log:\n{}", lines.join("\n"))
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use futures::future::try_join_all;
-use ordeal_control::Call;
+use ordeal_injector::agent::files::MeasureFiles;
 use ordeal_system::{ClusterTrust, Deployment, Node, Probes, System};
 
 use super::job::{Effects, Job};
@@ -21,9 +21,6 @@ use crate::exit::UsageError;
 
 /// How long a node that joins may take to respond.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
-
-const ALL_EXIST: &str = "for path; do [ -e \"$path\" ] || exit 1; done";
-const DIGESTS: &str = "for path; do [ ! -f \"$path\" ] || sha256sum -- \"$path\"; done";
 
 /// A system for some nodes, and where its programs come from.
 pub(super) struct Supply {
@@ -180,9 +177,11 @@ impl Job<'_> {
             if operator
                 .control
                 .host(&donor)
-                .run_with(Call::script(ALL_EXIST, &paths))
+                .ask(MeasureFiles {
+                    paths: paths.clone(),
+                })
                 .await
-                .is_ok()
+                .is_ok_and(|sizes| sizes.iter().all(Option::is_some))
             {
                 let parameters = site.identity(&donor).entry.parameters;
                 let system = site.recipe.compile(nodes, &parameters)?;
@@ -278,7 +277,7 @@ impl Job<'_> {
             if let Some(file) =
                 token_file(&system.daemon_of(node)?.argv).filter(|file| !is_written(file))
             {
-                let found = session.run(["test", "-s", file]).await.ok();
+                let found = session.file_size(file).await?.filter(|bytes| *bytes > 0);
                 found.with_context(|| {
                     format!(
                         "{} has no admin token in {file}; put it there first",
@@ -343,12 +342,10 @@ impl Job<'_> {
             {
                 return Err(deployment.with_logs(why, [node]).await);
             }
-            let call = Call::script(DIGESTS, system.installed_paths(node)?);
-            let digests = operator.control.host(name).run_with(call).await?.stdout;
-            let digests = digests.lines().filter_map(|line| line.split_once("  "));
-            effects
-                .digests
-                .extend(digests.map(|(digest, path)| (path.into(), digest.into())));
+            for path in system.installed_paths(node)? {
+                let digest = operator.control.host(name).file_digest(&path).await?;
+                effects.digests.extend(digest.map(|digest| (path, digest)));
+            }
             effects.nodes.push(name.clone());
             effects.next_commands.extend(now.commands_to_join(name));
         }

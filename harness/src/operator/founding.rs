@@ -5,6 +5,7 @@ use anyhow::{bail, ensure};
 use futures::future::try_join_all;
 use ordeal_control::daemon::Daemon;
 use ordeal_control::{Call, Session};
+use ordeal_injector::agent::files::Extent;
 use ordeal_system::System;
 
 use super::Operator;
@@ -43,9 +44,9 @@ pub(super) async fn format(
 /// The lineage on a node's disk, if its cluster has one.
 pub(super) async fn read_lineage(session: &Session, data: &str) -> Option<String> {
     let identity = session
-        .run(["cat", "--", &format!("{data}/identity.json")])
+        .read_file(&format!("{data}/identity.json"), Extent::Whole)
         .await;
-    lineage_in(&identity.ok()?.stdout).filter(|lineage| lineage != UNNAMED)
+    lineage_in(&identity.ok()??).filter(|lineage| lineage != UNNAMED)
 }
 
 /// A command with other `--member` flags.

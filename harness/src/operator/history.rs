@@ -7,15 +7,12 @@ use std::time::SystemTime;
 
 use futures::future::join_all;
 use ordeal_control::lock::Holder;
-use ordeal_control::{Call, Control, secrets};
+use ordeal_control::{Control, secrets};
+use ordeal_injector::agent::files::Extent;
+use ordeal_injector::agent::operated::AppendHistory;
 use serde::{Deserialize, Serialize};
 
 use super::record::FOLDER;
-
-/// Only if the path `$3` exists in the folder. The line break ends a line that a crash has cut.
-const APPEND: &str =
-    "umask 077; [ ! -e \"$1/$3\" ] || printf '\\n%s' \"$2\" >>\"$1/history.jsonl\"";
-const READ: &str = "[ ! -e \"$1/history.jsonl\" ] || tail -n \"$2\" \"$1/history.jsonl\"";
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Change {
@@ -45,16 +42,19 @@ impl Change {
 
     /// Only to hosts on which Ordeal has deployed something.
     pub(crate) async fn append(&self, control: &Control) {
-        self.append_if_exists(".", control).await;
+        self.append_on_hosts(false, control).await;
     }
 
     /// A full disk must not keep an operator from acting, so a failure is only a warning.
-    async fn append_if_exists(&self, path: &str, control: &Control) {
+    async fn append_on_hosts(&self, only_continues: bool, control: &Control) {
         let line = serde_json::to_string(self).expect("a change is plain data");
         let line = secrets::mask(&line);
-        let calls = control
-            .sessions()
-            .map(|it| it.run_with(Call::script(APPEND, [FOLDER, &line, path])));
+        let calls = control.sessions().map(|it| {
+            it.ask(AppendHistory {
+                line: line.to_string(),
+                only_continues,
+            })
+        });
         for error in join_all(calls).await.into_iter().filter_map(Result::err) {
             tracing::warn!("cannot write the cluster's history: {error}");
         }
@@ -69,7 +69,7 @@ pub(crate) async fn note_tests(control: &Control) {
         ..Change::begin()
     };
     // Other hosts have never been operated.
-    change.append_if_exists("history.jsonl", control).await;
+    change.append_on_hosts(true, control).await;
 }
 
 /// The latest changes that any host knows, oldest first.
@@ -78,15 +78,15 @@ pub(crate) async fn read(control: &Control, count: u32) -> anyhow::Result<Vec<Ch
         control.sessions().next().is_some(),
         "SSH reaches no host; run `ordeal doctor`"
     );
-    let lines = (2 * u64::from(count)).to_string();
+    let file = format!("{FOLDER}/history.jsonl");
     let calls = control
         .sessions()
-        .map(|it| it.run_with(Call::script(READ, [FOLDER, &lines])));
+        .map(|it| it.read_file(&file, Extent::LastLines(2 * count as usize)));
     let mut all = Vec::new();
     for output in join_all(calls).await {
         all.extend(
             output?
-                .stdout
+                .unwrap_or_default()
                 .lines()
                 .flat_map(serde_json::from_str::<Change>),
         );

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use futures::future::{join_all, try_join_all};
-use ordeal_control::Call;
 use ordeal_control::cluster::Host;
 use ordeal_control::daemon::Daemon;
+use ordeal_injector::agent::files::Extent;
 
 use super::daemons::Verb;
 use super::job::{DaemonReport, Effects, Event, Job, SetAside};
@@ -138,10 +138,14 @@ impl Job<'_> {
         let log = async |host: &Host| -> anyhow::Result<Vec<(String, String)>> {
             let (daemon, mut logs) = (self.operator.daemon(host).await?, Vec::new());
             for (name, path) in daemon.logs(&host.name) {
-                let call = Call::new(["tail", "-n", &lines.to_string(), "--", path]);
+                let end = self
+                    .operator
+                    .session(host)?
+                    .read_file(path, Extent::LastLines(lines as usize))
+                    .await?;
                 logs.push((
                     name,
-                    self.operator.session(host)?.run_with(call).await?.stdout,
+                    end.ok_or_else(|| anyhow::anyhow!("{} has no {path}", host.name))?,
                 ));
             }
             Ok(logs)

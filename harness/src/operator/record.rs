@@ -8,24 +8,13 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
-use ordeal_control::{Call, ControlError, Session};
+use ordeal_control::{ControlError, Session};
+use ordeal_injector::agent::operated::SetRecord;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 pub(super) const FOLDER: &str = "/var/lib/ordeal/clusters";
 const FORMAT: u32 = 1;
-
-/// Durably replaces the file `$2` in the folder `$1`, unless fewer than `$3` bytes arrive.
-const WRITE: &str = "set -e
-mkdir -p -- \"${1%/*}\"
-umask 077
-mkdir -p -- \"$1\"
-cd -- \"$1\"
-cat >\".new.$$\"
-[ \"$(wc -c <\".new.$$\")\" = \"$3\" ]
-sync \".new.$$\"
-mv -f -- \".new.$$\" \"$2\"
-sync .";
 
 pub(crate) type Parameters = BTreeMap<String, Value>;
 
@@ -185,8 +174,11 @@ impl Record {
             ..self.clone()
         };
         let text = serde_json::to_string_pretty(&own).expect("a record is plain data");
-        let (file, bytes) = (format!("{}.json", self.system.name), text.len().to_string());
-        let call = Call::script(WRITE, [FOLDER, &file, &bytes]).stdin(text);
-        session.run_with(call).await.map(drop)
+        session
+            .ask(SetRecord {
+                system: self.system.name.clone(),
+                record: Some(text),
+            })
+            .await
     }
 }

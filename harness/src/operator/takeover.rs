@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use futures::future::try_join_all;
+use ordeal_control::Control;
 use ordeal_control::cluster::{Cluster, Kind};
-use ordeal_control::{Call, Control};
+use ordeal_injector::agent::facts::SurveyClusters;
 
 use super::observe::discover;
 use super::plan::{Presence, Snapshot, Wish, plan};
-use super::record::FOLDER;
 use super::target::{ClusterChoice, Target};
 
 /// An operated cluster with members inside the inventory and outside it.
@@ -79,9 +79,8 @@ pub(crate) async fn objection_to_run(
     if hosts.kind != Kind::Inventory {
         return Ok(None);
     }
-    let has_record = Call::script(r#"set -- "$1"/*.json; [ -e "$1" ]"#, [FOLDER]);
-    let answers = try_join_all(control.sessions().map(|it| it.attempt(has_record.clone()))).await?;
-    if answers.iter().all(|answer| answer.code != Some(0)) {
+    let answers = try_join_all(control.sessions().map(|it| it.ask(SurveyClusters))).await?;
+    if answers.iter().all(|answer| answer.records.is_empty()) {
         return Ok(None);
     }
     for PartlyListed {

@@ -5,30 +5,22 @@ use std::path::Path;
 use anyhow::{Context as _, bail, ensure};
 use ordeal_control::cluster::Host;
 use ordeal_control::daemon::Daemon;
-use ordeal_control::digest::sha256;
-use ordeal_control::{Call, Session};
+use ordeal_control::{Session, digest};
+use ordeal_injector::agent::files::FileChange;
 use ordeal_system::Deployment;
 
 use super::job::{Event, Job};
 use super::watch::Watch;
 
-/// Copies the program `$1` to `$2`. If it has the digest `$3` already, an abandoned upgrade has
-/// installed it, and the copy that this upgrade made is kept.
-const KEEP_OLD: &str = "\
-[ -f \"$2\" ] && [ \"$(sha256sum <\"$1\")\" = \"$3  -\" ] || cp -p -- \"$1\" \"$2\"";
-
-/// Moves the copy `$1` to `$2`, unless it is the same program as `$3`.
-const KEEP_PREVIOUS: &str = r#"if [ "$(sha256sum <"$1")" = "$(sha256sum <"$3")" ]; then rm -f -- "$1"
-else mkdir -p -- "${2%/*}" && mv -f -- "$1" "$2" && echo kept; fi"#;
-
 /// Installs a program at `path`. Returns the path of a copy of the old one.
 async fn install(session: &Session, program: &Path, path: &str) -> anyhow::Result<String> {
     let old = format!("{path}.ordeal-old");
-    let content = tokio::fs::read(program).await;
-    let digest = sha256(&content.with_context(|| format!("cannot read {}", program.display()))?);
-    session
-        .run_with(Call::script(KEEP_OLD, [path, &old, &digest]))
-        .await?;
+    let (_, new) =
+        digest::open(program).with_context(|| format!("cannot read {}", program.display()))?;
+    // If an abandoned upgrade has installed the program, the copy that it has made is kept.
+    if session.file_size(&old).await?.is_none() || session.file_digest(path).await? != Some(new) {
+        session.run(["cp", "-p", "--", path, &old]).await?;
+    }
     let upload = async { Ok(session.upload(program, path, 0o755).await?) };
     Deployment::change_file(session, path, upload).await?;
     Ok(old)
@@ -79,8 +71,11 @@ impl Job<'_> {
         };
         let why = format!("the new program does not work on {name}: {why:#}");
         let restored = async {
-            let script = "touch -- \"$1\" && mv -f -- \"$1\" \"$2\"";
-            let back = async { Ok(session.run_with(Call::script(script, [old, path])).await?) };
+            let back = async {
+                Ok(session
+                    .change_file(old, FileChange::MoveTo(path.into()))
+                    .await?)
+            };
             Deployment::change_file(session, path, back).await?;
             self.operator.restart(host, daemon).await
         };
@@ -105,10 +100,12 @@ impl Job<'_> {
     async fn keep_previous(&self, session: &Session, old: &str, path: &str) -> anyhow::Result<()> {
         let file = path.rsplit('/').next().unwrap_or(path);
         let previous = format!("/var/lib/ordeal/bin/{file}.previous");
-        let kept = session
-            .run_with(Call::script(KEEP_PREVIOUS, [old, &previous, path]))
-            .await?;
-        if !kept.stdout.is_empty() {
+        if session.file_digest(old).await? == session.file_digest(path).await? {
+            session.change_file(old, FileChange::Remove).await?;
+        } else {
+            session
+                .change_file(old, FileChange::MoveTo(previous.clone().into()))
+                .await?;
             self.user.tell(Event::Note(&format!(
                 "{} keeps its previous program as {previous}",
                 session.name()

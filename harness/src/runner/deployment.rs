@@ -40,8 +40,11 @@ pub(super) async fn execute(
 ) -> Result<()> {
     let (plan, folder, progress) = (context.plan, context.folder, context.progress);
     let started = Instant::now();
-    progress.phase("connect");
-    let control = Control::connect(&plan.hosts_of(context.cluster)).await?;
+    progress.phase("deploy");
+    let control = context
+        .control
+        .with_hosts(&plan.hosts_of(context.cluster))
+        .await?;
     let control = Arc::new(control);
     for session in control.sessions() {
         if let Some(offset) = clock_offset_ms(session).await {
@@ -60,7 +63,6 @@ pub(super) async fn execute(
     stop_others(context).await?;
     delete_old_data(context, &control).await?;
     let launchers = Launchers::candidates(plan, &probes).await;
-    progress.phase("deploy");
     let collector = Collector::start(context, &control).await?;
     let deployed = Deployed {
         control: Arc::clone(&control),

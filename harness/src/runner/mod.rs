@@ -61,6 +61,8 @@ use tally::{Counts, Tally};
 pub struct RunContext<'a> {
     pub plan: &'a Plan,
     pub cluster: &'a Cluster,
+    /// The sessions that are open already.
+    pub control: &'a ordeal_control::Control,
     pub folder: &'a RunFolder,
     pub progress: &'a Progress,
     pub ending: Ending,

@@ -50,6 +50,7 @@ pub use probe::Probes;
 pub use probe::raft::{RaftProbe, RaftState};
 pub use probe::status::StatusCondition;
 pub use roles::nodes_needed;
+pub use sources::agent::build_agent;
 pub use system::{Node, Services, System};
 pub use tls::Tls;
 pub use tls::authority::ClusterTrust;

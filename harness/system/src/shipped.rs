@@ -16,7 +16,7 @@ use ordeal_control::user_state;
 use ordeal_yaml::source::{Document, Source};
 
 /// Paths and contents.
-type Files = &'static [(&'static str, &'static str)];
+pub(crate) type Files = &'static [(&'static str, &'static str)];
 
 static EMBEDDED: OnceLock<Files> = OnceLock::new();
 
@@ -133,7 +133,7 @@ pub(crate) fn python_modules() -> io::Result<PathBuf> {
 }
 
 /// Writes files into the cache, unless they are there already, and returns their folder.
-fn unpack(label: &str, files: Files) -> io::Result<PathBuf> {
+pub(crate) fn unpack(label: &str, files: Files) -> io::Result<PathBuf> {
     let all: String = files.iter().flat_map(|it| [it.0, it.1]).collect();
     let version = &sha256(all.as_bytes())[..12];
     let folder = user_state::cache_folder().join(format!("{label}-{version}"));

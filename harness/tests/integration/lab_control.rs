@@ -204,7 +204,7 @@ fn a_crash_is_reported_although_a_kill_is_on_its_way() {
             racing.forget(n1).await.expect("it has no past");
             racing.start(n1).await.expect("it starts");
             racing.kill(n1).await.expect("it dies");
-            // The shell that waits for the daemon logs who won the race.
+            // The daemon's parent logs who won the race.
             let log = n1.run(["cat", &racing.log]).await.expect("a log").stdout;
             let exit = racing.exit(n1, 0, 0).await.expect("a response");
             let expected = log.contains("Aborted").then_some(134);

@@ -25,7 +25,7 @@ setpriv --reuid 54321 --regid 54321 --clear-groups --reset-env \
 fn as_user(range: &str, script: &str) -> Output {
     let folder = tempfile::tempdir_in("/tmp").expect("a folder");
     fs::set_permissions(folder.path(), Permissions::from_mode(0o755)).expect("it is ours");
-    for name in ["ordeal", "ordeal-node"] {
+    for name in ["ordeal", "ordeal-node", "ordeal-injector"] {
         let program = built(name);
         fs::copy(program, folder.path().join(name)).expect("the workspace is built");
     }

@@ -300,7 +300,7 @@ fn systemd_starts_a_node_at_boot_unless_it_was_stopped_or_has_no_data() {
     .unwrap();
     hosts.sh_on_each("mkdir -p /run/systemd/system");
     let starts_at_boot = || {
-        let reboot = "sh /var/lib/ordeal/clusters/daemon.sh kill /run/ordeal/daemons/raft-node.pid; bash /run/boot.sh";
+        let reboot = "/opt/ordeal/ordeal-agent shutdown raft-node; bash /run/boot.sh";
         hosts
             .sh("n1", reboot)
             .exits(0)

@@ -25,7 +25,7 @@ fn sources() -> Vec<Source> {
             let is_generated = ["target", "store", ".git", ".vagrant"]
                 .iter()
                 .any(|it| name == *it);
-            if is_generated && !folder.ends_with("src") {
+            if is_generated && !folder.ends_with("src") && !path.join("Cargo.toml").exists() {
                 continue;
             }
             if path.is_dir() && !path.is_symlink() {
@@ -150,10 +150,10 @@ fn own_dependencies(folder: &str, kind: &str) -> String {
     let text = std::fs::read_to_string(root().join(folder).join("Cargo.toml"));
     let text = text.expect("every crate has a manifest");
     let text = text.replace("target.'cfg(target_os = \"linux\")'.", "");
-    let section = text
+    let sections = text
         .split("\n[")
-        .find(|section| section.starts_with(&format!("{kind}]")));
-    let names = section.unwrap_or_default().lines().skip(1);
+        .filter(|section| section.starts_with(&format!("{kind}]")));
+    let names = sections.flat_map(|section| section.lines().skip(1));
     let names = names.filter_map(|line| line.split(['.', ' ', '=']).next());
     let own = names.filter(|name| name.starts_with("ordeal"));
     let mut own: Vec<&str> = own.map(|name| name.trim_start_matches("ordeal-")).collect();
@@ -166,12 +166,12 @@ fn crates_depend_only_on_the_layers_below_them() {
     // The folder, its dependencies, and those of its tests, without the prefix `ordeal-`.
     let table = [
         ("checker", "", ""),
-        ("harness/control", "yaml", ""),
+        ("harness/control", "injector yaml", ""),
         ("harness/system", "control injector sys yaml", "checker"),
         ("harness/nemesis", "control injector system yaml", ""),
         (
             "harness",
-            "checker control injector nemesis node system yaml",
+            "checker control injector nemesis node sys system yaml",
             "",
         ),
         ("harness/injector", "sys", "injector"),

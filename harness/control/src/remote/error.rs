@@ -7,6 +7,8 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
+use ordeal_injector::agent::Rejection;
+
 use crate::cluster::{Access, Host, Ssh};
 
 #[derive(Debug, thiserror::Error)]
@@ -45,6 +47,14 @@ pub enum ControlError {
         /// The command's stderr, or its stdout if stderr is empty.
         output: String,
     },
+    #[error("{host}: `{command}` failed: {}", why.to_string().trim())]
+    Rejected {
+        host: String,
+        command: String,
+        why: Rejection,
+    },
+    #[error("{host}: cannot start the agent: {why}")]
+    Agent { host: String, why: String },
     #[error(
         "{host}: user {user} cannot use sudo without a password; run this on the host as root: \
          echo '{user} ALL=(root) NOPASSWD: ALL' > /etc/sudoers.d/ordeal"
@@ -242,6 +252,8 @@ impl ControlError {
             | Self::Lost { host, .. }
             | Self::Timeout { host, .. }
             | Self::Failed { host, .. }
+            | Self::Rejected { host, .. }
+            | Self::Agent { host, .. }
             | Self::Sudo { host, .. }
             | Self::JumpHost { host, .. }
             | Self::BadValue { host, .. } => Some(host),

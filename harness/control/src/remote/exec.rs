@@ -1,8 +1,4 @@
 //! Runs commands in containers, through `podman exec`, `docker exec` or `kubectl exec`.
-//!
-//! The exit code of these programs does not distinguish a failed command from a container that is
-//! gone: both can be 1. So a shell in the container appends the command's exit code to its standard
-//! error.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::process::Stdio;
@@ -10,22 +6,18 @@ use std::process::Stdio;
 use tokio::io::BufReader;
 use tokio::process::Command;
 
-use super::channel::{Channel, Ending};
-use super::error::{ControlError, last_line};
-
-const EXIT_MARK: &str = "ordeal-exit-code=";
+use super::channel::Channel;
+use super::error::ControlError;
 
 /// Starts `argv` in a container. `exec` is the local command that enters it.
 pub(super) fn start(exec: &[String], argv: &[&str]) -> Result<Channel, ControlError> {
-    let script = format!("\"$@\"; echo \"{EXIT_MARK}$?\" >&2");
     let mut child = Command::new(&exec[0])
         .args(&exec[1..])
-        .args(["sh", "-c", &script, "ordeal"])
         .args(argv)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
-        // Ctrl-C must not end commands that install or heal a fault.
+        // Ctrl-C must not end the agent, which has yet to heal the faults.
         .process_group(0)
         .spawn()
         .map_err(|source| ControlError::Local {
@@ -36,24 +28,8 @@ pub(super) fn start(exec: &[String], argv: &[&str]) -> Result<Channel, ControlEr
         stdin: Box::new(child.stdin.take().expect("stdin is piped")),
         stdout: BufReader::new(Box::new(child.stdout.take().expect("stdout is piped"))),
         stderr: Box::new(child.stderr.take().expect("stderr is piped")),
-        ending: Box::pin(async move {
-            match child.wait().await {
-                Ok(_) => Ending::InStderr,
-                Err(error) => Ending::Lost(error.to_string()),
-            }
-        }),
+        owner: Box::new(child),
     })
-}
-
-/// Removes the exit code from a command's standard error. Without one, returns the engine's message.
-pub(super) fn take_exit_code(stderr: &mut String) -> Result<i32, String> {
-    let found = stderr.rsplit_once(EXIT_MARK).and_then(|(own, rest)| {
-        let code = rest.lines().next()?.parse().ok()?;
-        Some((own.len(), code))
-    });
-    let (length, code) = found.ok_or_else(|| last_line(stderr).to_owned())?;
-    stderr.truncate(length);
-    Ok(code)
 }
 
 /// Adds the remedy to the message of an engine that has found no shell in a container.
@@ -76,18 +52,4 @@ pub(super) fn source_address(host: IpAddr) -> Option<IpAddr> {
     let socket = UdpSocket::bind((any, 0)).ok()?;
     socket.connect((host, 1)).ok()?;
     Some(socket.local_addr().ok()?.ip())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_failed_command_differs_from_a_failed_engine() {
-        let mut stderr = format!("no such file{EXIT_MARK}1\n");
-        assert_eq!(take_exit_code(&mut stderr), Ok(1));
-        assert_eq!(stderr, "no such file");
-        let gone = "Error response from daemon: container is not running";
-        assert_eq!(take_exit_code(&mut format!("{gone}\n")), Err(gone.into()));
-    }
 }

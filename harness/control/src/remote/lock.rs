@@ -12,7 +12,7 @@
 //! # }
 //! ```
 //!
-//! On each host, a process holds a file lock and reads heartbeats from the SSH session. The lock
+//! On each host, the agent holds a file lock and receives heartbeats. The lock
 //! therefore ends with the command, even if that is killed, and with the host when it reboots. If
 //! the machine of the harness disappears, the lock ends after a minute.
 
@@ -22,31 +22,22 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use futures::future::join_all;
+use ordeal_injector::agent::locks::{HoldLock, LockMode};
+use ordeal_injector::agent::wire::FrameKind;
 use serde::{Deserialize, Serialize};
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{interval, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
-use super::channel::Channel;
-use super::{Call, Control, ControlError, Session};
+use super::link::Pending;
+use super::requests::Encoded;
+use super::{Control, ControlError, Session};
 use crate::secrets;
 
-const SCRIPT: &str = include_str!("lock.sh");
-const FOLDER: &str = "/run/ordeal/locks";
-
-/// The script gives up after a minute without a heartbeat.
+/// The agent gives up after a minute without a heartbeat.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(15);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
 const RECONNECT_INTERVAL: Duration = Duration::from_secs(1);
-
-// The locking modes of the script.
-const TAKE: &str = "take";
-/// Without waiting for a holder that is about to end.
-const TRY: &str = "try";
-const SEIZE: &str = "seize";
-/// After a lost connection.
-const RESUME: &str = "resume";
 
 /// The purpose for which a command locks the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,7 +74,7 @@ impl Use {
     }
 
     /// The uses that exclude this one.
-    fn conflicting(self, mode: &str) -> &'static str {
+    fn conflicting(self, mode: LockMode) -> &'static str {
         match (self, mode) {
             (Self::Step, _) => "step sole-step",
             (Self::SoleStep, _) => "step sole-step start",
@@ -91,8 +82,8 @@ impl Use {
             (Self::Intervene, _) => "exclusive",
             (Self::Operate, _) => "exclusive operate",
             // An operator may have started after this command took the lock.
-            (_, RESUME) => "exclusive run",
-            (_, SEIZE) => "exclusive run operate intervene step sole-step start",
+            (_, LockMode::Resume) => "exclusive run",
+            (_, LockMode::Seize) => "exclusive run operate intervene step sole-step start",
             _ => "exclusive run operate intervene",
         }
     }
@@ -140,17 +131,17 @@ pub struct ClusterLock {
 impl ClusterLock {
     /// Locks the cluster, or returns [`LockError::InUse`].
     pub async fn acquire(control: &Arc<Control>, purpose: Use) -> Result<Self, LockError> {
-        Self::lock(control, purpose, TAKE).await
+        Self::lock(control, purpose, LockMode::Take).await
     }
 
     /// Like [`acquire`](Self::acquire), for a caller that tries again: it never waits for the holder.
     pub async fn try_acquire(control: &Arc<Control>, purpose: Use) -> Result<Self, LockError> {
-        Self::lock(control, purpose, TRY).await
+        Self::lock(control, purpose, LockMode::Try).await
     }
 
     /// Locks the cluster, and takes the lock away from another holder.
     pub async fn seize(control: &Arc<Control>, purpose: Use) -> Result<Self, LockError> {
-        Self::lock(control, purpose, SEIZE).await
+        Self::lock(control, purpose, LockMode::Seize).await
     }
 
     /// Waits until another command has taken the cluster over, and returns its description.
@@ -166,7 +157,7 @@ impl ClusterLock {
         }
     }
 
-    async fn lock(control: &Arc<Control>, purpose: Use, mode: &str) -> Result<Self, LockError> {
+    async fn lock(control: &Arc<Control>, purpose: Use, mode: LockMode) -> Result<Self, LockError> {
         let holder =
             serde_json::to_string(&Holder::this_command()).expect("a holder is plain data");
         let claims: Vec<Claim> = control
@@ -244,40 +235,52 @@ struct Claim {
 
 impl Claim {
     /// Locks the host, or returns [`LockError::InUse`].
-    async fn lock(&self, mode: &str) -> Result<Channel, LockError> {
-        let conflicting = self.purpose.conflicting(mode);
-        let arguments = [FOLDER, self.purpose.name(), &self.holder, conflicting, mode];
-        // Without a time limit, because the script runs as long as the lock is held.
-        let call = Call::script(SCRIPT, arguments).limit(Duration::ZERO);
-        let mut channel = self.session.open_channel(&call).await?;
-        let (mut answer, mut errors) = (String::new(), String::new());
-        let read = channel.stdout.read_line(&mut answer);
-        let answered = timeout(ANSWER_TIMEOUT, read).await.is_ok();
-        if answered && answer == "locked\n" {
-            return Ok(channel);
-        }
-        if let Ok(holder) = serde_json::from_str(&answer) {
-            let selector = self.selector.clone();
-            return Err(LockError::InUse { holder, selector });
-        }
-        if answered {
-            let _ = timeout(ANSWER_TIMEOUT, channel.stderr.read_to_string(&mut errors)).await;
-        } else {
-            errors = format!("no answer within {ANSWER_TIMEOUT:?}");
-        }
-        Err(LockError::Failed {
+    async fn lock(&self, mode: LockMode) -> Result<Pending, LockError> {
+        let conflicting = self
+            .purpose
+            .conflicting(mode)
+            .split(' ')
+            .map(String::from)
+            .collect();
+        let request = &Encoded::new(&HoldLock {
+            purpose: self.purpose.name().into(),
+            conflicting,
+            holder: self.holder.clone(),
+            mode,
+        });
+        let failed = |output| LockError::Failed {
             host: self.session.name().to_owned(),
-            output: errors.trim().to_owned(),
-        })
+            output,
+        };
+        let locking = async {
+            let mut held = self.session.begin(request, true).await?;
+            let (FrameKind::Reply, reply) = held
+                .next()
+                .await
+                .map_err(|it| self.session.explain(request, it))?
+            else {
+                return Ok(held);
+            };
+            let other: String = self.session.decode(request, &reply)?;
+            let holder = serde_json::from_str(&other)
+                .map_err(|_| failed(format!("it is held by {other:?}")))?;
+            Err(LockError::InUse {
+                holder,
+                selector: self.selector.clone(),
+            })
+        };
+        timeout(ANSWER_TIMEOUT, locking)
+            .await
+            .unwrap_or_else(|_| Err(failed(format!("no answer within {ANSWER_TIMEOUT:?}"))))
     }
 
     /// Sends heartbeats. Locks the host again if the connection is lost.
-    async fn hold(self, mut channel: Channel, taken_over: watch::Sender<Option<Holder>>) {
+    async fn hold(self, mut held: Pending, taken_over: watch::Sender<Option<Holder>>) {
         loop {
-            send_heartbeats(channel).await;
-            channel = loop {
-                match self.lock(RESUME).await {
-                    Ok(channel) => break channel,
+            send_heartbeats(held).await;
+            held = loop {
+                match self.lock(LockMode::Resume).await {
+                    Ok(held) => break held,
                     Err(LockError::InUse { holder, .. }) => {
                         taken_over.send_replace(Some(*holder));
                         return;
@@ -289,21 +292,13 @@ impl Claim {
     }
 }
 
-/// Sends heartbeats until the process has ended.
-async fn send_heartbeats(mut channel: Channel) {
-    let Channel { stdin, stdout, .. } = &mut channel;
-    let mut ticks = interval(HEARTBEAT_INTERVAL);
-    let sending = async {
-        loop {
-            ticks.tick().await;
-            if stdin.write_all(b".").await.is_err() {
-                return;
-            }
+/// Sends heartbeats until the lock is lost.
+async fn send_heartbeats(mut held: Pending) {
+    loop {
+        match timeout(HEARTBEAT_INTERVAL, held.next()).await {
+            Ok(Ok((FrameKind::Credit, _))) => {}
+            Err(_) if held.send_input(b".").is_ok() => {}
+            _ => return,
         }
-    };
-    let mut byte = [0];
-    tokio::select! {
-        () = sending => {}
-        _ = stdout.read(&mut byte) => {}
     }
 }

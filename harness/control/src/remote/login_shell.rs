@@ -33,19 +33,6 @@ pub(super) fn line(argv: &[&str]) -> String {
     line + "\n"
 }
 
-/// A longer line costs `read`, which makes a system call for each byte, more than a start of `cat`.
-const READ_BYTES_MAX: usize = 2048;
-
-/// The whole input of [`START`] for a command that has none of its own. The command may only begin at its end.
-pub(super) fn whole_input(argv: &[&str]) -> String {
-    let line = line(argv);
-    if line.len() <= READ_BYTES_MAX {
-        return line;
-    }
-    // A text that is cut short lacks the closing brace, and does not run.
-    format!("eval \"$(command -p cat)\"\n{{ {line}}}")
-}
-
 /// An output without the greeting. If the command never starts, it has all that the login printed.
 pub(super) struct WithoutGreeting<R> {
     output: R,
@@ -152,13 +139,6 @@ mod tests {
     async fn a_command_that_is_cut_short_does_not_run() {
         let line = line(&["echo", "ran"]);
         assert_eq!(log_in("true", line.trim_end()).await.0, "");
-
-        let word = "it's\n".repeat(READ_BYTES_MAX);
-        let input = whole_input(&["printf", "%s", &word, "end"]);
-        assert_eq!(log_in("true", &input).await.0, word + "end");
-        for missing in [1, " 'end'\n}".len(), 100] {
-            assert_eq!(log_in("true", &input[..input.len() - missing]).await.0, "");
-        }
     }
 
     #[tokio::test]

@@ -1,31 +1,33 @@
 //! Runs commands, copies files and manages daemons on hosts, over SSH or in containers.
 //!
 //! A [`Control`] holds a [`Session`] for each host of a cluster. Sessions use the system's `ssh`, so
-//! agents, jump hosts and the user's configuration work. All commands follow these rules:
+//! key agents, jump hosts and the user's configuration work. A session has one channel, to the host's
+//! [agent](ordeal_injector::agent). All commands follow these rules:
 //!
-//! - A command is a list of arguments. Each one is quoted, so text from a YAML file is never code.
+//! - A command is a list of arguments that no shell reads, so text from a YAML file is never code.
 //! - The kind of login shell does not matter, nor what it prints.
 //! - A command has a timeout, which also terminates the remote process.
 //! - A command runs as root, through `sudo -n` if the login user is not root.
-//! - At most eight channels per connection are in use. The default limit of `sshd` is ten.
 //! - A lost connection is reopened with backoff. A command that may have run is not repeated.
 //! - Host keys are always checked.
 
+mod bootstrap;
 mod channel;
+mod commands;
 pub mod daemon;
 mod error;
 mod exec;
+mod files;
 mod forward;
 mod jump;
+mod link;
 pub mod lock;
 mod login_shell;
-mod output;
+mod requests;
 pub mod route;
 mod session;
-mod shells;
 mod ssh;
 pub mod starts;
-mod upload;
 
 use std::fs;
 use std::io;
@@ -40,9 +42,10 @@ use tokio::sync::watch;
 use crate::cluster::{Cluster, Kind};
 
 pub use channel::Channel;
+pub use commands::{Call, Output};
 pub use error::{ConnectProblem, ControlError};
-pub use output::Output;
-pub use session::{Call, Session};
+pub use session::Session;
+use session::Transport;
 
 /// The minimum timeout of [`Control::connect_responsive`], once the first host has responded.
 const SLOW_HOST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -54,8 +57,8 @@ pub struct Control {
     sessions: Vec<Arc<Session>>,
     kind: Kind,
     selector: String,
-    _tunnels: Vec<Arc<route::Tunnel>>,
-    _sockets: SocketFolder,
+    tunnels: Vec<Arc<route::Tunnel>>,
+    sockets: Vec<Arc<SocketFolder>>,
 }
 
 impl Control {
@@ -65,6 +68,24 @@ impl Control {
             (control, errors) if errors.is_empty() => control.without_jump_hosts(),
             (_, mut errors) => Err(errors.swap_remove(0)),
         }
+    }
+
+    /// Like [`connect`](Self::connect), but shares the sessions that this one has.
+    pub async fn with_hosts(&self, cluster: &Cluster) -> Result<Self, ControlError> {
+        let position =
+            |session: &Arc<Session>| cluster.hosts.iter().position(|it| it == session.host());
+        let mut others = cluster.clone();
+        others
+            .hosts
+            .retain(|host| self.sessions().all(|it| it.host() != host));
+        let mut control = Self::connect(&others).await?;
+        control
+            .sessions
+            .extend(self.sessions().filter(|it| position(it).is_some()).cloned());
+        control.sessions.sort_by_key(position);
+        control.tunnels.extend(self.tunnels.iter().cloned());
+        control.sockets.extend(self.sockets.iter().cloned());
+        control.without_jump_hosts()
     }
 
     /// Refuses a jump host that the inventory lists under another of its addresses.
@@ -106,17 +127,13 @@ impl Control {
         let durations = &watch::Sender::new(Vec::new());
         let folder = sockets.folder.path();
         let connecting = cluster.hosts.iter().map(|host| async move {
-            tokio::select! {
-                connected = Session::connect(host, folder) => {
-                    if connected.is_ok() {
-                        durations.send_modify(|durations| durations.push(start.elapsed()));
-                    }
-                    connected
-                }
-                limit = too_slow(durations, start), if skip_slow => {
-                    Err(ControlError::no_response(host, limit))
-                }
-            }
+            let (transport, login) = tokio::select! {
+                answered = Transport::open(host, folder) => answered?,
+                limit = too_slow(durations, start), if skip_slow => return Err(ControlError::no_response(host, limit)),
+            };
+            durations.send_modify(|durations| durations.push(start.elapsed()));
+            // The upload of the agent does not make a host slow.
+            Session::start(host, transport, login).await
         });
         let (mut sessions, mut errors) = (Vec::<Arc<Session>>::new(), Vec::new());
         for connected in join_all(connecting).await {
@@ -126,11 +143,11 @@ impl Control {
             }
         }
         let control = Self {
-            _tunnels: sessions.iter().filter_map(|it| it.add_tunnel()).collect(),
+            tunnels: sessions.iter().filter_map(|it| it.add_tunnel()).collect(),
             sessions,
             kind: cluster.kind,
             selector: cluster.selector.clone(),
-            _sockets: sockets,
+            sockets: vec![Arc::new(sockets)],
         };
         Ok((control, errors))
     }

@@ -13,7 +13,7 @@ use tokio::sync::Mutex;
 use tokio::time::sleep;
 use tracing::debug;
 
-use super::channel::{Channel, Ending};
+use super::channel::Channel;
 use super::forward::{self, Forwarded};
 use super::login_shell::{self, WithoutGreeting};
 use super::{ControlError, jump};
@@ -69,35 +69,18 @@ impl Connection {
         Ok(Arc::new(opened))
     }
 
-    /// Without `has_input`, the caller must close the command's input at once.
-    pub(super) async fn start(
-        self: &Arc<Self>,
-        argv: &[&str],
-        has_input: bool,
-    ) -> Result<Channel, ControlError> {
-        // A shell would drop the byte, and run another command.
-        if let Some(argument) = argv.iter().find(|argument| argument.contains('\0')) {
-            return Err(ControlError::Local {
-                what: format!("{}: invalid argument {argument:?}", self.host.name),
-                source: io::Error::new(ErrorKind::InvalidInput, "it contains a zero byte"),
-            });
-        }
+    pub(super) async fn start(&self, argv: &[&str]) -> Result<Channel, ControlError> {
         let mut child = self.spawn().await?;
         let mut stdin = child.stdin().take().expect("stdin is piped");
-        let command = if has_input {
-            login_shell::line(argv)
-        } else {
-            login_shell::whole_input(argv)
-        };
-        // Fails if the login has ended, which its outputs and its ending explain.
-        let _ = stdin.write_all(command.as_bytes()).await;
+        // Fails if the login has ended, which its outputs explain.
+        let _ = stdin.write_all(login_shell::line(argv).as_bytes()).await;
         let stdout = child.stdout().take().expect("stdout is piped");
         let stderr = child.stderr().take().expect("stderr is piped");
         Ok(Channel {
             stdin: Box::new(stdin),
             stdout: BufReader::new(Box::new(WithoutGreeting::new(stdout))),
             stderr: Box::new(WithoutGreeting::new(stderr)),
-            ending: Box::pin(Arc::clone(self).wait(child)),
+            owner: Box::new(child),
         })
     }
 
@@ -153,24 +136,6 @@ impl Connection {
         }
     }
 
-    async fn wait(self: Arc<Self>, child: Child) -> Ending {
-        match child.wait().await {
-            Ok(status) => Ending::Exited(status.code()),
-            // openssh reports any exit code 127 this way.
-            Err(openssh::Error::Remote(error)) if error.kind() == ErrorKind::NotFound => {
-                Ending::Exited(Some(127))
-            }
-            // This error means either a killed command or a lost connection.
-            Err(openssh::Error::RemoteProcessTerminated) if self.is_alive().await => {
-                Ending::Exited(None)
-            }
-            Err(error) => {
-                self.disconnect().await;
-                Ending::Lost(error.to_string())
-            }
-        }
-    }
-
     /// Returns the open connection, or opens a new one.
     async fn connection(&self) -> Result<Arc<openssh::Session>, ControlError> {
         let mut connection = self.current.lock().await;
@@ -207,14 +172,6 @@ impl Connection {
             return ControlError::jump(&self.host, &messages);
         }
         ControlError::connect(&self.host, error)
-    }
-
-    async fn is_alive(&self) -> bool {
-        let connection = self.current.lock().await.clone();
-        match connection {
-            Some(connection) => connection.check().await.is_ok(),
-            None => false,
-        }
     }
 
     pub(super) async fn disconnect(&self) {

@@ -3,10 +3,12 @@
 //! The number of its start identifies a process. A fault reports the number of starts at its end, so no clock is
 //! needed to tell whether a process came after it.
 
-use super::{Call, ControlError, Session};
+use ordeal_injector::agent::files::Extent;
+
+use super::{ControlError, Session};
 
 /// Has a line for each start: the daemon's exits so far, the size of its log, and its pidfile.
-pub(super) const FILE: &str = "/run/ordeal/daemons/starts";
+const FILE: &str = "/run/ordeal/daemons/starts";
 
 #[derive(Debug)]
 struct Start {
@@ -21,8 +23,13 @@ pub struct Starts(Vec<Start>);
 
 impl Starts {
     pub async fn read(session: &Session, pidfile: &str) -> Result<Self, ControlError> {
-        let call = Call::script("[ ! -e \"$1\" ] || cat -- \"$1\"", [FILE]);
-        Ok(Self::parse(&session.run_with(call).await?.stdout, pidfile))
+        Ok(Self::parse(
+            &session
+                .read_file(FILE, Extent::Whole)
+                .await?
+                .unwrap_or_default(),
+            pidfile,
+        ))
     }
 
     fn parse(text: &str, pidfile: &str) -> Self {

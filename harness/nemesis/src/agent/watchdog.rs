@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
 use ordeal_control::cluster::Kind;
-use ordeal_control::{Call, Control, ControlError, Session};
+use ordeal_control::{Control, ControlError, Session};
+use ordeal_injector::agent::faults::{Heartbeat, Unwatch, Watch};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
 use tracing::warn;
 
-use super::reply::Reply;
-use super::{Agent, Boots, PATH};
+use super::Boots;
 
-/// The heartbeats within one timeout. Each is a command, which can take a second of a slow host's processor.
+/// The heartbeats within one timeout.
 const HEARTBEATS: u32 = 5;
 
 /// How long a watchdog waits for a heartbeat before it heals. Remote hosts may be slower to reach.
@@ -30,63 +30,66 @@ pub(crate) struct Watchdogs {
     control: Arc<Control>,
     tag: String,
     /// How long they wait for a heartbeat.
-    seconds: String,
+    patience: Duration,
     /// One task for each host, so that a slow host does not delay the others.
     heartbeats: JoinSet<()>,
 }
 
 impl Watchdogs {
-    /// Deploys the agent to all hosts and starts the watchdogs. Also returns the replies of each host,
-    /// which describe its addresses.
     pub(crate) async fn start(
         control: Arc<Control>,
         tag: String,
         boots: &Arc<Boots>,
-    ) -> Result<(Self, Vec<Vec<Reply>>), ControlError> {
-        let factor = u32::from(control.polling_factor());
-        let timeout = heartbeat_timeout(control.kind()) * factor;
-        let seconds = timeout.as_secs().to_string();
-        let replies = try_join_all(control.sessions().map(async |session| {
-            let agent = Agent::deploy(session, &tag).await?;
-            agent.call(&["watch", &tag, &seconds]).await
-        }))
-        .await?;
-        let heartbeats = control
-            .sessions()
-            .map(|session| {
-                send_heartbeats(
-                    Arc::clone(session),
-                    Arc::clone(boots),
-                    tag.clone(),
-                    (timeout / HEARTBEATS, timeout / 2),
-                )
-            })
-            .collect();
-        let watchdogs = Self {
+    ) -> Result<Self, ControlError> {
+        let patience = heartbeat_timeout(control.kind()) * u32::from(control.polling_factor());
+        let mut watchdogs = Self {
             control,
             tag,
-            seconds,
-            heartbeats,
+            patience,
+            heartbeats: JoinSet::new(),
         };
-        Ok((watchdogs, replies))
-    }
-
-    /// Starts the watchdog of a host that has rebooted, and has the agent again.
-    pub(crate) async fn restart(&self, agent: Agent<'_>) -> Result<(), ControlError> {
-        agent
-            .call(&["watch", &self.tag, &self.seconds])
-            .await
-            .map(drop)
-    }
-
-    pub(crate) async fn stop(mut self) {
-        self.heartbeats.shutdown().await;
-        let stopping = self.control.sessions().map(async |session| {
-            let agent = Agent {
+        try_join_all(
+            watchdogs
+                .control
+                .sessions()
+                .map(|session| watchdogs.start_on(session)),
+        )
+        .await?;
+        for session in watchdogs.control.sessions().cloned() {
+            watchdogs.heartbeats.spawn(send_heartbeats(
                 session,
-                tag: &self.tag,
-            };
-            if let Err(error) = agent.call(&["unwatch", agent.tag]).await {
+                Arc::clone(boots),
+                watchdogs.tag.clone(),
+                patience / HEARTBEATS,
+            ));
+        }
+        Ok(watchdogs)
+    }
+
+    /// Starts the watchdog of one host. A reboot ends it.
+    pub(crate) async fn start_on(&self, session: &Session) -> Result<(), ControlError> {
+        session
+            .ask(Watch {
+                tag: self.tag.clone(),
+                patience: self.patience,
+            })
+            .await
+    }
+
+    /// Those of the hosts that `still_have_faults` stay, and heal them.
+    pub(crate) async fn stop(mut self, still_have_faults: &[String]) {
+        self.heartbeats.shutdown().await;
+        let healed = self
+            .control
+            .sessions()
+            .filter(|it| !still_have_faults.contains(&it.host().name));
+        let stopping = healed.map(async |session| {
+            if let Err(error) = session
+                .ask(Unwatch {
+                    tag: self.tag.clone(),
+                })
+                .await
+            {
                 warn!(host = session.name(), %error, "failed to stop a watchdog; it will time out");
             }
         });
@@ -94,22 +97,15 @@ impl Watchdogs {
     }
 }
 
-async fn send_heartbeats(
-    session: Arc<Session>,
-    boots: Arc<Boots>,
-    tag: String,
-    (period, limit): (Duration, Duration),
-) {
+async fn send_heartbeats(session: Arc<Session>, boots: Arc<Boots>, tag: String, period: Duration) {
     let mut ticks = interval(period);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     // The watchdog has only just started.
     ticks.reset();
-    for number in 1_u64.. {
+    loop {
         ticks.tick().await;
         let _up = boots.of(session.name()).read().await;
-        let number = number.to_string();
-        let call = Call::new(["sh", PATH, "refresh", &tag, &number]).limit(limit);
-        if let Err(error) = session.run_with(call).await {
+        if let Err(error) = session.ask(Heartbeat { tag: tag.clone() }).await {
             warn!(host = session.name(), %error, "failed to send a heartbeat to a watchdog");
         }
     }

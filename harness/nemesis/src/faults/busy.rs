@@ -2,6 +2,7 @@
 //!
 //! The nodes of a lab share the machine's processors, so the fault slows all of them.
 
+use ordeal_injector::agent::faults::HostFault;
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -31,7 +32,9 @@ impl FaultKind for Busy {
     fn plan(&mut self, view: &View, rng: &mut dyn Rng) -> Result<Plan, NemesisError> {
         let targets = self.on.resolve(view, rng)?;
         Plan::on_each(targets, "busy with other work", |_| {
-            Ok(Action::Agent("burn", vec![self.threads.to_string()]))
+            Ok(Action::Agent(HostFault::Burn {
+                threads: self.threads,
+            }))
         })
     }
 }

@@ -6,23 +6,21 @@
 //! Without a virtual clock, only jumps are possible. They set the clock of a virtual machine or real
 //! host and stop its time services. Labs and containers share the machine's clock and are refused.
 
-use ordeal_injector::{ClockRule, Rule};
+use ordeal_injector::ClockRule;
+use ordeal_injector::agent::faults::{Ability, HostFault};
 use ordeal_system::injector::Layer;
 use ordeal_yaml::units::Span;
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::agent::Exclusive;
 use crate::{Action, FaultKind, NemesisError, Plan, Properties, Strain, Target, View};
 
 pub(super) const PROPERTIES: Properties = Properties {
     escapes_containers: true,
-    host_requirement: Some(COMMAND),
+    host_requirement: Some(Ability::ShiftClock),
     ..Properties::new(Strain::Timing)
 };
-
-const COMMAND: &str = "clock";
 
 /// Makes the wall clock jump, or all clocks run too fast or too slowly.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -94,15 +92,8 @@ impl FaultKind for Clock {
             strobe: self.strobe.map(|strobe| strobe.0),
             rate: self.rate,
         };
-        let mut arguments = vec![Rule::Clock(rule).to_json()];
-        arguments.extend(self.is_only_jump().then(|| jump_ms.to_string()));
         Plan::on_each(self.on.resolve(view, rng)?, &self.describe(), |_| {
-            // A second jump of the real clock would record the wrong time as the one to restore.
-            Ok(Action::AgentExclusive(
-                COMMAND,
-                arguments.clone(),
-                Exclusive::Clock,
-            ))
+            Ok(Action::Agent(HostFault::Clock(rule)))
         })
     }
 }

@@ -3,6 +3,7 @@
 //! Each node keeps the commands that heal and verify the fault, so that it is healed even if the harness
 //! dies.
 
+use ordeal_injector::agent::faults::HostFault;
 use ordeal_system::System;
 use ordeal_yaml::shorthand;
 use rand::Rng;
@@ -118,9 +119,11 @@ impl FaultKind for Command {
         let targets = self.on.get_or_insert(Target::One).resolve(view, rng)?;
         Plan::on_each(targets, &self.name, |host| {
             let commands = self.commands(view.system.as_deref(), host);
-            let quoted = commands.and_then(|all| all.iter().map(|it| quote(it)).collect());
-            let arguments = quoted.map_err(NemesisError::BadOptions)?;
-            Ok(Action::Agent("command", arguments))
+            let quoted =
+                commands.and_then(|all| Ok([quote(&all[0])?, quote(&all[1])?, quote(&all[2])?]));
+            Ok(Action::Agent(HostFault::UserDefined(
+                quoted.map_err(NemesisError::BadOptions)?,
+            )))
         })
     }
 }

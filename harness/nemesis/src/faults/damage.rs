@@ -10,6 +10,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use ordeal_injector::agent::faults::{DamagedFiles, FileChoice, FileDamage, HostFault};
 use ordeal_system::System;
 use ordeal_yaml::units::Span;
 use rand::{Rng, RngExt};
@@ -124,25 +125,31 @@ impl FaultKind for Damage {
             .map_err(NemesisError::BadOptions)?;
         let targets = self.on.resolve(view, rng)?;
         let Self { files, how, by, .. } = &*self;
-        let (verb, effect) = match how {
-            DamageKind::Rollback => ("rollback", format!("{files} as it was {by} earlier")),
-            _ => ("damage", format!("a damaged file in {files}")),
+        let effect = match how {
+            DamageKind::Rollback => format!("{files} as it was {by} earlier"),
+            _ => format!("a damaged file in {files}"),
         };
         Plan::on_each(targets, &format!("killed, with {effect}"), |name| {
-            let mut arguments = vec![view.pidfile(name)?.to_owned(), files.clone()];
+            let files = DamagedFiles {
+                daemon: view.pidfile(name)?.into(),
+                pattern: files.clone(),
+                data_folders: view.data().to_vec(),
+            };
             if *how == DamageKind::Rollback {
-                arguments.push(by.0.as_secs_f64().to_string());
-            } else {
-                let position_per_mille = rng.random_range(0..1000_u32);
-                arguments.push(format!("{how:?}").to_lowercase());
-                arguments.extend([position_per_mille.to_string(), self.bytes.to_string()]);
-                arguments.push(match self.which.unwrap_or(Which::Newest) {
-                    Which::Random => rng.next_u32().to_string(),
-                    which => format!("{which:?}").to_lowercase(),
-                });
+                return Ok(Action::AgentKill(HostFault::Rollback(files, by.0)));
             }
-            arguments.extend_from_slice(view.data());
-            Ok(Action::AgentKill(verb, arguments))
+            let position_per_mille = rng.random_range(0..1000_u32);
+            let damage = match how {
+                DamageKind::Flip => FileDamage::Flip { position_per_mille },
+                _ => FileDamage::Truncate { bytes: self.bytes },
+            };
+            let choice = match self.which.unwrap_or(Which::Newest) {
+                Which::Newest => FileChoice::Newest,
+                Which::Oldest => FileChoice::Oldest,
+                Which::Largest => FileChoice::Largest,
+                Which::Random => FileChoice::Nth(rng.next_u32()),
+            };
+            Ok(Action::AgentKill(HostFault::Damage(files, choice, damage)))
         })
     }
 }

@@ -5,6 +5,7 @@
 //! Unless the data has a disk that nothing else uses, the injector's file system rejects all writes
 //! instead.
 
+use ordeal_injector::agent::faults::HostFault;
 use ordeal_system::injector::Layer;
 use rand::Rng;
 use schemars::JsonSchema;
@@ -50,8 +51,10 @@ impl FaultKind for FullDisk {
         let folder = view.folder_or_data(self.folder.as_ref());
         let effect = format!("without free space in {folder}");
         let plan = Plan::on_each(targets, &effect, |_| {
-            let arguments = vec![folder.to_owned(), self.size_mb_max.to_string()];
-            Ok(Action::Agent("fill", arguments))
+            Ok(Action::Agent(HostFault::Fill {
+                folder: folder.into(),
+                size_mb_max: self.size_mb_max,
+            }))
         })?;
         let disk = Some(folder.to_owned());
         Ok(Plan { disk, ..plan })

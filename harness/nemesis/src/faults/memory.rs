@@ -3,6 +3,7 @@
 //! Creates a file in `/dev/shm`. The fault is rejected if it would leave too little for the host's other
 //! programs. In a lab, the memory is the machine's.
 
+use ordeal_injector::agent::faults::HostFault;
 use rand::Rng;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -32,7 +33,9 @@ impl FaultKind for Memory {
         let targets = self.on.resolve(view, rng)?;
         let effect = format!("with {} MB less memory", self.size_mb);
         Plan::on_each(targets, &effect, |_| {
-            Ok(Action::Agent("memory", vec![self.size_mb.to_string()]))
+            Ok(Action::Agent(HostFault::Memory {
+                size_mb: self.size_mb,
+            }))
         })
     }
 }

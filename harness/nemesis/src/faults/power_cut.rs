@@ -7,6 +7,7 @@
 //! reordered writes, the injector's file system undoes the writes.
 
 use ordeal_injector::Unsynced;
+use ordeal_injector::agent::faults::{Ability, HostFault, PowerLoss};
 use ordeal_system::injector::Layer;
 use rand::Rng;
 use schemars::JsonSchema;
@@ -17,13 +18,10 @@ use crate::{Action, FaultKind, NemesisError, Outage, Plan, Properties, Strain, T
 pub(super) const PROPERTIES: Properties = Properties {
     discards_unsynced_writes: true,
     escapes_containers: true,
-    host_requirement: Some(COMMAND),
+    host_requirement: Some(Ability::CutPower),
     outage: Some(Outage::Down),
     ..Properties::new(Strain::Ordinary)
 };
-
-/// The agent's command, which fails on a host with neither engine.
-const COMMAND: &str = "cut-power";
 
 /// Kills the daemon and discards everything it had not synced.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -89,15 +87,14 @@ impl FaultKind for PowerCut {
         let targets = self.on.resolve(view, rng)?;
         let folder = view.folder_or_data(self.folder.as_ref());
         let plan = Plan::on_each(targets, "without power", |name| {
-            let mut arguments = vec![
-                view.pidfile(name)?.to_owned(),
-                folder.to_owned(),
-                format!("{:?}", self.unsynced).to_lowercase(),
-                rng.next_u64().to_string(),
-            ];
-            arguments.extend(self.strict.map(|Strict::Posix| "posix".to_owned()));
-            arguments.extend(self.keeps_names().then(|| "keep-names".to_owned()));
-            Ok(Action::AgentKill(COMMAND, arguments))
+            Ok(Action::AgentKill(HostFault::CutPower(PowerLoss {
+                daemon: view.pidfile(name)?.into(),
+                folder: folder.into(),
+                unsynced: self.unsynced,
+                seed: rng.next_u64(),
+                is_strict: self.strict.is_some(),
+                keeps_names: self.keeps_names(),
+            })))
         })?;
         let disk = Some(folder.to_owned());
         Ok(Plan { disk, ..plan })

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use ordeal_injector::agent::faults::HostFault;
 use ordeal_yaml::units::{Share, Span};
 use rand::Rng;
 use schemars::JsonSchema;
@@ -48,12 +49,13 @@ impl FaultKind for Slow {
         let targets = self.on.resolve(view, rng)?;
         let paused = self.every.0.mul_f64(self.share.0);
         let running = self.every.0.saturating_sub(paused);
-        let seconds = |span: Duration| format!("{:.3}", span.as_secs_f64());
         let effect = format!("paused for {} of every {}", self.share, self.every);
         Plan::on_each(targets, &effect, |name| {
-            let pidfile = view.pidfile(name)?.to_owned();
-            let arguments = vec![pidfile, seconds(paused), seconds(running)];
-            Ok(Action::Agent("pulse", arguments))
+            Ok(Action::Agent(HostFault::Pulse {
+                daemon: view.pidfile(name)?.into(),
+                paused,
+                running,
+            }))
         })
     }
 }

@@ -16,19 +16,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use futures::future::try_join_all;
-use ordeal_control::Control;
-use ordeal_control::cluster::Kind;
 use ordeal_control::daemon::Daemon;
-use ordeal_system::injector;
-use parking_lot::Mutex;
+use ordeal_control::{Control, ControlError};
+use ordeal_injector::agent::IpVersion;
+use ordeal_injector::agent::facts::{HostAddresses, SurveyAddresses, SurveySockets};
+use ordeal_injector::agent::faults::{Ability, Chains, NetworkChange, ShapingDevices};
 use tokio::sync::OnceCell;
 
 use crate::NemesisError;
-use crate::agent::{Agent, Exclusive, Family, Reply};
+use crate::agent::Agent;
 use ports::ForeignPorts;
 pub(crate) use ports::daemon_listens;
 use rules::{Rules, Verdict};
-pub use trials::NetworkTrials;
+pub use trials::network_trials;
 
 /// The network as the hosts have reported it before the first fault.
 #[derive(Debug)]
@@ -37,9 +37,6 @@ pub(crate) struct Network {
     pub(crate) addresses: BTreeMap<String, Vec<IpAddr>>,
     surveys: BTreeMap<String, Survey>,
     ports: OnceCell<ForeignPorts>,
-    kind: Kind,
-    /// The hosts on which the packet engine is ready.
-    engines: Mutex<BTreeSet<String>>,
 }
 
 /// The network of one host.
@@ -48,30 +45,28 @@ struct Survey {
     /// The addresses in the inventory, which NAT can hide from the host. The one for peers comes first.
     declared: Vec<IpAddr>,
     found: BTreeSet<IpAddr>,
-    forwards: Vec<Family>,
+    forwards: Vec<IpVersion>,
     lacks_ip6tables: bool,
 }
 
 impl Survey {
-    fn new(mut declared: Vec<IpAddr>, replies: Vec<Reply>) -> Self {
+    fn new(
+        mut declared: Vec<IpAddr>,
+        HostAddresses {
+            all: mut found,
+            forwards,
+            lacks_ip6tables,
+        }: HostAddresses,
+    ) -> Self {
         declared.dedup();
-        let mut survey = Self {
+        // A link-local IPv4 address is a service of the host or of its provider.
+        found.retain(|it| !it.is_loopback() && !matches!(it, IpAddr::V4(it) if it.is_link_local()));
+        Self {
             declared,
-            ..Self::default()
-        };
-        for reply in replies {
-            match reply {
-                // A link-local IPv4 address is a service of the host or of its provider.
-                Reply::Address(IpAddr::V4(address)) if address.is_link_local() => {}
-                Reply::Address(address) if !address.is_loopback() => {
-                    survey.found.insert(address);
-                }
-                Reply::Forwards(family) => survey.forwards.push(family),
-                Reply::NoIp6tables => survey.lacks_ip6tables = true,
-                _ => {}
-            }
+            found,
+            forwards,
+            lacks_ip6tables,
         }
-        survey
     }
 
     fn all(&self) -> impl Iterator<Item = &IpAddr> {
@@ -79,18 +74,18 @@ impl Survey {
         self.declared.iter().chain(others)
     }
 
-    /// The agent's arguments for a fault's rules: each family that has addresses, followed by its lines.
+    /// A fault's rules, for each family that has addresses.
     fn rules(
         &self,
         fault: &str,
         others: &[IpAddr],
         verdict: Verdict,
         foreign: &ForeignPorts,
-    ) -> Vec<String> {
-        let mut arguments = Vec::new();
-        for family in [Family::V4, Family::V6] {
+    ) -> Chains {
+        let mut chains = Vec::new();
+        for family in IpVersion::BOTH {
             let mut addresses = others.to_vec();
-            addresses.retain(|it| Family::of(*it) == family && self.needs_rule(*it));
+            addresses.retain(|it| IpVersion::of(*it) == family && self.needs_rule(*it));
             if addresses.is_empty() {
                 continue;
             }
@@ -102,9 +97,9 @@ impl Survey {
                 is_forwarding: self.forwards.contains(&family),
                 foreign,
             };
-            arguments.extend([family.to_string(), rules.lines().join("\n")]);
+            chains.push((family, rules.lines()));
         }
-        arguments
+        chains
     }
 
     /// True if this host needs a rule for another host's address. A host without `ip6tables` only fails
@@ -135,23 +130,22 @@ fn identify(surveys: &BTreeMap<String, Survey>) -> BTreeMap<String, Vec<IpAddr>>
 }
 
 impl Network {
-    /// `replies` has those of each session, in order.
-    pub(crate) fn new(control: &Control, replies: Vec<Vec<Reply>>) -> Self {
-        let surveys = control.sessions().zip(replies).map(|(session, replies)| {
-            let host = session.host();
-            (
-                host.name.clone(),
-                Survey::new(vec![host.peer(), host.address], replies),
-            )
-        });
-        let surveys = surveys.collect();
-        Self {
+    pub(crate) async fn survey(control: &Control) -> Result<Self, ControlError> {
+        let found = try_join_all(control.sessions().map(|it| it.ask(SurveyAddresses))).await?;
+        let hosts = control.sessions().map(|it| it.host()).zip(found);
+        let surveys = hosts
+            .map(|(host, found)| {
+                (
+                    host.name.clone(),
+                    Survey::new(vec![host.peer(), host.address], found),
+                )
+            })
+            .collect();
+        Ok(Self {
             addresses: identify(&surveys),
             surveys,
             ports: OnceCell::new(),
-            kind: control.kind(),
-            engines: Mutex::default(),
-        }
+        })
     }
 
     /// Finds the ports of other programs, once. Until then, only SSH counts as one.
@@ -164,52 +158,57 @@ impl Network {
             let mut asking = Vec::new();
             for agent in &agents {
                 if let Some(daemon) = daemons.get(agent.session.name()) {
-                    asking.push(async move { agent.ask(&["sockets", &daemon.pidfile]).await });
+                    asking.push(agent.session.ask(SurveySockets {
+                        pidfile: daemon.path(),
+                    }));
                 }
             }
             let replies = try_join_all(asking).await;
             replies.map(|replies| ForeignPorts::of(&replies))
         };
-        self.ports.get_or_try_init(survey).await.map(drop)
-    }
-
-    /// A reset may have lost the packet engine's program.
-    pub(crate) fn forget_engine(&self, host: &str) {
-        self.engines.lock().remove(host);
+        self.ports.get_or_try_init(survey).await?;
+        Ok(())
     }
 
     /// Drops a share of the packets that a host receives from some addresses.
-    pub(crate) async fn drop_packets(
+    pub(crate) fn dropping(
         &self,
         agent: Agent<'_>,
         id: u64,
         from: &[IpAddr],
         share: f64,
-    ) -> Result<(), NemesisError> {
-        let rules = self.rules(agent, id, from, Verdict::Drop(share));
-        agent.install("drop", id, &rules, None).await.map(drop)
+    ) -> NetworkChange {
+        NetworkChange::Drop(self.rules(agent, id, from, Verdict::Drop(share)))
     }
 
-    /// Applies netem's arguments to the packets that a host sends to some addresses.
-    pub(crate) async fn shape_packets(
+    /// Applies netem's arguments to the packets that a host sends to some addresses: with netem, or else with the packet engine.
+    pub(crate) async fn shaping(
         &self,
         agent: Agent<'_>,
         id: u64,
         to: &[IpAddr],
         netem: &str,
-    ) -> Result<(), NemesisError> {
-        let mut arguments = vec![netem.to_owned()];
-        let (verb, verdict) = match self.prepare_shaping(agent, to).await? {
-            Some(devices) => {
-                let addresses: Vec<String> = to.iter().map(ToString::to_string).collect();
-                arguments.extend([devices.join(" "), addresses.join(" ")]);
-                ("netem", Verdict::Count)
-            }
-            None => ("queue", Verdict::Queue),
-        };
-        arguments.extend(self.rules(agent, id, to, verdict));
-        let installing = agent.install(verb, id, &arguments, Some(Exclusive::Shaping));
-        installing.await.map(drop)
+    ) -> Result<NetworkChange, NemesisError> {
+        let (arguments, devices) = (
+            netem.to_owned(),
+            agent
+                .session
+                .ask(ShapingDevices { to: to.to_vec() })
+                .await?,
+        );
+        if devices.is_empty() {
+            agent.check_support(Ability::QueuePackets).await?;
+            return Ok(NetworkChange::Queue {
+                arguments,
+                chains: self.rules(agent, id, to, Verdict::Queue),
+            });
+        }
+        Ok(NetworkChange::Netem {
+            arguments,
+            devices,
+            to: to.to_vec(),
+            chains: self.rules(agent, id, to, Verdict::Count),
+        })
     }
 
     /// Checks that a host can shape its packets to the other hosts.
@@ -217,42 +216,10 @@ impl Network {
         let host = agent.session.name();
         let others = self.addresses.iter().filter(|(other, _)| *other != host);
         let to: Vec<IpAddr> = others.flat_map(|(_, all)| all).copied().collect();
-        self.prepare_shaping(agent, &to).await.map(drop)
+        self.shaping(agent, 0, &to, "").await.map(drop)
     }
 
-    /// Returns the devices for netem, or else prepares the packet engine. Netem would replace the queue of
-    /// a device, so it is only used where that queue is the kernel's default.
-    async fn prepare_shaping(
-        &self,
-        agent: Agent<'_>,
-        to: &[IpAddr],
-    ) -> Result<Option<Vec<String>>, NemesisError> {
-        let host = agent.session.name();
-        let addresses: Vec<String> = to.iter().map(ToString::to_string).collect();
-        let mut command = vec!["devices"];
-        command.extend(addresses.iter().map(String::as_str));
-        let replies = agent.ask(&command).await?.into_iter();
-        let plain = replies.map(|reply| match reply {
-            Reply::Device { name, is_plain } => is_plain.then_some(name),
-            _ => None,
-        });
-        let plain: Option<Vec<String>> = plain.collect();
-        if let Some(devices) = plain.filter(|devices| !devices.is_empty()) {
-            return Ok(Some(devices));
-        }
-        if !self.engines.lock().contains(host) {
-            agent.check_support("queue").await?;
-            let uploaded = injector::upload(agent.session, self.kind).await;
-            uploaded.map_err(|error| NemesisError::Unsupported {
-                host: host.to_owned(),
-                reason: format!("netem cannot be used (try `modprobe sch_netem`), and {error:#}"),
-            })?;
-            self.engines.lock().insert(host.to_owned());
-        }
-        Ok(None)
-    }
-
-    fn rules(&self, agent: Agent<'_>, id: u64, others: &[IpAddr], verdict: Verdict) -> Vec<String> {
+    fn rules(&self, agent: Agent<'_>, id: u64, others: &[IpAddr], verdict: Verdict) -> Chains {
         let survey = &self.surveys[agent.session.name()];
         let only_ssh = ForeignPorts::of(&[]);
         let foreign = self.ports.get().unwrap_or(&only_ssh);
@@ -269,8 +236,14 @@ mod tests {
     }
 
     fn survey(declared: &str, found: &str) -> Survey {
-        let found = addresses(found).into_iter().map(Reply::Address);
-        Survey::new(addresses(declared), found.collect())
+        let all = addresses(found).into_iter().collect();
+        Survey::new(
+            addresses(declared),
+            HostAddresses {
+                all,
+                ..HostAddresses::default()
+            },
+        )
     }
 
     #[test]

@@ -6,9 +6,9 @@
 //! system's. A VPN counts, and so does a proxy with a connection to the daemon. If the daemon itself
 //! listens on no port, as with `docker run`, every program counts.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use crate::agent::{Protocol, Reply, Socket};
+use ordeal_injector::agent::facts::{HostSockets, Protocol, Socket};
 
 type Port = (Protocol, u16);
 
@@ -21,58 +21,26 @@ const PORTS_MAX: usize = 150;
 #[derive(Debug)]
 pub(super) struct ForeignPorts(BTreeSet<Port>);
 
-/// The sockets of one host.
-#[derive(Default)]
-struct Sockets {
-    daemon: BTreeSet<u32>,
-    tunnels: BTreeSet<u32>,
-    by_process: BTreeMap<u32, Vec<Socket>>,
-}
-
-impl Sockets {
-    fn new(replies: &[Reply]) -> Self {
-        let by_inode = replies.iter().filter_map(|reply| match reply {
-            Reply::Socket(socket) => Some((socket.inode, *socket)),
-            _ => None,
-        });
-        let by_inode: BTreeMap<u64, Socket> = by_inode.collect();
-        let mut sockets = Self::default();
-        for reply in replies {
-            match reply {
-                Reply::Daemon(processes) => sockets.daemon.extend(processes),
-                Reply::Tunnel(process) => _ = sockets.tunnels.insert(*process),
-                Reply::Holder { process, inode } => {
-                    let held = sockets.by_process.entry(*process).or_default();
-                    held.extend(by_inode.get(inode));
-                }
-                _ => {}
-            }
-        }
-        sockets
-    }
-
-    fn of_daemon(&self) -> impl Iterator<Item = &Socket> {
-        let held = self.daemon.iter().filter_map(|it| self.by_process.get(it));
-        held.flatten()
-    }
+fn of_daemon(host: &HostSockets) -> impl Iterator<Item = Socket> {
+    host.daemon
+        .iter()
+        .filter_map(|it| host.by_process.get(it))
+        .flatten()
+        .copied()
 }
 
 /// The port of a socket that listens.
-fn listens(socket: &Socket) -> Option<Port> {
+fn listens(socket: Socket) -> Option<Port> {
     (socket.remote_port == 0).then_some((socket.protocol, socket.port))
 }
 
-/// `replies` has the replies of a host to the agent's command `sockets`.
-pub(crate) fn daemon_listens(replies: &[Reply]) -> bool {
-    let sockets = Sockets::new(replies);
-    sockets.of_daemon().any(|it| listens(it).is_some())
+pub(crate) fn daemon_listens(host: &HostSockets) -> bool {
+    of_daemon(host).any(|it| listens(it).is_some())
 }
 
 impl ForeignPorts {
-    /// `hosts` has the replies of each host to the agent's command `sockets`.
-    pub(super) fn of(hosts: &[Vec<Reply>]) -> Self {
-        let hosts: Vec<Sockets> = hosts.iter().map(|replies| Sockets::new(replies)).collect();
-        let daemons = hosts.iter().flat_map(Sockets::of_daemon);
+    pub(super) fn of(hosts: &[HostSockets]) -> Self {
+        let daemons = hosts.iter().flat_map(of_daemon);
         let served: BTreeSet<Port> = daemons.filter_map(listens).collect();
         let (mut foreign, mut carrying) = (BTreeSet::new(), served.clone());
         // A daemon that does not listen has left that to another program, which can be any of them.
@@ -83,7 +51,7 @@ impl ForeignPorts {
                 if host.tunnels.contains(process) || sockets.iter().any(is_proxy) {
                     carrying.extend(sockets.iter().map(|it| (it.protocol, it.port)));
                 } else {
-                    foreign.extend(sockets.iter().filter_map(listens));
+                    foreign.extend(sockets.iter().copied().filter_map(listens));
                 }
             }
         }
@@ -111,18 +79,20 @@ mod tests {
 
     /// The foreign TCP ports of a host with these sockets: process, port and remote port. Process 1 is
     /// the daemon, and process 9 has a tunnel device.
-    fn foreign(sockets: &[(u32, u16, u16)]) -> Vec<u16> {
-        let mut replies = vec![Reply::Daemon(vec![1]), Reply::Tunnel(9)];
-        for (&(process, port, remote_port), inode) in sockets.iter().zip(1..) {
-            replies.push(Reply::Holder { process, inode });
-            replies.push(Reply::Socket(Socket {
+    fn foreign(sockets: &[(i32, u16, u16)]) -> Vec<u16> {
+        let mut host = HostSockets {
+            daemon: [1].into(),
+            tunnels: [9].into(),
+            ..HostSockets::default()
+        };
+        for &(process, port, remote_port) in sockets {
+            host.by_process.entry(process).or_default().push(Socket {
                 protocol: Protocol::Tcp,
                 port,
                 remote_port,
-                inode,
-            }));
+            });
         }
-        let [(_, tcp), _] = ForeignPorts::of(&[replies]).by_protocol();
+        let [(_, tcp), _] = ForeignPorts::of(&[host]).by_protocol();
         tcp
     }
 

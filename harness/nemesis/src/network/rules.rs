@@ -2,12 +2,13 @@
 //!
 //! A fault has two chains. The first has one rule for each address, and sends its packets to the second.
 //! That one acts on them, with separate rules for the packets of other programs, so that the counter of
-//! its last rule is the fault's effect on the system. `agent/network.sh` reads the counters.
+//! its last rule is the fault's effect on the system. The agent reads the counters.
 
 use std::net::IpAddr;
 
+use ordeal_injector::agent::IpVersion;
+
 use super::ports::ForeignPorts;
-use crate::agent::Family;
 
 /// The most ports that the match `multiport` accepts.
 const PORTS_PER_RULE: usize = 15;
@@ -29,7 +30,7 @@ pub(super) enum Verdict {
 #[derive(Debug)]
 pub(super) struct Rules<'a> {
     pub(super) fault: &'a str,
-    pub(super) family: Family,
+    pub(super) family: IpVersion,
     pub(super) addresses: &'a [IpAddr],
     pub(super) verdict: Verdict,
     /// True if packets for this host can be forwarded, such as to a container.
@@ -77,7 +78,7 @@ impl Rules<'_> {
             Verdict::Count => "-j RETURN",
         };
         let mut rules = Vec::new();
-        if self.family == Family::V6 {
+        if self.family == IpVersion::V6 {
             let pass = |kind| format!("-p icmpv6 --icmpv6-type {kind} -j RETURN");
             rules.extend(DISCOVERY_TYPES.map(pass));
             rules.push(format!("-p icmpv6 {target}"));
@@ -110,7 +111,7 @@ mod tests {
                 .collect::<Vec<_>>();
             let rules = Rules {
                 fault: "t-1",
-                family: Family::V4,
+                family: IpVersion::V4,
                 addresses: &addresses,
                 verdict: Verdict::Drop(1.0),
                 is_forwarding: true,

@@ -142,6 +142,8 @@ pub(crate) struct Launcher {
     /// The lab that was started for the runs, and has to be stopped afterwards.
     started_lab: Option<String>,
     lock: ClusterLock,
+    /// All runs share its sessions.
+    pub(crate) control: Arc<Control>,
     /// The copy of the user's services that was brought up for the runs.
     services: Option<RunningServices>,
     /// The data folders of the systems that have run so far.
@@ -232,6 +234,9 @@ impl Launcher {
             lab::up(name, nodes as u16, disk_mb)?;
             started_lab = Some(name.to_owned());
         }
+        if place.kind() != Kind::Lab {
+            progress.phase("find hosts");
+        }
         let opened = cluster::open(selector).map_err(anyhow::Error::from);
         match opened.and_then(|cluster| Self::open(place, cluster, &plans, nodes, progress)) {
             Ok(launcher) => Ok(Self {
@@ -275,10 +280,10 @@ impl Launcher {
         let mut used = cluster.clone();
         used.hosts.truncate(nodes);
         let runtime = runtime()?;
-        runtime.block_on(doctor::admit(&cluster, plans, &progress))?;
         progress.phase("connect");
+        let control = Arc::new(runtime.block_on(Control::connect(&used))?);
+        runtime.block_on(doctor::admit(&cluster, &control, plans, &progress))?;
         let lock = runtime.block_on(async {
-            let control = Arc::new(Control::connect(&used).await?);
             let lock = ClusterLock::acquire(&control, Use::Run).await;
             let lock = lock.map_err(|error| match error {
                 LockError::InUse { .. } => ClusterInUse(error.to_string()).into(),
@@ -299,6 +304,7 @@ impl Launcher {
             limit: None,
             services: None,
             lock,
+            control,
             used_folders: RefCell::default(),
             runtime,
         })
@@ -332,6 +338,7 @@ impl Launcher {
             old_data: &earlier_folders - &own_folders,
             plan: &plan,
             cluster: &self.cluster,
+            control: &self.control,
             folder: &folder,
             progress: &self.progress,
             ending: ending.clone(),
@@ -421,7 +428,7 @@ impl Launcher {
 
     /// Stops the lab or the services that `prepare` has started.
     pub(super) fn release(self) -> anyhow::Result<()> {
-        drop(self.lock);
+        drop((self.lock, self.control));
         if let Some(services) = self.services {
             self.progress.phase("services down");
             services.down()?;

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use ordeal_checker::Verdict;
-use ordeal_control::Control;
 
 use super::agenda::{Agenda, Task};
 use super::outcomes::{Entry, Outcome};
@@ -183,7 +182,10 @@ impl Lane<'_, '_> {
         }
         let plan = plan.on(&launcher.cluster)?;
         launcher.block_on(async {
-            let control = Control::connect(&plan.hosts_of(&launcher.cluster)).await?;
+            let control = launcher
+                .control
+                .with_hosts(&plan.hosts_of(&launcher.cluster))
+                .await?;
             rebuilt::archive(&plan, &control, run.path()).await
         })
     }

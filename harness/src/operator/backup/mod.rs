@@ -11,12 +11,11 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail, ensure};
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD as BASE64;
 use ordeal_control::cluster::Host;
 use ordeal_control::daemon::State;
 use ordeal_control::lock::ClusterLock;
 use ordeal_control::{Call, Session};
+use ordeal_injector::agent::files::{Extent, FileChange, ReadFile};
 
 pub(crate) use self::restore::{read, verify};
 use super::Operator;
@@ -44,9 +43,6 @@ kill -STOP \"$1\"
 tar -C \"$2\" -czf \"$3\" .
 kill -CONT \"$1\"
 stat -c %s \"$3\"";
-
-/// Prints chunk number `$2` of the file `$1` in base64. A chunk has `$3` bytes.
-const CHUNK: &str = "dd if=\"$1\" bs=\"$3\" skip=\"$2\" count=1 2>/dev/null | base64 -w 0";
 
 impl Job<'_> {
     /// Opens the file of a backup, which only appears when it is finished.
@@ -100,7 +96,7 @@ impl Job<'_> {
         drop(turn);
         let fetched = async { fetch(session, &remote, packed?.stdout.trim().parse()?, self).await };
         let fetched = fetched.await;
-        session.run(["rm", "-f", "--", &remote]).await?;
+        session.change_file(&remote, FileChange::Remove).await?;
         if fetched.is_err() {
             self.steps
                 .rest(format!("no backup was written: {again} starts again"))?;
@@ -185,16 +181,20 @@ async fn fetch(
     job: &Job<'_>,
 ) -> anyhow::Result<Vec<u8>> {
     let mut content = Vec::with_capacity(bytes as usize);
-    let chunk_bytes = CHUNK_BYTES.to_string();
     for chunk in 0..bytes.div_ceil(CHUNK_BYTES) {
         ensure!(chunk == 0 || !job.steps.is_interrupted(), "interrupted");
-        let chunk = chunk.to_string();
-        let call = Call::script(CHUNK, [remote, &chunk, &chunk_bytes]).limit(TIMEOUT);
-        let sent = session.run_with(call).await?;
+        let extent = Extent::Range {
+            offset: chunk * CHUNK_BYTES,
+            bytes: CHUNK_BYTES,
+        };
         content.extend(
-            BASE64
-                .decode(sent.stdout.trim())
-                .context("the host sent invalid base64")?,
+            session
+                .fetch(ReadFile {
+                    path: remote.into(),
+                    extent,
+                })
+                .await?
+                .1,
         );
         let (what, done, all) = ("fetch bytes", content.len() as u64, bytes);
         job.user.tell(Event::Progress { what, done, all });

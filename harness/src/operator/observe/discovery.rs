@@ -6,12 +6,14 @@ use std::sync::Arc;
 use futures::future::join_all;
 use ordeal_control::cluster::{Cluster, Kind};
 use ordeal_control::{Control, ControlError, secrets};
+use ordeal_injector::agent::facts::SurveyClusters;
+use ordeal_injector::agent::files::Extent;
 use ordeal_system::{ClusterTrust, Members, Node, Probes, System};
 use ordeal_yaml::source::Source;
 
 use super::choice::{mark_choice, require_one_cluster};
 use super::commands::Patterns;
-use super::survey::{self, Installed, Survey};
+use super::survey::{Installed, Survey};
 use crate::operator::identity::{Claim, Identified, Listed, Mention, Standing, clusters, identify};
 use crate::operator::raft_node::{self, Installation, statuses};
 use crate::operator::record::{Parameters, Record};
@@ -30,10 +32,15 @@ pub(crate) async fn discover(
     let inventory = &target.cluster;
     let mut unreachable: Vec<String> = errors.iter().map(ToString::to_string).collect();
     let mut surveys = Surveys::new();
-    let answers = join_all(control.sessions().map(|session| survey::ask(session))).await;
+    let answers = join_all(
+        control
+            .sessions()
+            .map(|session| session.ask(SurveyClusters)),
+    )
+    .await;
     for (host, answer) in control.sessions().map(|it| it.name()).zip(answers) {
         match answer {
-            Ok(output) => drop(surveys.insert(host.to_owned(), Survey::parse(host, &output)?)),
+            Ok(traces) => drop(surveys.insert(host.to_owned(), Survey::of(host, traces)?)),
             Err(error) => unreachable.push(error.to_string()),
         }
     }
@@ -224,14 +231,11 @@ impl Hosts<'_> {
     }
 
     async fn read(&self, host: &str, file: &str) -> Option<String> {
-        Some(
-            self.control
-                .get(host)?
-                .run(["cat", "--", file])
-                .await
-                .ok()?
-                .stdout,
-        )
+        self.control
+            .get(host)?
+            .read_file(file, Extent::Whole)
+            .await
+            .ok()?
     }
 
     /// The hosts with a node of the cluster, beginning with the members that run.

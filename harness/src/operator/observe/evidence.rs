@@ -1,17 +1,15 @@
 //! Asks a host for the state of its node: the daemon, the disk, and the links to its peers.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
-use ordeal_control::Call;
 use ordeal_control::cluster::Host;
-use ordeal_control::daemon::{self, Daemon};
+use ordeal_control::daemon::State;
+use ordeal_injector::agent::facts::ExamineNode;
 
 use crate::operator::Operator;
 use crate::operator::identity::Standing;
 use crate::operator::plan::Presence;
-
-const SCRIPT: &str = include_str!("evidence.sh");
 
 #[derive(Debug, Default)]
 pub(super) struct HostEvidence {
@@ -24,29 +22,6 @@ pub(super) struct HostEvidence {
 }
 
 impl HostEvidence {
-    fn parse(output: &str) -> Self {
-        let facts = output
-            .lines()
-            .map(|line| line.split_once(' ').unwrap_or((line, "")));
-        let values =
-            |kind: &'static str| facts.clone().filter(move |it| it.0 == kind).map(|it| it.1);
-        let has = |kind| values(kind).next().is_some();
-        let states = [
-            ("running", Presence::Running),
-            ("paused", Presence::Paused),
-            ("deployed", Presence::Stopped),
-        ];
-        let state = states.into_iter().find(|(kind, _)| has(kind));
-        let describe = |kind| Some(format!("the disk of {} is {kind}", values(kind).next()?));
-        let reached = values("open").filter_map(|to| to.split_once('/')?.0.parse().ok());
-        Self {
-            presence: state.map_or(Presence::Absent, |(_, presence)| presence),
-            has_data: has("data"),
-            unwritable: describe("read-only").or_else(|| describe("full")),
-            reached: has("probed").then(|| reached.collect()),
-        }
-    }
-
     pub(super) fn reaches(&self, address: IpAddr) -> Option<bool> {
         Some(self.reached.as_ref()?.contains(&address))
     }
@@ -77,20 +52,30 @@ impl Operator<'_> {
                 .unwrap_or_default();
             ports
                 .into_iter()
-                .map(move |port| format!("{address}/{port}"))
+                .map(move |port| SocketAddr::new(*address, port))
         });
-        let ports = ports.collect::<Vec<_>>().join(" ");
-        let system = &self.system.definition;
-        let pidfile = Daemon::pidfile_of(&system.name);
-        let arguments = [&pidfile, &system.name, &ports]
-            .into_iter()
-            .chain(&system.data);
-        match session
-            .run_with(Call::script(SCRIPT, arguments).stdin(daemon::SCRIPT))
+        let (system, peers) = (&self.system.definition, ports.collect::<Vec<_>>());
+        let has_peers = !peers.is_empty();
+        let Ok(found) = session
+            .ask(ExamineNode {
+                system: system.name.clone(),
+                data: system.data.clone(),
+                peers,
+            })
             .await
-        {
-            Ok(output) => HostEvidence::parse(&output.stdout),
-            Err(_) => without_ssh(Presence::Unreachable),
+        else {
+            return without_ssh(Presence::Unreachable);
+        };
+        HostEvidence {
+            presence: match found.state {
+                Some(State::Running(_)) => Presence::Running,
+                Some(State::Paused(_)) => Presence::Paused,
+                Some(State::Stopped | State::Ended) => Presence::Stopped,
+                None => Presence::Absent,
+            },
+            has_data: found.has_data,
+            unwritable: found.unwritable,
+            reached: has_peers.then_some(found.reached),
         }
     }
 }

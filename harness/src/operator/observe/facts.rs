@@ -1,11 +1,11 @@
-//! What only a command on a host can tell about its node. One command asks for all of it.
+//! What only a host can tell about its node. One request asks for all of it.
 
 use ordeal_control::cluster::Host;
-use ordeal_control::{Call, daemon, wall_clock};
+use ordeal_control::wall_clock;
+use ordeal_injector::agent::facts::{MeasureNode, NodeMeasures};
 
 use crate::operator::Operator;
-
-const SCRIPT: &str = include_str!("facts.sh");
+use crate::operator::daemons::DaemonState;
 
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct Facts {
@@ -28,14 +28,15 @@ impl Operator<'_> {
             return Facts::default();
         };
         let (system, roles) = (&self.system.definition, &self.node(host).roles);
-        let count = roles.len().to_string();
-        let lists = roles.iter().chain(&system.data).map(String::as_str);
-        let arguments = [daemon::SCRIPT, &system.name, &count];
-        let call = Call::script(SCRIPT, arguments.into_iter().chain(lists));
+        let request = MeasureNode {
+            system: system.name.clone(),
+            roles: roles.clone(),
+            data: system.data.clone(),
+        };
         let now_ms = || wall_clock::unix_ns() as f64 / 1e6;
         let sent_ms = now_ms();
-        match session.run_with(call).await {
-            Ok(output) => Facts::parse(&output.stdout, roles, f64::midpoint(sent_ms, now_ms())),
+        match session.ask(request).await {
+            Ok(measures) => Facts::of(measures, roles, f64::midpoint(sent_ms, now_ms())),
             Err(error) => Facts {
                 daemon: Some(error.to_string()),
                 ..Facts::default()
@@ -45,50 +46,40 @@ impl Operator<'_> {
 }
 
 impl Facts {
-    /// `middle_ms` is our time halfway through the command.
-    fn parse(output: &str, roles: &[String], middle_ms: f64) -> Self {
-        let values = |kind: &'static str| {
-            let lines = output.lines().filter_map(|line| line.split_once(' '));
-            lines
-                .filter(move |it| it.0 == kind)
-                .map(|it| it.1.trim().to_owned())
-        };
-        let clocks: Vec<f64> = values("clock").flat_map(|it| it.parse()).collect();
+    /// `middle_ms` is our time halfway through the request.
+    fn of(measures: NodeMeasures, roles: &[String], middle_ms: f64) -> Self {
+        let mut states = measures
+            .states
+            .into_iter()
+            .map(|it| DaemonState::of(it).to_string());
         Facts {
-            daemon: values("state").next(),
-            roles: roles.iter().cloned().zip(values("state").skip(1)).collect(),
-            // The total comes last.
-            disk: values("disk").next_back().and_then(|it| it.parse().ok()),
-            uptime: values("up").next(),
-            clock: match clocks[..] {
-                [first, last] => Some(f64::midpoint(first, last) * 1e3 - middle_ms),
-                _ => None,
-            },
-            set_aside: values("set-aside").collect(),
+            daemon: states.next(),
+            roles: roles.iter().cloned().zip(states).collect(),
+            disk: Some(measures.data_bytes),
+            uptime: measures.uptime.map(|it| elapsed(it.as_secs())),
+            clock: Some(measures.clock.as_secs_f64() * 1e3 - middle_ms),
+            set_aside: measures.set_aside,
         }
+    }
+}
+
+/// As `ps` prints it.
+fn elapsed(seconds: u64) -> String {
+    let within_hour = format!("{:02}:{:02}", seconds / 60 % 60, seconds % 60);
+    match (seconds / 86_400, seconds / 3600 % 24) {
+        (0, 0) => within_hour,
+        (0, hours) => format!("{hours:02}:{within_hour}"),
+        (days, hours) => format!("{days}-{hours:02}:{within_hour}"),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-
     #[test]
-    fn the_time_that_the_script_takes_is_not_an_offset_of_the_clock() {
-        let output = "clock 10.0\nstate running 7\nstate stopped\nstate running 7\ndisk 1\ndisk 2\ndisk 3\n\
-                      up   02:11\nset-aside /my data.set-aside.1\nclock 14.0\n";
-        let expected = Facts {
-            daemon: Some("running 7".into()),
-            roles: vec![
-                ("store".into(), "stopped".into()),
-                ("proxy".into(), "running 7".into()),
-            ],
-            disk: Some(3),
-            uptime: Some("02:11".into()),
-            clock: Some(500.0),
-            set_aside: vec!["/my data.set-aside.1".into()],
-        };
-        let roles = ["store".into(), "proxy".into()];
-        assert_eq!(Facts::parse(output, &roles, 11_500.0), expected);
+    fn an_uptime_has_the_form_of_ps() {
+        assert_eq!(
+            [131, 3731, 172_931].map(super::elapsed),
+            ["02:11", "01:02:11", "2-00:02:11"]
+        );
     }
 }

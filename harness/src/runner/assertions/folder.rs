@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use ordeal_control::{Call, Session};
+use ordeal_control::Session;
+use ordeal_injector::agent::files::{self, Extent, FileChange, ListedFile, WatchFolder};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -18,28 +19,13 @@ use crate::runner::monitors::lifecycle::{Stop, stopped};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How often one command on a host looks for changes.
-const POLLS_PER_CALL: u32 = 25;
+/// How long a host waits for a change, before it is asked again.
+const WATCH_FOR: Duration = Duration::from_secs(20);
 
 /// How long to wait after a host was unreachable.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 const PIECE_BYTES_MAX: u64 = 4 << 20;
-
-/// Waits until the listing differs from the one on stdin, then prints the time and the listing.
-const LIST: &str = r#"known=$(cat) left=$2
-    while found=$(find "$1" -type f -size +0c -printf '%s %T@ %f\n') || exit; do
-        [ "$found" = "$known" ] && [ "$left" -gt 0 ] || break
-        left=$((left - 1))
-        sleep "$3"
-    done
-    date +%s.%N
-    printf %s "$found""#;
-
-const READ: &str = r#"tail -c "+$2" -- "$1" | head -c "$3""#;
-
-/// Daemons may run as any user. The names of their files are random, and others cannot list them.
-const CREATE: &str = r#"rm -rf --one-file-system -- "$1" && mkdir -p -- "$1" && chmod 711 -- "$1""#;
 
 /// Names the writer of a file, given the file's name without its random ending.
 type Naming = Box<dyn Fn(&str) -> String + Send + Sync>;
@@ -52,15 +38,8 @@ pub(super) struct Folder {
     naming: Naming,
     /// The number of bytes that were read of each file.
     files: BTreeMap<String, (u64, Decoder)>,
-    /// The host's last listing whose files were read.
-    listing: String,
-}
-
-struct Listed {
-    name: String,
-    bytes: u64,
-    /// The time of the last write. No line is later.
-    written: Instant,
+    /// The sizes in the last listing whose files were read.
+    listing: Vec<u64>,
 }
 
 impl Folder {
@@ -73,8 +52,10 @@ impl Folder {
     ) -> Result<Folder> {
         let what = || format!("cannot create {} for assertions", path.display());
         if let Some(host) = &host {
-            let call = Call::script(CREATE, [path.to_string_lossy()]);
-            host.run_with(call).await.with_context(what)?;
+            // Daemons may run as any user. The names of their files are random, and others cannot list them.
+            host.change_file(&path.to_string_lossy(), FileChange::RenewFolder(0o711))
+                .await
+                .with_context(what)?;
         } else {
             fs::create_dir_all(&path).with_context(what)?;
         }
@@ -84,7 +65,7 @@ impl Folder {
             interval: POLL_INTERVAL * u32::from(slowdown),
             naming: Box::new(naming),
             files: BTreeMap::new(),
-            listing: String::new(),
+            listing: Vec::new(),
         })
     }
 
@@ -96,7 +77,7 @@ impl Folder {
         loop {
             let listing = async {
                 sleep(pause).await;
-                self.list(POLLS_PER_CALL).await
+                self.list(WATCH_FOR).await
             };
             let listing = tokio::select! {
                 listing = listing => listing,
@@ -107,7 +88,7 @@ impl Folder {
                 Err(_) => RETRY_INTERVAL,
             };
         }
-        let listing = self.list(0).await;
+        let listing = self.list(Duration::ZERO).await;
         if let Err(error) = self.read_all(listing, &table).await {
             table.send_modify(|table| table.note_gap(format!("cannot read them: {error:#}")));
         }
@@ -120,51 +101,24 @@ impl Folder {
         // A folder that stays is emptied by the next run that collects assertions.
         if let Some(host) = &self.host {
             let path = self.path.to_string_lossy();
-            let _ = host
-                .run(["rm", "-rf", "--one-file-system", "--", &path])
-                .await;
+            let _ = host.change_file(&path, FileChange::RemoveFolder).await;
         } else {
             let _ = fs::remove_dir_all(&self.path);
         }
     }
 
-    /// The files, and a host's listing as it printed it. A host waits for a change.
-    async fn list(&self, polls: u32) -> Result<(Vec<Listed>, String)> {
-        let Some(host) = &self.host else {
-            let mut files = Vec::new();
-            for entry in fs::read_dir(&self.path)? {
-                let entry = entry?;
-                let metadata = entry.metadata()?;
-                files.push(Listed {
-                    name: entry.file_name().to_string_lossy().into_owned(),
-                    bytes: metadata.len(),
-                    written: self.ago(metadata.modified()?.elapsed().unwrap_or_default()),
-                });
-            }
-            return Ok((files, String::new()));
-        };
-        let arguments = [
-            self.path.to_string_lossy().into_owned(),
-            polls.to_string(),
-            self.interval.as_secs_f64().to_string(),
-        ];
-        let call = Call::script(LIST, arguments).stdin(self.listing.clone());
-        let limit = self.interval * polls + Duration::from_secs(30);
-        let output = host.run_with(call.limit(limit)).await?.stdout;
-        let (now, listing) = output.split_once('\n').unwrap_or_default();
-        let file = |line: &str| {
-            let mut words = line.splitn(3, ' ');
-            let bytes = words.next()?.parse().ok()?;
-            let age = now.parse::<f64>().ok()? - words.next()?.parse::<f64>().ok()?;
-            Some(Listed {
-                name: words.next()?.to_owned(),
-                bytes,
-                written: self.ago(Duration::try_from_secs_f64(age).unwrap_or_default()),
-            })
-        };
-        let files: Option<Vec<Listed>> = listing.lines().map(file).collect();
-        let files = files.with_context(|| format!("{} listed {output:?}", host.name()))?;
-        Ok((files, listing.to_owned()))
+    /// A host waits for a change.
+    async fn list(&self, within: Duration) -> Result<Vec<ListedFile>> {
+        match &self.host {
+            Some(host) => Ok(host
+                .ask(WatchFolder {
+                    path: self.path.clone(),
+                    known: self.listing.clone(),
+                    within,
+                })
+                .await?),
+            None => files::list(&self.path),
+        }
     }
 
     /// The time of a write that was just found. It is recent, unless a fault has set the clock.
@@ -175,11 +129,12 @@ impl Folder {
 
     async fn read_all(
         &mut self,
-        listing: Result<(Vec<Listed>, String)>,
+        listing: Result<Vec<ListedFile>>,
         table: &watch::Sender<Table>,
     ) -> Result<()> {
-        let (files, listing) = listing?;
-        for file in files {
+        let files = listing?;
+        let times: Vec<Instant> = files.iter().map(|it| self.ago(it.age)).collect();
+        for (file, written) in files.iter().zip(times) {
             let source = (self.naming)(stem(&file.name));
             let mut offset = self.files.entry(file.name.clone()).or_default().0;
             if file.bytes < offset {
@@ -198,21 +153,22 @@ impl Folder {
                 *read = offset;
                 table.send_modify(|table| {
                     for event in decoder.push(&text) {
-                        table.add(event, &source, file.written);
+                        table.add(event, &source, written);
                     }
                 });
             }
         }
-        self.listing = listing;
+        self.listing = files.iter().map(|it| it.bytes).collect();
         Ok(())
     }
 
     async fn read(&self, name: &str, offset: u64, bytes: u64) -> Result<String> {
         let path = self.path.join(name);
         if let Some(host) = &self.host {
-            let path = path.to_string_lossy().into_owned();
-            let call = Call::script(READ, [path, (offset + 1).to_string(), bytes.to_string()]);
-            return Ok(host.run_with(call).await?.stdout);
+            let piece = host
+                .read_file(&path.to_string_lossy(), Extent::Range { offset, bytes })
+                .await?;
+            return piece.with_context(|| format!("{} is gone", path.display()));
         }
         let (mut file, mut piece) = (File::open(path)?, Vec::new());
         file.seek(SeekFrom::Start(offset))?;

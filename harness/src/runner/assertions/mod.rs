@@ -2,7 +2,7 @@
 //!
 //! An SDK writes to the file that `ANTITHESIS_SDK_LOCAL_OUTPUT` names, and some versions empty it
 //! first. So each start of a program gets a file of its own. Whoever starts the program sets the
-//! variable if the folder for these files exists: `daemon.sh` on the nodes, and the clients next to
+//! variable if the folder for these files exists: the agent on the nodes, and the clients next to
 //! their logs. The lines have no times, so the folders are followed during the run.
 
 mod decode;

@@ -26,7 +26,7 @@ impl Nodes {
         let all = &deployment.system().nodes;
         let starting = all.iter().map(async |node| {
             let (session, file) = (control.host(&node.name), calls::file(recorded, &node.name));
-            injector::start_rebuilder(session, control.kind(), &file)
+            injector::start_rebuilder(session, &file)
                 .await
                 .map(Mutex::new)
         });

@@ -12,27 +12,11 @@
 //! Mounts, processes and, outside a lab, files are checked again before each turn. If another process uses
 //! the disk by then, the turn is skipped. After any other change the run fails.
 
-use ordeal_control::{Call, ControlError, Session};
+use ordeal_control::{ControlError, Session};
+use ordeal_injector::agent::facts::InspectDisk;
+pub use ordeal_injector::agent::facts::Ownership;
 
 use crate::System;
-
-const SCRIPT: &str = include_str!("disk.sh");
-
-/// The folder for the programs, secrets and data that Ordeal puts on a host.
-const OUR_FOLDER: &str = "/var/lib/ordeal";
-
-/// The users of the disk that a folder is on.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Ownership {
-    /// The injector's file system is mounted, so faults do not reach the disk.
-    Layer,
-    /// Only the system uses it.
-    Own,
-    /// It is not a separate disk, or has other files or mounts. Carries the reason.
-    Shared(String),
-    /// Another process uses it at the moment. Carries the reason.
-    Used(String),
-}
 
 /// A check of a disk's mounts and processes, and optionally more.
 #[derive(Clone, Copy, Debug)]
@@ -51,26 +35,19 @@ pub struct Inspection<'a> {
 
 impl Inspection<'_> {
     pub async fn run(self, session: &Session) -> Result<Ownership, ControlError> {
-        let checks = [(self.checks_files, "files "), (self.remounts, "remount")];
-        let checks: String = checks.iter().filter(|it| it.0).map(|it| it.1).collect();
-        let fixed = [
-            self.folder,
-            self.pidfile.unwrap_or_default(),
-            &checks,
-            OUR_FOLDER,
-        ];
-        let paths = self.system.map(|system| paths(system, session.name()));
-        let paths = paths.iter().flatten().map(String::as_str);
-        let call = Call::script(SCRIPT, fixed.into_iter().chain(paths));
-        let output = session.run_with(call).await?.stdout;
-        let line = output.trim_end();
-        Ok(match line.split_once(' ').unwrap_or((line, "")) {
-            ("layer", "") => Ownership::Layer,
-            ("own", "") => Ownership::Own,
-            ("used", reason) => Ownership::Used(reason.to_owned()),
-            ("shared", reason) => Ownership::Shared(reason.to_owned()),
-            _ => Ownership::Shared(format!("its check answered {line:?}")),
-        })
+        let own = || {
+            self.system
+                .map(|system| paths(system, session.name()))
+                .unwrap_or_default()
+        };
+        session
+            .ask(InspectDisk {
+                folder: self.folder.into(),
+                pidfile: self.pidfile.map(Into::into),
+                own: self.checks_files.then(own),
+                remounts: self.remounts,
+            })
+            .await
     }
 }
 

@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, anyhow, bail};
 use ordeal_control::cluster::Kind;
-use ordeal_control::digest::sha256;
 use ordeal_control::packages::ReleasePackage;
+use ordeal_control::programs;
 
 use super::folders;
 use crate::sources::Chosen;
@@ -111,9 +111,9 @@ impl System {
             if digest.is_empty() && upload.folder.is_some() {
                 *digest = folders::digest(&file)?;
             } else if digest.is_empty() {
-                let content =
-                    std::fs::read(&file).with_context(|| format!("cannot read {name}"))?;
-                *digest = sha256(&content);
+                *digest = ordeal_control::digest::open(&file)
+                    .with_context(|| format!("cannot read {name}"))?
+                    .1;
             }
             digests.insert(name, digest.clone());
         }
@@ -277,16 +277,14 @@ pub fn find_program(name: &str, folder: &Path, kind: Kind) -> Result<PathBuf> {
         return existing(folder.join(name));
     }
     let here = std::env::current_exe().context("cannot find the path of this program")?;
-    // Tests run one folder below the programs.
-    let own_folders = here.ancestors().skip(1).take(2).map(Path::to_owned);
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let preferred = static_builds(&here)
+    let mut preferred = static_builds(&here)
         .into_iter()
-        .filter(|_| kind != Kind::Lab);
-    let folders = preferred
-        .chain(own_folders)
-        .chain(std::env::split_paths(&path));
-    if let Some(file) = folders.map(|it| it.join(name)).find(|it| it.is_file()) {
+        .filter(|_| kind != Kind::Lab)
+        .map(|it| it.join(name));
+    if let Some(file) = preferred
+        .find(|it| it.is_file())
+        .or_else(|| programs::find_own(name))
+    {
         return Ok(file);
     }
     let hint = match name {

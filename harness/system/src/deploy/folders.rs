@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use ordeal_control::digest::sha256;
+use ordeal_control::digest::{self, sha256};
 use ordeal_control::{Call, Session};
+use ordeal_injector::agent::files::FileChange;
 use tokio::sync::Semaphore;
 
 use crate::{Node, System};
@@ -65,12 +66,11 @@ impl System {
         let packed = tokio::task::spawn_blocking(move || crate::archive::pack(&folder)).await?;
         let packed = packed.with_context(|| format!("cannot pack {}", from.display()))?;
         self.empty_folder(session, to).await?;
-        // Synced, because a power cut must not lose the system's programs.
-        let script = "cd -- \"$1\" && tar --no-same-owner -xmpf - && chmod \"$2\" . &&
-            find . -type f -exec sync --data {} +";
-        let call = Call::script(script, [to, &format!("{mode:o}")]);
+        let call = Call::new(["tar", "-C", to, "--no-same-owner", "-xmpf", "-"]);
         session.run_with(call.stdin(packed).limit(TIMEOUT)).await?;
-        Ok(())
+        session.change_file(to, FileChange::SetMode(mode)).await?;
+        // A power cut must not lose the system's programs.
+        Ok(session.change_file(to, FileChange::Sync).await?)
     }
 }
 
@@ -89,8 +89,9 @@ pub(super) fn digest(folder: &Path) -> Result<String> {
     let mut listing = String::new();
     for name in files(folder)? {
         let file = folder.join(&name);
-        let content = fs::read(&file).with_context(|| format!("cannot read {}", file.display()))?;
-        writeln!(listing, "{}  {}", sha256(&content), name.display())?;
+        let (_, own) =
+            digest::open(&file).with_context(|| format!("cannot read {}", file.display()))?;
+        writeln!(listing, "{own}  {}", name.display())?;
     }
     Ok(sha256(listing.as_bytes()))
 }

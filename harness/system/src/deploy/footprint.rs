@@ -2,7 +2,7 @@
 //!
 //! A host may be shared, so a path in a system file is no proof of ownership. Whatever is at such a
 //! path before Ordeal first uses it is saved, and uninstalling restores it. Nor is it a proof that
-//! Ordeal has used the path before: `ownership.sh` examines what is there now. `footprint.sh` acts on that.
+//! Ordeal has used the path before: the [agent](ordeal_injector::agent::footprint) examines what is there now.
 //!
 //! A path is not Ordeal's if:
 //!
@@ -12,23 +12,24 @@
 //! - it is a folder whose `FOLDER.before-ordeal` is gone or empty;
 //! - it has no proof, because an earlier release wrote it.
 //!
-//! Everything below `/var/lib/ordeal`, and `/var/log/ordeal-*.log`, needs no proof. Where `stat` reports no
+//! Everything below `/var/lib/ordeal`, and `/var/log/ordeal-*.log`, needs no proof. Where the file system has no
 //! creation time, the proof is the inode with its generation, and files that were moved in are not noticed.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use futures::future::join_all;
 use ordeal_control::daemon::Daemon;
 use ordeal_control::{Call, Session, packages};
+use ordeal_injector::agent::footprint::{
+    ChangePaths, CheckPaths, Footprint, ListFootprint, PathAction, PathReport, RemovalStage,
+    RemoveFootprint, SystemPaths,
+};
 
 use super::{Deployment, trace_file};
 use crate::{Node, System};
 
-const SCRIPT: &str = concat!(include_str!("ownership.sh"), include_str!("footprint.sh"));
-
-/// Deleting a large folder or removing packages takes time.
+/// Removing packages takes time.
 const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The paths of a system that are in somebody else's use on a host.
@@ -40,51 +41,29 @@ pub struct Conflicts {
     pub moved: Vec<(String, String)>,
 }
 
-/// Everything of Ordeal's on a host.
-#[derive(Debug, Default)]
-pub struct Footprint {
-    /// Files and folders to delete.
-    pub paths: Vec<String>,
-    /// Files and folders whose earlier content comes back.
-    pub restored: Vec<String>,
-    /// The packages that Ordeal has installed.
-    pub packages: Vec<String>,
-    /// The paths that stay because they may be somebody else's, with the reasons.
-    pub kept: Vec<String>,
-    /// The data that was set aside in Ordeal's own folder.
-    pub set_aside: Vec<String>,
-    /// The paths that make uninstalling fail, with the reasons.
-    pub blocked: Vec<String>,
-}
-
-/// Paths on one host. A folder sorts before those inside it.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Paths {
-    folders: BTreeSet<String>,
-    files: BTreeSet<String>,
-    /// Files that a daemon appends to.
-    logs: BTreeSet<String>,
-}
+/// Paths on one host.
+#[derive(Clone, Debug)]
+pub(super) struct Paths(SystemPaths);
 
 impl Paths {
     fn folders(folders: &[String]) -> Self {
-        Self {
+        Self(SystemPaths {
             folders: folders.iter().cloned().collect(),
-            ..Self::default()
-        }
+            ..SystemPaths::default()
+        })
     }
 
     fn file(file: &str) -> Self {
-        Self {
+        Self(SystemPaths {
             files: [file.to_owned()].into(),
-            ..Self::default()
-        }
+            ..SystemPaths::default()
+        })
     }
 
     /// The paths that are written for a node.
     fn of(system: &System, node: &Node) -> Result<Self> {
         let definition = &system.definition;
-        let mut paths = Self::folders(&system.emptied_folders(node)?);
+        let Self(mut paths) = Self::folders(&system.emptied_folders(node)?);
         let uploads = system.uploads(node)?.into_iter();
         let uploads = uploads.filter(|upload| upload.folder.is_none());
         let files = &mut paths.files;
@@ -95,27 +74,25 @@ impl Paths {
             paths.logs.insert(daemon.log.clone());
             files.extend(daemon.trace.as_ref().map(|_| trace_file(daemon)));
         }
-        Ok(paths)
+        Ok(Self(paths))
     }
 
-    /// Runs a verb of the script, and returns its output.
-    async fn run(&self, session: &Session, verb: &str) -> Result<String> {
-        let mut arguments = vec![verb];
-        arguments.extend(self.folders.iter().map(String::as_str));
-        for group in [&self.files, &self.logs] {
-            arguments.push("--");
-            arguments.extend(group.iter().map(String::as_str));
-        }
-        let call = Call::script(SCRIPT, arguments).limit(TIMEOUT);
-        Ok(session.run_with(call).await?.stdout)
+    async fn check(self, session: &Session) -> Result<Conflicts> {
+        Ok(Conflicts::of(
+            &session.ask(CheckPaths { paths: self.0 }).await?,
+        ))
     }
 
-    /// Runs a verb that changes the paths, unless one of them is refused.
-    async fn change(&self, session: &Session, verb: &str) -> Result<String> {
-        let output = self.run(session, verb).await?;
-        let conflicts = Conflicts::parse(&output);
-        conflicts.require_none_refused(session)?;
-        for (path, aside) in conflicts.moved {
+    /// Changes the paths, unless one of them is refused.
+    async fn change(&self, session: &Session, action: PathAction) -> Result<PathReport> {
+        let report = session
+            .ask(ChangePaths {
+                paths: self.0.clone(),
+                action,
+            })
+            .await?;
+        Conflicts::of(&report).require_none_refused(session)?;
+        for (path, aside) in &report.moved {
             let host = session.name();
             if aside.ends_with(".before-ordeal") {
                 tracing::warn!(
@@ -126,16 +103,15 @@ impl Paths {
                 tracing::warn!("{host}: {path} may not have been Ordeal's; it is kept as {aside}");
             }
         }
-        Ok(output)
+        Ok(report)
     }
 }
 
 impl Conflicts {
-    fn parse(output: &str) -> Self {
-        let moved = lines(output, "moved ").into_iter();
+    fn of(report: &PathReport) -> Self {
         Self {
-            refused: lines(output, "refused "),
-            moved: moved.zip(lines(output, "to ")).collect(),
+            refused: report.refused.clone(),
+            moved: report.moved.clone(),
         }
     }
 
@@ -151,21 +127,22 @@ impl Conflicts {
 impl System {
     /// Finds the conflicts of deploying a node. Changes nothing.
     pub async fn conflicts(&self, session: &Session, node: &Node) -> Result<Conflicts> {
-        let output = Paths::of(self, node)?.run(session, "check").await?;
-        Ok(Conflicts::parse(&output))
+        Paths::of(self, node)?.check(session).await
     }
 
     /// Fails if the data folders on a host cannot be emptied. Changes nothing.
     pub async fn check_data(&self, session: &Session) -> Result<()> {
         let paths = Paths::folders(&self.definition.data);
-        Conflicts::parse(&paths.run(session, "check").await?).require_none_refused(session)
+        paths.check(session).await?.require_none_refused(session)
     }
 
     /// Empties the data folders on a host. Stop the daemon first. Returns the paths of the files that
     /// were moved instead of deleted, because they may be somebody else's.
     pub async fn empty_data(&self, session: &Session) -> Result<Vec<String>> {
         let paths = Paths::folders(&self.definition.data);
-        Ok(lines(&paths.change(session, "empty").await?, "to "))
+        Ok(destinations(
+            &paths.change(session, PathAction::Empty).await?,
+        ))
     }
 
     /// Like [`empty_data`](Self::empty_data), but moves all files and deletes none.
@@ -176,14 +153,14 @@ impl System {
     /// The new places of the folders that were not Ordeal's, and of those that were.
     pub(super) async fn keep_data(&self, session: &Session) -> Result<[Vec<String>; 2]> {
         let paths = Paths::folders(&self.definition.data);
-        let output = paths.change(session, "keep").await?;
-        Ok([lines(&output, "to "), lines(&output, "aside ")])
+        let report = paths.change(session, PathAction::Keep).await?;
+        Ok([destinations(&report), report.set_aside])
     }
 
     /// Empties a folder that is about to be uploaded.
     pub(super) async fn empty_folder(&self, session: &Session, folder: &str) -> Result<()> {
         let paths = Paths::folders(&[folder.to_owned()]);
-        paths.change(session, "empty").await.map(drop)
+        paths.change(session, PathAction::Empty).await.map(drop)
     }
 }
 
@@ -191,8 +168,10 @@ impl Deployment {
     /// Takes over the data folders and files of a node, before any of them is written.
     pub(super) async fn claim(&self, node: &Node) -> Result<()> {
         let paths = Paths::of(&self.system, node)?;
-        let output = paths.change(self.session(&node.name), "claim").await?;
-        if output.lines().any(|line| line == "proved") {
+        let report = paths
+            .change(self.session(&node.name), PathAction::Claim)
+            .await?;
+        if report.needs_proof {
             self.claimed.lock().await.insert(node.name.clone(), paths);
         }
         Ok(())
@@ -204,8 +183,10 @@ impl Deployment {
         let all = Paths::of(system, node)?;
         let mut paths = all.clone();
         let data = &system.definition.data;
-        paths.folders.retain(|folder| !data.contains(folder));
-        paths.change(self.session(&node.name), "claim").await?;
+        paths.0.folders.retain(|folder| !data.contains(folder));
+        paths
+            .change(self.session(&node.name), PathAction::Claim)
+            .await?;
         self.claimed.lock().await.insert(node.name.clone(), all);
         Ok(())
     }
@@ -215,7 +196,7 @@ impl Deployment {
     pub(super) async fn adopt(&self, node: &str) -> Result<()> {
         let paths = self.claimed.lock().await.get(node).cloned();
         if let Some(paths) = paths {
-            paths.run(self.session(node), "adopt").await?;
+            paths.change(self.session(node), PathAction::Adopt).await?;
         }
         Ok(())
     }
@@ -238,26 +219,15 @@ impl Deployment {
         change: impl Future<Output = Result<T>>,
     ) -> Result<T> {
         let paths = Paths::file(file);
-        paths.change(session, "claim").await?;
+        paths.change(session, PathAction::Claim).await?;
         let changed = change.await;
-        let adopted = paths.run(session, "adopt").await;
+        let adopted = paths.change(session, PathAction::Adopt).await;
         changed.and_then(|result| adopted.map(|_| result))
     }
 
     /// Lists what the deployments of all systems have left on a host.
     pub async fn footprint(session: &Session) -> Result<Footprint> {
-        let call = Call::script(SCRIPT, ["list"]).limit(TIMEOUT);
-        let output = session.run_with(call).await?.stdout;
-        let mut paths = lines(&output, "path ");
-        paths.sort();
-        Ok(Footprint {
-            paths,
-            restored: lines(&output, "restore "),
-            packages: lines(&output, "package "),
-            kept: lines(&output, "kept "),
-            set_aside: lines(&output, "aside "),
-            blocked: lines(&output, "blocked "),
-        })
+        Ok(session.ask(ListFootprint).await?)
     }
 
     /// Kills all daemons on a host, deletes all files and restores what they replaced. Heal all
@@ -272,7 +242,7 @@ impl Deployment {
         }
         let mut done = Self::footprint(session).await?;
         // Before the packages, whose configuration files may have to come back first.
-        let mut output = remove(session, "undo").await?;
+        let undone = remove(session, RemovalStage::Recorded).await?;
         if with_packages {
             let call = Call::script(packages::REMOVE, [""; 0]).limit(TIMEOUT);
             let removed = session.run_with(call).await;
@@ -282,30 +252,29 @@ impl Deployment {
             done.packages.clear();
         }
         if with_set_aside {
-            remove(session, "purge").await?;
+            remove(session, RemovalStage::SetAside).await?;
             done.paths.append(&mut done.set_aside);
         }
-        output += &remove(session, "remove").await?;
-        done.restored = lines(&output, "restored ");
+        let own = remove(session, RemovalStage::OwnFolders).await?;
+        done.restored = undone.restored;
         done.kept
             .retain(|kept| kept.ends_with(": it was set aside"));
-        done.kept.extend(lines(&output, "kept "));
+        done.kept.extend([undone.kept, own.kept].concat());
         Ok(done)
     }
 }
 
-async fn remove(session: &Session, verb: &str) -> Result<String> {
-    let call = Call::script(SCRIPT, [verb]).limit(TIMEOUT);
-    let output = session.attempt(call).await?;
-    if output.code != Some(0) {
-        let kept = lines(&output.stdout, "kept ");
-        bail!("cannot remove {}{}", kept.join("; "), output.stderr.trim());
+async fn remove(session: &Session, stage: RemovalStage) -> Result<Footprint> {
+    let done = session.ask(RemoveFootprint { stage }).await?;
+    if !done.blocked.is_empty() {
+        bail!(
+            "cannot remove {}",
+            [done.kept, done.blocked].concat().join("; ")
+        );
     }
-    Ok(output.stdout)
+    Ok(done)
 }
 
-/// The lines that begin with a prefix, without it.
-fn lines(output: &str, prefix: &str) -> Vec<String> {
-    let found = output.lines().filter_map(|line| line.strip_prefix(prefix));
-    found.map(str::to_owned).collect()
+fn destinations(report: &PathReport) -> Vec<String> {
+    report.moved.iter().map(|it| it.1.clone()).collect()
 }

@@ -5,18 +5,13 @@ use std::time::Duration;
 
 use anyhow::Result;
 use futures::future::join_all;
-use ordeal_control::cluster::compose::CONTAINER;
+use ordeal_control::ControlError;
 use ordeal_control::daemon::{Activity, State};
-use ordeal_control::{Call, ControlError};
+use ordeal_injector::agent::daemons::AgeOfJob;
+use ordeal_injector::agent::facts::AskIncarnation;
 
 use super::Deployment;
 use crate::{Node, Services};
-
-/// Prints what changes when a host reboots, and when a container is restarted or replaced: the ID of the
-/// kernel's boot, the start time of the first process, and the inode of a folder that is kept in memory.
-const INCARNATION: &str = "cat /proc/sys/kernel/random/boot_id
-    sed 's/.*) //' /proc/1/stat | cut -d ' ' -f 20
-    stat -c %i /run/ordeal || :";
 
 impl Deployment {
     /// True if a daemon of a node has exited on its own, and does not run now.
@@ -38,12 +33,7 @@ impl Deployment {
         if self.system.services == Services::None {
             return Ok(None);
         }
-        let age = self
-            .session(&node.name)
-            .run([CONTAINER, "age"])
-            .await?
-            .stdout;
-        Ok(age.trim().parse().ok().map(Duration::from_secs_f64))
+        self.session(&node.name).ask(AgeOfJob).await
     }
 
     /// Starts the daemons of a node that do not run. A daemon that exits at once is no error.
@@ -63,8 +53,10 @@ impl Deployment {
     /// For each host that answers, a text that stays the same until it reboots or is replaced.
     pub async fn incarnations(&self) -> BTreeMap<String, String> {
         let asked = self.control.sessions().map(async |session| {
-            let output = session.run_with(Call::script(INCARNATION, [""; 0])).await;
-            Some((session.name().to_owned(), output.ok()?.stdout))
+            Some((
+                session.name().to_owned(),
+                session.ask(AskIncarnation).await.ok()?,
+            ))
         });
         join_all(asked).await.into_iter().flatten().collect()
     }

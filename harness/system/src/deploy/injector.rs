@@ -1,37 +1,26 @@
 //! Starts `ordeal-injector` on a node before its daemon, and stops it after the run.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use ordeal_control::cluster::Kind;
-use ordeal_control::daemon::{self, Daemon};
+use ordeal_control::daemon::Daemon;
 use ordeal_control::{Call, Channel, Session};
 use ordeal_injector::Setup;
+use ordeal_injector::agent::OWN_PROGRAM;
+use ordeal_injector::agent::files::FileChange;
+use ordeal_injector::agent::layers::{CheckInjector, StartInjector, StopInjector, SyncInjector};
 
 use super::disk::{Inspection, Ownership};
-use super::files::find_program;
 use crate::{Node, System};
-
-// The agent of the nemesis knows these paths, too. The program is not in `/var/lib`, which a power cut
-// may unmount.
-pub const PROGRAM_PATH: &str = "/opt/ordeal/ordeal-injector";
-const SCRIPT_PATH: &str = "/run/ordeal/injector.sh";
 
 /// The file of a node for the changes to its data folders.
 const RECORDING_PATH: &str = "/var/tmp/ordeal-recording";
 
 const RELAY_PORT: u16 = 7719;
-
-const SCRIPT: &str = include_str!("injector.sh");
-
-/// A command that installs the rules of message faults, and removes them again.
-pub fn relay_trial() -> Vec<String> {
-    ["sh", "-c", SCRIPT, "ordeal", "try-redirect"]
-        .map(String::from)
-        .to_vec()
-}
 
 /// A part of the injector. A run only gets those that its faults and conditions need.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,13 +38,6 @@ pub enum Layer {
     Clock,
     Relay,
     Log,
-}
-
-/// Copies the program to a host.
-pub async fn upload(session: &Session, kind: Kind) -> Result<()> {
-    let program = find_program("ordeal-injector", Path::new("."), kind)?;
-    session.upload(&program, PROGRAM_PATH, 0o755).await?;
-    Ok(())
 }
 
 /// Starts the injector. Returns false if the node needs none.
@@ -83,11 +65,6 @@ pub(super) async fn start(
     if layers.is_empty() {
         return Ok(false);
     }
-    upload(session, kind).await?;
-    session
-        .write_file("/run/ordeal/daemon", daemon::SCRIPT, 0o755)
-        .await?;
-    session.write_file(SCRIPT_PATH, SCRIPT, 0o755).await?;
     let messages = definition
         .messages
         .as_ref()
@@ -107,36 +84,31 @@ pub(super) async fn start(
         relay_port: messages.map(|_| RELAY_PORT),
         frame: messages.and_then(|messages| messages.frame),
     };
-    let json = serde_json::to_string(&setup)?;
-    if records {
-        session.run(["rm", "-f", RECORDING_PATH]).await?;
+    let shifted = daemon
+        .parts()
+        .into_iter()
+        .filter(|_| layers.contains(&Layer::Clock));
+    let on_virtual_clock = shifted.map(|(_, part)| part.pidfile.clone()).collect();
+    let mut peers = Vec::new();
+    for peer in system
+        .nodes
+        .iter()
+        .filter(|peer| messages.is_some() && peer.name != node.name)
+    {
+        let (address, ports) = (
+            peer.peer_address.parse()?,
+            system.message_ports(peer).map_err(anyhow::Error::msg)?,
+        );
+        peers.extend(ports.into_iter().map(|port| SocketAddr::new(address, port)));
     }
-    script(session, &["start", &setup.pidfile, &json], &[]).await?;
-    if layers.contains(&Layer::Clock) {
-        for (_, part) in daemon.parts() {
-            script(session, &["clock", &part.pidfile], &[]).await?;
-        }
-    }
-    if messages.is_some() {
-        let mut peers = Vec::new();
-        for peer in system.nodes.iter().filter(|peer| peer.name != node.name) {
-            let ports = system.message_ports(peer).map_err(anyhow::Error::msg)?;
-            peers.extend(
-                ports
-                    .iter()
-                    .map(|port| format!("{}:{port}", peer.peer_address)),
-            );
-        }
-        script(session, &["redirect", &RELAY_PORT.to_string()], &peers).await?;
-    }
+    session
+        .ask(StartInjector {
+            setup,
+            on_virtual_clock,
+            peers,
+        })
+        .await?;
     Ok(true)
-}
-
-async fn script(session: &Session, words: &[&str], list: &[String]) -> Result<()> {
-    let mut argv = [&["sh", SCRIPT_PATH], words].concat();
-    argv.extend(list.iter().map(String::as_str));
-    session.run(argv).await?;
-    Ok(())
 }
 
 /// True if faults may fill and shut down the disks of all data folders.
@@ -159,8 +131,7 @@ async fn has_own_disk(session: &Session, system: &System) -> Result<bool> {
 
 /// Makes all writes to the file system durable.
 pub(super) async fn sync(session: &Session) -> Result<()> {
-    session.run([PROGRAM_PATH, "sync"]).await?;
-    Ok(())
+    Ok(session.ask(SyncInjector).await?)
 }
 
 /// Moves the recording of a stopped node to this machine. If it `compares`, it returns a path at which the
@@ -173,32 +144,33 @@ pub async fn fetch_recording(
     let mut difference = None;
     if compares {
         let output = session
-            .run([PROGRAM_PATH, "compare", RECORDING_PATH])
+            .run([OWN_PROGRAM, "compare", RECORDING_PATH])
             .await?;
         difference = output.stdout.lines().next().map(str::to_owned);
     }
-    let moving = Call::script("cat -- \"$1\" && rm -f -- \"$1\"", [RECORDING_PATH]);
-    session.download(moving, local).await?;
+    session
+        .download(Call::new(["cat", RECORDING_PATH]), local)
+        .await?;
+    session
+        .change_file(RECORDING_PATH, FileChange::Remove)
+        .await?;
     Ok(difference)
 }
 
 /// Starts the program that rebuilds the states of a recording on a node. It replaces the node's data.
-pub async fn start_rebuilder(session: &Session, kind: Kind, recording: &Path) -> Result<Channel> {
-    upload(session, kind).await?;
+pub async fn start_rebuilder(session: &Session, recording: &Path) -> Result<Channel> {
     session.upload(recording, RECORDING_PATH, 0o600).await?;
-    let call = Call::new([PROGRAM_PATH, "rebuild", RECORDING_PATH]);
+    let call = Call::new([OWN_PROGRAM, "rebuild", RECORDING_PATH]);
     Ok(session.open_channel(&call.limit(Duration::ZERO)).await?)
 }
 
 /// Fails if the injector has exited or has not worked correctly.
 pub(super) async fn check(session: &Session) -> Result<()> {
-    let checked = script(session, &["check"], &[]).await;
+    let checked = session.ask(CheckInjector).await;
     checked.with_context(|| format!("the injector failed on {}", session.name()))
 }
 
 /// Removes the injector, including one that a killed run has left behind.
 pub(super) async fn stop(session: &Session) -> Result<()> {
-    let call = Call::script("[ ! -e \"$1\" ] || sh \"$1\" stop", [SCRIPT_PATH]);
-    session.run_with(call).await?;
-    Ok(())
+    Ok(session.ask(StopInjector).await?)
 }

@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Result, bail, ensure};
-use futures::future::{join_all, try_join_all};
+use anyhow::{Context, Result, ensure};
+use futures::future::join_all;
+use ordeal_control::Session;
 use ordeal_control::cluster::Kind;
 use ordeal_control::daemon::Daemon;
 use ordeal_control::starts::Starts;
-use ordeal_control::{Call, Session};
+use ordeal_injector::agent::files::{Extent, FileChange};
+use ordeal_injector::agent::logs::{FindMemoryKills, SearchLog};
 
 use super::{Deployment, trace_file};
 use crate::Node;
@@ -67,42 +69,30 @@ impl Deployment {
         &self,
         patterns: &[String],
     ) -> Result<BTreeMap<String, Vec<LoggedError>>> {
-        // LOG.from has the number of bytes that a container logged before its start succeeded.
-        let script = r#"from=0 log=$2
-            if [ -s "$2.from" ]; then
-                from=$(cat "$2.from") log=$2.rest
-                tail -c "+$((from + 1))" "$2" >"$log" || exit 2
-            fi
-            echo "$from"
-            [ ! -e "$log" ] || LC_ALL=C grep -abE -m 50 -A "$3" -e "$1" -- "$log""#;
-        let lines = TRACE_LINES.to_string();
-        let patterns = patterns.join("\n");
         let mut found = BTreeMap::new();
         let logs = self.logs();
         let searches = logs.iter().map(|(_, session, path)| {
-            session.attempt(Call::script(script, [patterns.as_str(), *path, &lines]))
+            session.fetch(SearchLog {
+                log: path.into(),
+                patterns: patterns.to_vec(),
+                lines_after: TRACE_LINES,
+            })
         });
-        let outputs = try_join_all(searches.collect::<Vec<_>>()).await?;
+        let outputs = join_all(searches.collect::<Vec<_>>()).await;
         for ((name, session, path), output) in logs.iter().zip(outputs) {
-            if output.code.is_none_or(|code| code > 1) {
-                bail!(
-                    "cannot search {path} on {}: {}",
-                    session.name(),
-                    output.stderr.trim()
-                );
-            }
-            let (from, matches) = output.stdout.split_once('\n').unwrap_or_default();
+            let (from, matches) =
+                output.with_context(|| format!("cannot search {path} on {}", session.name()))?;
             if matches.is_empty() {
                 continue;
             }
-            let from: u64 = from.trim().parse()?;
+            let matches = String::from_utf8_lossy(&matches);
             let mut writers = self.daemons[Daemon::node_of_log(name)].parts();
             writers.retain(|(_, part)| part.log == *path);
             let starts = match writers[..] {
                 [(_, only)] => Starts::read(session, &only.pidfile).await?,
                 _ => Starts::default(),
             };
-            let errors = LoggedError::parse(matches, |offset| starts.of_log_offset(from + offset));
+            let errors = LoggedError::parse(&matches, |offset| starts.of_log_offset(from + offset));
             found.insert(name.clone(), errors);
         }
         Ok(found)
@@ -125,13 +115,19 @@ impl Deployment {
 
     /// The last lines of each log of a node.
     pub async fn log_tail(&self, node: &Node, lines: usize) -> Result<Vec<String>> {
-        let (mut all, lines) = (Vec::new(), lines.to_string());
+        let mut all = Vec::new();
         for (_, path) in self.daemons[&node.name].logs(&node.name) {
-            let script = "[ ! -e \"$2\" ] || tail -c 65536 -- \"$2\" | tail -n \"$1\"";
-            let call = Call::script(script, [&*lines, path]);
-            let output = self.session(&node.name).run_with(call).await?;
-            let text = ordeal_control::secrets::mask(&output.stdout);
-            all.extend(text.lines().map(str::to_owned));
+            let end = self
+                .session(&node.name)
+                .read_file(path, Extent::LastBytes(65_536))
+                .await?
+                .unwrap_or_default();
+            let text = ordeal_control::secrets::mask(&end);
+            all.extend(
+                text.lines()
+                    .skip(text.lines().count().saturating_sub(lines))
+                    .map(str::to_owned),
+            );
         }
         Ok(all)
     }
@@ -139,25 +135,16 @@ impl Deployment {
     /// The lines of each kernel's log about processes that it killed for lack of memory, within the
     /// last `since`, each with its age. Empty if the log cannot be read.
     pub async fn memory_kills(&self, since: Duration) -> BTreeMap<String, Vec<(Duration, String)>> {
-        let script = "read -r up _ </proc/uptime
-            dmesg 2>/dev/null | awk -F '[][]' -v now=\"$up\" -v ago=\"$1\" \
-                '$2 + ago > now + 0 && tolower($0) ~ /out of memory.*killed process/ {print int(now - $2), $0}'";
         let mut found = BTreeMap::new();
         let is_shared = matches!(self.control.kind(), Kind::Lab | Kind::Services);
         let kernels = if is_shared { 1 } else { usize::MAX };
         for session in self.control.sessions().take(kernels) {
-            let call = Call::script(script, [format!("{}", since.as_secs())]);
-            let lines = session.attempt(call).await.map(|output| output.stdout);
-            let lines = lines.unwrap_or_default();
-            if !lines.is_empty() {
-                let lines = lines.lines().filter_map(|line| line.split_once(' '));
-                let lines = lines.map(|(age, line)| {
-                    (
-                        Duration::from_secs(age.parse().unwrap_or(0)),
-                        line.to_owned(),
-                    )
-                });
-                found.insert(session.name().to_owned(), lines.collect());
+            let kills = session
+                .ask(FindMemoryKills { within: since })
+                .await
+                .unwrap_or_default();
+            if !kills.is_empty() {
+                found.insert(session.name().to_owned(), kills);
             }
         }
         found
@@ -171,9 +158,12 @@ impl Deployment {
             .into_iter()
             .map(|(name, session, path)| async move {
                 // Only the end of the log, because logs can be huge.
-                let call = Call::new(["tail", "-c", "4000000", "--", path]);
-                let output = session.attempt(call).await?;
-                let log = ordeal_control::secrets::mask(&output.stdout);
+                let end = match session.read_file(path, Extent::LastBytes(4_000_000)).await {
+                    // A fault may have left its disk unreadable.
+                    Err(error) if !error.is_connection() => format!("({error})\n"),
+                    end => end?.unwrap_or_default(),
+                };
+                let log = ordeal_control::secrets::mask(&end);
                 std::fs::write(folder.join(format!("{name}.log")), log.as_bytes())?;
                 Ok(())
             });
@@ -195,7 +185,7 @@ impl Deployment {
                 };
                 let file = trace_file(definition);
                 let session = self.control.host(&node.name);
-                let delete = async { Ok(session.run(["rm", "-f", "--", &file]).await?) };
+                let delete = async { Ok(session.change_file(&file, FileChange::Remove).await?) };
                 Self::change_file(session, &file, delete).await?;
                 let part = if role.is_some() {
                     &mut daemon.roles[at]
@@ -215,7 +205,14 @@ impl Deployment {
             return Ok(String::new());
         };
         let file = trace_file(daemon);
-        let call = Call::new(["head", "-c", "60000000", "--", &file]);
-        Ok(self.session(&node.name).attempt(call).await?.stdout)
+        let start = Extent::Range {
+            offset: 0,
+            bytes: 60_000_000,
+        };
+        Ok(self
+            .session(&node.name)
+            .read_file(&file, start)
+            .await?
+            .unwrap_or_default())
     }
 }

@@ -26,6 +26,7 @@ use ordeal_control::cluster::Kind;
 use ordeal_control::daemon::{Daemon, Exit};
 use ordeal_control::digest::sha256;
 use ordeal_control::{Call, Control, Session};
+use ordeal_injector::agent::files::{Extent, SyncDisks};
 use tokio::sync::{Mutex, OnceCell};
 
 use self::files::NodeUpload;
@@ -37,8 +38,6 @@ use crate::{Node, System};
 
 /// A daemon is killed if it does not exit within this time.
 const STOP_GRACE: Duration = Duration::from_secs(5);
-
-const SYNC_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// A system and the hosts that it runs on.
 #[derive(Debug)]
@@ -308,7 +307,6 @@ impl Deployment {
         seen: usize,
         seconds: u16,
     ) -> Result<Option<Exit>> {
-        let seconds = seconds * self.control.polling_factor();
         let exit = part.exit(self.session(node), seen, seconds);
         Ok(exit.await?)
     }
@@ -428,10 +426,13 @@ impl Deployment {
         // A node that joins may have the secret of another cluster.
         let members = self.system.nodes.iter().filter(|node| !node.joins);
         let sessions = members.filter_map(|node| self.control.get(&node.name));
-        let files = sessions.map(|session| session.attempt(Call::new(["cat", "--", path])));
-        let mut files = join_all(files).await.into_iter().flatten();
-        let known = files.find(|file| file.code == Some(0) && !file.stdout.trim().is_empty());
-        known.map_or_else(new_secret, |file| file.stdout)
+        let files = join_all(sessions.map(|session| session.read_file(path, Extent::Whole))).await;
+        files
+            .into_iter()
+            .flatten()
+            .flatten()
+            .find(|it| !it.trim().is_empty())
+            .unwrap_or_else(new_secret)
     }
 
     /// Deletes all data, then writes the initial files and runs the `prepare` commands.
@@ -455,26 +456,16 @@ impl Deployment {
         let definition = &self.system.definition;
         let certificates = self.system.certificate_files();
         let paths = definition.data.iter().chain(definition.files.keys());
-        let paths = paths.chain(certificates.first());
-        // Power cuts need a disk other than the root disk. Syncing the root disk takes minutes on a
-        // busy host. A data folder can be a mount point: of its disk, or of FUSE over its parent's
-        // disk.
-        let script = "root=$(stat -c %d /)
-            for path; do
-                for place in \"$path\" \"${path%/*}\"; do
-                    [ -e \"$place\" ] && [ \"$(stat -c %d -- \"$place\")\" != \"$root\" ] || continue
-                    sync --file-system -- \"$place\" || exit
-                done
-            done";
+        let paths = paths.chain(certificates.first()).cloned().collect();
         // A reset loses the unsynced writes on all disks.
-        let is_reset =
+        let is_for_reset =
             self.layers.contains(&injector::Layer::DiskInLab) && self.control.kind() != Kind::Lab;
-        let call = if is_reset {
-            Call::new(["sync"]).limit(SYNC_TIMEOUT)
-        } else {
-            Call::script(script, paths)
-        };
-        self.session(&node.name).run_with(call).await?;
+        self.session(&node.name)
+            .ask(SyncDisks {
+                paths,
+                is_for_reset,
+            })
+            .await?;
         if self.injected.lock().await.contains(&node.name) {
             injector::sync(self.session(&node.name)).await?;
         }

@@ -6,16 +6,19 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use ordeal_control::cluster::Kind;
 use ordeal_control::daemon::Daemon;
 use ordeal_control::{Call, Session};
+use ordeal_injector::agent::operated::{
+    BringBack, CreateAccount, Displace, FindDisplaced, FindUsers, MarkOperated, MarkTested,
+    SetRecord,
+};
 
 use super::Deployment;
 use crate::sources::Chosen;
 use crate::{Node, System};
 
-const SCRIPT: &str = include_str!("operated.sh");
 const COPY_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The user of a deployment.
@@ -63,13 +66,21 @@ impl Deployment {
         let (session, definition) = (self.session(&node.name), &self.system.definition);
         let (name, data) = (&definition.name, &definition.data);
         let is_test = matches!(self.purpose, Purpose::Test);
-        if self.control.kind() == Kind::Services
-            || is_test && script(session, "test", name, data).await?.is_empty()
-        {
+        let mark_tested = || {
+            session.ask(MarkTested {
+                system: name.clone(),
+                folders: data.clone(),
+            })
+        };
+        if self.control.kind() == Kind::Services || is_test && mark_tested().await? {
             return Ok(());
         }
-        let users = script(session, "users", name, data).await?;
-        let mut users: BTreeSet<&str> = users.lines().map(Daemon::node_of_log).collect();
+        let users = session
+            .ask(FindUsers {
+                folders: data.clone(),
+            })
+            .await?;
+        let mut users: BTreeSet<&str> = users.iter().map(|it| Daemon::node_of_log(it)).collect();
         users.remove(name.as_str());
         for user in &users {
             Daemon::named(user).kill(session).await?;
@@ -79,10 +90,26 @@ impl Deployment {
         }
         for user in &users {
             Daemon::named(user).set_aside(session).await?;
-            script(session, "forget", user, &[]).await?;
+            session
+                .ask(SetRecord {
+                    system: (*user).into(),
+                    record: None,
+                })
+                .await?;
         }
-        let verb = if is_test { "test" } else { "operate" };
-        script(session, verb, name, data).await.map(drop)
+        if !is_test {
+            return Ok(session
+                .ask(MarkOperated {
+                    folders: data.clone(),
+                })
+                .await?);
+        }
+        ensure!(
+            mark_tested().await?,
+            "{} still has the data of an operated cluster",
+            node.name
+        );
+        Ok(())
     }
 
     /// Creates the daemon's account for an operated cluster. On a host that cannot have it, the daemon stays root.
@@ -93,16 +120,18 @@ impl Deployment {
             && !matches!(self.purpose, Purpose::Test)
             && self.control.kind() == Kind::Inventory
         {
-            let mut arguments = vec![user.clone()];
-            arguments.extend(definition.data.iter().chain(&definition.secret).cloned());
-            let obstacle = script(
-                self.session(&node.name),
-                "account",
-                &definition.name,
-                &arguments,
-            )
-            .await?;
-            if !obstacle.is_empty() {
+            let paths = definition
+                .data
+                .iter()
+                .chain(&definition.secret)
+                .cloned()
+                .collect();
+            let request = CreateAccount {
+                system: definition.name.clone(),
+                user: user.clone(),
+                paths,
+            };
+            if let Some(obstacle) = self.session(&node.name).ask(request).await? {
                 tracing::warn!("{} runs as root: {}", node.name, obstacle.trim());
             }
         }
@@ -123,36 +152,37 @@ impl Deployment {
             places.join(", ")
         );
         let definition = &system.definition;
-        let mut paths = vec![format!("{first}.tar")];
-        paths.extend(system.uploads(node)?.into_iter().map(|upload| upload.to));
-        paths.extend(definition.files.keys().chain(&definition.secret).cloned());
-        paths.extend(system.certificate_files());
-        script(session, "save", &definition.name, &paths).await?;
-        script(
-            session,
-            "displace",
-            &definition.name,
-            &[&paths[..1], &own].concat(),
-        )
-        .await
-        .map(drop)
+        let mut files = system.certificate_files();
+        files.extend(system.uploads(node)?.into_iter().map(|upload| upload.to));
+        files.extend(definition.files.keys().chain(&definition.secret).cloned());
+        Ok(session
+            .ask(Displace {
+                archive: format!("{first}.tar"),
+                files,
+                places: own,
+            })
+            .await?)
     }
 
     /// The data folders of a host from which a test run has displaced an operated cluster. Fails if
     /// [`bring_back`](Self::bring_back) would have to delete other data than a run's.
     pub async fn displaced(session: &Session) -> Result<Vec<String>> {
-        let folders = script(session, "displaced", "-", &[]).await?;
-        Ok(folders.lines().map(String::from).collect())
+        Ok(session.ask(FindDisplaced).await?)
     }
 
     /// Puts that cluster's data, programs and commands in the place of the run's. Starts nothing.
     pub async fn bring_back(session: &Session, folders: &[String]) -> Result<()> {
-        for user in script(session, "users", "-", folders).await?.lines() {
+        for user in &session
+            .ask(FindUsers {
+                folders: folders.to_vec(),
+            })
+            .await?
+        {
             let daemon = Daemon::named(Daemon::node_of_log(user));
             daemon.kill(session).await?;
             daemon.set_aside(session).await?;
         }
-        script(session, "bring-back", "-", &[]).await.map(drop)
+        Ok(session.ask(BringBack).await?)
     }
 
     /// Copies a node's programs from another host.
@@ -177,12 +207,4 @@ impl Deployment {
         let failed = || format!("cannot copy the programs from {donor} to {}", node.name);
         copying.await.with_context(failed)
     }
-}
-
-async fn script(session: &Session, verb: &str, system: &str, paths: &[String]) -> Result<String> {
-    let arguments = [verb, system]
-        .into_iter()
-        .chain(paths.iter().map(String::as_str));
-    let call = Call::script(SCRIPT, arguments).limit(COPY_TIMEOUT);
-    Ok(session.run_with(call).await?.stdout)
 }

@@ -14,6 +14,7 @@ use minijinja::value::Value;
 use ordeal_control::cluster::Kind;
 use ordeal_control::digest::sha256;
 use ordeal_control::{Call, Session, packages, user_state};
+use ordeal_injector::agent::facts::FindMissing;
 
 use crate::System;
 use crate::definition::ExecDefinition;
@@ -93,14 +94,14 @@ impl System {
         if packages.is_empty() {
             return Ok(Vec::new());
         }
-        let script = "for file; do
-                command -v -- \"$file\" >/dev/null || [ -e \"$file\" ] || printf '%s\\n' \"$file\"
-            done";
-        let call = Call::script(script, packages.values());
-        let missing = session.run_with(call).await?.stdout;
+        let missing = session
+            .ask(FindMissing {
+                names: packages.values().cloned().collect(),
+            })
+            .await?;
         let packages = packages.iter();
         let packages = packages.map(|(package, file)| (package.as_str(), file.as_str()));
-        let is_missing = |(_, file): &(&str, &str)| missing.lines().any(|line| line == *file);
+        let is_missing = |(_, file): &(&str, &str)| missing.iter().any(|it| it == file);
         Ok(packages.filter(is_missing).collect())
     }
 

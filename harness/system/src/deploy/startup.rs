@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, anyhow};
 use futures::future::{select_all, try_join_all};
 use minijinja::value::{Serde, Value};
-use ordeal_control::Call;
 use ordeal_control::daemon::Exit;
+use ordeal_injector::agent::files::Extent;
 
 use super::Deployment;
 use super::settings::Settings;
@@ -17,8 +17,8 @@ use crate::Node;
 use crate::definition::Argument;
 use crate::probe::{NODES_SHOWN_MAX, Probes};
 
-/// How long to wait on a host for a daemon to exit, before polling again.
-const WATCH_SECONDS: u16 = 5;
+/// How long to wait on a host for a daemon to exit, before asking again.
+const WATCH_SECONDS: u16 = 20;
 
 /// The pause before an `init` command is repeated.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
@@ -161,7 +161,7 @@ impl Deployment {
                 Ok(()) => Ok(()),
                 Err(why) => Err(self.with_logs(why, [node]).await),
             },
-            ((daemon, Exit { code, log }), ..) = ended => Err(anyhow!(
+            ((daemon, Exit { code, log, .. }), ..) = ended => Err(anyhow!(
                 "{} exited on {name} with code {code}\nlast lines of its log:\n{log}", daemon.name
             )),
         }
@@ -181,15 +181,15 @@ impl Deployment {
         let mut text = why.to_string();
         for (node, name, path) in &logs {
             let (lines, log) = match logs.len() {
-                1 => ("20", "its log".to_owned()),
-                _ => ("8", format!("the log of {name}")),
+                1 => (20, "its log".to_owned()),
+                _ => (8, format!("the log of {name}")),
             };
-            let call = Call::script(
-                "[ ! -e \"$2\" ] || tail -n \"$1\" -- \"$2\"",
-                [lines, *path],
-            );
-            let tail = match self.session(&node.name).attempt(call).await {
-                Ok(output) => output.stdout,
+            let tail = match self
+                .session(&node.name)
+                .read_file(path, Extent::LastLines(lines))
+                .await
+            {
+                Ok(tail) => tail.unwrap_or_default(),
                 Err(error) => format!("(cannot read the log: {error})"),
             };
             let _ = write!(text, "\nlast lines of {log}:\n{}", tail.trim_end());

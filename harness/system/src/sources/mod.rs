@@ -3,6 +3,7 @@
 //! A source is fetched once into an archive in this machine's cache. Nodes unpack it into a folder
 //! whose name depends on the packages and their versions, so versions lie side by side.
 
+pub(crate) mod agent;
 mod fetch;
 mod machine;
 mod pin;

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Unpacks a server on a node. All servers lie side by side in one folder, which `footprint.sh` removes.
+# Unpacks a server on a node. All servers lie side by side in one folder, which `ordeal uninstall` removes.
 #
 #   check FOLDER DIGEST PROCESSOR   prints `current` if the folder has these files
 #   unpack FOLDER DIGEST            replaces the folder with the archive on stdin

@@ -5,7 +5,7 @@
 //! A [`Project`] tests the services as they are. It is a copy of the user's stack with fresh volumes, and is
 //! controlled from outside, so its images need no shell and no root user. Each of its containers gets a
 //! stand-in for a host: this machine's files and tools, in the container's network, with folders of its own
-//! for Ordeal's state and for the container's volumes. The agent, the injector and the script for daemons
+//! for Ordeal's state and for the container's volumes. The agent and the injector
 //! work there as on any host.
 //!
 //! The containers are created with the engine's own command line, which Docker and Podman share. The

@@ -39,7 +39,7 @@ repeat() { # SECONDS COMMAND...
     done
 }
 
-# Succeeds if all containers with a restart policy have stayed up; see `container.sh`.
+# Succeeds if all containers with a restart policy have stayed up; see the agent's `daemons/container.rs`.
 are_steady() {
     for file in "$folder"/nodes/*/life/starting; do
         [ -e "$file" ] || continue

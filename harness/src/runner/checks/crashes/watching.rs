@@ -18,9 +18,8 @@ use crate::playbook::FaultEntry;
 use crate::runner::recorder::Recorder;
 use crate::verdict::{DaemonExit, ServerError};
 
-/// How long to wait on a host for a daemon to exit, before polling again. The command on the host
-/// may outlive the run by this time.
-const WATCH_SECONDS: u16 = 5;
+/// How long to wait on a host for a daemon to exit, before asking again.
+const WATCH_SECONDS: u16 = 20;
 
 /// How long to wait after a host was unreachable.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -52,7 +51,10 @@ pub(crate) async fn watch_exits(
             match exit {
                 Ok(Some(exit)) => {
                     let value = json!({"node": part.node, "exit_code": exit.code, "log": exit.log});
-                    let time_ns = recorder.nemesis("daemon-ended", &value);
+                    // The news may have waited for a lost connection.
+                    let time_ns = recorder
+                        .nemesis("daemon-ended", &value)
+                        .saturating_sub(exit.age.as_nanos() as u64);
                     let exit = part.explain(&deployment, exits.len(), exit, time_ns).await;
                     notice(&exit);
                     exits.push(exit);
@@ -108,7 +110,7 @@ impl Part<'_> {
         &self,
         deployment: &Deployment,
         number: usize,
-        Exit { code, log }: Exit,
+        Exit { code, log, .. }: Exit,
         time_ns: u64,
     ) -> DaemonExit {
         let output = deployment.output(self.node, self.daemon, number).await;

@@ -1,4 +1,6 @@
-//! Lists the files of `playbooks/`, which `main.rs` embeds in the program, and finds the commit that is built.
+//! Lists the files that `main.rs` embeds in the program, finds the commit that is built, and sets how programs are linked.
+
+mod static_link;
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -11,25 +13,48 @@ const GENERATED: [&str; 5] = ["__pycache__", "build", "node_modules", "store", "
 fn main() {
     let commit = commit().unwrap_or_else(|| "unknown".into());
     println!("cargo::rustc-env=ORDEAL_COMMIT={commit:.8}");
-    let top = Path::new(&env::var("CARGO_MANIFEST_DIR").expect("set by cargo")).join("playbooks");
-    println!("cargo::rerun-if-changed={}", top.display());
+    let [package, output] = ["CARGO_MANIFEST_DIR", "OUT_DIR"]
+        .map(|it| PathBuf::from(env::var_os(it).expect("set by cargo")));
+    write_table(
+        &package.join("playbooks"),
+        &[""],
+        &output.join("shipped.rs"),
+    );
+    // A published crate has no other crates in it.
+    let agent = if package.join("injector").exists() {
+        &["Cargo.lock", "Cargo.toml", "harness/injector"][..]
+    } else {
+        &[]
+    };
+    write_table(&package.join(".."), agent, &output.join("agent_sources.rs"));
+    static_link::arrange(&output);
+}
+
+/// Writes an expression with the name and the text of each file in these parts of a folder.
+fn write_table(top: &Path, parts: &[&str], target: &Path) {
     let mut files = Vec::new();
-    find(&top, &mut files);
+    for path in parts.iter().map(|it| top.join(it)) {
+        println!("cargo::rerun-if-changed={}", path.display());
+        if path.is_dir() {
+            find(&path, &mut files);
+        } else {
+            files.push(path);
+        }
+    }
     files.sort();
     let mut table = String::from("&[\n");
     for file in &files {
-        let name = file.strip_prefix(&top).expect("it is below the top");
+        let name = file.strip_prefix(top).expect("it is below the top");
         let [name, path] = [name, file].map(|path| path.to_str().expect("names are UTF-8"));
         writeln!(table, "({name:?}, include_str!({path:?})),").expect("a string can grow");
     }
     table.push(']');
-    let target = Path::new(&env::var("OUT_DIR").expect("set by cargo")).join("shipped.rs");
     fs::write(target, table).expect("the build folder is writable");
 }
 
 /// Finds the text files, so that a client can be in any language. Compiled programs are left out.
 fn find(folder: &Path, files: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(folder).expect("the playbooks are part of the source") {
+    for entry in fs::read_dir(folder).expect("it is part of the source") {
         let entry = entry.expect("a folder can be listed");
         let (path, name) = (entry.path(), entry.file_name());
         let name = name.to_string_lossy();
@@ -59,7 +84,7 @@ fn commit() -> Option<String> {
         Some(String::from_utf8_lossy(&output.stdout).trim().to_owned())
     };
     // The source may lie inside the repository of something else.
-    git("ls-files --error-unmatch build.rs")?;
+    git("ls-files --error-unmatch build/main.rs")?;
     for file in git("rev-parse --git-path HEAD --git-path logs/HEAD")?.lines() {
         if Path::new(file).exists() {
             println!("cargo::rerun-if-changed={file}");

@@ -1,0 +1,26 @@
+# shellcheck shell=sh
+# Starts the agent, and asks for its program if the host does not have this build. Usage: PROGRAM BUILD
+[ "$("$1" build 2>/dev/null </dev/null)" != "$2" ] || exec "$1" agent
+
+processor=$(uname -m) file=
+trap 'rm -f -- "$file"' EXIT
+trap 'exit 1' HUP PIPE TERM
+for folder in /dev/shm /tmp /opt /run /var/tmp; do
+    file=$(mktemp "$folder/ordeal-agent.XXXXXX" 2>/dev/null) || continue
+    # An empty file runs, unless its folder has the option noexec.
+    if chmod 700 "$file" && "$file" 2>/dev/null; then
+        echo "upload $processor"
+        read -r bytes || exit
+        # On a full disk, the rest must still be read.
+        head -c "$bytes" | { cat >"$file" || cat >/dev/null; } 2>/dev/null
+        if [ "$(wc -c <"$file")" -eq "$bytes" ]; then
+            build=$("$file" build 2>&1 </dev/null)
+            [ "$build" != "$2" ] || exec "$file" agent "$file"
+            printf 'ordeal-injector does not run there, or is not from the same build as ordeal: %.200s\n' "$build" >&2
+            exit 1
+        fi
+    fi
+    rm -f -- "$file"
+done
+echo "no program can be stored and run in /dev/shm, /tmp, /opt, /run or /var/tmp; free some space, or mount one without noexec" >&2
+exit 1
