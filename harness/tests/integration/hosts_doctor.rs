@@ -143,15 +143,17 @@ fn missing_tools_are_named_with_the_packages_of_the_distribution() {
     let texts = ["n1: iptables: not installed", "dnf install -y iptables"];
     assert_refused(&hosts, "partition.yaml", &texts);
 
-    hosts.sh("n2", "mv /usr/bin/flock /root").exits(0);
-    let texts = ["n2: flock: not installed", "recommends util-linux"];
+    hosts.sh("n2", "mv /usr/bin/grep /root").exits(0);
+    let texts = ["n2: grep: not installed", "recommends grep"];
     assert_refused(&hosts, "test.yaml", &texts);
-    let swap = "mv /root/flock /usr/bin; mv /usr/bin/timeout /root";
-    hosts.sh("n2", swap).exits(0);
-    assert_refused(&hosts, "test.yaml", &["n2: timeout:", "coreutils"]);
 
     // Without network faults, n1 has all that is needed.
-    hosts.sh("n2", "mv /root/timeout /usr/bin").exits(0);
+    hosts
+        .sh(
+            "n2",
+            "mv /root/grep /usr/bin; cd /usr/bin; rm flock timeout find xargs awk sed",
+        )
+        .exits(0);
     let output = hosts.ordeal("doctor test.yaml --on hosts.yaml").exits(0);
     assert_contains(&output.stdout, &["dnf install -y iproute-tc"]);
     assert!(!output.stdout.contains("netem"), "{}", output.stdout);
@@ -205,4 +207,52 @@ fn each_match_that_a_partition_uses_is_tried() {
         );
         rename("hidden", library);
     }
+}
+
+#[test]
+fn the_agent_and_the_node_run_without_any_library() {
+    if !crate::support::has_root() {
+        return;
+    } else if !cfg!(static_glibc) {
+        return crate::support::skip("requires a static glibc");
+    }
+    let root = crate::support::Folder::new();
+    for (program, argument) in [("ordeal-injector", "build"), ("ordeal-node", "--version")] {
+        fs::copy(crate::support::built(program), root.join("program")).expect("it is built");
+        let output = std::process::Command::new("chroot")
+            .arg(root.path())
+            .args(["/program", argument])
+            .exits(0);
+        assert_contains(&output.stdout, &[env!("CARGO_PKG_VERSION")]);
+    }
+}
+
+#[test]
+fn the_agent_finds_a_place_on_a_host_and_leaves_no_program_there() {
+    let Some(hosts) = up(&[]) else { return };
+    hosts
+        .sh(
+            "n1",
+            "mount -t tmpfs -o size=64k tmpfs /dev/shm; mount -o remount,noexec /tmp",
+        )
+        .exits(0);
+    hosts.ordeal("doctor test.yaml --on hosts.yaml").exits(0);
+    assert_eq!(
+        hosts
+            .sh("n1", "find /dev/shm /tmp /opt -name 'ordeal*'")
+            .exits(0)
+            .stdout,
+        ""
+    );
+    hosts
+        .sh(
+            "n1",
+            "for place in /opt /run /var; do mount -o remount,noexec $place; done",
+        )
+        .exits(0);
+    assert_refused(
+        &hosts,
+        "test.yaml",
+        &["n1: cannot start the agent", "without noexec"],
+    );
 }

@@ -121,26 +121,18 @@ fn the_tools_of_busybox_work_or_are_refused_with_the_package_that_replaces_them(
     let alpine = "rm /etc/os-release; echo ID=alpine >/etc/os-release
         for tool in $(busybox --list); do ln -sf /bin/busybox /usr/local/bin/$tool; done";
     hosts.sh("n1", alpine).exits(0);
-    for packages in [&["coreutils"][..], &["findutils", "grep"]] {
-        let refused = hosts
-            .ordeal("run test.yaml --on hosts.yaml")
-            .exits(3)
-            .text();
-        assert!(!hosts.path("n1", "/var/lib/ordeal").exists());
-        for package in packages {
-            assert_contains(&refused, &[&format!("apk add {package}")]);
-            prefer(&hosts, package);
-        }
-    }
+    let refused = hosts
+        .ordeal("run test.yaml --on hosts.yaml")
+        .exits(3)
+        .text();
+    assert!(!hosts.path("n1", "/var/lib/ordeal").exists());
+    assert_contains(&refused, &["apk add grep"]);
+    prefer(&hosts, "grep");
     let limited = hosts
         .ordeal("doctor test.yaml --on hosts.yaml")
         .exits(0)
         .stdout;
-    assert_contains(
-        &limited,
-        &["apk add tar", "apk add iproute2", "apk add util-linux"],
-    );
-    prefer(&hosts, "mount");
+    assert_contains(&limited, &["apk add tar", "apk add coreutils"]);
     prefer(&hosts, "tar");
     assert_works(&hosts);
 }
