@@ -1,6 +1,7 @@
 //! The tests of the `ordeal` command. They share one binary, so that it is linked once and the labs of
 //! all files run side by side.
 
+mod agent_kills;
 mod check_verbs;
 mod compatibility;
 mod hosts_doctor;
