@@ -9,10 +9,10 @@ use std::process::Command;
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
-use ordeal::playbook::matrix;
-use ordeal::runner::Plan;
-use ordeal::store::record::Mark;
 use ordeal_control::cluster::Kind;
+use ordeal_playbook::matrix;
+use ordeal_runner::Plan;
+use ordeal_store::record::Mark;
 use serde_json::{Value, json};
 
 const COMBINATIONS: usize = 100;

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use futures::future::try_join_all;
-use ordeal::runner::Plan;
 use ordeal_checker::history::generate::{Scheduler, Turn};
+use ordeal_runner::Plan;
 use ordeal_system::generator::{Completion, Slot, random};
 use ordeal_system::workload::{GeneratorContext, Load, Shared};
 use rand::RngExt;

@@ -11,23 +11,5 @@
     reason = "they panic if the output is closed"
 )]
 
-mod campaign;
 pub mod cli;
-mod clock;
-mod consent;
-pub mod doctor;
-mod exit;
-mod experiments;
-mod findings;
-pub mod operator;
-pub mod playbook;
-pub mod report;
-pub mod runner;
-mod runtime;
 mod scaffold;
-mod signals;
-pub mod site;
-pub mod stderr;
-pub mod store;
-mod upstream;
-pub mod verdict;

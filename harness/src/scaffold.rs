@@ -7,11 +7,10 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, bail};
 use clap::ValueEnum;
 use ordeal_control::cluster::compose::{Part, Stack};
+use ordeal_playbook::lint::is_valid_name;
+use ordeal_store::exit::UsageError;
 use ordeal_system::program::is_name;
 use ordeal_system::shipped;
-
-use crate::exit::UsageError;
-use crate::playbook::lint::is_valid_name;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Language {
@@ -66,7 +65,7 @@ ureq = { version = \"3\", default-features = false }
 type Files = Vec<(String, String)>;
 
 fn check_system_name(name: &str) -> anyhow::Result<()> {
-    let rule = crate::playbook::lint::NAME_RULE;
+    let rule = ordeal_playbook::lint::NAME_RULE;
     anyhow::ensure!(
         is_valid_name(name),
         UsageError(format!("invalid name `{name}`: {rule}"))

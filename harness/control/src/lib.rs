@@ -14,7 +14,10 @@ pub mod operator_log;
 pub mod packages;
 pub mod programs;
 mod remote;
+pub mod runtime;
 pub mod secrets;
+pub mod signals;
+pub mod stderr;
 pub mod user_state;
 pub mod wall_clock;
 

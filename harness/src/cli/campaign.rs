@@ -5,14 +5,14 @@ use std::path::Path;
 
 use comfy_table::Table;
 use ordeal_checker::Verdict;
+use ordeal_control::stderr::note;
+use ordeal_review::campaign::{CampaignRun, Quantiles, Stored};
+use ordeal_runner::Progress;
+use ordeal_searches::campaign::{Campaign, Ran};
+use ordeal_searches::trials::Labs;
 use serde::Serialize;
 
 use super::{Context, Exit, UsageError};
-use crate::campaign::{CampaignRun, Quantiles, Stored};
-use crate::experiments::campaign::{Campaign, Ran};
-use crate::experiments::trials::Labs;
-use crate::runner::Progress;
-use crate::stderr::note;
 
 /// Runs a campaign and prints a table of the results. Returns them with the exit code.
 pub(super) fn run(
@@ -216,8 +216,9 @@ fn exit(finished: &[CampaignRun], skipped: usize) -> Exit {
 
 #[cfg(test)]
 mod tests {
+    use ordeal_review::campaign::finished;
+
     use super::*;
-    use crate::campaign::tests::finished;
 
     #[test]
     fn the_table_has_the_medians_of_what_the_reports_show_and_every_finding() {

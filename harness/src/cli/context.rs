@@ -6,7 +6,17 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::Context as _;
 use clap::Args;
+use ordeal_control::runtime::runtime;
+use ordeal_control::stderr::{labelled_note, note, printable};
 use ordeal_control::{secrets, user_state};
+use ordeal_review::findings::known::Known;
+use ordeal_review::findings::{self, Finding};
+use ordeal_review::report::shell_word;
+use ordeal_searches::Place;
+use ordeal_searches::launcher::lab_name;
+use ordeal_store::RunFolder;
+use ordeal_store::record::{RunRecord, Setup};
+use ordeal_store::verdict::failure::Failure;
 use ordeal_yaml::source::shortened;
 use serde::Serialize;
 use serde_json::json;
@@ -14,16 +24,6 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::{fmt, prelude::*};
 
 use super::{Exit, UsageError};
-use crate::experiments::Place;
-use crate::experiments::launcher::lab_name;
-use crate::findings::known::Known;
-use crate::findings::{self, Finding};
-use crate::report::shell_word;
-use crate::runtime::runtime;
-use crate::stderr::{labelled_note, note, printable};
-use crate::store::RunFolder;
-use crate::store::record::{RunRecord, Setup};
-use crate::verdict::failure::Failure;
 
 /// The only control sequences that reach a terminal: our colours.
 const STYLES: [&str; 5] = [

@@ -95,7 +95,7 @@ pub(super) fn read<T>(
 ) -> anyhow::Result<T> {
     let mapping = reading.mapping()?;
     let path = find(path, context);
-    crate::store::version::check(folder(&path))?;
+    ordeal_store::version::check(folder(&path))?;
     let options = reading.options();
     let progress = progress(path.display().to_string());
     let result = open(&path, &progress).and_then(|input| {
@@ -132,7 +132,7 @@ pub(super) fn load(
             ))
             .into());
         }
-        crate::store::version::check(folder(&path))?;
+        ordeal_store::version::check(folder(&path))?;
         let mut bytes = Vec::new();
         let length = open(&path, &ProgressBar::hidden())
             .and_then(|input| {

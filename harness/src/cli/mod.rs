@@ -18,9 +18,9 @@ use std::process::ExitCode;
 use clap::{CommandFactory, FromArgMatches};
 use rustix::process::{Resource, getrlimit, setrlimit};
 
-pub use crate::exit::{Exit, Refused, Unfinished, UsageError};
 use commands::Cli;
 pub use context::{Context, Global};
+pub use ordeal_store::exit::{Exit, Refused, Unfinished, UsageError};
 
 /// The clap command, also used for completions and man pages.
 pub fn command() -> clap::Command {

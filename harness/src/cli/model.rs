@@ -6,13 +6,12 @@ use std::str::FromStr;
 use anyhow::anyhow;
 use clap::Args;
 use ordeal_checker::Model;
+use ordeal_playbook::programs::check_options;
+use ordeal_runner::checks::program::Judge;
+use ordeal_store::exit::UsageError;
 use ordeal_system::program::Options;
 use ordeal_system::workload::is_path;
 use serde_json::Value;
-
-use crate::exit::UsageError;
-use crate::playbook::programs::check_options;
-use crate::runner::checks::program::Judge;
 
 #[derive(Clone, Debug)]
 pub(super) enum ModelChoice {

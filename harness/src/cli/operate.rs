@@ -9,18 +9,18 @@ use anyhow::Context as _;
 use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use ordeal_control::cluster::{self, Cluster};
+use ordeal_operator::job::{Confirm, Event, User};
+use ordeal_operator::plan::Plan;
+use ordeal_operator::target::ClusterChoice;
 use ordeal_system::Configuration;
 use serde_json::{Value, json};
 
 use super::{Context, Exit, Refused};
-use crate::operator::job::{Confirm, Event, User};
-use crate::operator::plan::Plan;
-use crate::operator::target::ClusterChoice;
-pub(super) use crate::operator::target::{
+pub(super) use ordeal_control::runtime::on_new_thread;
+use ordeal_control::stderr::note;
+pub(super) use ordeal_operator::target::{
     Target, absolute, host, remember_system, system_of, system_on, with_record,
 };
-pub(super) use crate::runtime::on_new_thread;
-use crate::stderr::note;
 
 /// The options that name the system.
 #[derive(Clone, Debug, Args)]

@@ -1,8 +1,9 @@
 //! Prints the results of runs, and turns them into exit codes.
 
+use ordeal_review::report::Report;
+use ordeal_store::verdict::Results;
+
 use super::{Context, Exit};
-use crate::report::Report;
-use crate::verdict::Results;
 
 /// Prints the results of a run.
 pub(super) fn show(context: &Context, report: &Report) -> anyhow::Result<Exit> {

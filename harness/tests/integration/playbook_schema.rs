@@ -1,11 +1,12 @@
 //! The JSON Schemas accept every shipped file and reject common mistakes.
 
-use crate::support::{read, repository};
 use boon::{Compiler, SchemaIndex, Schemas};
-use ordeal::playbook::schema;
+use ordeal_playbook::schema;
 use ordeal_system::shipped;
 use ordeal_yaml::source::Document;
 use serde_json::Value;
+
+use crate::support::{read, repository};
 
 struct Schema {
     schemas: Schemas,
@@ -160,7 +161,7 @@ fn the_manual_lists_the_operations_as_they_are() {
     let text = read(&repository(FILE));
     let (before, rest) = text.split_once(begin).expect("a table");
     let (table, after) = rest.split_once(end).expect("an end");
-    let generated = ordeal::playbook::operations::markdown();
+    let generated = ordeal_playbook::operations::markdown();
     if table != generated && std::env::var_os("ORDEAL_UPDATE").is_some() {
         let text = [before, begin, &generated, end, after].concat();
         std::fs::write(repository(FILE), text).expect("writable");

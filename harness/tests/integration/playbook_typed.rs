@@ -3,11 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use crate::support::{Folder, assert_contains, read, repository};
-use ordeal::playbook::{matrix, schema};
-use ordeal::runner::Plan;
+use ordeal_playbook::{matrix, schema};
+use ordeal_runner::Plan;
 use ordeal_yaml::source::Source;
 use serde_json::{Value, json};
+
+use crate::support::{Folder, assert_contains, read, repository};
 
 const PLAYBOOK: &str = "\
 name: typed

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use ordeal::runner::Plan;
+use ordeal_runner::Plan;
 
 use crate::support::{Folder, Lab, Run, read, repository};
 

@@ -4,11 +4,12 @@
 
 use std::collections::BTreeMap;
 
-use crate::support::{Folder, assert_contains, read, repository};
-use ordeal::playbook::{self, matrix};
-use ordeal::runner::Plan;
+use ordeal_playbook::matrix;
+use ordeal_runner::Plan;
 use ordeal_yaml::source::Source;
 use proptest::prelude::*;
+
+use crate::support::{Folder, assert_contains, read, repository};
 
 /// Valid files to start from.
 fn seeds() -> Vec<String> {
@@ -92,7 +93,7 @@ fn read_as_anything(text: &str) {
         let _ = campaign.cells(&BTreeMap::new(), 1);
     }
     let _ = Plan::check_system(&file);
-    let _ = playbook::load(&file, &BTreeMap::from([("bug".into(), "${".into())]));
+    let _ = ordeal_playbook::load(&file, &BTreeMap::from([("bug".into(), "${".into())]));
 }
 
 proptest! {

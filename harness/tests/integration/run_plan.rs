@@ -4,9 +4,10 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use ordeal_playbook::{matrix, named};
+use ordeal_runner::Plan;
+
 use crate::support::{Folder, Run, assert_contains, read, repository};
-use ordeal::playbook::{matrix, named};
-use ordeal::runner::Plan;
 
 /// The files of all campaigns, and those of all playbooks.
 fn shipped() -> (Vec<PathBuf>, Vec<PathBuf>) {
@@ -78,7 +79,7 @@ fn a_group_of_faults_still_fits_a_small_cluster_when_written_back() {
     let folder = Folder::new();
     let text = "name: p\nsystem: {use: etcd}\nnodes: 3\nworkloads: [{kind: register}]\n";
     let file = folder.write("p.yaml", format!("{text}faults: standard\n"));
-    let loaded = ordeal::playbook::load(&file, &BTreeMap::new()).unwrap();
+    let loaded = ordeal_playbook::load(&file, &BTreeMap::new()).unwrap();
     let again = Plan::of(loaded.written_again().unwrap(), 7).unwrap();
     assert_eq!(again.faults, Plan::of(loaded, 7).unwrap().faults);
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use ordeal::playbook::bundle::Bundle;
-use ordeal::runner::Plan;
+use ordeal_playbook::bundle::Bundle;
+use ordeal_runner::Plan;
 use ordeal_system::{Node, System, compile, is_complete, shipped};
 use ordeal_yaml::layers::Merged;
 use ordeal_yaml::source::{Source, YamlError};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ordeal::runner::Plan;
+use ordeal_runner::Plan;
 use serde_json::json;
 
 use crate::support::{Folder, Lab, Run, assert_contains};

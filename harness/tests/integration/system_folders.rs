@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::fs;
 
-use ordeal::playbook::{matrix, named};
-use ordeal::runner::Plan;
+use ordeal_playbook::{matrix, named};
+use ordeal_runner::Plan;
 use ordeal_system::{former, shipped};
 
 use crate::support::{Folder, Run, assert_contains};

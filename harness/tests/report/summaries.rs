@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use ordeal::verdict::{INVARIANTS, Property, Violation};
+use ordeal_store::verdict::{INVARIANTS, Property, Violation};
 use serde_json::{Value, json};
 
 use crate::fixture::{Broken, Plan};

@@ -169,9 +169,40 @@ fn crates_depend_only_on_the_layers_below_them() {
         ("harness/control", "injector yaml", ""),
         ("harness/system", "control injector sys yaml", "checker"),
         ("harness/nemesis", "control injector system yaml", ""),
+        ("harness/store", "checker control nemesis system yaml", ""),
+        (
+            "harness/playbook",
+            "checker control injector nemesis system yaml",
+            "",
+        ),
+        (
+            "harness/review",
+            "checker control nemesis playbook store system yaml",
+            "",
+        ),
+        (
+            "harness/runner",
+            "checker control injector nemesis playbook review store system yaml",
+            "",
+        ),
+        (
+            "harness/doctor",
+            "control injector nemesis runner store system",
+            "",
+        ),
+        (
+            "harness/operator",
+            "control doctor injector nemesis store system yaml",
+            "",
+        ),
+        (
+            "harness/searches",
+            "checker control doctor injector nemesis operator playbook review runner store system yaml",
+            "",
+        ),
         (
             "harness",
-            "checker control injector nemesis node sys system yaml",
+            "checker control doctor injector nemesis node operator playbook review runner searches store sys system yaml",
             "",
         ),
         ("harness/injector", "sys", "injector"),
@@ -217,7 +248,7 @@ fn pure_layers_have_no_side_effects() {
         ),
         ("checker/src/", &["std::net", "tokio", "hyper"]),
         (
-            "harness/src/operator/plan/",
+            "harness/operator/src/plan/",
             &["async ", "std::fs", "std::process", "std::time", "tokio"],
         ),
         (
@@ -231,13 +262,8 @@ fn pure_layers_have_no_side_effects() {
         ),
         // Old runs can be reported again because nothing but their files is read.
         (
-            "harness/src/report/",
-            &[
-                "ordeal_control",
-                "ordeal_system",
-                "ordeal_nemesis",
-                "crate::runner",
-            ],
+            "harness/review/src/report/",
+            &["ordeal_control", "ordeal_system", "ordeal_nemesis"],
         ),
     ];
     for (folder, forbidden) in table {

@@ -3,11 +3,11 @@
 use std::fmt::Write as _;
 
 use clap::Args;
+use ordeal_control::stderr::note;
+use ordeal_runner::{BenchFigures, BenchOptions};
 
 use crate::cli::context::block_on;
 use crate::cli::{Context, Exit};
-use crate::runner::{self, BenchFigures, BenchOptions};
-use crate::stderr::note;
 
 /// Measure the harness itself against a server that does nothing
 #[derive(Debug, Args)]
@@ -31,7 +31,7 @@ impl Bench {
         for round in 1..=self.rounds {
             // Uses the store, so that the result includes the disk that runs are written to.
             let folder = tempfile::TempDir::with_prefix_in(".bench.", &context.store)?;
-            let figures = block_on(runner::bench(folder.path(), &self.options))?;
+            let figures = block_on(ordeal_runner::bench(folder.path(), &self.options))?;
             note(format_args!("round {round}: {}", throughput(&figures)));
             rounds.push(figures);
         }

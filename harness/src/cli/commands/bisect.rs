@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use ordeal_runner::{Plan, Progress};
+use ordeal_searches::bisect::{bisect, commits};
 
 use crate::cli::arguments::{LabCount, Set};
 use crate::cli::{Context, Exit, UsageError};
-use crate::experiments::bisect::{bisect, commits};
-use crate::runner::{Plan, Progress};
 
 /// Find the commit of your system that introduced a violation
 #[derive(Debug, Args)]

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use clap::{Args, ValueEnum};
+use ordeal_runner::{Plan, Progress};
+use ordeal_searches::Launcher;
+use ordeal_store::verdict::Results;
 
 use crate::cli::show;
 use crate::cli::{Context, Exit, UsageError};
-use crate::experiments::Launcher;
-use crate::runner::{Plan, Progress};
-use crate::verdict::Results;
 
 /// Test a correct cluster, then find the bug in a faulty one
 #[derive(Debug, Args)]

@@ -1,11 +1,11 @@
 //! `ordeal diff`: compares two runs.
 
 use clap::Args;
+use ordeal_review::report::plain;
+use ordeal_review::site;
 
 use crate::cli::table::table;
 use crate::cli::{Context, Exit};
-use crate::report::plain;
-use crate::site;
 
 /// Compare two runs: verdicts, settings, throughput and latency
 #[derive(Debug, Args)]

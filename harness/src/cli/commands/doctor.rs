@@ -8,17 +8,17 @@ use clap::Args;
 use ordeal_control::cluster::compose::{Stack, files_of};
 use ordeal_control::cluster::{self, Cluster};
 use ordeal_control::packages;
+use ordeal_control::stderr::note;
+use ordeal_doctor::{
+    Finding, Grade, Needs, examine_hosts, examine_machine, examine_services, fix_machine,
+};
+use ordeal_runner::{Plan, placeholders};
+use ordeal_store::exit::{Exit, UsageError};
 
 use crate::cli::Context;
 use crate::cli::arguments::Set;
 use crate::cli::context::block_on;
 use crate::cli::operate::{system_of, system_on};
-use crate::doctor::{
-    Finding, Grade, Needs, examine_hosts, examine_machine, examine_services, fix_machine,
-};
-use crate::exit::{Exit, UsageError};
-use crate::runner::{Plan, placeholders};
-use crate::stderr::note;
 
 /// Check this machine and the hosts of a cluster for problems, and suggest fixes
 #[derive(Debug, Args)]

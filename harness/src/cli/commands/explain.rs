@@ -1,12 +1,12 @@
 //! `ordeal explain`: finds out by experiment which faults cause a violation.
 
 use clap::Args;
+use ordeal_runner::Progress;
+use ordeal_searches::explain::{self, Experiment, Explanation, list};
 
 use crate::cli::arguments::LabCount;
 use crate::cli::table::table;
 use crate::cli::{Context, Exit};
-use crate::experiments::explain::{self, Experiment, Explanation, list};
-use crate::runner::Progress;
 
 /// Repeat an invalid run with fewer faults, to find the cause of the violation
 #[derive(Debug, Args)]

@@ -13,7 +13,11 @@ use ordeal_control::cluster::{self, Cluster};
 use ordeal_control::daemon::Daemon;
 use ordeal_control::journal::Journal;
 use ordeal_control::lock::{ClusterLock, Use};
+use ordeal_control::signals;
+use ordeal_control::stderr::note;
 use ordeal_nemesis::{Fault, Leaders, Nemesis, Strain};
+use ordeal_operator::heal::MANUAL_JOURNALS;
+use ordeal_operator::history;
 use ordeal_system::{Members, Probes, System};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
@@ -22,10 +26,6 @@ use serde_json::{Value, json};
 use crate::cli::context::block_on;
 use crate::cli::operate::{Target, with_record};
 use crate::cli::{Context, Exit, UsageError};
-use crate::operator::heal::MANUAL_JOURNALS;
-use crate::operator::history;
-use crate::signals;
-use crate::stderr::note;
 
 /// Inject a fault for a limited time
 #[derive(Debug, Args)]
@@ -106,7 +106,7 @@ impl FaultCommand {
         }
         if is_operated && matches!(fault.strain(), Strain::Damage | Strain::FalseSync) {
             let risk = "this fault destroys data of an operated cluster, and healing does not bring it back";
-            if crate::consent::has_user() {
+            if ordeal_doctor::consent::has_user() {
                 crate::cli::operate::confirm(&cluster, &[risk.into()])?;
             } else {
                 note(format_args!("warning: {risk}"));

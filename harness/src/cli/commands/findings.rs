@@ -5,17 +5,17 @@ use std::time::SystemTime;
 
 use clap::{Args, Subcommand};
 use ordeal_checker::Verdict;
+use ordeal_control::stderr::note;
+use ordeal_playbook::system_parameters;
+use ordeal_review::findings::known::{Fix, Known, Link, Timestamp};
+use ordeal_review::findings::{self, Finding, Occurrence, State};
+use ordeal_review::report::{clip, many};
+use ordeal_runner::Progress;
+use ordeal_searches::retest::{Retest, retest};
+use ordeal_store::verdict::Results;
 
 use crate::cli::arguments::{LabCount, Set};
 use crate::cli::{Context, Exit, UsageError};
-use crate::experiments::retest::{Retest, retest};
-use crate::findings::known::{Fix, Known, Link, Timestamp};
-use crate::findings::{self, Finding, Occurrence, State};
-use crate::playbook::system_parameters;
-use crate::report::{clip, many};
-use crate::runner::Progress;
-use crate::stderr::note;
-use crate::verdict::Results;
 
 /// List the distinct bugs of all runs, and mark them as known or fixed
 #[derive(Debug, Args)]
@@ -111,7 +111,7 @@ fn list(context: &Context, known: &Known, checks: bool) -> anyhow::Result<Exit> 
     for error in &errors {
         note(format_args!("warning: {error:#}"));
     }
-    let folders = crate::store::sweeps::all_runs(&context.store)?;
+    let folders = ordeal_store::sweeps::all_runs(&context.store)?;
     let runs = folders.len();
     let mut text: String = all.iter().map(describe).collect();
     let urgent = all.iter().filter(|it| it.state <= State::New).count();

@@ -3,12 +3,12 @@
 use std::io::IsTerminal;
 
 use clap::Args;
+use ordeal_operator::heal::{Healed, Healing};
+use ordeal_operator::job::quoted;
+use ordeal_review::report::many;
 
 use crate::cli::operate::confirm;
 use crate::cli::{Context, Exit};
-use crate::operator::heal::{Healed, Healing};
-use crate::operator::job::quoted;
-use crate::report::many;
 
 /// Heal faults left behind by killed runs
 #[derive(Debug, Args)]

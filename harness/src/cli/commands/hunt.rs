@@ -4,16 +4,16 @@ use std::path::PathBuf;
 
 use anyhow::bail;
 use clap::Args;
+use ordeal_review::findings::known::Known;
+use ordeal_runner::{Plan, Progress};
+use ordeal_searches::Place;
+use ordeal_searches::hunt::standard::{self, Search};
+use ordeal_searches::hunt::{Goal, Hunter, Options};
+use ordeal_searches::trials::Budget;
 use ordeal_yaml::units::Span;
 
 use crate::cli::arguments::{LabCount, Set, Shard};
 use crate::cli::{Context, Exit, UsageError};
-use crate::experiments::Place;
-use crate::experiments::hunt::standard::{self, Search};
-use crate::experiments::hunt::{Goal, Hunter, Options};
-use crate::experiments::trials::Budget;
-use crate::findings::known::Known;
-use crate::runner::{Plan, Progress};
 
 /// Search for schedules of faults that break a system, and shrink each failure
 #[derive(Debug, Args)]
@@ -141,7 +141,7 @@ impl Hunt {
         };
         // A store may be read-only.
         if let Err(error) = hunter.publish() {
-            crate::stderr::note(format_args!("warning: {error:#}"));
+            ordeal_control::stderr::note(format_args!("warning: {error:#}"));
         }
         let summary = &hunter.summary;
         context.print(summary, summary)?;

@@ -6,16 +6,16 @@ use std::time::Duration;
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use ordeal_control::lock::Use;
+use ordeal_operator::Operator;
+use ordeal_operator::apply::Outcome;
+use ordeal_operator::job::Job;
+use ordeal_operator::plan::{Request, Step, Wish};
 use ordeal_system::{Change, Configuration, Join};
 use serde_json::{Value, json};
 
 use crate::cli::operate::{SystemOptions, Terminal, show_plan};
 use crate::cli::table::table;
 use crate::cli::{Context, Exit, UsageError};
-use crate::operator::Operator;
-use crate::operator::apply::Outcome;
-use crate::operator::job::Job;
-use crate::operator::plan::{Request, Step, Wish};
 
 /// Show and change the members of a cluster
 #[derive(Debug, Args)]

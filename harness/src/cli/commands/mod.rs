@@ -38,10 +38,10 @@ mod uninstall;
 mod use_cluster;
 
 use clap::{Parser, Subcommand};
+use ordeal_control::runtime::runtime;
+use ordeal_runner::serve_as_worker;
 
 use super::{Context, Exit, Global};
-use crate::runner::serve_as_worker;
-use crate::runtime::runtime;
 
 /// Test replicated systems for consistency under faults
 #[derive(Debug, Parser)]

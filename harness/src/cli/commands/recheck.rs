@@ -4,17 +4,16 @@ use anyhow::{bail, ensure};
 use clap::Args;
 use ordeal_checker::Model;
 use ordeal_checker::transactions::NamedLevel;
+use ordeal_control::stderr::note;
+use ordeal_review::report::Report;
+use ordeal_runner::checks::judge;
+use ordeal_store::record::{Part, RunRecord};
+use ordeal_store::verdict::Results;
 use serde_json::Value;
 
 use super::check::require_level;
 use crate::cli::model::{ModelChoice, ProgramOptions};
 use crate::cli::{Context, Exit, UsageError, show};
-use crate::report::Report;
-use crate::runner::checks::judge;
-use crate::stderr::note;
-use crate::store;
-use crate::store::record::{Part, RunRecord};
-use crate::verdict::Results;
 
 /// Check the history of a run again; this executes its workload programs
 #[derive(Debug, Args)]
@@ -52,7 +51,7 @@ impl Recheck {
             let chosen: Vec<Model> = parts.iter().filter_map(|part| part.model).collect();
             require_level(&chosen, level).map_err(UsageError)?;
         }
-        if store::is_running(folder.path()) {
+        if ordeal_store::is_running(folder.path()) {
             bail!("{} is still running; wait for it to finish", folder.name());
         }
         let mut results: Results = if folder.file("results.json").is_file() {

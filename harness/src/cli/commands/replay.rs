@@ -1,11 +1,11 @@
 //! `ordeal replay`: repeats a recorded run.
 
 use clap::Args;
+use ordeal_runner::{Plan, Progress};
+use ordeal_searches::Launcher;
 
 use crate::cli::show;
 use crate::cli::{Context, Exit};
-use crate::experiments::Launcher;
-use crate::runner::{Plan, Progress};
 
 /// Repeat a run with the same operations and faults, on the current build of the system
 #[derive(Debug, Args)]

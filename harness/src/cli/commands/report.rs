@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use clap::{Args, ValueEnum};
+use ordeal_control::stderr::note;
+use ordeal_review::report::{self, NotARun, Report};
 use serde_json::json;
 
 use crate::cli::{Context, Exit, UsageError};
-use crate::report::{self, NotARun, Report};
-use crate::stderr::note;
 
 /// Show the report of a run as text, HTML, XML, Markdown, JSON or SVG
 #[derive(Debug, Args)]
@@ -71,7 +71,7 @@ impl ReportCommand {
         }
         let stored = context.store.join(&self.run);
         let name = self.run.to_string_lossy();
-        let finding = crate::findings::is_id(&name).then(|| context.open_finding(&name));
+        let finding = ordeal_review::findings::is_id(&name).then(|| context.open_finding(&name));
         let example = finding.transpose()?.map(|it| it.example);
         let folder = match [&stored, &self.run].into_iter().find(|it| it.exists()) {
             Some(folder) => folder.clone(),
@@ -88,7 +88,7 @@ impl ReportCommand {
         })?;
         if self.upstream {
             let failure = example.map(|it| it.failure);
-            let (issue, archive) = crate::upstream::issue(&report, failure)
+            let (issue, archive) = ordeal_review::upstream::issue(&report, failure)
                 .map_err(|error| UsageError(format!("{error:#}")))?;
             note(format_args!(
                 "attach {}, and read both before you send them. {archive}",

@@ -5,17 +5,17 @@ use std::path::PathBuf;
 
 use anyhow::ensure;
 use clap::Args;
+use ordeal_playbook::Loaded;
+use ordeal_playbook::matrix::{self, Cell};
+use ordeal_runner::{Plan, Progress};
+use ordeal_searches::Launcher;
+use ordeal_searches::campaign::Campaign;
+use ordeal_searches::trials::Labs;
 
 use crate::cli::arguments::{Set, Shard, parameter};
 use crate::cli::campaign;
 use crate::cli::show;
 use crate::cli::{Context, Exit, UsageError};
-use crate::experiments::Launcher;
-use crate::experiments::campaign::Campaign;
-use crate::experiments::trials::Labs;
-use crate::playbook::matrix::{self, Cell};
-use crate::playbook::{self, Loaded};
-use crate::runner::{Plan, Progress};
 
 /// Run playbooks: deploy the system, inject faults, and check the history
 #[derive(Debug, Args)]
@@ -131,7 +131,10 @@ impl Run {
             let cells = sheet.cells(&set, seed).map_err(UsageError::wrap)?;
             (sheet.matrix.name, cells)
         } else {
-            let loaded = self.playbooks.iter().map(|file| playbook::load(file, &set));
+            let loaded = self
+                .playbooks
+                .iter()
+                .map(|file| ordeal_playbook::load(file, &set));
             let loaded: Vec<Loaded> = loaded.collect::<Result<_, _>>().map_err(UsageError::wrap)?;
             let first = &loaded[0].playbook;
             let name = match loaded.len() {

@@ -4,15 +4,15 @@ use std::fmt::Write as _;
 
 use clap::{Args, Subcommand};
 use comfy_table::ColumnConstraint;
+use ordeal_review::report::{clip, plain};
+use ordeal_store::RunFolder;
+use ordeal_store::record::RunRecord;
+use ordeal_store::verdict::Results;
 use serde::Serialize;
 
 use crate::cli::campaign::{self, Summary};
 use crate::cli::table::table;
 use crate::cli::{Context, Exit, UsageError};
-use crate::report::{clip, plain};
-use crate::store::record::RunRecord;
-use crate::store::{self, RunFolder};
-use crate::verdict::Results;
 
 /// List, delete and merge recorded runs
 #[derive(Debug, Args)]
@@ -89,7 +89,7 @@ impl Runs {
             Some(Action::Merge { stores }) => {
                 let mut merged = 0;
                 for other in stores {
-                    merged += store::merge(&context.store, other)?;
+                    merged += ordeal_store::merge(&context.store, other)?;
                 }
                 context.print(&merged, format!("merged {merged} runs"))?;
             }
@@ -98,7 +98,7 @@ impl Runs {
     }
 
     fn list(&self, context: &Context) -> anyhow::Result<()> {
-        let mut rows: Vec<Row> = store::sweeps::all_runs(&context.store)?
+        let mut rows: Vec<Row> = ordeal_store::sweeps::all_runs(&context.store)?
             .iter()
             .map(|(name, it)| row(name, it))
             .collect();
@@ -145,9 +145,11 @@ fn row(name: &str, folder: &RunFolder) -> Row {
     let results: Option<Results> = folder.read_json("results.json").ok();
     let is_unreadable = record.is_none() || results.is_none();
     let verdict = match &results {
-        _ if is_unreadable && store::version::check(folder.path()).is_err() => "newer format",
+        _ if is_unreadable && ordeal_store::version::check(folder.path()).is_err() => {
+            "newer format"
+        }
         Some(results) => results.verdict.name(),
-        None if store::is_running(folder.path()) => "running",
+        None if ordeal_store::is_running(folder.path()) => "running",
         None => "unfinished",
     };
     Row {

@@ -4,11 +4,11 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::Args;
+use ordeal_control::stderr::note;
+use ordeal_review::site;
 
 use crate::cli::context::block_on;
 use crate::cli::{Context, Exit};
-use crate::site;
-use crate::stderr::note;
 
 /// Show the runs of the store in a browser: reports, live runs, comparisons and trends
 #[derive(Debug, Args)]

@@ -1,14 +1,14 @@
 //! `ordeal shrink`: reduces a failing run to a smaller one that fails in the same way.
 
 use clap::Args;
+use ordeal_runner::{Plan, Progress};
+use ordeal_searches::estimate;
+use ordeal_searches::shrink::{RECIPE, SearchLimits, shrink, size};
+use ordeal_searches::trials::Pool;
+use ordeal_store::verdict::Results;
 
 use crate::cli::arguments::LabCount;
 use crate::cli::{Context, Exit};
-use crate::experiments::estimate;
-use crate::experiments::shrink::{RECIPE, SearchLimits, shrink, size};
-use crate::experiments::trials::Pool;
-use crate::runner::{Plan, Progress};
-use crate::verdict::Results;
 
 /// Reduce an invalid run to a short playbook that fails in the same way
 #[derive(Debug, Args)]

@@ -3,14 +3,14 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use ordeal_playbook::system_parameters;
+use ordeal_runner::{Plan, Progress};
+use ordeal_searches::sweep::{self, Model, Options, playbooks};
+use ordeal_searches::trials::{Budget, Labs, labs_max, labs_min};
 use ordeal_yaml::units::Span;
 
 use crate::cli::arguments::{Set, Shard};
 use crate::cli::{Context, Exit, UsageError};
-use crate::experiments::sweep::{self, Model, Options, playbooks};
-use crate::experiments::trials::{Budget, Labs, labs_max, labs_min};
-use crate::playbook::system_parameters;
-use crate::runner::{Plan, Progress};
 
 /// Crash a system at every call to its disk, and check that it recovers
 #[derive(Debug, Args)]

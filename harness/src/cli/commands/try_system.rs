@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use ordeal_runner::{Progress, TriedOperation, try_operations};
+use ordeal_searches::{Launcher, tryout};
 use ordeal_yaml::source::shortened;
 
 use crate::cli::arguments::Set;
 use crate::cli::table::table;
 use crate::cli::{Context, Exit, UsageError};
-use crate::experiments::{Launcher, tryout};
-use crate::runner::{Progress, TriedOperation, try_operations};
 
 /// How much of a request or response to show, in characters.
 const SHOWN_MAX: usize = 400;

@@ -3,15 +3,15 @@
 use anyhow::bail;
 use clap::Args;
 use ordeal_control::cluster;
+use ordeal_control::stderr::note;
+use ordeal_doctor::consent;
+use ordeal_operator::takeover::objections_to_uninstall;
+use ordeal_operator::uninstall::{Removal, uninstall};
+use ordeal_store::exit::{Exit, Refused, UsageError};
 
 use crate::cli::Context;
 use crate::cli::context::block_on;
 use crate::cli::operate::remember_system;
-use crate::consent;
-use crate::exit::{Exit, Refused, UsageError};
-use crate::operator::takeover::objections_to_uninstall;
-use crate::operator::uninstall::{Removal, uninstall};
-use crate::stderr::note;
 
 /// Remove everything that Ordeal has put on the hosts of a cluster
 #[derive(Debug, Args)]

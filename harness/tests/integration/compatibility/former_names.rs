@@ -5,9 +5,9 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use ordeal::playbook::{matrix, named};
-use ordeal::runner::Plan;
-use ordeal::store::RunFolder;
+use ordeal_playbook::{matrix, named};
+use ordeal_runner::Plan;
+use ordeal_store::RunFolder;
 use ordeal_system::{find, former};
 use ordeal_yaml::source::{Document, Source};
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use ordeal::playbook::bundle::Bundle;
-use ordeal::playbook::matrix;
-use ordeal::runner::Plan;
+use ordeal_playbook::bundle::Bundle;
+use ordeal_playbook::matrix;
+use ordeal_runner::Plan;
 use ordeal_system::generator::{Completion, Invocation, Slot};
 use ordeal_system::workload::{GeneratorContext, Shared};
 

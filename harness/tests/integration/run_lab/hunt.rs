@@ -1,7 +1,7 @@
 //! A hunt finds a bug that no client can see, and remembers it. A sound system passes.
 
-use ordeal::runner::Plan;
-use ordeal::store::RunFolder;
+use ordeal_runner::Plan;
+use ordeal_store::RunFolder;
 use serde_json::Value;
 
 use crate::support::{Lab, Run, assert_contains, built, skip};

@@ -1,7 +1,7 @@
 //! Sweeps of three nodes and in several labs, a bisection, and the hunts of the gallery.
 
 use nix::sys::signal::Signal;
-use ordeal::store::{self, RunFolder};
+use ordeal_store::RunFolder;
 use serde_json::Value;
 
 use super::site::Site;
@@ -158,7 +158,9 @@ fn a_hunt_of_the_gallery_has_an_episode() {
         .attempt();
     let is_found = output.json()[0]["found_in"].is_string();
     output.exits(if is_found { 0 } else { 2 });
-    let run: RunFolder = store::list(&lab.folder.join("store")).unwrap().remove(0);
+    let run: RunFolder = ordeal_store::list(&lab.folder.join("store"))
+        .unwrap()
+        .remove(0);
     let (hunt, results): (Value, Value) = (
         run.read_json("hunt.json").unwrap(),
         run.read_json("results.json").unwrap(),

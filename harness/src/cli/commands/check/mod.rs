@@ -14,16 +14,16 @@ use ordeal_checker::transactions::NamedLevel;
 use ordeal_checker::{
     Budget, Model, Options, Report, Task, Verdict, check_mapped, draft_mapping, models,
 };
+use ordeal_control::stderr::note;
+use ordeal_review::report::page_of_history;
+use ordeal_runner::checks::{judge, program};
+use ordeal_store::record::{Part, RunRecord};
 use serde::Serialize;
 use serde_json::Value;
 
 use crate::cli::history_input::{Reading, explain, find, folder, load, progress, read};
 use crate::cli::model::{ModelChoice, ProgramOptions, Started};
 use crate::cli::{Context, Exit, UsageError};
-use crate::report::page_of_history;
-use crate::runner::checks::{judge, program};
-use crate::stderr::note;
-use crate::store::record::{Part, RunRecord};
 use text::text;
 
 /// Check a recorded history: JSON, CSV, Jepsen's EDN, logs and store folders, and others

@@ -7,6 +7,16 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use ordeal_control::lock::Use;
+use ordeal_control::signals::until_interrupted;
+use ordeal_operator::apply::Outcome;
+use ordeal_operator::bring_back::bring_back;
+use ordeal_operator::daemons::Verb;
+use ordeal_operator::job::{Effects, Founded, Job, quoted};
+use ordeal_operator::plan::{Renewal, Wish};
+use ordeal_operator::raft_node::Installation;
+use ordeal_operator::record::typed;
+use ordeal_operator::target::ClusterChoice;
+use ordeal_operator::{backup, history};
 use serde_json::json;
 
 use crate::cli::arguments::parameter;
@@ -14,16 +24,6 @@ use crate::cli::context::block_on;
 use crate::cli::operate::{SystemOptions, Terminal, show_plan};
 use crate::cli::table::table;
 use crate::cli::{Context, Exit, UsageError};
-use crate::operator::apply::Outcome;
-use crate::operator::bring_back::bring_back;
-use crate::operator::daemons::Verb;
-use crate::operator::job::{Effects, Founded, Job, quoted};
-use crate::operator::plan::{Renewal, Wish};
-use crate::operator::raft_node::Installation;
-use crate::operator::record::typed;
-use crate::operator::target::ClusterChoice;
-use crate::operator::{backup, history};
-use crate::signals::until_interrupted;
 use status::{health, status};
 
 /// Show a cluster, and deploy, start, stop, upgrade and wipe its nodes
@@ -212,7 +212,7 @@ impl ClusterCommand {
                     .parameters
                     .extend(typed(&set.iter().cloned().collect()));
                 // Before the cluster is entered: a lab has no network to download from.
-                let log = |step: &str| crate::stderr::note(step);
+                let log = |step: &str| ordeal_control::stderr::note(step);
                 target.local()?.prepare_machine(target.cluster.kind, &log)?;
             }
             Action::Upgrade { binary, .. } if !binary.is_file() => {

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use futures::future::join_all;
+use ordeal_operator::health::HealthState;
+use ordeal_operator::plan::{Presence, Snapshot};
+use ordeal_operator::{Facts, Operator};
 use ordeal_system::Deployment;
 use serde_json::{Value, json};
 
 use crate::cli::table::{fit, table};
 use crate::cli::{Context, Exit};
-use crate::operator::health::HealthState;
-use crate::operator::plan::{Presence, Snapshot};
-use crate::operator::{Facts, Operator};
 
 /// Columns that are hidden on a narrow terminal, starting with the least important one.
 const OPTIONAL: [&str; 7] = [

@@ -1,11 +1,11 @@
 //! `ordeal gallery --hunt`: shows which bugs the standard search finds.
 
 use comfy_table::Table;
+use ordeal_searches::gallery::Sheet;
+use ordeal_searches::rediscovery::Hunted;
 
 use super::rows::OF_BUGS;
 use crate::cli::table;
-use crate::experiments::gallery::Sheet;
-use crate::experiments::rediscovery::Hunted;
 
 pub(super) fn table(sheet: Sheet, results: &[Hunted]) -> Table {
     let labels = match sheet {

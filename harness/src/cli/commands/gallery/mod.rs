@@ -11,19 +11,19 @@ use anyhow::Context as _;
 use clap::Args;
 use comfy_table::{Table, presets};
 use ordeal_checker::Verdict;
+use ordeal_control::stderr::note;
+use ordeal_playbook::matrix::Cell;
+use ordeal_playbook::named;
+use ordeal_review::campaign::CampaignRun;
+use ordeal_runner::Progress;
+use ordeal_searches::gallery::{Labels, Sheet};
+use ordeal_searches::rediscovery::{self, Series};
+use ordeal_searches::trials::Labs;
 use ordeal_yaml::units::Span;
 use serde_json::json;
 
-use crate::campaign::CampaignRun;
 use crate::cli::campaign;
 use crate::cli::{Context, Exit, UsageError, table};
-use crate::experiments::gallery::{Labels, Sheet};
-use crate::experiments::rediscovery::{self, Series};
-use crate::experiments::trials::Labs;
-use crate::playbook::matrix::Cell;
-use crate::playbook::named;
-use crate::runner::Progress;
-use crate::stderr::note;
 
 /// Test real databases, and compare the results with their promises or their published bugs
 #[derive(Debug, Args)]

@@ -3,10 +3,9 @@
 use comfy_table::Table;
 use minijinja::context;
 use ordeal_checker::Verdict;
+use ordeal_review::campaign::CampaignRun;
+use ordeal_review::report::render_template;
 use serde::Serialize;
-
-use crate::campaign::CampaignRun;
-use crate::report::render_template;
 
 /// The columns that describe a row. They show the labels with these names.
 const OF_SETTINGS: [&str; 4] = ["system", "version", "setting", "promise"];
@@ -119,8 +118,9 @@ pub(super) fn page(finished: &[CampaignRun]) -> anyhow::Result<String> {
 
 #[cfg(test)]
 mod tests {
+    use ordeal_review::campaign::finished;
+
     use super::*;
-    use crate::campaign::tests::finished;
 
     #[test]
     fn a_violation_with_another_symptom_does_not_count_as_the_bug() {

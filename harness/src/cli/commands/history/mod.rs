@@ -10,12 +10,12 @@ use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use ordeal_checker::history::generate::generate_parts;
 use ordeal_checker::history::{Format, History, Process, Type, Writer};
+use ordeal_control::stderr::note;
 use serde::Serialize;
 
 use crate::cli::arguments::json_or_string;
 use crate::cli::history_input::{Reading, find, read};
 use crate::cli::{Context, Exit, UsageError};
-use crate::stderr::note;
 use generate::Generate;
 
 /// Generate, inspect, filter and convert histories

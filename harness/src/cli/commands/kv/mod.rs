@@ -8,15 +8,15 @@ use anyhow::{Context as _, anyhow};
 use clap::{Args, Subcommand, ValueEnum};
 use http::Method;
 use ordeal_control::operator_log;
+use ordeal_control::signals::{interrupted, until_interrupted};
+use ordeal_operator::Operator;
+use ordeal_operator::raft_node::{RaftNode, encode, range_path, statuses};
 use ordeal_system::http::Failure;
 use serde_json::{Value, json};
 
 use crate::cli::arguments::json_or_string;
 use crate::cli::operate::{SystemOptions, host};
 use crate::cli::{Context, Exit, Refused, Unfinished, UsageError};
-use crate::operator::Operator;
-use crate::operator::raft_node::{RaftNode, encode, range_path, statuses};
-use crate::signals::{interrupted, until_interrupted};
 use watch::Watched;
 
 /// Read and write keys (raft-node only)

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use anyhow::bail;
 use http::Method;
+use ordeal_control::stderr::note;
+use ordeal_operator::raft_node::{RaftNode, encode, range_path};
 use serde_json::{Value, json};
 
 use crate::cli::Context;
-use crate::operator::raft_node::{RaftNode, encode, range_path};
-use crate::stderr::note;
 
 /// The size of a page of keys.
 const PAGE: usize = 1000;

@@ -1,11 +1,11 @@
 //! `ordeal lab bench`: measures how long a lab takes to start, to be partitioned and to stop.
 
 use clap::Args;
+use ordeal_runner::Progress;
+use ordeal_searches::lab_times;
 
 use crate::cli::Context;
 use crate::cli::table::table;
-use crate::experiments::lab_times;
-use crate::runner::Progress;
 
 #[derive(Debug, Args)]
 pub(super) struct LabBench {

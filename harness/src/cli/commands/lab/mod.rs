@@ -8,12 +8,12 @@ use clap::{Args, Subcommand};
 use ordeal_control::Control;
 use ordeal_control::cluster::{self, lab};
 use ordeal_control::lock::{ClusterLock, LockError, Use};
+use ordeal_searches::launcher::lab_name;
 
 use crate::cli::context::block_on;
 use crate::cli::operate::{on_new_thread, remember_system};
 use crate::cli::table::table;
 use crate::cli::{Context, Exit, Refused, UsageError};
-use crate::experiments::launcher::lab_name;
 use bench::LabBench;
 
 /// Start, inspect and stop local clusters

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use ordeal_checker::models;
+use ordeal_playbook::matrix::Matrix;
+use ordeal_playbook::{Playbook, operations};
+use ordeal_store::verdict::Results;
 use serde_json::Value;
 
 use crate::cli::Exit;
-use crate::playbook::matrix::Matrix;
-use crate::playbook::{Playbook, operations};
-use crate::verdict::Results;
 
 /// The file name and the Markdown text of each page.
 pub(super) fn pages() -> Vec<(&'static str, String)> {

@@ -8,17 +8,17 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use ordeal_control::cluster::Kind;
+use ordeal_control::stderr::note;
+use ordeal_playbook::{FaultEntry, matrix, named, operations, schema};
+use ordeal_runner::Plan;
+use ordeal_searches::campaign::distinct_plans;
+use ordeal_searches::hunt::standard;
 use ordeal_yaml::source::{Document, Source};
 use serde_json::{Value, json};
 
 use crate::cli::arguments::Set;
 use crate::cli::table::table;
 use crate::cli::{Context, Exit, UsageError};
-use crate::experiments::campaign::distinct_plans;
-use crate::experiments::hunt::standard;
-use crate::playbook::{FaultEntry, matrix, named, operations, schema};
-use crate::runner::Plan;
-use crate::stderr::note;
 
 /// List, copy, check and explain playbooks, and print their JSON schemas
 #[derive(Debug, Args)]
@@ -166,7 +166,7 @@ fn lint(
             let mut set = set.clone();
             // The other names are those of the playbooks that are checked along with it.
             set.retain(|name, _| name.starts_with("system."));
-            Plan::check_system_with(file, &crate::playbook::system_parameters(&set))?;
+            Plan::check_system_with(file, &ordeal_playbook::system_parameters(&set))?;
             standard::lint(&Source::read(file)?, &set)?;
             Vec::new()
         }
@@ -299,7 +299,7 @@ fn timetable(plan: &Plan) -> comfy_table::Table {
         let Some(cue) = entry
             .when
             .from
-            .map(|it| crate::report::text(&serde_json::json!(it)))
+            .map(|it| ordeal_review::report::text(&serde_json::json!(it)))
         else {
             continue;
         };

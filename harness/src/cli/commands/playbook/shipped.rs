@@ -5,15 +5,15 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
+use ordeal_playbook::matrix::Matrix;
+use ordeal_playbook::named;
+use ordeal_playbook::named::Named;
+use ordeal_runner::Plan;
 use ordeal_system::{former, shipped};
 use ordeal_yaml::source::{Document, Source};
 use serde::Serialize;
 
 use crate::cli::UsageError;
-use crate::playbook::matrix::Matrix;
-use crate::playbook::named::Named;
-use crate::playbook::{self, named};
-use crate::runner::Plan;
 
 /// An entry of `ordeal playbook list`.
 #[derive(Debug, Serialize)]
@@ -35,7 +35,7 @@ pub(super) fn list() -> Vec<Listed> {
             let Matrix { about, .. } = source.parse().ok()?;
             return Some((about, None));
         }
-        let playbook = playbook::peek(&file).ok()?;
+        let playbook = ordeal_playbook::peek(&file).ok()?;
         Some((playbook.about, Some(playbook.system.name)))
     };
     let listed = named::all().into_iter().map(|Named { name, path }| {

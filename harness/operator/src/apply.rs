@@ -1,0 +1,332 @@
+//! Carries out a wish: observes, plans, and takes each step only if it is still safe.
+
+use std::time::{Duration, Instant};
+
+use anyhow::Context as _;
+use ordeal_control::lock::{ClusterLock, Use};
+use ordeal_doctor::consent;
+use ordeal_store::exit::Unfinished;
+use ordeal_system::{ChangeStep, Configuration};
+
+use super::daemons::Verb;
+use super::history;
+use super::job::{Effects, Event, Job};
+use super::plan::{Course, Plan, Refusal, Renewal, Snapshot, Step, Wish, plan};
+use super::progress::Progress;
+use super::recover::DISK_TIMEOUT;
+use super::watch::Watch;
+
+/// How long the cluster may take to settle between two steps.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The snapshot of the plan also serves for the first step, unless it is older than this.
+const FRESH: Duration = Duration::from_millis(200);
+
+#[derive(Debug)]
+pub struct Outcome {
+    pub plan: Plan,
+    /// None in a dry run.
+    pub effects: Option<Effects>,
+}
+
+/// The lock that keeps other commands from acting between a check and its step.
+type Turn = Option<(Use, ClusterLock)>;
+
+fn lock_for(step: &Step) -> Option<Use> {
+    Some(match step {
+        Step::Change(ChangeStep::CatchUp(_)) => return None,
+        Step::Control(Verb::Start | Verb::Resume, _) => Use::Start,
+        Step::Wipe(_)
+        | Step::Found(_)
+        | Step::FoundAgain(_)
+        | Step::Install(_)
+        | Step::Launch(_)
+        | Step::Relocate(_)
+        | Step::Backup { .. }
+        | Step::Restore { .. }
+        | Step::Recover { .. } => Use::SoleStep,
+        _ => Use::Step,
+    })
+}
+
+impl Job<'_> {
+    /// Every command that changes a cluster goes through here.
+    pub async fn grant(&self, wish: &Wish) -> anyhow::Result<Outcome> {
+        let purpose = match wish {
+            _ if self.dry_run => None,
+            Wish::Control(Verb::Start | Verb::Resume, _) => Some(Use::Start),
+            Wish::Wipe(_)
+            | Wish::Deploy { .. }
+            | Wish::Backup { .. }
+            | Wish::Restore { .. }
+            | Wish::Recover(_) => Some(Use::SoleStep),
+            _ => Some(Use::Step),
+        };
+        let mut turn = None;
+        self.switch(&mut turn, purpose).await?;
+        let seen = self.look(wish).await;
+        let seen_at = Instant::now();
+        let plan = plan(&seen, wish).map_err(Refusal::into_error)?;
+        for planned in &plan.steps {
+            let checked = Box::pin(self.check_needs(&planned.step, &seen)).await;
+            checked.context("nothing was changed")?;
+        }
+        self.announce(wish, &plan)?;
+        if self.dry_run {
+            return Ok(Outcome {
+                plan,
+                effects: None,
+            });
+        }
+        self.authorize(&plan.objections()).await?;
+        if let Some(node) = plan.last_copy().filter(|_| plan.objections().is_empty()) {
+            let risk = format!("{node} will have the only copy of the data");
+            if consent::has_user() {
+                self.confirm(&[risk]).await?;
+            } else {
+                self.user.tell(Event::Note(&format!("warning: {risk}")));
+            }
+        }
+
+        let (mut change, mut effects) = (history::Change::begin(), Effects::default());
+        let (start, control) = (Instant::now(), &self.operator.control);
+        self.record_start(wish, &plan, &seen).await?;
+        change.append(control).await;
+        let seen = Some(seen).filter(|_| seen_at.elapsed() < FRESH);
+        let mut followed = Box::pin(self.follow(wish, &plan, turn, seen, &mut effects)).await;
+        if followed.is_ok() {
+            followed = self.record_end(wish, &plan).await;
+        }
+        change.steps.clone_from(&effects.steps);
+        change.outcome = Some(match &followed {
+            Ok(()) => "done".into(),
+            Err(error) => format!("{error:#}").lines().take(1).collect(),
+        });
+        change.append(control).await;
+        effects.elapsed = start.elapsed();
+        followed.map(|()| Outcome {
+            plan,
+            effects: Some(effects),
+        })
+    }
+
+    fn announce(&self, wish: &Wish, plan: &Plan) -> anyhow::Result<()> {
+        if let (Wish::Change(request), Some(before)) = (wish, &plan.before) {
+            self.steps.rest(request.left(before))?;
+        }
+        if let (true, Some(before), Some(after)) =
+            (wish.changes_members(), &plan.before, plan.after())
+            && before.to_string() != after.to_string()
+        {
+            self.log("before", &before.summary());
+            self.log("after", &after.summary());
+        }
+        for warning in &plan.warnings {
+            self.user.tell(Event::Note(&format!("warning: {warning}")));
+        }
+        Ok(())
+    }
+
+    async fn look(&self, wish: &Wish) -> Snapshot {
+        let mut seen = Box::pin(self.operator.settled_snapshot()).await;
+        if matches!(wish, Wish::Recover(_) | Wish::Restore { .. }) {
+            self.operator.read_disks(&mut seen, DISK_TIMEOUT).await;
+        }
+        if let Wish::Restart(Renewal::Parameters(changes), _) = wish {
+            self.predict_candidates(changes, &mut seen);
+        }
+        seen
+    }
+
+    /// Takes the lock for a purpose. Returns true if it was held already.
+    async fn switch(&self, turn: &mut Turn, purpose: Option<Use>) -> anyhow::Result<bool> {
+        if turn.as_ref().map(|(held, _)| *held) == purpose {
+            return Ok(true);
+        }
+        *turn = None;
+        if let Some(purpose) = purpose {
+            *turn = Some((
+                purpose,
+                self.steps.turn(&self.operator.control, purpose).await?,
+            ));
+        }
+        Ok(false)
+    }
+
+    async fn follow(
+        &self,
+        wish: &Wish,
+        plan: &Plan,
+        mut turn: Turn,
+        mut seen: Option<Snapshot>,
+        effects: &mut Effects,
+    ) -> anyhow::Result<()> {
+        let (mut course, mut members) = (plan.course(), plan.before.clone().unwrap_or_default());
+        while let Some(planned) = course.remaining().first() {
+            let progress = Progress {
+                wish,
+                course: &course,
+                members: &members,
+                target: self.target,
+                force: self.force,
+            };
+            if !effects.steps.is_empty() {
+                self.steps.rest(progress.at_rest())?;
+            }
+            let purpose = lock_for(planned);
+            let was_held = self.switch(&mut turn, purpose).await?;
+            let (step, now) = self
+                .next(wish, &course, seen.take().filter(|_| was_held))
+                .await?;
+            if purpose.is_some() {
+                let (name, left) = progress.within(&step);
+                self.steps.begin(name, left);
+            }
+            let start = Instant::now();
+            // Others get a turn between two restarts, and while a backup is fetched.
+            let lock = turn.take_if(|_| matches!(step, Step::Restart(..) | Step::Backup { .. }));
+            let stops_node = matches!(
+                step,
+                Step::Restart(..) | Step::Control(Verb::Stop | Verb::Kill | Verb::Pause, _)
+            );
+            let is_first_restart = !course
+                .taken()
+                .iter()
+                .any(|it| matches!(it, Step::Restart(..)));
+            let watch = Watch {
+                // A restart ends with all nodes up, even if the user has accepted an outage.
+                commits: stops_node
+                    && (matches!(step, Step::Restart(..)) || !plan.risks_quorum())
+                    && Box::pin(self.commits(&now)).await,
+                period: if is_first_restart {
+                    self.watch
+                } else {
+                    Duration::ZERO
+                },
+            };
+            let taken =
+                Box::pin(self.take(&step, &now, watch, lock.map(|(_, lock)| lock), effects)).await;
+            if let Err(error) = taken {
+                return Err(self.explain(error, progress, plan.before.as_ref()).await);
+            }
+            Box::pin(self.update_units(&step)).await;
+            if wish.changes_members() {
+                let seconds = start.elapsed().as_secs_f64();
+                self.log("step", &format!("{step} ({seconds:.1} s)"));
+            }
+            if let Step::Change(step) = &step {
+                // Only for messages. The next step is checked against a new snapshot.
+                let _ = members.apply(step);
+            }
+            effects.steps.push(step.to_string());
+            course.advance(&step);
+        }
+        Ok(())
+    }
+
+    /// Waits a while for a state in which the next step is safe.
+    async fn next(
+        &self,
+        wish: &Wish,
+        course: &Course,
+        mut seen: Option<Snapshot>,
+    ) -> anyhow::Result<(Step, Snapshot)> {
+        let start = Instant::now();
+        loop {
+            let now = match seen.take() {
+                Some(seen) => seen,
+                None => self.look(wish).await,
+            };
+            match course.next(&now) {
+                Ok(step) => return Ok((step, now)),
+                Err(why) if start.elapsed() > SETTLE_TIMEOUT => {
+                    return Err(self.steps.stopped(&why));
+                }
+                Err(_) => tokio::time::sleep(Duration::from_millis(250)).await,
+            }
+        }
+    }
+
+    /// Adds to the error of a step how far the command has come.
+    async fn explain(
+        &self,
+        error: anyhow::Error,
+        progress: Progress<'_>,
+        before: Option<&Configuration>,
+    ) -> anyhow::Error {
+        if error.is::<Unfinished>() || !progress.wish.changes_members() {
+            return progress.with_skipped(error);
+        }
+        let now = self.operator.observe().await.configuration;
+        let members = now.as_ref().unwrap_or(progress.members);
+        let mut joiners = progress.course.remaining().iter().filter_map(Step::joiner);
+        let is_unchanged = before.map(ToString::to_string) == Some(members.to_string());
+        if is_unchanged && !joiners.any(|node| members.contains(node)) {
+            return error;
+        }
+        Unfinished(format!(
+            "{error:#}; {}",
+            Progress {
+                members,
+                ..progress
+            }
+            .at_rest()
+        ))
+        .into()
+    }
+
+    /// Fails if a step lacks a file, a tool or a folder. Changes nothing.
+    async fn check_needs(&self, step: &Step, seen: &Snapshot) -> anyhow::Result<()> {
+        match step {
+            Step::Restart(renewal, node) => self.check_renewal(renewal, node, seen).await,
+            Step::Wipe(nodes) => self.check_data(nodes, seen).await,
+            Step::Found(nodes) => self.check_founders(nodes).await,
+            Step::Install(nodes) => self.check_joiners(nodes, seen).await,
+            Step::Relocate(_) => self.check_issuer(),
+            Step::Backup { file, .. } => self.new_backup(file).map(drop),
+            Step::Restore { node, .. } => {
+                self.check_restore(node, seen).await?;
+                self.check_data(&step.sets_aside(), seen).await
+            }
+            Step::Recover { others, .. } => self.check_data(others, seen).await,
+            _ => Ok(()),
+        }
+    }
+
+    async fn take(
+        &self,
+        step: &Step,
+        now: &Snapshot,
+        watch: Watch,
+        lock: Option<ClusterLock>,
+        effects: &mut Effects,
+    ) -> anyhow::Result<()> {
+        match step {
+            Step::Control(verb, nodes) => {
+                effects
+                    .daemons
+                    .extend(self.control_watched(*verb, nodes, now, watch).await?);
+            }
+            Step::Restart(renewal, node) => {
+                effects
+                    .daemons
+                    .push(self.renew(renewal, node, now, watch).await?);
+            }
+            Step::Wipe(nodes) => self.wipe(nodes, now, effects).await?,
+            Step::Found(nodes) => self.found(nodes, now, effects).await?,
+            Step::FoundAgain(nodes) => self.found_again(nodes).await?,
+            Step::Provide(program, nodes) => self.provide(program, nodes).await?,
+            Step::Install(nodes) => self.install(nodes, now, effects).await?,
+            Step::Launch(node) => self.launch(node).await?,
+            Step::Change(step) => self.change(step).await?,
+            Step::HandOver(node) => self.transfer(None, node).await?,
+            Step::Lead { group, node } => self.transfer(Some(*group as u64), node).await?,
+            Step::Relocate(node) => self.relocate(node).await?,
+            Step::Readdress(node) => self.readdress(node).await?,
+            Step::Backup { file, node } => self.back_up(file, node, lock, effects).await?,
+            Step::Restore { node, others, .. } => self.restore(node, others, now, effects).await?,
+            Step::Recover { node, others } => self.recover(node, others, now, effects).await?,
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,249 @@
+//! The file of a backup.
+//!
+//! It is a gzip file with two members. The first is empty, and its comment is
+//! `ordeal backup VERSION DIGEST MANIFEST`. The second is a tar archive of the node's data folder. So
+//! `tar -xzf` unpacks a backup like any other archive.
+//!
+//! A backup of version 1 has only the archive, and its manifest is a second file, `FILE.json`.
+
+use std::fs;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+use ordeal_control::digest::sha256;
+use serde::{Deserialize, Serialize};
+use tempfile::NamedTempFile;
+
+const VERSION: &str = "2";
+
+/// The header of a gzip member with a comment (RFC 1952), and the first words of the comment.
+const START: &[u8] = b"\x1f\x8b\x08\x10\0\0\0\0\0\x03ordeal backup ";
+
+/// What follows the zero that ends the comment: an empty block, its checksum and its length.
+const EMPTY_CONTENT: &[u8] = b"\x03\0\0\0\0\0\0\0\0\0";
+
+/// The description of a backup.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Manifest {
+    pub cluster: String,
+    /// The identity of that cluster. A restored one gets another.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) lineage: Option<String>,
+    /// The node that was copied. The backup can only be restored to a host with this number.
+    pub node: u64,
+    /// Each group's commit index when the backup began.
+    pub committed: Vec<(u64, u64)>,
+    /// The node's version.
+    pub version: String,
+    pub taken: String,
+    /// The size of the file. In the manifest inside the file, that of the archive.
+    pub bytes: u64,
+    /// The digest of the same bytes.
+    pub sha256: String,
+}
+
+impl Manifest {
+    fn describing(self, content: &[u8]) -> Self {
+        Self {
+            bytes: content.len() as u64,
+            sha256: sha256(content),
+            ..self
+        }
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum BackupError {
+    #[error("cannot read {}", file.display())]
+    Unreadable { file: PathBuf, source: io::Error },
+    #[error("{} is not a backup: {why}", file.display())]
+    Foreign { file: PathBuf, why: String },
+    #[error("{} is a backup of version {version}; use a newer ordeal", file.display())]
+    Newer { file: PathBuf, version: u32 },
+    #[error("{} is damaged: {why}", file.display())]
+    Damaged { file: PathBuf, why: &'static str },
+}
+
+/// A backup whose digest is correct.
+#[derive(Debug)]
+pub struct Backup {
+    /// The data folder, as `tar -czf` packs it.
+    pub archive: Vec<u8>,
+    pub manifest: Manifest,
+}
+
+impl Backup {
+    pub fn read(file: &Path) -> Result<Self, BackupError> {
+        let mut content = fs::read(file).map_err(|source| BackupError::Unreadable {
+            file: file.to_owned(),
+            source,
+        })?;
+        let (manifest, archive) = match content.strip_prefix(START) {
+            Some(rest) => split(file, rest)?,
+            None => (separate_manifest(file)?, &content[..]),
+        };
+        if sha256(archive) != manifest.sha256 {
+            let (file, why) = (file.to_owned(), "its digest differs from the recorded one");
+            return Err(BackupError::Damaged { file, why });
+        }
+        let start = content.len() - archive.len();
+        let manifest = manifest.describing(&content);
+        content.drain(..start);
+        Ok(Self {
+            archive: content,
+            manifest,
+        })
+    }
+}
+
+/// Splits what follows [`START`] into the manifest and the archive.
+fn split<'a>(file: &Path, rest: &'a [u8]) -> Result<(Manifest, &'a [u8]), BackupError> {
+    let damaged = || BackupError::Damaged {
+        file: file.to_owned(),
+        why: "its manifest cannot be read",
+    };
+    let end = rest.iter().position(|byte| *byte == 0);
+    let (comment, rest) = rest.split_at(end.ok_or_else(damaged)?);
+    let comment = str::from_utf8(comment).map_err(|_| damaged())?;
+    match comment.splitn(3, ' ').collect::<Vec<_>>()[..] {
+        [VERSION, digest, json] if digest == sha256(json.as_bytes()) => {
+            let archive = rest[1..].strip_prefix(EMPTY_CONTENT);
+            let manifest = serde_json::from_str(json).ok();
+            manifest.zip(archive).ok_or_else(damaged)
+        }
+        [version, ..] if version != VERSION => {
+            let (file, version) = (file.to_owned(), version.parse().map_err(|_| damaged())?);
+            Err(BackupError::Newer { file, version })
+        }
+        _ => Err(damaged()),
+    }
+}
+
+fn manifest_file(file: &Path) -> PathBuf {
+    let mut name = file.as_os_str().to_owned();
+    name.push(".json");
+    name.into()
+}
+
+/// The manifest of a backup of version 1.
+fn separate_manifest(file: &Path) -> Result<Manifest, BackupError> {
+    let beside = manifest_file(file);
+    let text = fs::read(&beside).map_err(|error| error.to_string());
+    let manifest = text.and_then(|text| serde_json::from_slice(&text).map_err(|it| it.to_string()));
+    manifest.map_err(|why| BackupError::Foreign {
+        file: file.to_owned(),
+        why: format!(
+            "it has no manifest, and {} is not a manifest: {why}",
+            beside.display()
+        ),
+    })
+}
+
+/// A backup that is being written. Its file appears when it is complete, and only its owner can read it.
+#[derive(Debug)]
+pub(crate) struct NewBackup {
+    file: PathBuf,
+    temporary: NamedTempFile,
+}
+
+impl NewBackup {
+    pub(crate) fn create(file: &Path) -> io::Result<Self> {
+        if file.is_dir() {
+            return Err(io::ErrorKind::IsADirectory.into());
+        }
+        let file = std::path::absolute(file)?;
+        let temporary = NamedTempFile::new_in(file.parent().unwrap_or(&file))?;
+        Ok(Self { file, temporary })
+    }
+
+    /// Writes the file durably. Returns the manifest with the size and the digest of the file.
+    pub(crate) fn finish(
+        mut self,
+        manifest: Manifest,
+        archive: &[u8],
+        overwrite: bool,
+    ) -> io::Result<Manifest> {
+        let manifest = manifest.describing(archive);
+        let json = serde_json::to_string(&manifest)?;
+        let comment = format!("{VERSION} {} {json}\0", sha256(json.as_bytes()));
+        let content = [START, comment.as_bytes(), EMPTY_CONTENT, archive].concat();
+        self.temporary.write_all(&content)?;
+        self.temporary.as_file().sync_all()?;
+        let replaces_two_files = self.file.exists() && separate_manifest(&self.file).is_ok();
+        if overwrite {
+            self.temporary.persist(&self.file)?;
+        } else {
+            self.temporary.persist_noclobber(&self.file)?;
+        }
+        if replaces_two_files {
+            fs::remove_file(manifest_file(&self.file))?;
+        }
+        fs::File::open(self.file.parent().unwrap_or(&self.file))?.sync_all()?;
+        Ok(manifest.describing(&content))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn manifest() -> Manifest {
+        let json = r#"{"cluster": "größe", "node": 2, "committed": [[0, 5]], "version": "0.1.0",
+            "taken": "2026-01-01T00:00:00Z", "bytes": 3,
+            "sha256": "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"}"#;
+        serde_json::from_str(json).unwrap()
+    }
+
+    fn write(file: &Path, overwrite: bool) -> io::Result<Manifest> {
+        NewBackup::create(file)?.finish(manifest(), b"abc", overwrite)
+    }
+
+    #[test]
+    fn every_changed_byte_and_every_truncation_is_noticed() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("b.tgz");
+        let written = write(&file, false).unwrap();
+        let (content, backup) = (fs::read(&file).unwrap(), Backup::read(&file).unwrap());
+        assert_eq!(
+            (&backup.archive[..], &backup.manifest),
+            (&b"abc"[..], &written)
+        );
+        assert_eq!(written.sha256, sha256(&content));
+        for at in 0..content.len() {
+            let mut changed = content.clone();
+            changed[at] ^= 1;
+            for damaged in [&changed[..], &content[..at]] {
+                fs::write(&file, damaged).unwrap();
+                assert!(Backup::read(&file).is_err(), "byte {at}");
+            }
+        }
+        fs::write(&file, [START, b"3 other\0"].concat()).unwrap();
+        let error = Backup::read(&file).unwrap_err().to_string();
+        assert!(error.contains("version 3; use a newer ordeal"), "{error}");
+    }
+
+    #[test]
+    fn a_backup_of_two_files_is_read_and_only_replaced_on_request() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("b.tgz");
+        fs::write(&file, b"abd").unwrap();
+        assert!(matches!(
+            Backup::read(&file),
+            Err(BackupError::Foreign { .. })
+        ));
+        fs::write(
+            manifest_file(&file),
+            serde_json::to_vec(&manifest()).unwrap(),
+        )
+        .unwrap();
+        assert!(matches!(
+            Backup::read(&file),
+            Err(BackupError::Damaged { .. })
+        ));
+        fs::write(&file, b"abc").unwrap();
+        assert!(write(&file, false).is_err());
+        assert_eq!(Backup::read(&file).unwrap().manifest, manifest());
+        write(&file, true).unwrap();
+        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
+    }
+}

@@ -1,0 +1,191 @@
+//! Decides whether a cluster is healthy, and says which evidence is missing.
+
+mod certificates;
+mod replicas;
+
+use ordeal_system::{Configuration, quorum};
+use serde::Serialize;
+
+use super::Operator;
+use super::identity::clusters::Origin;
+use super::plan::Snapshot;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum HealthState {
+    #[default]
+    Healthy,
+    /// The cluster works, with problems.
+    Degraded,
+    /// It takes no writes, or its nodes disagree about the data.
+    Critical,
+}
+
+#[derive(Debug, Default, Serialize)]
+pub struct Health {
+    pub state: HealthState,
+    pub problems: Vec<String>,
+    /// What could not be checked, and why.
+    pub unchecked: Vec<String>,
+}
+
+impl Health {
+    fn report(&mut self, state: HealthState, problem: String) {
+        self.state = self.state.max(state);
+        self.problems.push(problem);
+    }
+
+    fn merge(&mut self, other: Health) {
+        self.state = self.state.max(other.state);
+        self.problems.extend(other.problems);
+        self.unchecked.extend(other.unchecked);
+    }
+
+    /// Judges the members. The snapshot's advice describes the problems of single nodes.
+    pub(super) fn of_members(seen: &Snapshot) -> Self {
+        use HealthState::{Critical, Degraded};
+        let mut health = Self::default();
+        let (Some(now), Some(weakest)) = (&seen.members, seen.weakest_group()) else {
+            health.report(Critical, seen.why_no_members());
+            return health;
+        };
+        let leader = seen
+            .leader
+            .as_ref()
+            .filter(|it| now.reachable.contains(*it));
+        if weakest.is_read_only() {
+            health.report(Critical, format!("writes fail: {}", weakest.votes()));
+        } else if !weakest.has_quorum() {
+            health.report(Critical, format!("no quorum: {}", weakest.votes()));
+        } else if seen.system.has_leader && leader.is_none() {
+            health.report(Critical, "there is no leader".into());
+        } else if leader.is_some_and(|it| now.unwritable.contains_key(it)) {
+            health.report(Critical, "the leader cannot write".into());
+        } else if weakest.voters != now.voters {
+            health.report(
+                Degraded,
+                format!("one group has only the {weakest}; change it with --group"),
+            );
+        }
+        for node in seen
+            .nodes(|node, _| seen.is_member(node))
+            .iter()
+            .chain(unknown(seen, now))
+        {
+            if !now.reachable.contains(node) && !now.foreign_nodes.contains(node) {
+                health.report(Degraded, format!("{node} does not respond"));
+            }
+        }
+        let candidates = &now.voters - &now.never_leading;
+        if candidates.len() + quorum(now.voters.len()) <= now.voters.len() {
+            let never = ordeal_control::names::join(&(&now.voters - &candidates), ", ");
+            health.report(
+                Degraded,
+                format!("too few voters may lead: `--priority never` is set on {never}"),
+            );
+        }
+        let is_split = |node: &String| {
+            !matches!(seen.host(node).origin, Origin::Neighbour | Origin::Removed)
+                || now.contains(node)
+        };
+        let has_moved = seen
+            .hosts
+            .iter()
+            .any(|(node, host)| host.has_moved && now.contains(node));
+        let weaknesses =
+            now.wiped.len() + now.unready.len() + now.unwritable.len() + now.cut_links.len();
+        if now.foreign_nodes.iter().any(is_split) {
+            health.state = Critical;
+        } else if has_moved || weaknesses > 0 {
+            health.state = health.state.max(Degraded);
+        }
+        health
+    }
+}
+
+/// The members that have appeared since the command began.
+fn unknown<'a>(seen: &Snapshot, now: &'a Configuration) -> Vec<&'a String> {
+    let members = now.voters.iter().chain(&now.learners);
+    members
+        .filter(|node| !seen.hosts.contains_key(*node))
+        .collect()
+}
+
+impl Operator<'_> {
+    pub async fn health(&self, seen: &Snapshot) -> anyhow::Result<Health> {
+        let (mut health, nodes) = if seen.system.has_members {
+            let nodes =
+                seen.nodes(|node, host| seen.is_member(node) && host.responds && !host.is_foreign);
+            let mut health = Health::of_members(seen);
+            health.unchecked = self.missing_evidence(seen);
+            (health, nodes)
+        } else {
+            (self.readiness(seen).await?, seen.started())
+        };
+        let (replicas, certificates) = tokio::join!(
+            self.compare_replicas(&nodes),
+            self.check_certificates(&nodes)
+        );
+        health.merge(replicas);
+        health.merge(certificates);
+        Ok(health)
+    }
+
+    /// The health of a system that does not describe its members.
+    async fn readiness(&self, seen: &Snapshot) -> anyhow::Result<Health> {
+        let hosts = seen.started();
+        anyhow::ensure!(
+            !hosts.is_empty(),
+            "{} was never started on this cluster; run `ordeal cluster deploy`",
+            seen.system.name
+        );
+        let unready = self.unready(&hosts.iter().cloned().collect()).await;
+        let state = if unready.len() < hosts.len() {
+            HealthState::Degraded
+        } else {
+            HealthState::Critical
+        };
+        let mut health = Health::default();
+        for node in unready {
+            health.report(state, format!("{node} is not ready"));
+        }
+        health
+            .unchecked
+            .push("the quorum, links and disks: the system file has no `members`".into());
+        Ok(health)
+    }
+
+    fn missing_evidence(&self, seen: &Snapshot) -> Vec<String> {
+        let definition = &self.system.definition;
+        let links = match definition.messages {
+            Some(_) => "this needs SSH, bash, an open port for peers, and at most 15 members",
+            None => "the system file has no `messages.ports`",
+        };
+        let alarms = match definition.health.as_ref().and_then(|it| it.alarms.as_ref()) {
+            Some(_) => "the request for them failed",
+            None => "the system file has no `health.alarms`",
+        };
+        let gaps = [
+            (
+                "disks",
+                seen.nodes(|_, host| !host.presence.has_ssh()),
+                "this needs SSH",
+            ),
+            (
+                "links",
+                seen.nodes(|_, host| !host.has_checked_links),
+                links,
+            ),
+            (
+                "alarms",
+                seen.nodes(|_, host| !host.has_checked_alarms),
+                alarms,
+            ),
+        ];
+        let gaps = gaps.into_iter().filter_map(|(what, mut nodes, why)| {
+            nodes.retain(|node| seen.votes(node));
+            (!nodes.is_empty()).then(|| format!("the {what} of {}: {why}", nodes.join(", ")))
+        });
+        gaps.collect()
+    }
+}

@@ -1,0 +1,413 @@
+//! Asks the hosts which system they run, with which parameters, and who their nodes are.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use futures::future::join_all;
+use ordeal_control::cluster::{Cluster, Kind};
+use ordeal_control::stderr::note;
+use ordeal_control::{Control, ControlError, secrets};
+use ordeal_injector::agent::facts::SurveyClusters;
+use ordeal_injector::agent::files::Extent;
+use ordeal_system::{ClusterTrust, Members, Node, Probes, System};
+use ordeal_yaml::source::Source;
+
+use super::choice::{mark_choice, require_one_cluster};
+use super::commands::Patterns;
+use super::survey::{Installed, Survey};
+use crate::identity::{Claim, Identified, Listed, Mention, Standing, clusters, identify};
+use crate::raft_node::{self, Installation, statuses};
+use crate::record::{Parameters, Record};
+use crate::site::{Recipe, Site};
+use crate::target::{Target, find, setup_of};
+
+/// By host.
+type Surveys = BTreeMap<String, Survey>;
+
+pub(crate) async fn discover(
+    target: &Target,
+    control: Arc<Control>,
+    errors: &[ControlError],
+) -> anyhow::Result<Site> {
+    let inventory = &target.cluster;
+    let mut unreachable: Vec<String> = errors.iter().map(ToString::to_string).collect();
+    let mut surveys = Surveys::new();
+    let answers = join_all(
+        control
+            .sessions()
+            .map(|session| session.ask(SurveyClusters)),
+    )
+    .await;
+    for (host, answer) in control.sessions().map(|it| it.name()).zip(answers) {
+        match answer {
+            Ok(traces) => drop(surveys.insert(host.to_owned(), Survey::of(host, traces)?)),
+            Err(error) => unreachable.push(error.to_string()),
+        }
+    }
+    let (name, local) = choose_system(target, &surveys)?;
+    let hosts = Hosts {
+        inventory,
+        control: &control,
+        surveys: &surveys,
+        system: &name,
+    };
+    let mut listed = hosts.listed();
+    mark_choice(target, &mut listed)?;
+    let mut found = identify(&listed, &[], &[]);
+    let mut recipe = recipe(target, &name, local.as_deref(), found.record.as_ref())?;
+    let nodes = |found: &Identified| found.nodes.iter().map(|it| it.to_node(inventory)).collect();
+    let mut system = recipe.compile(nodes(&found), &Parameters::new())?;
+    if listed
+        .iter()
+        .flat_map(|host| &host.claim)
+        .any(|claim| claim.record.is_none())
+    {
+        let mut ports = hosts.recognise(&system, &mut listed).await;
+        found = identify(&listed, &[], &[]);
+        let first = hosts
+            .deployed(&found)
+            .into_iter()
+            .find_map(|(host, _)| ports.remove(host));
+        recipe
+            .parameters
+            .extend(first.filter(|_| found.record.is_none()).unwrap_or_default());
+        system = recipe.compile(nodes(&found), &Parameters::new())?;
+    }
+    require_one_cluster(target, &listed)?;
+    recipe.trust = hosts.trust(&system, &found).await;
+    if let (Some(tls), Some(trust)) = (&system.tls, &recipe.trust) {
+        tls.use_cluster(trust);
+    }
+    let (reported, founders) = hosts.members(&system, &found).await?;
+    let earlier = std::mem::replace(&mut found, identify(&listed, &reported, &founders));
+    if found.nodes != earlier.nodes {
+        system = recipe.compile(nodes(&found), &Parameters::new())?;
+    }
+
+    let deployed = hosts.deployed(&found);
+    let mut record = found.record.clone().unwrap_or_else(|| {
+        let mut setup = setup_of(&system, &recipe.parameters);
+        setup.is_assumed = true;
+        Record::new(setup, Vec::new())
+    });
+    if record.system.is_assumed && local.is_some() {
+        record.system = setup_of(&system, &recipe.parameters);
+    }
+    record.nodes.clone_from(&found.roster);
+    record.lineage = hosts.lineage(&found);
+    let is_current = |it: &Record| {
+        it.nodes == record.nodes && it.system == record.system && it.lineage == record.lineage
+    };
+    let never_leading = deployed
+        .iter()
+        .filter(|(_, it)| raft_node::never_leads(&it.command));
+    let never_leading: BTreeSet<String> =
+        never_leading.map(|(host, _)| (*host).to_owned()).collect();
+    let is_saved = deployed
+        .iter()
+        .all(|(_, it)| it.record.as_ref().is_some_and(is_current));
+    let is_test = found.record.is_none()
+        && deployed
+            .iter()
+            .any(|(host, _)| hosts.is_test(host, &system));
+    Ok(Site {
+        cluster: Cluster {
+            hosts: found.nodes.iter().map(|it| it.to_host(inventory)).collect(),
+            ..inventory.clone()
+        },
+        token: hosts.token(&system, &found).await,
+        is_test: is_test || inventory.kind == Kind::Services,
+        clusters: clusters::operated(&listed),
+        origins: clusters::origins(&listed),
+        never_leading: never_leading.into(),
+        identities: found.nodes.into(),
+        record: record.into(),
+        is_saved: is_saved.into(),
+        control,
+        unreachable,
+        system,
+        recipe,
+    })
+}
+
+/// The name of the system that the command is about, and the user's own file for it.
+fn choose_system(
+    target: &Target,
+    surveys: &Surveys,
+) -> anyhow::Result<(String, Option<Arc<System>>)> {
+    let own = |system: Arc<System>| (system.definition.name.clone(), Some(system));
+    if target.is_named {
+        return target.local().map(own);
+    }
+    let remembered = target
+        .is_remembered()
+        .then(|| target.local().ok())
+        .flatten();
+    // The number of running daemons, the latest deployment, and whether there is a record.
+    let mut ranks: BTreeMap<&String, (usize, u64, bool)> = BTreeMap::new();
+    for (name, it) in surveys.values().flat_map(|survey| &survey.systems) {
+        let (running, time, is_recorded) = ranks.entry(name).or_default();
+        *running += usize::from(it.is_running);
+        *time = it.deployed_s.max(*time);
+        *is_recorded |= it.record.is_some();
+    }
+    let best = ranks.iter().max_by_key(|(_, rank)| **rank);
+    if let Some(system) = remembered {
+        let runs = ranks
+            .get(&system.definition.name)
+            .is_some_and(|rank| rank.0 > 0);
+        let is_replaced = best
+            .is_some_and(|(name, rank)| **name != system.definition.name && (rank.0 > 0 || rank.2));
+        if runs || !is_replaced {
+            return Ok(own(system));
+        }
+    }
+    match best {
+        Some((name, rank)) if rank.2 || find(name).is_ok() => Ok(((*name).clone(), None)),
+        other => {
+            if let Some((name, _)) = other.filter(|(_, rank)| rank.0 > 0) {
+                note(format_args!(
+                    "the hosts run `{name}`; name its system file with --system"
+                ));
+            }
+            target.local().map(own)
+        }
+    }
+}
+
+/// The recorded system, unless the user names a file or has a better one.
+fn recipe(
+    target: &Target,
+    name: &str,
+    local: Option<&System>,
+    record: Option<&Record>,
+) -> anyhow::Result<Recipe> {
+    let recorded = record.map(|record| &record.system);
+    let source = match (local, recorded) {
+        (Some(local), Some(it))
+            if target.is_named || it.is_assumed || it.text == local.source.text =>
+        {
+            find(&target.name)?
+        }
+        (_, Some(it)) => Source {
+            file: it.file.clone(),
+            text: it.text.clone(),
+        },
+        (Some(_), None) => find(&target.name)?,
+        (None, None) => find(name)?,
+    };
+    let mut parameters = recorded
+        .map_or(&target.parameters, |it| &it.parameters)
+        .clone();
+    if let Some(local) = local {
+        parameters.retain(|name, _| local.parameters.contains_key(name));
+    }
+    Ok(Recipe {
+        source,
+        parameters,
+        trust: None,
+    })
+}
+
+/// The hosts' accounts of one system.
+struct Hosts<'a> {
+    inventory: &'a Cluster,
+    control: &'a Arc<Control>,
+    surveys: &'a Surveys,
+    system: &'a str,
+}
+
+impl Hosts<'_> {
+    fn installed(&self, host: &str) -> Option<&Installed> {
+        self.surveys.get(host)?.systems.get(self.system)
+    }
+
+    fn is_test(&self, host: &str, system: &System) -> bool {
+        system
+            .definition
+            .data
+            .iter()
+            .any(|folder| self.surveys[host].tested.contains(folder))
+    }
+
+    async fn read(&self, host: &str, file: &str) -> Option<String> {
+        self.control
+            .get(host)?
+            .read_file(file, Extent::Whole)
+            .await
+            .ok()?
+    }
+
+    /// The hosts with a node of the cluster, beginning with the members that run.
+    fn deployed<'f>(&self, found: &'f Identified) -> Vec<(&'f str, &Installed)> {
+        let mut own: Vec<_> = found
+            .nodes
+            .iter()
+            .filter(|it| it.standing == Standing::Deployed)
+            .collect();
+        own.sort_by_key(|it| !it.entry.is_member);
+        let own = own
+            .into_iter()
+            .filter_map(|it| Some((&*it.host, self.installed(&it.host)?)));
+        let mut own: Vec<_> = own.collect();
+        own.sort_by_key(|(_, it)| !it.is_running);
+        own
+    }
+
+    /// The lineage on the members' disks, or in the record if no disk has one. None if the disks disagree.
+    fn lineage(&self, found: &Identified) -> Option<String> {
+        let members = found
+            .nodes
+            .iter()
+            .filter(|it| it.standing == Standing::Deployed && it.entry.is_member);
+        let mut lineages = members.filter_map(|it| self.installed(&it.host)?.lineage.as_ref());
+        let Some(first) = lineages.next() else {
+            return found.record.as_ref()?.lineage.clone();
+        };
+        (first != raft_node::UNNAMED && lineages.all(|it| it == first)).then(|| first.clone())
+    }
+
+    fn listed(&self) -> Vec<Listed> {
+        let listed = self.inventory.hosts.iter().map(|host| Listed {
+            name: host.name.clone(),
+            position: host.id,
+            addresses: [host.address, host.peer()],
+            interfaces: self.surveys.get(&host.name).map(|it| it.addresses.clone()),
+            claim: self.installed(&host.name).map(|it| Claim {
+                node: Mention {
+                    id: it.disk_id.or(it.record.as_ref().map(|it| it.node)),
+                    ..Mention::default()
+                },
+                record: it.record.clone(),
+                is_running: it.is_running,
+                // Until `recognise` knows the system's data folders.
+                is_test: !self.surveys[&host.name].tested.is_empty(),
+                deployed_s: it.deployed_s,
+                lineage: it.lineage.clone(),
+                is_named: false,
+            }),
+        });
+        listed.collect()
+    }
+
+    /// Completes the claims of the hosts without a record. Returns the ports on each of them.
+    async fn recognise(
+        &self,
+        system: &System,
+        listed: &mut [Listed],
+    ) -> BTreeMap<String, Parameters> {
+        let (patterns, mut ports) = (Patterns::of(system).unwrap_or_default(), BTreeMap::new());
+        for Listed { name, claim, .. } in listed {
+            let (Some(claim), Some(installed @ Installed { record: None, .. })) =
+                (claim, self.installed(name))
+            else {
+                continue;
+            };
+            let mut it = patterns.recognise(&installed.command);
+            if let (None, Some(file)) = (it.id, &patterns.id_file) {
+                it.id = self
+                    .read(name, file)
+                    .await
+                    .and_then(|text| text.trim().parse().ok());
+            }
+            claim.node = Mention {
+                id: claim.node.id.or(it.id),
+                name: it.name,
+                addresses: it.addresses,
+            };
+            claim.is_test = self.is_test(name, system);
+            ports.insert(name.clone(), it.ports);
+        }
+        ports
+    }
+
+    /// The certificates of a member. Nodes call each other, so they are also those of a client.
+    async fn trust(&self, system: &System, found: &Identified) -> Option<ClusterTrust> {
+        let files = system.certificate_files();
+        for (host, _) in self.deployed(found) {
+            let texts = join_all(files.iter().map(|file| self.read(host, file))).await;
+            if let Ok([Some(authorities), Some(certificate), Some(key)]) = <[_; 3]>::try_from(texts)
+            {
+                let authority_key = found
+                    .record
+                    .as_ref()
+                    .and_then(|it| it.authority_key.clone());
+                return Some(ClusterTrust {
+                    authorities,
+                    certificate,
+                    key,
+                    authority_key,
+                });
+            }
+        }
+        None
+    }
+
+    async fn token(&self, system: &Arc<System>, found: &Identified) -> Option<String> {
+        Installation::planned(system).ok()?;
+        for (host, installed) in self.deployed(found) {
+            if let Some(file) = raft_node::token_file(&installed.command)
+                && let Some(text) = self.read(host, file).await
+            {
+                // A short token cannot be masked, but it works.
+                let _ = secrets::add(text.trim());
+                return Some(text.trim().to_owned());
+            }
+        }
+        None
+    }
+
+    /// The members that the nodes report, and the founders in their commands. If some nodes are known to
+    /// run, the others are not asked: each would cost a timeout.
+    async fn members(
+        &self,
+        system: &Arc<System>,
+        found: &Identified,
+    ) -> anyhow::Result<(Vec<Mention>, Vec<Mention>)> {
+        let deployed = self.deployed(found);
+        let runs = |node: &str| {
+            deployed
+                .iter()
+                .any(|(host, it)| *host == node && it.is_running)
+        };
+        let any_runs = deployed.iter().any(|(_, it)| it.is_running);
+        let asked = found
+            .nodes
+            .iter()
+            .filter(|it| runs(&it.host) || !any_runs && it.standing != Standing::Foreign);
+        let asked: Vec<&Node> = asked.filter_map(|it| system.node(&it.host)).collect();
+        if Installation::planned(system).is_ok() {
+            let mut statuses = statuses(system, asked).await;
+            statuses.sort_by_key(|(_, it)| {
+                std::cmp::Reverse(it.groups.first().map(|group| group.commit))
+            });
+            let members = statuses.iter().flat_map(|(_, status)| &status.members);
+            let founders = deployed
+                .iter()
+                .flat_map(|(_, it)| raft_node::founders(&it.command));
+            let mention = |it: &raft_node::Member| Mention {
+                id: Some(it.id),
+                name: None,
+                addresses: it.addresses(),
+            };
+            return Ok((
+                members.map(mention).collect(),
+                founders.map(|it| mention(&it)).collect(),
+            ));
+        }
+        let probes = Probes::new(Arc::clone(system), Arc::clone(self.control));
+        let members =
+            probes.and_then(|probes| Members::new(Arc::clone(system), Arc::new(probes), None));
+        let mut reported = Vec::new();
+        if let Some(members) = members.map_err(anyhow::Error::msg)? {
+            reported.extend(
+                members
+                    .reported(&asked)
+                    .await
+                    .iter()
+                    .map(|text| Mention::parse(text)),
+            );
+        }
+        Ok((reported, Vec::new()))
+    }
+}

@@ -1,0 +1,254 @@
+//! Accidents that leave every node answering: health, refusals and advice must agree about them.
+
+use ordeal_system::Configuration;
+
+use super::super::{HostState, Presence, Renewal, Snapshot, Wish, plan};
+use super::abilities;
+use crate::daemons::Verb;
+use crate::health::Health;
+use crate::health::HealthState::{Critical, Degraded, Healthy};
+use crate::identity::clusters::Origin;
+
+fn names<T: FromIterator<String>>(text: &str) -> T {
+    text.split_whitespace().map(str::to_owned).collect()
+}
+
+/// Three voters that run, with n1 as their leader.
+fn cluster(change: impl FnOnce(&mut Configuration)) -> Snapshot {
+    let host = |id| HostState {
+        id,
+        presence: Presence::Running,
+        has_data: true,
+        responds: true,
+        may_be_member: true,
+        ..HostState::default()
+    };
+    let mut members = Configuration {
+        voters: names("n1 n2 n3"),
+        reachable: names("n1 n2 n3"),
+        ..Configuration::default()
+    };
+    change(&mut members);
+    Snapshot {
+        system: abilities("raft-node"),
+        hosts: (1..=3).map(|id| (format!("n{id}"), host(id))).collect(),
+        members: Some(members),
+        other_groups: Vec::new(),
+        leader: Some("n1".into()),
+        lags: [].into(),
+        disks: None,
+    }
+}
+
+fn stopped() -> Snapshot {
+    let mut seen = cluster(|_| ());
+    for node in ["n1", "n2", "n3"] {
+        seen.set(node, Presence::Stopped);
+    }
+    Snapshot {
+        members: None,
+        leader: None,
+        ..seen
+    }
+}
+
+fn objections(seen: &Snapshot, wish: &Wish) -> String {
+    plan(seen, wish).unwrap().objections().join("; ")
+}
+
+#[test]
+fn a_weakness_is_named_and_protects_the_nodes_that_make_up_for_it() {
+    let mut groups = cluster(|_| ());
+    groups
+        .other_groups
+        .extend(cluster(|it| it.voters = names("n1 n2")).members);
+    for (seen, may_stop, text) in [
+        (cluster(|_| ()), "n1 n2 n3", ""),
+        (
+            cluster(|it| it.unwritable = [("n3".into(), "full".into())].into()),
+            "n3",
+            "n3 cannot write: full",
+        ),
+        (
+            cluster(|it| it.cut_links = [("n2".into(), "n3".into())].into()),
+            "n2 n3",
+            "n2 cannot connect to n3",
+        ),
+        (
+            cluster(|it| it.never_leading = names("n2 n3")),
+            "n2 n3",
+            "too few voters may lead",
+        ),
+        (groups, "n3", "one group has only the voters n1 n2"),
+    ] {
+        let health = Health::of_members(&seen);
+        assert_eq!(
+            health.state,
+            if text.is_empty() { Healthy } else { Degraded },
+            "{text}"
+        );
+        assert!(
+            [health.problems, seen.advice()]
+                .concat()
+                .concat()
+                .contains(text),
+            "{text}"
+        );
+        assert_eq!(
+            seen.summary().unwrap().contains("survives 1"),
+            text.is_empty(),
+            "{text}"
+        );
+        let allowed = seen
+            .nodes(|node, _| objections(&seen, &Wish::Control(Verb::Stop, names(node))).is_empty());
+        assert_eq!(allowed.join(" "), may_stop, "{text}");
+    }
+}
+
+#[test]
+fn health_is_critical_without_a_quorum_or_a_leader() {
+    let state = |reachable, wiped, leader: Option<&str>| {
+        let mut seen = cluster(|it| (it.reachable, it.wiped) = (names(reachable), names(wiped)));
+        seen.leader = leader.map(str::to_owned);
+        Health::of_members(&seen).state
+    };
+    assert_eq!(state("n1 n2 n3", "", Some("n1")), Healthy);
+    assert_eq!(state("n1 n2", "", Some("n1")), Degraded);
+    assert_eq!(state("n1 n2 n3", "n3", Some("n1")), Degraded);
+    assert_eq!(state("n1 n2", "n2", Some("n1")), Critical);
+    assert_eq!(state("n1 n2 n3", "", None), Critical);
+    assert_eq!(Health::of_members(&stopped()).state, Critical);
+}
+
+#[test]
+fn the_last_node_that_may_lead_is_not_configured_away() {
+    let mut seen = cluster(|_| ());
+    seen.hosts
+        .values_mut()
+        .for_each(|it| it.may_lead_when_configured = Some(false));
+    let configure = |nodes| {
+        objections(
+            &seen,
+            &Wish::Restart(Renewal::Parameters([].into()), names(nodes)),
+        )
+    };
+    assert_eq!(configure("n2 n3"), "");
+    assert!(configure("").contains("none of them may lead"));
+}
+
+#[test]
+fn a_cluster_that_is_down_gets_a_program_without_force() {
+    let plan = plan(
+        &stopped(),
+        &Wish::Restart(Renewal::Program("next".into()), Vec::new()),
+    )
+    .unwrap();
+    let steps: Vec<String> = plan.steps.iter().map(|it| it.step.to_string()).collect();
+    assert_eq!(
+        steps,
+        ["install the program on n1, n2, n3", "start n1, n2, n3"]
+    );
+    assert!(plan.objections().is_empty());
+}
+
+#[test]
+fn empty_disks_only_found_a_cluster_if_the_user_has_wiped_them() {
+    let mut seen = stopped();
+    seen.system.founds_once = true;
+    let start = Wish::Control(Verb::Start, Vec::new());
+    seen.hosts.values_mut().for_each(|it| it.has_data = false);
+    assert!(objections(&seen, &start).contains("would found a new, empty cluster"));
+    seen.hosts.values_mut().for_each(|it| it.was_wiped = true);
+    assert_eq!(objections(&seen, &start), "");
+}
+
+#[test]
+fn no_foreign_node_starts_and_only_obsolete_data_is_offered_to_force() {
+    for origin in [
+        Origin::Obsolete,
+        Origin::Neighbour,
+        Origin::Clone,
+        Origin::Unknown,
+    ] {
+        let mut seen = cluster(|_| ());
+        seen.set("n3", Presence::Stopped);
+        let host = seen.hosts.get_mut("n3").unwrap();
+        (host.is_foreign, host.origin) = (true, origin);
+        assert_ne!(
+            objections(&seen, &Wish::Control(Verb::Start, names("n3"))),
+            ""
+        );
+        assert_eq!(
+            seen.advice().concat().contains("--force"),
+            origin == Origin::Obsolete
+        );
+    }
+}
+
+#[test]
+fn clones_of_a_majority_are_not_offered_for_recovery() {
+    let mut seen = cluster(|_| ());
+    for node in ["n2", "n3"] {
+        seen.set(node, Presence::Stopped);
+        let host = seen.hosts.get_mut(node).unwrap();
+        (host.is_foreign, host.origin) = (true, Origin::Clone);
+    }
+    assert_eq!(seen.way_to_quorum(), None);
+    let refusal = plan(&seen, &Wish::Recover("n2".into())).unwrap_err();
+    assert!(refusal.to_string().contains("is a clone"));
+}
+
+#[test]
+fn a_reinstalled_voter_is_led_back_in_the_way_of_its_system() {
+    for (system, command) in [
+        ("raft-node", "members readmit n2"),
+        ("etcd", "members remove n2"),
+    ] {
+        let mut seen = cluster(|_| ());
+        seen.system = abilities(system);
+        seen.empty("n2");
+        seen.set("n2", Presence::Absent);
+        let same = Wish::Voters {
+            nodes: names("n1 n2 n3"),
+            retire: false,
+        };
+        for texts in [
+            seen.advice(),
+            seen.commands_to_join("n2"),
+            plan(&seen, &same).unwrap().warnings,
+        ] {
+            assert!(texts.concat().contains(command), "{texts:?}");
+        }
+    }
+}
+
+#[test]
+fn without_members_stopping_a_majority_warns() {
+    let mut seen = cluster(|_| ());
+    seen.system.has_members = false;
+    seen.members = None;
+    let warnings = |nodes| {
+        plan(&seen, &Wish::Control(Verb::Stop, names(nodes)))
+            .unwrap()
+            .warnings
+            .concat()
+    };
+    assert_eq!(warnings("n1"), "");
+    assert!(warnings("n1 n2").contains("only 1 of 3 nodes keep running"));
+}
+
+#[test]
+fn deleting_the_last_redundancy_is_noticed() {
+    let last_copy = |nodes, retire| {
+        let wish = Wish::Voters {
+            nodes: names(nodes),
+            retire,
+        };
+        plan(&cluster(|_| ()), &wish).unwrap().last_copy().cloned()
+    };
+    assert_eq!(last_copy("n2", true), Some("n2".into()));
+    assert_eq!(
+        [last_copy("n2", false), last_copy("n1 n2", true)],
+        [None, None]
+    );
+}

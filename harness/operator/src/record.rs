@@ -1,0 +1,184 @@
+//! What the hosts record about their cluster, so that an operator needs nothing but SSH.
+//!
+//! Each host has one file for each system, `/var/lib/ordeal/clusters/SYSTEM.json`. A host that was unreachable
+//! keeps an old one, so readers merge them by [`revision`](Record::revision). The record never decides who
+//! counts towards the quorum: only the nodes know that.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::path::PathBuf;
+
+use ordeal_control::{ControlError, Session};
+use ordeal_injector::agent::operated::SetRecord;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+pub(super) const FOLDER: &str = "/var/lib/ordeal/clusters";
+const FORMAT: u32 = 1;
+
+pub type Parameters = BTreeMap<String, Value>;
+
+/// The values of `--set`. The system converts a text to the type of its default, but a default of null has none.
+pub fn typed(texts: &BTreeMap<String, String>) -> Parameters {
+    let value = |text: &String| match serde_json::from_str::<Value>(text) {
+        // A version such as 3.10 must stay as it is.
+        Ok(value) if !value.is_f64() => value,
+        _ => text.clone().into(),
+    };
+    texts
+        .iter()
+        .map(|(name, text)| (name.clone(), value(text)))
+        .collect()
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Record {
+    format: u32,
+    /// A random name, which tells two clusters of one system apart.
+    pub(super) cluster: String,
+    /// The clusters that this one has replaced, by a recovery, a restore or a new deployment.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) supersedes: Vec<String>,
+    /// The identity on the disks of `ordeal-node`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) lineage: Option<String>,
+    /// True if `cluster wipe` has deleted the last copy of the data.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_wiped: bool,
+    /// Grows with every change.
+    pub(super) revision: u64,
+    /// The id of the node on this host.
+    pub(super) node: u64,
+    /// Every node that the cluster has ever had.
+    pub(super) nodes: Vec<Entry>,
+    pub(super) system: Setup,
+    /// The key of the cluster's certificate authority, in PEM.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) authority_key: Option<String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Setup {
+    pub(super) name: String,
+    /// The system file on the machine that deployed it.
+    pub(super) file: PathBuf,
+    /// Its text, merged with the files that it extends.
+    pub(super) text: String,
+    /// The parameters that were set at the deployment.
+    pub(super) parameters: Parameters,
+    /// True if an earlier release deployed the cluster, and the file was only found by the daemon's name.
+    pub(super) is_assumed: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Entry {
+    pub(super) id: u64,
+    /// The name that it was deployed with. Empty if that is unknown.
+    pub(super) name: String,
+    /// Its addresses for clients and for peers, as the cluster knows them.
+    pub(super) addresses: Option<[IpAddr; 2]>,
+    /// True if it was a member, or about to become one, when the record was written.
+    pub(super) is_member: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) pending: Option<Pending>,
+    /// The parameters that `cluster configure` has set.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) parameters: Parameters,
+}
+
+/// The part of a node in a change of members that has not ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Pending {
+    Joining,
+    Leaving,
+    /// It leaves, and its data is then deleted.
+    Retiring,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum RecordError {
+    #[error("has format {0}; use a newer ordeal")]
+    Newer(u32),
+    #[error("is damaged: {0}")]
+    Damaged(#[from] serde_json::Error),
+}
+
+impl Entry {
+    pub(super) fn member(id: u64, name: &str, addresses: Option<[IpAddr; 2]>) -> Self {
+        Self {
+            id,
+            name: name.to_owned(),
+            addresses,
+            is_member: true,
+            pending: None,
+            parameters: Parameters::new(),
+        }
+    }
+}
+
+/// It has the form of a lineage.
+fn random_name() -> String {
+    format!("{:016x}", rand::random_range(1..=u64::MAX))
+}
+
+impl Record {
+    pub(super) fn new(system: Setup, nodes: Vec<Entry>) -> Self {
+        Self {
+            format: FORMAT,
+            cluster: random_name(),
+            supersedes: Vec::new(),
+            lineage: None,
+            is_wiped: false,
+            revision: 0,
+            node: 0,
+            nodes,
+            system,
+            authority_key: None,
+        }
+    }
+
+    /// Makes this the record of a new cluster that replaces the present one.
+    pub(super) fn start_anew(&mut self) {
+        let old = std::mem::replace(&mut self.cluster, random_name());
+        self.supersedes.push(old);
+        self.lineage = None;
+        self.is_wiped = false;
+    }
+
+    pub(super) fn parse(text: &[u8]) -> Result<Self, RecordError> {
+        #[derive(Deserialize)]
+        struct Head {
+            format: u32,
+        }
+        match serde_json::from_slice(text)? {
+            Head { format } if format > FORMAT => Err(RecordError::Newer(format)),
+            _ => Ok(serde_json::from_slice(text)?),
+        }
+    }
+
+    pub(super) fn entry(&self, id: u64) -> Option<&Entry> {
+        self.nodes.iter().find(|entry| entry.id == id)
+    }
+
+    pub(super) fn put(&mut self, entry: Entry) {
+        self.nodes.retain(|other| other.id != entry.id);
+        self.nodes.push(entry);
+        self.nodes.sort_by_key(|entry| entry.id);
+    }
+
+    /// Writes the record to the host of the node with this id.
+    pub(super) async fn write(&self, session: &Session, node: u64) -> Result<(), ControlError> {
+        let own = Self {
+            node,
+            ..self.clone()
+        };
+        let text = serde_json::to_string_pretty(&own).expect("a record is plain data");
+        session
+            .ask(SetRecord {
+                system: self.system.name.clone(),
+                record: Some(text),
+            })
+            .await
+    }
+}

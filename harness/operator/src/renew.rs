@@ -1,0 +1,185 @@
+//! Restarts a node, with a new program or new parameters. A node that does not work with them gets the old
+//! ones back.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use anyhow::{bail, ensure};
+use ordeal_control::cluster::Host;
+use ordeal_control::daemon::Daemon;
+use ordeal_store::exit::UsageError;
+use ordeal_system::{Deployment, System};
+
+use super::job::{DaemonReport, Job};
+use super::plan::{Renewal, Snapshot};
+use super::raft_node::{Installation, never_leads};
+use super::record::{Parameters, typed};
+use super::watch::Watch;
+
+impl Job<'_> {
+    pub(super) async fn check_renewal(
+        &self,
+        renewal: &Renewal,
+        node: &str,
+        seen: &Snapshot,
+    ) -> anyhow::Result<()> {
+        let (operator, host) = (self.operator, self.operator.host(node));
+        match renewal {
+            Renewal::Nothing => Ok(()),
+            Renewal::Program(_) => self
+                .uploaded_program(host, &operator.daemon(host).await?)
+                .map(drop),
+            Renewal::Parameters(changes) => self.settings(node, &typed(changes), seen).map(drop),
+        }
+    }
+
+    pub(super) async fn renew(
+        &self,
+        renewal: &Renewal,
+        node: &str,
+        now: &Snapshot,
+        watch: Watch,
+    ) -> anyhow::Result<DaemonReport> {
+        let (operator, host) = (self.operator, self.operator.host(node));
+        let daemon = operator.daemon(host).await?;
+        match renewal {
+            Renewal::Nothing => self.restart_watched(host, &daemon, watch).await?,
+            Renewal::Program(program) => self.upgrade(host, &daemon, program, watch).await?,
+            Renewal::Parameters(changes) => {
+                self.configure(host, &daemon, typed(changes), now, watch)
+                    .await?;
+            }
+        }
+        self.report(host, &daemon).await
+    }
+
+    /// Adds to a snapshot which nodes stand for election with new parameters. Mistakes in those are reported later.
+    pub(super) fn predict_candidates(
+        &self,
+        changes: &BTreeMap<String, String>,
+        seen: &mut Snapshot,
+    ) {
+        for node in seen.nodes(|node, _| seen.system.founds_once && seen.is_member(node)) {
+            let settings = self.settings(&node, &typed(changes), seen).ok();
+            let daemon = settings.and_then(|[_, new]| new.daemon_of(new.node(&node)?).ok());
+            seen.hosts.entry(node).or_default().may_lead_when_configured =
+                daemon.map(|daemon| !never_leads(&daemon.argv));
+        }
+    }
+
+    /// The parameter `prefer` of `raft-node` must be the name under which a node was deployed.
+    pub(super) fn check_preferred(
+        &self,
+        parameters: &Parameters,
+        names: &[String],
+    ) -> anyhow::Result<()> {
+        let preferred = parameters
+            .get("prefer")
+            .filter(|it| !it.is_null() && *it != "");
+        if let Some(preferred) =
+            preferred.filter(|_| Installation::planned(&self.operator.system).is_ok())
+        {
+            ensure!(
+                names.iter().any(|name| preferred == name),
+                UsageError(format!(
+                    "`prefer` is {preferred}, which is no node; expected one of {}",
+                    names.join(", ")
+                ))
+            );
+        }
+        Ok(())
+    }
+
+    /// The system of a node before and after a change of its parameters.
+    fn settings(
+        &self,
+        node: &str,
+        changes: &Parameters,
+        seen: &Snapshot,
+    ) -> anyhow::Result<[Arc<System>; 2]> {
+        let site = self.operator.site;
+        ensure!(
+            !site.record.borrow().system.is_assumed,
+            UsageError(
+                "the hosts have no record of their system file; name it with --system".into()
+            )
+        );
+        let names: Vec<String> = site
+            .identities
+            .borrow()
+            .iter()
+            .map(|it| it.entry.name.clone())
+            .collect();
+        self.check_preferred(changes, &names)?;
+        let mut nodes = self.nodes_with(&[node.to_owned()], seen);
+        for it in &mut nodes {
+            it.joins = seen
+                .members
+                .as_ref()
+                .is_some_and(|now| !now.voters.contains(&it.name))
+                && !seen.host(&it.name).is_auxiliary;
+        }
+        let mut parameters = site.identity(node).entry.parameters;
+        let old = site.recipe.compile(nodes.clone(), &parameters)?;
+        parameters.extend(changes.clone());
+        let new = site.recipe.compile(nodes, &parameters)?;
+        let fixed = |system: &Arc<System>| {
+            let node = system.node(node).expect("it was compiled for this node");
+            let places = (
+                system.definition.data.clone(),
+                system.installed_paths(node)?,
+            );
+            anyhow::Ok((
+                places,
+                system.ports(node)?,
+                system.tls.is_some(),
+                node.roles.clone(),
+            ))
+        };
+        ensure!(
+            fixed(&old)? == fixed(&new)?,
+            UsageError("ports, programs, data folders, roles and TLS can only be set by `ordeal cluster deploy`".into())
+        );
+        Ok([old, new])
+    }
+
+    async fn configure(
+        &self,
+        host: &Host,
+        daemon: &Daemon,
+        changes: Parameters,
+        now: &Snapshot,
+        watch: Watch,
+    ) -> anyhow::Result<()> {
+        let (operator, name) = (self.operator, &host.name);
+        let (session, [old, new]) = (operator.session(host)?, self.settings(name, &changes, now)?);
+        let node = new.node(name).expect("it was compiled for this node");
+        let (old_files, new_files) = (old.files_of(node)?, new.files_of(node)?);
+        let switch = async |daemon: &Daemon, files: &BTreeMap<String, String>| {
+            // Other files stay as they are, because some systems rewrite them.
+            for (file, text) in files
+                .iter()
+                .filter(|(file, _)| old_files[*file] != new_files[*file])
+            {
+                let write = async { Ok(session.write_file(file, text.clone(), 0o644).await?) };
+                Deployment::change_file(session, file, write).await?;
+            }
+            let daemon = operator.as_member(daemon);
+            daemon.register(session).await?;
+            self.restart_watched(host, &daemon, watch).await
+        };
+        let Err(why) = switch(&new.daemon_of(node)?, &new_files).await else {
+            operator
+                .site
+                .edit(name, |entry| entry.parameters.extend(changes));
+            return operator.site.save().await;
+        };
+        let why = format!("the new parameters do not work on {name}: {why:#}");
+        match switch(daemon, &old_files).await {
+            Ok(()) => bail!("{why}\n{name} was rolled back to the old parameters"),
+            Err(error) => {
+                bail!("{why}\n{name} is down, and the old parameters fail, too: {error:#}")
+            }
+        }
+    }
+}

@@ -1,0 +1,368 @@
+//! The findings of a store: its violations and unexplained exits, grouped by their [signatures](Failure::signature).
+//!
+//! Many bugs can have the same anomaly, or die of the same signal. Such violations are also told apart by the kinds of
+//! faults that they *need*: as far as the store shows, the fewest that came before one of them on the same build.
+//!
+//! The list is derived from the runs. Only the team's decisions are stored, in [a file of their own](known).
+
+pub mod known;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use anyhow::Result;
+use ordeal_checker::Verdict;
+use ordeal_control::digest::sha256;
+use ordeal_store::record::{RunRecord, Setup};
+use ordeal_store::verdict::Results;
+use ordeal_store::verdict::failure::Failure;
+use ordeal_store::{RunFolder, sweeps};
+use serde::Serialize;
+
+use known::Known;
+
+/// One violation or unexplained exit in one run.
+#[derive(Debug, Clone, Serialize)]
+pub struct Occurrence {
+    pub run: String,
+    pub started: String,
+    pub build: String,
+    /// The kinds of the faults before it, in order of time.
+    pub faults: Vec<String>,
+    /// The same in words: `after disk, power-cut ×5`.
+    pub circumstances: String,
+    pub reason: String,
+    #[serde(skip)]
+    pub failure: Failure,
+    #[serde(skip)]
+    title: String,
+    #[serde(skip)]
+    system: String,
+    #[serde(skip)]
+    ops: u64,
+}
+
+/// The most urgent comes first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(into = "&str")]
+pub enum State {
+    Back,
+    New,
+    Known,
+    Fixed,
+}
+
+impl From<State> for &str {
+    fn from(state: State) -> Self {
+        match state {
+            State::Back => "back",
+            State::New => "new",
+            State::Known => "known",
+            State::Fixed => "fixed",
+        }
+    }
+}
+
+#[derive(Debug, Clone, Serialize)]
+pub struct Finding {
+    pub id: String,
+    pub title: String,
+    pub system: String,
+    pub state: State,
+    /// Unknown if none of the runs that decide the state proves a bug. Otherwise invalid.
+    pub verdict: Verdict,
+    /// The ID from an earlier release under which the list has it. That entry may cover other findings, too.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub listed_as: Option<String>,
+    pub link: Option<String>,
+    /// The build on which `retest` has found it fixed.
+    pub fixed_in: Option<String>,
+    /// The kinds of faults that came before it in all its runs.
+    pub faults: Kinds,
+    pub first: Occurrence,
+    pub last: Occurrence,
+    /// The one with the fewest faults, among those that decide the state.
+    pub example: Occurrence,
+    pub runs: Vec<String>,
+    /// The findings that all its runs have too. It may be only a symptom of these.
+    pub only_with: Vec<String>,
+    /// The kinds of faults that are part of its ID.
+    #[serde(skip)]
+    needs: Kinds,
+    /// The IDs that it may have had in earlier releases, or before smaller runs showed what it needs.
+    #[serde(skip)]
+    pub former_ids: BTreeSet<String>,
+}
+
+type Kinds = BTreeSet<String>;
+
+/// The server's version, and a digest of the uploaded files if there are any.
+pub fn build(folder: &RunFolder, record: &RunRecord) -> String {
+    let version = Setup::read(folder.path()).and_then(|it| it.server_version());
+    let files: String = record.digests.values().map(String::as_str).collect();
+    let digest = (!files.is_empty()).then(|| format!("{:.7}", sha256(files.as_bytes())));
+    match (version, digest) {
+        (Some(version), Some(digest)) => format!("{version} ({digest})"),
+        (version, digest) => version.or(digest).unwrap_or_else(|| "unknown".into()),
+    }
+}
+
+fn circumstances(faults: &[String]) -> String {
+    let series = faults.chunk_by(PartialEq::eq).map(|it| match it.len() {
+        1 => it[0].clone(),
+        count => format!("{} ×{count}", it[0]),
+    });
+    match series.reduce(|all, it| all + ", " + &it) {
+        Some(all) => format!("after {all}"),
+        None => "without faults".into(),
+    }
+}
+
+impl Occurrence {
+    /// Those of a run, each signature once.
+    pub fn all(
+        name: &str,
+        folder: &RunFolder,
+        record: &RunRecord,
+        results: &Results,
+    ) -> Vec<Occurrence> {
+        // A failed recovery comes after its crash, and says more.
+        let failures = Failure::undecided(results)
+            .into_iter()
+            .chain(Failure::all(results))
+            .map(|it| (it.signature(), it));
+        let failures: BTreeMap<String, Failure> = failures.collect();
+        let occurrences = failures.into_values().map(|failure| {
+            let proof_ns = failure
+                .proven_after(results)
+                .map_or(u64::MAX, |it| it.as_nanos() as u64);
+            let mut faults = Vec::from_iter(&results.faults);
+            faults.retain(|it| it.may_have_acted() && it.start_ns <= proof_ns);
+            faults.sort_by_key(|it| it.start_ns);
+            let faults: Vec<String> = faults.iter().map(|it| it.kind.clone()).collect();
+            let evidence = failure.evidence(results);
+            Occurrence {
+                title: failure.title(evidence.as_ref()),
+                run: name.to_owned(),
+                started: record.started.clone(),
+                build: build(folder, record),
+                circumstances: circumstances(&faults),
+                faults,
+                reason: evidence.map(|it| it.reason).unwrap_or_default(),
+                system: record.system["name"]
+                    .as_str()
+                    .unwrap_or_default()
+                    .to_owned(),
+                ops: results.figures.ops,
+                failure,
+            }
+        });
+        occurrences.collect()
+    }
+
+    /// The kinds of faults that may tell it from others with its signature.
+    fn kinds(&self) -> Kinds {
+        let faults = self.faults.iter().filter(|_| !self.failure.is_specific());
+        faults.cloned().collect()
+    }
+
+    /// The ID of its finding, if that needs these faults. It is the same in every store.
+    fn id(&self, needs: &Kinds) -> String {
+        self.id_with(&self.failure.signature(), needs)
+    }
+
+    fn id_with(&self, signature: &str, needs: &Kinds) -> String {
+        let parts = [self.system.as_str(), signature].into_iter();
+        let lines: Vec<&str> = parts.chain(needs.iter().map(String::as_str)).collect();
+        format!("F{:.8}", sha256(lines.join("\n").as_bytes()))
+    }
+
+    /// The entry that covers it: the one that is still open, and then the one with the most faults.
+    fn entry<'a>(&self, known: &'a Known) -> Option<&'a known::Entry> {
+        self.entry_with(&self.failure.signatures(), known)
+    }
+
+    /// The entry that covers it under a title of earlier releases.
+    fn former_entry<'a>(&self, known: &'a Known) -> Option<&'a known::Entry> {
+        let signatures: Vec<String> = self.failure.former().map(|it| it.signature()).collect();
+        self.entry_with(&signatures, known)
+    }
+
+    /// Its IDs if it needs all its faults: under its title, and under those of earlier releases.
+    fn ids(&self) -> Vec<String> {
+        let former = self.failure.former().map(|failure| Occurrence {
+            failure,
+            ..self.clone()
+        });
+        former
+            .map(|it| it.id(&it.kinds()))
+            .chain([self.id(&self.kinds())])
+            .collect()
+    }
+
+    fn entry_with<'a>(&self, signatures: &[String], known: &'a Known) -> Option<&'a known::Entry> {
+        let covers = |it: &&known::Entry| {
+            let mut ids = signatures.iter().map(|own| self.id_with(own, &it.faults));
+            it.faults.iter().all(|kind| self.faults.contains(kind)) && ids.any(|id| id == it.id)
+        };
+        let entries = known.findings.iter().filter(covers);
+        entries.max_by_key(|it| (it.fixed.is_none(), it.faults.len()))
+    }
+
+    fn state(&self, entry: Option<&known::Entry>) -> State {
+        let started = humantime::parse_rfc3339(&self.started);
+        match entry.map(|it| &it.fixed) {
+            None => State::New,
+            Some(None) => State::Known,
+            Some(Some(fixed)) if started.is_ok_and(|it| it < fixed.at.0) => State::Fixed,
+            Some(Some(_)) => State::Back,
+        }
+    }
+}
+
+/// The signatures of those violations of a run that are known, and not marked as fixed.
+pub fn known_in(folder: &RunFolder, results: &Results, known: &Known) -> Vec<String> {
+    let all = folder
+        .read_json("run.json")
+        .map(|it| Occurrence::all("", folder, &it, results));
+    let is_known = |it: &Occurrence| {
+        it.state(it.entry(known).or_else(|| it.former_entry(known))) == State::Known
+    };
+    let all = all.into_iter().flatten().filter(is_known);
+    all.map(|it| it.failure.signature()).collect()
+}
+
+/// True if a word has the form of a finding's ID.
+pub fn is_id(word: &str) -> bool {
+    let digits = word.strip_prefix('F').unwrap_or_default();
+    digits.len() == 8 && digits.chars().all(|it| it.is_ascii_hexdigit())
+}
+
+/// The findings of some violations: the most urgent first, and then the latest.
+pub fn group<'a>(all: impl IntoIterator<Item = &'a Occurrence>, known: &Known) -> Vec<Finding> {
+    let mut alike: BTreeMap<(String, &str), BTreeMap<Kinds, Vec<&Occurrence>>> = BTreeMap::new();
+    for it in all {
+        let of_build = alike.entry((it.id(&Kinds::new()), &it.build)).or_default();
+        of_build.entry(it.kinds()).or_default().push(it);
+    }
+    let mut groups: BTreeMap<String, (&Kinds, Vec<&Occurrence>)> = BTreeMap::new();
+    for ((_, build), of_build) in &alike {
+        for (kinds, own) in of_build {
+            let (first, mut choices) = (own[0], Vec::new());
+            for signature in first.failure.signatures() {
+                let seen = alike.get(&(first.id_with(&signature, &Kinds::new()), *build));
+                let seen = seen.into_iter().flat_map(BTreeMap::keys);
+                let fewer = seen.filter(|it| it.is_subset(kinds));
+                choices.extend(fewer.map(|it| (first.id_with(&signature, it), it)));
+            }
+            let listed = first.entry(known).map(|it| (it.id.clone(), &it.faults));
+            let (id, needs) = listed
+                .or(choices.into_iter().min_by_key(|it| it.1.len()))
+                .expect("its own faults are a choice");
+            let group = groups.entry(id).or_insert((needs, Vec::new()));
+            group.1.extend(own);
+        }
+    }
+    let findings = groups.into_iter().filter_map(|(id, (needs, mut own))| {
+        own.sort_by_key(|it| &it.started);
+        let former_entry = || own.iter().find_map(|it| it.former_entry(known));
+        let entry = known.entry(&id).or_else(former_entry);
+        let listed_as = entry.map(|it| it.id.clone()).filter(|it| *it != id);
+        // A repetition of the milder form recognises both.
+        let is_gravest = |it: &Occurrence| it.failure.signatures().len() == 1;
+        let example = *own.iter().min_by_key(|it| {
+            (
+                it.state(entry),
+                it.failure.is_undecided(),
+                it.faults.len(),
+                is_gravest(it),
+                it.ops,
+            )
+        })?;
+        let is_common = |kind: &&String| own.iter().all(|it| it.faults.contains(kind));
+        Some(Finding {
+            title: title(example, needs),
+            system: example.system.clone(),
+            state: example.state(entry),
+            verdict: example.failure.verdict(),
+            link: entry.and_then(|it| it.link.clone()).map(String::from),
+            fixed_in: entry.and_then(|it| Some(it.fixed.as_ref()?.build.clone())),
+            faults: example.faults.iter().filter(is_common).cloned().collect(),
+            first: (*own.first()?).clone(),
+            last: (*own.last()?).clone(),
+            example: example.clone(),
+            runs: own.iter().map(|it| it.run.clone()).collect(),
+            only_with: Vec::new(),
+            former_ids: own
+                .iter()
+                .flat_map(|it| it.ids())
+                .chain(listed_as.clone())
+                .collect(),
+            listed_as,
+            needs: needs.clone(),
+            id,
+        })
+    });
+    let mut findings: Vec<Finding> = findings.collect();
+    findings.sort_by(|one, other| {
+        (one.state, &other.last.started).cmp(&(other.state, &one.last.started))
+    });
+    note_companions(&mut findings);
+    findings
+}
+
+fn note_companions(findings: &mut [Finding]) {
+    let mut of_run: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for Finding { id, runs, .. } in &*findings {
+        for run in runs {
+            of_run.entry(run.clone()).or_default().push(id.clone());
+        }
+    }
+    for it in findings {
+        let is_in_all = |id: &&String| it.runs.iter().all(|run| of_run[run].contains(id));
+        let others = of_run[&it.example.run].iter().filter(|id| **id != it.id);
+        it.only_with = others.filter(is_in_all).cloned().collect();
+    }
+}
+
+fn title(Occurrence { failure, title, .. }: &Occurrence, needs: &Kinds) -> String {
+    match ordeal_control::names::join(needs, ", ") {
+        _ if failure.is_specific() => title.clone(),
+        none if none.is_empty() => format!("{title}, without faults"),
+        kinds => format!("{title}, after {kinds}"),
+    }
+}
+
+/// The findings of a store, and the errors of the runs that cannot be read.
+pub fn of_store(store: &Path, known: &Known) -> Result<(Vec<Finding>, Vec<anyhow::Error>)> {
+    let (mut all, mut errors) = (Vec::new(), Vec::new());
+    for (name, folder) in sweeps::all_runs(store)? {
+        let read = || {
+            anyhow::Ok((
+                folder.read_json("run.json")?,
+                folder.read_json("results.json")?,
+            ))
+        };
+        match read() {
+            Ok((record, results)) => all.extend(Occurrence::all(&name, &folder, &record, &results)),
+            Err(error) if folder.file("results.json").exists() => errors.push(error),
+            // It has not ended.
+            Err(_) => {}
+        }
+    }
+    Ok((group(&all, known), errors))
+}
+
+impl Finding {
+    /// Its entry in the list, which is added if there is none.
+    pub fn note_in<'a>(&self, known: &'a mut Known) -> &'a mut known::Entry {
+        let entry = known.entry_or_new(&self.id);
+        if entry.title.is_empty() {
+            entry.title = format!("{}: {}", self.system, self.title);
+        }
+        entry.faults.clone_from(&self.needs);
+        entry
+    }
+}

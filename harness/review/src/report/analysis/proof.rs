@@ -1,0 +1,131 @@
+//! The evidence for a violation: its operations, their dependencies, and the checker's explanation.
+
+use std::collections::HashMap;
+
+use ordeal_checker::findings::{Dependency, Finding, PartialOrder, Transaction};
+use ordeal_checker::history::{Op, Process, Type};
+use ordeal_store::verdict::Property;
+use serde::Serialize;
+use serde_json::Value;
+
+use super::cluster::Cluster;
+use super::findings::{operations, qualifier, shortened};
+use super::operation::{Line, Operation};
+
+const BARS_MAX: usize = 60;
+const LIST_VALUES_MAX: usize = 8;
+const STEPS_MAX: usize = 150;
+
+#[derive(Debug, Default, Serialize)]
+pub(crate) struct Proof {
+    title: String,
+    /// How often it was found, and why it is no violation, if it is none.
+    qualifier: String,
+    steps: Vec<String>,
+    /// The operations in words, with their clients and times.
+    operations: Vec<String>,
+    bars: Vec<Bar>,
+    bars_left_out: usize,
+    /// The checker's names for the transactions, and the dependencies between them.
+    transactions: Vec<Transaction>,
+    dependencies: Vec<Dependency>,
+    /// The longest legal orders of the operations, and where each gets stuck.
+    orders: Vec<PartialOrder>,
+}
+
+#[derive(Debug, Serialize)]
+struct Bar {
+    operation: Operation,
+    end_index: Option<u64>,
+    /// The state of the node when it answered, such as `cut off, still leading`.
+    state: String,
+    /// True for the operation that no order explains.
+    impossible: bool,
+}
+
+/// The op that completed the proof of a violation. It can be a failure, such as `empty`.
+pub(crate) fn last_response(ops: &[Op]) -> Option<&Op> {
+    let responses = ops
+        .iter()
+        .filter(|op| matches!(op.type_, Type::Ok | Type::Fail));
+    responses.max_by_key(|op| (op.time, op.index))
+}
+
+/// One proof for each finding, and one for an explanation that belongs to none of them.
+pub(crate) fn proofs(property: &Property, cluster: &Cluster) -> Vec<Proof> {
+    let (findings, steps) = (property.findings(), &property.report.explanation);
+    let mut proofs: Vec<Proof> = findings.iter().map(|it| proof(it, cluster)).collect();
+    if !steps.is_empty() && findings.iter().all(|it| it.explanation != *steps) {
+        proofs.push(Proof {
+            title: "Details".to_owned(),
+            steps: shortened(steps, STEPS_MAX),
+            ..Proof::default()
+        });
+    }
+    proofs
+}
+
+fn proof(finding: &Finding, cluster: &Cluster) -> Proof {
+    let ops = &finding.ops;
+    let mut bars = bars(ops, cluster);
+    let bars_left_out = bars.len().saturating_sub(BARS_MAX);
+    bars.drain(..bars_left_out);
+    // A search fails at the last response of its counterexample. In a cycle, no single operation is to
+    // blame.
+    let last = last_response(ops).filter(|_| !finding.orders.is_empty());
+    // A healthy node is not blamed either if its answer reveals that a cut-off node was wrong.
+    let is_suspect = |op: &Op| op.type_ == Type::Ok && op.f == "read" && cluster.is_cut_off(op);
+    let last = last.filter(|op| is_suspect(op) || !ops.iter().any(is_suspect));
+    for bar in &mut bars {
+        bar.impossible = last.is_some_and(|op| bar.end_index == Some(op.index));
+    }
+    Proof {
+        title: finding.name.clone(),
+        qualifier: qualifier(finding),
+        steps: shortened(&finding.explanation, STEPS_MAX),
+        operations: shortened(&operations(finding), BARS_MAX),
+        bars,
+        bars_left_out,
+        transactions: finding.transactions.clone(),
+        dependencies: finding.dependencies.clone(),
+        orders: finding.orders.clone(),
+    }
+}
+
+/// Shortens each list that a transaction read. Clipping the whole value would merge its steps.
+fn abridged(mut op: Op) -> Op {
+    for step in op.value.as_array_mut().into_iter().flatten() {
+        let read = step.get_mut(2).and_then(Value::as_array_mut);
+        if let Some(list) = read.filter(|list| list.len() > LIST_VALUES_MAX) {
+            let tail = list.len() - 3;
+            list.splice(2..tail, [Value::from("…")]);
+        }
+    }
+    op
+}
+
+/// Pairs each invocation with its completion.
+fn bars(ops: &[Op], cluster: &Cluster) -> Vec<Bar> {
+    let mut bars: Vec<Bar> = Vec::new();
+    let mut open: HashMap<Process, usize> = HashMap::new();
+    for op in ops.iter().cloned().map(abridged) {
+        let line = Line::from_op(&op);
+        if op.type_ == Type::Invoke {
+            open.insert(op.process, bars.len());
+            bars.push(Bar {
+                operation: Operation::invoke(&line),
+                end_index: None,
+                state: String::new(),
+                impossible: false,
+            });
+        } else if let Some(position) = open.remove(&op.process) {
+            let bar = &mut bars[position];
+            bar.operation.complete(&line);
+            bar.end_index = Some(op.index);
+            if op.type_ == Type::Ok {
+                bar.state = cluster.state_at_answer(&op, ops);
+            }
+        }
+    }
+    bars
+}

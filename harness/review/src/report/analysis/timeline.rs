@@ -1,0 +1,340 @@
+//! Everything that a report takes from the history, in one pass and in bounded memory.
+
+use std::collections::{BTreeMap, HashMap};
+use std::io::{BufRead, BufReader};
+use std::path::Path;
+
+use anyhow::{Context as _, Result};
+use ordeal_checker::history::{self, Process, ReadOptions, Type, segments};
+use ordeal_store::verdict::{Headline, Outcomes};
+
+use super::excerpt::{Excerpt, Moments};
+use super::faults::FaultLog;
+use super::operation::{CONDITION_ERRORS, Line, Operation};
+use super::series::{Series, one};
+
+const BUCKETS_MAX: u64 = 360;
+const BUCKETS_MIN: usize = 24;
+const BUCKET_NS_MIN: u64 = 50_000_000;
+/// With fewer operations in a bucket, a chart shows only noise.
+const OPERATIONS_PER_BUCKET_MIN: u64 = 20;
+/// Clients that do nothing for this long are idle: that is not an outage.
+const IDLE_NS: u64 = 500_000_000;
+const ERRORS_MAX: usize = 1_000;
+/// Further nodes or functions share one series.
+const SERIES_MAX: usize = 16;
+const OPERATION_BYTES_MAX: usize = 3_000_000;
+/// Failures and timeouts are kept at this many times the distance of other operations.
+const ERROR_WEIGHT: u64 = 30;
+
+/// A summary of a history. Times are nanoseconds since the start of the run.
+#[derive(Debug)]
+pub(crate) struct Timeline {
+    pub(crate) bucket_ns: u64,
+    pub all: Series,
+    pub nodes: BTreeMap<String, Series>,
+    pub functions: BTreeMap<String, Series>,
+    /// Outcomes of operations with errors, by error.
+    pub errors: BTreeMap<String, Outcomes>,
+    pub operations: Excerpt,
+    pub faults: FaultLog,
+    pub(crate) first_error_ns: Option<u64>,
+    pub end_ns: u64,
+    /// The longest time without an answer while operations were pending.
+    pub(crate) outage_ns: Option<(u64, u64)>,
+    /// When the clients stopped and only the final reads were left.
+    pub(crate) worked_ns: u64,
+    /// Lines that could not be parsed. If the harness was killed, the last line is incomplete.
+    pub unreadable: u64,
+    pending: HashMap<Process, Operation>,
+    last_ok_ns: Option<u64>,
+    last_client_ns: u64,
+}
+
+impl Timeline {
+    /// Reads the history of a run. The timeline is empty if there is none, because the run failed early.
+    pub(crate) fn read(path: &Path, worked_ns: Option<u64>, moments: &Moments) -> Result<Self> {
+        let timeline = Self::new(worked_ns, moments);
+        let filled = match std::fs::File::open(path.join(segments::FILE)) {
+            Ok(file) => timeline.fill(BufReader::with_capacity(1 << 20, file)),
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),
+            Err(_) if segments::exists(path) => timeline.fill_from_segments(path),
+            Err(_) => Ok(timeline),
+        };
+        filled.with_context(|| format!("cannot read {}", path.display()))
+    }
+
+    /// The figures that a report begins with, and that lists of runs repeat.
+    pub(crate) fn headline(&self) -> Headline {
+        let worked_ns = self.worked_ns.min(self.end_ns);
+        let outage_ns = self.outage_ns.map_or(0, |(start, end)| end - start);
+        Headline {
+            throughput: match worked_ns {
+                0 => 0.0,
+                _ => self.ok_between(0, worked_ns) * 1e9 / worked_ns as f64,
+            },
+            p99_ms: self.all.quantiles().map_or(0.0, |it| it.p99_ms),
+            outage_ms: outage_ns as f64 / 1e6,
+        }
+    }
+
+    fn new(worked_ns: Option<u64>, moments: &Moments) -> Self {
+        Self {
+            bucket_ns: BUCKET_NS_MIN,
+            all: Series::default(),
+            nodes: BTreeMap::new(),
+            functions: BTreeMap::new(),
+            errors: BTreeMap::new(),
+            operations: Excerpt::new(moments, OPERATION_BYTES_MAX),
+            faults: FaultLog::default(),
+            first_error_ns: None,
+            end_ns: 0,
+            outage_ns: None,
+            worked_ns: worked_ns.unwrap_or(u64::MAX),
+            unreadable: 0,
+            pending: HashMap::new(),
+            last_ok_ns: None,
+            last_client_ns: 0,
+        }
+    }
+
+    fn fill(mut self, mut reader: impl BufRead) -> std::io::Result<Self> {
+        let mut text = Vec::new();
+        while reader.read_until(b'\n', &mut text)? > 0 {
+            match serde_json::from_slice(&text) {
+                Ok(line) => self.add_line(&line),
+                // The header.
+                Err(_) if text.starts_with(b"{\"ordeal\"") => {}
+                Err(_) => self.unreadable += 1,
+            }
+            text.clear();
+        }
+        Ok(self.finish())
+    }
+
+    fn fill_from_segments(mut self, run: &Path) -> std::io::Result<Self> {
+        let options = ReadOptions {
+            independent: Some(false),
+            ..ReadOptions::default()
+        };
+        history::read_parts(&mut history::open(run)?.0, options, 0, &mut |part| {
+            for row in 0..part.len() {
+                self.add_line(&Line::of(&part, row));
+            }
+            Ok(())
+        })
+        .map_err(std::io::Error::other)?;
+        Ok(self.finish())
+    }
+
+    fn finish(mut self) -> Self {
+        for operation in std::mem::take(&mut self.pending).values() {
+            self.add(operation);
+        }
+        // An outage can last until the end.
+        self.note_ok(self.last_client_ns);
+        let buckets_wanted = (self.total().total() / OPERATIONS_PER_BUCKET_MIN) as usize;
+        while self.all.buckets.len() > buckets_wanted.max(BUCKETS_MIN) {
+            self.merge_buckets();
+        }
+        self
+    }
+
+    fn add_line(&mut self, line: &Line<'_>) {
+        self.end_ns = self.end_ns.max(line.time);
+        while self.end_ns / self.bucket_ns >= BUCKETS_MAX {
+            self.merge_buckets();
+        }
+        if line.process == Process::Nemesis {
+            self.faults.add(line);
+            return;
+        }
+        let idle_since_ns = std::mem::replace(&mut self.last_client_ns, line.time);
+        if line.type_ == Type::Invoke {
+            // The clients were idle, not waiting. A pause after a failure does not end an outage.
+            if self.pending.is_empty()
+                && self.last_ok_ns == Some(idle_since_ns)
+                && line.time.saturating_sub(idle_since_ns) > IDLE_NS
+            {
+                self.last_ok_ns = Some(line.time);
+            }
+            self.last_ok_ns.get_or_insert(line.time);
+            self.pending.insert(line.process, Operation::invoke(line));
+        } else {
+            let invoked = self.pending.remove(&line.process);
+            let mut operation = invoked.unwrap_or_else(|| Operation::invoke(line));
+            operation.complete(line);
+            self.add(&operation);
+        }
+    }
+
+    fn add(&mut self, operation: &Operation) {
+        self.all.add(operation, self.bucket_ns);
+        series(&mut self.functions, &operation.f).add(operation, self.bucket_ns);
+        if !operation.node.is_empty() {
+            series(&mut self.nodes, &operation.node).add(operation, self.bucket_ns);
+        }
+        let error = &operation.error;
+        if !error.is_empty() && (self.errors.len() < ERRORS_MAX || self.errors.contains_key(error))
+        {
+            self.errors
+                .entry(error.clone())
+                .or_default()
+                .add(one(operation.outcome));
+        }
+        let end_ns = operation.end_ns.unwrap_or(self.end_ns);
+        let weight = if operation.is_answered() {
+            self.note_ok(end_ns);
+            1
+        } else if self.first_error_ns.is_none() {
+            self.first_error_ns = operation.end_ns;
+            u64::MAX
+        } else {
+            ERROR_WEIGHT
+        };
+        self.operations
+            .offer([operation.start_ns, end_ns], weight, operation);
+    }
+
+    fn note_ok(&mut self, time_ns: u64) {
+        let time_ns = time_ns.min(self.worked_ns);
+        let before = self.last_ok_ns.replace(time_ns).unwrap_or(time_ns);
+        let longest = self.outage_ns.map_or(0, |(start, end)| end - start);
+        if time_ns.saturating_sub(before) > longest {
+            self.outage_ns = Some((before, time_ns));
+        }
+    }
+
+    fn merge_buckets(&mut self) {
+        self.bucket_ns *= 2;
+        self.all.merge_neighbours();
+        for series in self.nodes.values_mut().chain(self.functions.values_mut()) {
+            series.merge_neighbours();
+        }
+    }
+
+    pub(crate) fn total(&self) -> Outcomes {
+        self.all.outcomes
+    }
+
+    /// Number of conditional operations whose condition was false.
+    pub(crate) fn conditions_false(&self) -> u64 {
+        let errors = CONDITION_ERRORS.iter();
+        let outcomes = errors.filter_map(|error| self.errors.get(*error));
+        outcomes.map(|outcomes| outcomes.fail).sum()
+    }
+
+    /// Approximate number of operations that were answered between two times.
+    pub(crate) fn ok_between(&self, start_ns: u64, end_ns: u64) -> f64 {
+        let width = self.bucket_ns as f64;
+        let (start, end) = (start_ns as f64 / width, end_ns as f64 / width);
+        let share = |position: usize| {
+            let left = position as f64;
+            (end.min(left + 1.0) - start.max(left)).clamp(0.0, 1.0)
+        };
+        let buckets = self.all.buckets.iter().enumerate();
+        buckets
+            .map(|(position, bucket)| bucket.outcomes.ok as f64 * share(position))
+            .sum()
+    }
+}
+
+fn series<'a>(all: &'a mut BTreeMap<String, Series>, name: &str) -> &'a mut Series {
+    let has_room = all.len() < SERIES_MAX || all.contains_key(name);
+    let name = if has_room { name } else { "others" };
+    all.entry(name.to_owned()).or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fmt::Write as _;
+
+    use serde_json::json;
+
+    use super::*;
+
+    const SECOND: u64 = 1_000_000_000;
+
+    fn read(text: &str) -> Timeline {
+        Timeline::new(None, &Moments::default())
+            .fill(text.as_bytes())
+            .expect("reading from memory")
+    }
+
+    #[test]
+    fn a_latency_counts_when_its_operation_was_invoked() {
+        let timeline = read(
+            r#"{"ordeal":"history","version":1}
+{"index":0,"time":0,"process":0,"type":"invoke","f":"write","value":1}
+{"index":1,"time":100000000,"process":1,"type":"invoke","f":"read","value":null}
+{"index":2,"time":900000000,"process":0,"type":"ok","f":"write","value":1}
+{"index":3,"time":950000000,"process":1,"type":"fail","f":"read","error":"not \"leader\""}
+{"index":4,"time":960000000,"process":2,"type":"invoke","f":"read"}
+{"index":5,"time":9700"#,
+        );
+        assert_eq!(timeline.unreadable, 1);
+        assert_eq!(timeline.total().total(), 3);
+        assert_eq!(
+            timeline.functions["read"].outcomes.info, 1,
+            "never answered"
+        );
+        assert_eq!(timeline.errors["not \"leader\""].fail, 1);
+        assert_eq!(timeline.outage_ns, Some((0, 900_000_000)));
+        let first = timeline.all.columns(timeline.bucket_ns).p50[0];
+        assert!(first.is_some_and(|seconds| (0.9..0.91).contains(&seconds)));
+    }
+
+    #[test]
+    fn a_compressed_history_shows_the_same_operations() {
+        let text = r#"{"index":0,"time":0,"process":0,"type":"invoke","f":"cas","key":"k","value":[1,2]}
+{"index":1,"time":9,"process":0,"type":"fail","f":"cas","value":null,"error":"no","node":"n1"}
+"#;
+        let run = tempfile::tempdir().unwrap();
+        std::fs::write(run.path().join(segments::FILE), text).unwrap();
+        let first = segments::Segment::split_off(run.path()).unwrap();
+        first.create_next().unwrap();
+        first.compress().unwrap();
+        let compressed = Timeline::read(run.path(), None, &Moments::default()).unwrap();
+        assert_eq!(compressed.total().fail, 1);
+        let shown = |it: Timeline| serde_json::to_string(&it.operations.view()).unwrap();
+        assert_eq!(shown(compressed), shown(read(text)));
+    }
+
+    /// The history of one client, from the start, end and outcome of each operation.
+    fn history(operations: &[(u64, u64, &str)]) -> String {
+        let line = |time, kind| json!({"time": time, "process": 0, "type": kind, "f": "w"});
+        let mut text = String::new();
+        for &(start, end, outcome) in operations {
+            let _ = writeln!(text, "{}\n{}", line(start, "invoke"), line(end, outcome));
+        }
+        text
+    }
+
+    #[test]
+    fn idle_clients_are_not_an_outage() {
+        let text = history(&[(0, 1, "ok"), (2, 9, "ok"), (SECOND, SECOND + 1, "ok")]);
+        assert_eq!(read(&text).outage_ns, Some((1, 9)));
+    }
+
+    #[test]
+    fn an_outage_goes_on_while_clients_pause_after_failures() {
+        let text = history(&[(0, 1, "fail"), (SECOND, SECOND + 1, "ok")]);
+        assert_eq!(read(&text).outage_ns, Some((0, SECOND + 1)));
+    }
+
+    #[test]
+    fn waiting_for_the_final_reads_is_not_an_outage() {
+        let text = history(&[(0, 1, "ok"), (2, 90, "ok")]);
+        let timeline = Timeline::new(Some(5), &Moments::default()).fill(text.as_bytes());
+        assert_eq!(timeline.unwrap().outage_ns, Some((1, 5)));
+    }
+
+    #[test]
+    fn merging_buckets_loses_no_operation() {
+        let operations = (0..10_000).map(|at| (at * SECOND, at * SECOND + 2_000, "ok"));
+        let timeline = read(&history(&operations.collect::<Vec<_>>()));
+        assert!(timeline.all.buckets.len() <= BUCKETS_MAX as usize);
+        assert_eq!(timeline.all.latency().len(), 10_000);
+        assert!((timeline.ok_between(0, u64::MAX) - 10_000.0).abs() < 1.0);
+    }
+}

@@ -1,0 +1,102 @@
+//! The page for a history that is not part of a run. It is the page of a run that has nothing but a history.
+
+use std::collections::HashMap;
+use std::fs::File;
+use std::io::{BufWriter, Write};
+use std::path::Path;
+
+use anyhow::{Context as _, Result};
+use ordeal_checker::history::{History, Op, Type, segments};
+use ordeal_store::record::RunRecord;
+use ordeal_store::verdict::{Figures, Property, Results};
+
+use super::Report;
+use super::formats::page::{HistoryFile, Hosting};
+
+/// The smallest difference in time that the page shows.
+const RESOLUTION_NS: u64 = 1_000;
+
+/// The distance between ops that have no clock.
+const STEP_NS: u64 = 1_000_000;
+
+pub fn page_of_history(
+    file: &Path,
+    history: &History,
+    reports: &[ordeal_checker::Report],
+) -> Result<String> {
+    let (times, has_clock) = times(history);
+    let folder = tempfile::tempdir().context("cannot create a temporary folder")?;
+    let mut copy = BufWriter::new(File::create(folder.path().join(segments::FILE))?);
+    let mut by_index = HashMap::new();
+    for (op, time) in history.ops().zip(times) {
+        by_index.insert((op.index, op.type_ == Type::Invoke), time);
+        serde_json::to_writer(&mut copy, &Op { time, ..op })?;
+        copy.write_all(b"\n")?;
+    }
+    copy.flush()?;
+    let properties = reports.iter().cloned().map(|mut report| {
+        let retime = |op: &mut Op| {
+            op.time = by_index
+                .get(&(op.index, op.type_ == Type::Invoke))
+                .copied()
+                .unwrap_or(0);
+        };
+        let of_anomalies = report.anomalies.iter_mut().flat_map(|it| &mut it.ops);
+        report
+            .counterexample
+            .iter_mut()
+            .chain(of_anomalies)
+            .for_each(retime);
+        if let Some(findings) = report.details.get_mut("findings")
+            && let Ok(mut others) =
+                serde_json::from_value::<Vec<ordeal_checker::Anomaly>>(findings.clone())
+        {
+            others
+                .iter_mut()
+                .flat_map(|it| &mut it.ops)
+                .for_each(retime);
+            *findings = serde_json::json!(others);
+        }
+        let name = match report.details["expected"].as_str() {
+            Some(level) => format!("{} ({level})", report.model),
+            None => report.model.clone(),
+        };
+        Property::from_report(&name, report)
+    });
+    let results = Results::new(
+        properties.collect(),
+        vec![],
+        vec![],
+        Figures::default(),
+        vec![],
+        None,
+    );
+    let notes = reports.iter().flat_map(|it| it.notes.clone()).collect();
+    let file = HistoryFile {
+        name: if file == Path::new("-") {
+            "standard input".into()
+        } else {
+            file.display().to_string()
+        },
+        has_clock,
+        notes,
+    };
+    Report::new(folder.path(), RunRecord::default(), results)?.render(Hosting::File, Some(&file))
+}
+
+/// The times at which the ops are drawn: from 0, and in their order. False if they are only positions.
+fn times(history: &History) -> (Vec<u64>, bool) {
+    let recorded = || history.rows().map(|op| op.time);
+    let (first, count) = (recorded().min().unwrap_or(0), history.len() as u64);
+    if !recorded().is_sorted() || recorded().max().unwrap_or(0) - first < count * RESOLUTION_NS {
+        return ((0..count).map(|row| row * STEP_NS).collect(), false);
+    }
+    let mut last = 0_u64;
+    let times = recorded().enumerate().map(|(row, time)| {
+        // The page orders ops with the same time by their indexes.
+        let is_moved = row > 0 && history.index(row) < history.index(row - 1);
+        last = (time - first).max(last.saturating_add(u64::from(is_moved) * RESOLUTION_NS));
+        last
+    });
+    (times.collect(), true)
+}

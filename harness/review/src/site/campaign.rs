@@ -1,0 +1,106 @@
+//! The results of a campaign, such as the gallery or the bug score: one row per set of labels.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ordeal_store::record::Mark;
+use ordeal_store::verdict::Results;
+use serde::Serialize;
+
+use super::summary::RunSummary;
+use crate::campaign::{CampaignRun, without_repeats};
+
+/// These labels come first, in this order.
+const LEADING_LABELS: [&str; 4] = ["bug", "system", "setting", "promise"];
+
+#[derive(Debug, Serialize)]
+pub(super) struct Campaign<'a> {
+    labels: Vec<&'a String>,
+    rows: Vec<Row<'a>>,
+}
+
+#[derive(Debug, Serialize)]
+struct Row<'a> {
+    labels: &'a BTreeMap<String, String>,
+    expected: &'static str,
+    /// True if any run found an expected violation, or else if all runs had the expected verdict.
+    is_as_expected: bool,
+    finding: Option<String>,
+    /// Seconds until the earliest proof of a violation.
+    proven_after: Option<f64>,
+    runs: Vec<&'a RunSummary>,
+}
+
+impl<'a> Campaign<'a> {
+    /// `runs` must have the newest run first.
+    pub(super) fn new(runs: &[&'a RunSummary]) -> Self {
+        let mut groups = BTreeMap::new();
+        let counted = counted(runs);
+        for &run in runs {
+            if let Some(mark) = &run.mark
+                && counted.contains(&run.run)
+            {
+                groups
+                    .entry(&mark.labels)
+                    .or_insert((mark, Vec::new()))
+                    .1
+                    .push(run);
+            }
+        }
+        let labels: BTreeSet<&String> = groups.keys().flat_map(|labels| labels.keys()).collect();
+        let mut labels = Vec::from_iter(labels);
+        labels.sort_by_key(|label| {
+            LEADING_LABELS
+                .iter()
+                .take_while(|it| **it != label.as_str())
+                .count()
+        });
+        let rows = groups.into_values().map(|(mark, runs)| row(mark, runs));
+        Self {
+            labels,
+            rows: rows.collect(),
+        }
+    }
+}
+
+/// The names of the runs that count: one for each combination and seed, chosen as by `ordeal runs
+/// --campaign`. If none has results, the newest one is shown.
+fn counted(runs: &[&RunSummary]) -> BTreeSet<String> {
+    let (mut names, mut finished) = (BTreeMap::new(), Vec::new());
+    for run in runs.iter().rev() {
+        if let Some(mark) = &run.mark {
+            names.insert((mark.labels.clone(), run.seed), run.run.clone());
+        }
+        if let Ok(record) = run.folder.read_json("run.json") {
+            finished.extend(CampaignRun::read(&run.folder, record));
+        }
+    }
+    for run in without_repeats(finished) {
+        names.insert((run.labels, run.seed), run.run);
+    }
+    names.into_values().collect()
+}
+
+fn row<'a>(mark: &'a Mark, runs: Vec<&'a RunSummary>) -> Row<'a> {
+    let invalid = runs.iter().filter(|run| run.verdict == "invalid");
+    let invalid: Vec<Results> = invalid
+        .filter_map(|run| run.folder.read_json("results.json").ok())
+        .collect();
+    let expected = mark.expected.name();
+    Row {
+        labels: &mark.labels,
+        expected,
+        is_as_expected: match expected {
+            "invalid" => invalid.iter().any(|results| {
+                let symptom = mark.symptom.as_ref();
+                symptom.is_none_or(|symptom| results.has_symptom(symptom))
+            }),
+            _ => runs.iter().all(|run| run.verdict == expected),
+        },
+        finding: invalid.iter().find_map(Results::finding),
+        proven_after: invalid
+            .iter()
+            .filter_map(Results::first_proof_seconds)
+            .min_by(f64::total_cmp),
+        runs,
+    }
+}

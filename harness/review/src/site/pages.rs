@@ -1,0 +1,240 @@
+//! Renders the pages. All texts are escaped, because they can come from the system under test.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::{Context as _, Result};
+use minijinja::context;
+use minijinja::value::{Serde, Value};
+use ordeal_store::RunFolder;
+
+use super::campaign::Campaign;
+use super::comparison::compare;
+use super::summary::RunSummary;
+use crate::findings::{self, known::Known};
+use crate::report::{Linear, Report, STYLE, content_security_policy, short, template_engine};
+
+const TEMPLATES: [(&str, &str); 5] = [
+    ("layout.html", include_str!("templates/layout.html")),
+    ("index.html", include_str!("templates/index.html")),
+    ("compare.html", include_str!("templates/compare.html")),
+    ("trend.html", include_str!("templates/trend.html")),
+    ("campaign.html", include_str!("templates/campaign.html")),
+];
+
+const RUNS_PER_PAGE: usize = 200;
+
+/// The values of a query, such as `verdict=invalid`.
+pub(super) type Query = Vec<(String, String)>;
+
+fn render(name: &str, title: &str, values: Value) -> Result<String> {
+    let mut engine = template_engine();
+    for (name, source) in TEMPLATES {
+        engine.add_template(name, source)?;
+    }
+    let policy = content_security_policy();
+    let version = env!("CARGO_PKG_VERSION");
+    let values = context! { title, policy, version, style => STYLE, ..values };
+    let page = engine.get_template(name)?.render(values);
+    page.with_context(|| format!("cannot render {name}"))
+}
+
+/// The findings and the runs. `query` can select a `finding`, a `playbook`, a `system` and a `verdict`. A static page has no
+/// forms.
+pub(super) fn index(
+    all: &[RunSummary],
+    searches: &[String],
+    query: &Query,
+    is_static: bool,
+) -> Result<String> {
+    let mut links: BTreeMap<&str, BTreeMap<String, &str>> = BTreeMap::new();
+    for (file, overview) in overviews(all) {
+        let (kind, name) = match overview {
+            Overview::Trend(playbook) => ("Trends", playbook),
+            Overview::Campaign(name) => ("Campaigns", campaign_title(name)),
+        };
+        links.entry(kind).or_default().insert(file, name);
+    }
+    for file in searches {
+        let name = file
+            .trim_end_matches("/report.html")
+            .trim_end_matches(".html");
+        links
+            .entry("Hunts and sweeps")
+            .or_default()
+            .insert(file.clone(), name);
+    }
+    let mut choices: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
+    for run in all {
+        for (name, value) in properties(run) {
+            choices.entry(name).or_default().insert(value.to_owned());
+        }
+    }
+    let filter: BTreeMap<&str, &str> = query
+        .iter()
+        .map(|(name, value)| (&**name, &**value))
+        .collect();
+    let fits = |(name, value): (&str, &str)| {
+        let wanted = filter.get(name).copied().unwrap_or_default();
+        wanted.is_empty() || value == wanted
+    };
+    let mut runs = Vec::from_iter(all);
+    runs.retain(|run| properties(run).into_iter().all(fits));
+    let mut findings = findings::group(
+        all.iter().flat_map(|it| &it.occurrences),
+        &Known::read(&Known::file())?,
+    );
+    if let Some(id) = filter.get("finding") {
+        findings.retain(|it| it.id == *id);
+        runs.retain(|run| findings.iter().any(|it| it.runs.contains(&run.run)));
+    }
+    let shown: BTreeSet<&String> = runs.iter().map(|it| &it.run).collect();
+    findings.retain(|it| it.runs.iter().any(|run| shown.contains(run)));
+    let (matching, skipped) = (
+        runs.len(),
+        filter
+            .get("skip")
+            .and_then(|it| it.parse().ok())
+            .unwrap_or(0_usize),
+    );
+    let runs: Vec<_> = runs
+        .into_iter()
+        .skip(skipped)
+        .take(if is_static { usize::MAX } else { RUNS_PER_PAGE })
+        .collect();
+    let older = (skipped + runs.len() < matching).then(|| {
+        let mut link = form_urlencoded::Serializer::new(String::new());
+        link.extend_pairs(filter.iter().filter(|it| *it.0 != "skip"))
+            .append_pair("skip", &(skipped + runs.len()).to_string())
+            .finish()
+    });
+    let title = if findings.is_empty() {
+        "Runs"
+    } else {
+        "Findings"
+    };
+    let values = context! {
+        findings => Serde(findings),
+        overviews => Serde(links),
+        runs => Serde(runs),
+        total => all.len(),
+        older,
+        choices => Serde(choices),
+        filter => Serde(filter),
+        is_static,
+    };
+    render("index.html", title, values)
+}
+
+/// The properties by which runs can be filtered.
+fn properties(run: &RunSummary) -> [(&'static str, &str); 3] {
+    [
+        ("playbook", &run.playbook),
+        ("system", &run.system),
+        ("verdict", run.verdict),
+    ]
+}
+
+/// A page about several runs.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Overview<'a> {
+    Trend(&'a str),
+    Campaign(&'a str),
+}
+
+/// All overviews of these runs, by file name.
+pub(super) fn overviews(runs: &[RunSummary]) -> BTreeMap<String, Overview<'_>> {
+    let file = |kind: &str, name: &str| {
+        let name: String = form_urlencoded::byte_serialize(name.as_bytes()).collect();
+        format!("{kind}-{}.html", name.replace('%', "~"))
+    };
+    let mut all = BTreeMap::new();
+    for run in runs {
+        if !run.is_trial {
+            all.insert(file("trend", &run.playbook), Overview::Trend(&run.playbook));
+        }
+        if let Some(mark) = &run.mark {
+            all.insert(
+                file("campaign", &mark.campaign),
+                Overview::Campaign(&mark.campaign),
+            );
+        }
+    }
+    all
+}
+
+impl Overview<'_> {
+    pub(super) fn render(self, runs: &[RunSummary]) -> Result<String> {
+        match self {
+            Overview::Trend(playbook) => trend(runs, playbook),
+            Overview::Campaign(name) => {
+                let is_part =
+                    |run: &&RunSummary| run.mark.as_ref().is_some_and(|it| it.campaign == name);
+                let runs: Vec<&RunSummary> = runs.iter().filter(is_part).collect();
+                let campaign = Value::from(Serde(&Campaign::new(&runs)));
+                render("campaign.html", campaign_title(name), context! { campaign })
+            }
+        }
+    }
+}
+
+fn campaign_title(name: &str) -> &str {
+    match name {
+        "gallery" => "Gallery",
+        "bugs" => "Bug score",
+        other => other,
+    }
+}
+
+/// Two runs side by side.
+pub(super) fn comparison(first: &RunFolder, second: &RunFolder) -> Result<String> {
+    let rows = compare(first, second)?;
+    let charts = vec![
+        Report::read(first.path())?.svg()?,
+        Report::read(second.path())?.svg()?,
+    ];
+    let (first, second, rows) = (first.name(), second.name(), Value::from(Serde(&rows)));
+    render(
+        "compare.html",
+        "Comparison",
+        context! { charts, first, second, rows },
+    )
+}
+
+/// The runs of one playbook over time.
+fn trend(runs: &[RunSummary], playbook: &str) -> Result<String> {
+    let mut runs = runs.to_vec();
+    runs.retain(|run| run.playbook == playbook && !run.is_trial && run.ops > 0);
+    runs.reverse();
+    let charts = vec![
+        chart(
+            "Throughput (answered operations per second)",
+            &runs,
+            |run| run.rate,
+        ),
+        chart("Latency, 99th percentile (ms)", &runs, |run| run.p99_ms),
+        chart("Longest outage (ms)", &runs, |run| run.outage_ms),
+    ];
+    let title = format!("Trend of {playbook}");
+    let runs = Value::from(Serde(&runs));
+    render("trend.html", &title, context! { runs, charts })
+}
+
+fn chart(name: &'static str, runs: &[RunSummary], measure: fn(&RunSummary) -> f64) -> Value {
+    let top = runs.iter().map(measure).fold(1.0, f64::max);
+    let y = Linear {
+        top: top * 1.05,
+        from: 160.0,
+        to: 10.0,
+    };
+    let step = 980.0 / runs.len().max(2) as f64;
+    let dots = runs.iter().enumerate().map(|(at, run)| {
+        context! {
+            x => (80.0 + step * (at as f64 + 0.5)).round(),
+            y => y.place(measure(run)),
+            run => run.run.as_str(),
+            verdict => run.verdict,
+            label => short(measure(run)),
+        }
+    });
+    context! { name, ticks => Serde(y.ticks(4, short)), dots => dots.collect::<Vec<_>>() }
+}

@@ -1,0 +1,88 @@
+//! Whether a scene has come about.
+
+use ordeal_playbook::Cue;
+use ordeal_playbook::scenes::{Staged, Way, standard_signs};
+use ordeal_review::report::{Folder, log_since};
+use ordeal_store::RunFolder;
+use ordeal_store::record::RunRecord;
+use ordeal_store::verdict::{Coverage, FaultRecord, Results};
+use regex_lite::Regex;
+
+use crate::Plan;
+
+/// The time at which the steps of a way began, or the reason why they did not.
+pub fn beginning(way: &Way, turns: &[FaultRecord]) -> Result<i64, String> {
+    let held_ns = |turn: &FaultRecord| turn.settled.as_ref().map_or(0, |it| it.lasts_ns);
+    for (at, entry) in way.entries.iter().enumerate() {
+        let turn = turns.get(at).ok_or("its run has failed")?;
+        if !turn.may_have_acted() || (at == way.anchor && !turn.is_effective()) {
+            return Err(format!(
+                "its `{}` had no effect ({})",
+                turn.kind, turn.description
+            ));
+        } else if let Some((until, limit)) = entry.when.until.as_ref().zip(entry.when.lasts)
+            && u128::from(held_ns(turn)) >= limit.mean.0.as_nanos()
+        {
+            return Err(format!(
+                "its `{}` did not lead to {until} within {}",
+                turn.kind, limit.mean
+            ));
+        }
+    }
+    let anchor = &turns[way.anchor];
+    Ok((anchor.start_ns
+        + if way.cue == Cue::BeforeHeal {
+            held_ns(anchor)
+        } else {
+            0
+        })
+    .cast_signed())
+}
+
+/// A goal for each scene of the playbook. An experiment has none, because it changes the faults.
+pub fn goals(
+    plan: &Plan,
+    folder: &RunFolder,
+    record: &RunRecord,
+    faults: &[FaultRecord],
+) -> Vec<Coverage> {
+    let scenes = plan.scenes.iter().filter(|_| plan.purpose.is_none());
+    let goals = scenes.map(|staged| {
+        let folder = Folder::new(folder.path(), record.clone(), Results::unfinished(false));
+        let name = format!("the scene {}", staged.name);
+        match occurred(plan, staged, &folder, faults) {
+            Ok(()) => Coverage::at_least(name, 1, 1, None),
+            Err(why) => Coverage::at_least(format!("{name} ({why})"), 1, 0, None),
+        }
+    });
+    goals.collect()
+}
+
+fn occurred(
+    plan: &Plan,
+    staged: &Staged,
+    folder: &Folder,
+    faults: &[FaultRecord],
+) -> Result<(), String> {
+    let entries = (staged.first..).take(staged.way.entries.len());
+    let turns: Vec<FaultRecord> = entries
+        .map_while(|entry| faults.iter().find(|it| it.entry == Some(entry)).cloned())
+        .collect();
+    let began_ns = beginning(&staged.way, &turns)?;
+    let Some(situation) = &staged.scene.shows else {
+        return Ok(());
+    };
+    let mut signs = standard_signs();
+    signs.extend(plan.system.definition.promises.situations.clone());
+    let sign = signs.get(situation).and_then(|it| Regex::new(it).ok());
+    let part = &staged.scene.parts[0];
+    let node = turns[0].parts.get(part).map_or(part, |nodes| &nodes[0]);
+    let lines = log_since(folder, node, began_ns.unsigned_abs());
+    if sign.is_some_and(|sign| lines.iter().any(|it| sign.is_match(it))) {
+        return Ok(());
+    }
+    Err(format!(
+        "{node} did not log `{situation}`; set the system's parameters so that it happens sooner, \
+         or give its log line in `promises.situations`"
+    ))
+}

@@ -1,0 +1,181 @@
+//! Records what a fault has done to the system: what it touched, and whether the leadership moved.
+
+use ordeal_nemesis::{Fault, Healed, Installed, NemesisError};
+use ordeal_store::verdict::{FaultRecord, Leadership, TurnOutcome};
+use serde_json::{Value, json};
+
+use super::chain;
+use crate::recorder::Recorder;
+
+/// Adds a line about a fault to the history, and returns its time. Before the history, that is 0.
+fn note(recorder: Option<&Recorder>, verb: &str, record: &FaultRecord, value: &Value) -> u64 {
+    recorder.map_or(0, |it| {
+        it.nemesis(&format!("{verb}-{}", record.kind), value)
+    })
+}
+
+pub(super) fn record_skipped(record: &mut FaultRecord, reason: &str, recorder: Option<&Recorder>) {
+    record.description = format!("skipped: {reason}");
+    record.set_outcome(TurnOutcome::Skipped);
+    note(recorder, "failed", record, &json!(record.description));
+}
+
+/// Records how far a fault came whose installation has failed. Returns the error of the harness: bad timing,
+/// such as a pause of a node that is down, only lowers the coverage.
+pub(super) fn record_failure(
+    record: &mut FaultRecord,
+    error: &NemesisError,
+    recorder: Option<&Recorder>,
+) -> Option<String> {
+    record.description = match error.attempt() {
+        Some(attempt) => chain(&format!("outcome unknown ({})", attempt.description), error),
+        None => chain("not installed", error),
+    };
+    record.end_ns = Some(note(recorder, "failed", record, &json!(record.description)));
+    record.set_outcome(TurnOutcome::Uncertain);
+    match error {
+        NemesisError::Indefinite {
+            attempt: Some(attempt),
+            ..
+        } => record.targets.clone_from(&attempt.targets),
+        NemesisError::Stuck { .. } => record.end_ns = None,
+        _ if error.is_only_bad_timing() => record.set_outcome(TurnOutcome::Skipped),
+        _ => {}
+    }
+    (!error.is_only_bad_timing()).then(|| chain(&format!("cannot install {}", record.kind), error))
+}
+
+/// Records an installed fault. `survivors` are the nodes whose server went on, although it stopped their daemon.
+pub(super) fn record_start(
+    record: &mut FaultRecord,
+    installed: &Installed,
+    survivors: &[String],
+    recorder: Option<&Recorder>,
+) {
+    record.set_outcome(TurnOutcome::Effective);
+    record.losses.clone_from(&installed.losses);
+    record.targets.clone_from(&installed.targets);
+    record.grudge.clone_from(&installed.grudge);
+    record.description.clone_from(&installed.description);
+    if !survivors.is_empty() {
+        let nodes = survivors.join(" ");
+        record.description = format!("{}, but the server on {nodes} went on", record.description);
+        record.set_outcome(TurnOutcome::Missed);
+    }
+    let value = json!({
+        "id": record.id, "targets": installed.targets, "grudge": installed.grudge,
+        "description": record.description, "began_ns": record.start_ns,
+    });
+    note(recorder, "start", record, &value);
+}
+
+/// Records the attempt to heal a fault. Returns the error of the harness.
+pub(super) fn record_end(
+    record: &mut FaultRecord,
+    healed: Result<Healed, NemesisError>,
+    recorder: Option<&Recorder>,
+) -> Option<String> {
+    let healed = match healed {
+        Ok(healed) => healed,
+        Err(error) => return Some(chain(&format!("cannot heal {}", record.kind), &error)),
+    };
+    record.healed = true;
+    record.last_starts.clone_from(&healed.last_starts);
+    record_counters(record, &healed);
+    let value = json!({
+        "id": record.id, "targets": record.targets,
+        "dropped_packets": healed.dropped_packets, "installed": record.is_effective(),
+    });
+    record.end_ns = Some(note(recorder, "stop", record, &value));
+    None
+}
+
+/// Records the counters of a healed fault. One that affected nothing has tested nothing.
+fn record_counters(record: &mut FaultRecord, healed: &Healed) {
+    let Some(affected) = healed.affected else {
+        return;
+    };
+    let unit = Fault::properties_of(&record.kind).affected_unit;
+    let others = match healed.unrelated_packets {
+        count @ 1.. if affected == 0 => format!(" of the system, {count} of other programs"),
+        _ => String::new(),
+    };
+    record.description = format!(
+        "{}; {unit} affected: {affected}{others}",
+        record.description
+    );
+    record.affected = Some(affected);
+    match (affected, healed.unrelated_packets) {
+        (0, 0) => record.set_outcome(TurnOutcome::Idle),
+        // The system may depend on the other programs.
+        (0, _) => record.set_outcome(TurnOutcome::Uncertain),
+        _ => {}
+    }
+}
+
+/// Leaves the turns without an effect out of a replay, where each would be an entry that misses its goal.
+/// They stay if no turn of their entry had an effect, so that the replay has the same verdict.
+pub(super) fn unsettle_idle_turns(records: &mut [FaultRecord]) {
+    let installed = records.iter().filter(|record| record.is_effective());
+    let effective: Vec<_> = installed.map(|record| record.entry).collect();
+    for record in records {
+        if record.affected == Some(0) && effective.contains(&record.entry) {
+            record.settled = None;
+        }
+    }
+}
+
+/// Records the leaders at the end of a fault on the leader `before`.
+pub(super) fn record_leadership(record: &mut FaultRecord, before: String, after: Vec<String>) {
+    let leadership = Leadership {
+        moved: !after.is_empty() && !after.contains(&before),
+        before,
+        after,
+    };
+    record.description = format!("{}; {}", record.description, describe(&leadership));
+    record.leadership = Some(leadership);
+}
+
+fn describe(leadership: &Leadership) -> String {
+    let Leadership { before, after, .. } = leadership;
+    if leadership.moved {
+        format!("the leadership moved from {before} to {}", after.join(" "))
+    } else if after.is_empty() {
+        "the leadership did not move: no node reported a leader at the end".into()
+    } else {
+        format!("the leadership did not move from {before}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ordeal_store::verdict::Settled;
+
+    use super::*;
+
+    #[test]
+    fn a_replay_only_repeats_an_idle_turn_if_its_entry_had_no_other() {
+        let turn = |entry, affected| {
+            let mut record =
+                FaultRecord::example("partition: link", &[], 0..1, TurnOutcome::Effective);
+            record.entry = Some(entry);
+            record.settled = record.planned.clone().map(|fault| Settled {
+                fault,
+                at_ns: 0,
+                lasts_ns: 1,
+                due_ns: None,
+                watched: None,
+            });
+            let healed = Healed {
+                affected: Some(affected),
+                ..Healed::default()
+            };
+            record_counters(&mut record, &healed);
+            record
+        };
+        let mut records = [turn(0, 0), turn(0, 7), turn(1, 0)];
+        unsettle_idle_turns(&mut records);
+        let replayed = records.map(|record| record.settled.is_some());
+        assert_eq!(replayed, [false, true, true]);
+    }
+}

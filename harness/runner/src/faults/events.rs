@@ -1,0 +1,176 @@
+//! Waits for events on single nodes. The injector observes log lines, calls and messages. The harness
+//! observes statuses and the clients' operations.
+
+use std::sync::Arc;
+
+use futures::FutureExt;
+use futures::future::{BoxFuture, select_all};
+use ordeal_control::secrets;
+use ordeal_injector::Trigger;
+use ordeal_nemesis::{Fault, Installed, Nemesis, NemesisError, Target};
+use ordeal_playbook::Until;
+use ordeal_system::{Outcome, Probes, StatusCondition, System, generator};
+
+use crate::tally::Tally;
+
+#[derive(Debug, Clone)]
+pub(super) struct Events {
+    pub(super) nemesis: Arc<Nemesis>,
+    pub(super) system: Arc<System>,
+    pub(super) probes: Arc<Probes>,
+    pub(super) tally: Arc<Tally>,
+}
+
+#[derive(Debug)]
+pub(super) struct Event {
+    pub(super) node: String,
+    /// A sentence without its subject, such as `logged "elected"`.
+    pub(super) description: String,
+}
+
+/// A wait for an event. It must be [ended](Events::end), because it may have frozen a daemon.
+pub(super) struct Watch {
+    pub(super) event: BoxFuture<'static, Result<Event, NemesisError>>,
+    /// The watched nodes, if they were chosen at random.
+    pub(super) drawn: Option<Vec<String>>,
+    trigger: Option<u64>,
+}
+
+impl Events {
+    /// Begins to watch some nodes, or all. With `freeze`, the injector stops a daemon at its event.
+    pub(super) async fn watch(
+        &self,
+        until: &Until,
+        nodes: Option<&Target>,
+        seed: u64,
+        freeze: bool,
+    ) -> Result<Watch, NemesisError> {
+        let names = match nodes {
+            Some(target) => {
+                self.nemesis
+                    .choose(target, &mut generator::random(seed, "watch", 0))
+                    .await?
+            }
+            None => self
+                .system
+                .nodes
+                .iter()
+                .map(|node| node.name.clone())
+                .collect(),
+        };
+        let drawn = nodes.filter(|it| it.is_random()).map(|_| names.clone());
+        let on_node = until.on_node(&self.system);
+        let mut on_node = on_node.map_err(NemesisError::BadOptions)?.into_iter();
+        if let Some(first) = on_node.next() {
+            let then: Vec<_> = on_node.collect();
+            let is_counted = first.skip > 0 || !then.is_empty();
+            let count = match until {
+                // The injector quotes the log line, which says more than its pattern.
+                Until::Call(call) if is_counted => format!(" ({})", call.after_log()),
+                _ => String::new(),
+            };
+            let trigger = Trigger {
+                first,
+                then,
+                freeze,
+            };
+            let watch = self.arm(trigger, names, count).await?;
+            return Ok(Watch { drawn, ..watch });
+        }
+        let (events, until) = (self.clone(), until.clone());
+        let event = async move {
+            let node = events.observe(&until, &names).await?;
+            Ok(Event {
+                node: events.system.nodes[node].name.clone(),
+                description: format!("had {until}"),
+            })
+        };
+        Ok(Watch {
+            event: event.boxed(),
+            drawn,
+            trigger: None,
+        })
+    }
+
+    /// Installs a fault. The target `there` stands for the node of its event.
+    pub(super) async fn install(
+        &self,
+        fault: &Fault,
+        event: Option<Event>,
+        seed: u64,
+    ) -> Result<Installed, NemesisError> {
+        let mut random = generator::random(seed, "targets", 0);
+        let there = event.as_ref().map(|it| it.node.clone());
+        let mut installed = self.nemesis.install_at(fault, there, &mut random).await?;
+        if let Some(Event { node, description }) = event {
+            installed.description += &secrets::mask(&format!("; after {node} {description}"));
+        }
+        Ok(installed)
+    }
+
+    pub(super) async fn end(&self, watch: Watch) -> Result<(), NemesisError> {
+        drop(watch.event);
+        match watch.trigger {
+            Some(id) => self.nemesis.heal(id).await.map(drop),
+            None => Ok(()),
+        }
+    }
+
+    /// `count` says which of several such events is meant.
+    async fn arm(
+        &self,
+        trigger: Trigger,
+        nodes: Vec<String>,
+        count: String,
+    ) -> Result<Watch, NemesisError> {
+        let nemesis = Arc::clone(&self.nemesis);
+        let id = nemesis.arm(trigger, nodes).await?;
+        let event = async move {
+            let (node, description) = nemesis.fired(id).await?;
+            Ok(Event {
+                node,
+                description: description + &count,
+            })
+        };
+        Ok(Watch {
+            event: event.boxed(),
+            drawn: None,
+            trigger: Some(id),
+        })
+    }
+
+    /// Waits for a status or an operation, and returns the index of its node.
+    async fn observe(&self, until: &Until, names: &[String]) -> Result<usize, NemesisError> {
+        let all = &self.system.nodes;
+        let nodes: Vec<usize> = (0..all.len())
+            .filter(|node| names.contains(&all[*node].name))
+            .collect();
+        let (f, outcome) = match until {
+            Until::Ok(f) => (f, Outcome::Ok),
+            Until::Fail(f) => (f, Outcome::Fail),
+            Until::Info(f) => (f, Outcome::Info),
+            Until::Writes(count) => {
+                let writes = || {
+                    self.tally
+                        .read(|it| it.workload_writes.values().map(|it| it.ok).sum::<u64>())
+                };
+                let enough = writes().saturating_add(*count);
+                while writes() < enough {
+                    tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+                }
+                return Ok(nodes[0]);
+            }
+            Until::Status(expression) => {
+                let status = StatusCondition::new(&self.system, expression)
+                    .map_err(NemesisError::BadOptions)?;
+                let waiting: Vec<_> = nodes
+                    .iter()
+                    .map(|node| status.wait(&self.probes, &all[*node]).boxed())
+                    .collect();
+                return Ok(nodes[select_all(waiting).await.1]);
+            }
+            _ => unreachable!("the harness does not observe {until}"),
+        };
+        Ok(self.tally.next(f, outcome, nodes).await)
+    }
+}

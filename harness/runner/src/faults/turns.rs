@@ -1,0 +1,239 @@
+//! All turns of a run's faults: begins them, waits for them, and ends them.
+
+use std::panic::AssertUnwindSafe;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+
+use futures::FutureExt;
+use ordeal_nemesis::NemesisError;
+use ordeal_playbook::Cue;
+use ordeal_store::verdict::FaultRecord;
+use ordeal_system::generator;
+use rand::RngExt;
+use tokio::sync::{Mutex, watch};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use super::board::{Board, Closed, Stage, Turn};
+use super::conditions::Conditions;
+use super::events::Watch;
+use super::launchers::Launchers;
+use super::life_cycle::{LifeCycle, Shared};
+use super::{chain, effects};
+use crate::plan::{DEFAULT_DURATION, Plan};
+use crate::recorder::Recorder;
+
+#[derive(Debug)]
+pub(crate) struct Turns {
+    shared: Arc<Shared>,
+    tasks: JoinSet<()>,
+}
+
+impl Turns {
+    /// Has the turns of the entries with `from`. The timetable adds the others when they are due.
+    pub(super) fn new(plan: &Plan, conditions: Conditions) -> Turns {
+        let mut board = Board::default();
+        let entries = plan.loaded.playbook.faults.iter().enumerate();
+        let entries: Vec<_> = entries
+            .filter(|(_, entry)| entry.when.from.is_some())
+            .collect();
+        let acts = entries.chunk_by(|_, next| next.1.when.follows());
+        let turns = acts.flat_map(|act| act.repeat(act[0].1.when.times.unwrap_or(1) as usize));
+        for (at, (index, entry)) in turns.enumerate() {
+            let seed = generator::random(plan.seed, "single-turn", at as u64).random();
+            let lasts = entry.when.lasts.map_or(DEFAULT_DURATION, |lasts| {
+                let (mean, jitter) = (lasts.mean.0, lasts.jitter.0);
+                let mut random = generator::random(seed, "lasts", 0);
+                random.random_range(mean.saturating_sub(jitter)..=mean + jitter)
+            });
+            board.turns.push(Turn::new(index, entry, seed, lasts));
+            effects::record_skipped(board.record(at, 0), "its moment never came", None);
+        }
+        let shared = Shared {
+            conditions,
+            board: watch::Sender::new(board),
+            recorder: OnceLock::new(),
+            launchers: OnceLock::new(),
+            order: Mutex::default(),
+            cast: Mutex::default(),
+        };
+        Turns {
+            shared: Arc::new(shared),
+            tasks: JoinSet::new(),
+        }
+    }
+
+    fn spawn(&mut self, at: usize, watch: Option<Watch>) {
+        let shared = Arc::clone(&self.shared);
+        self.tasks.spawn(async move {
+            let running = AssertUnwindSafe(LifeCycle::new(&shared, at).run(watch));
+            let has_panicked = running.catch_unwind().await.is_err();
+            shared.fail(has_panicked.then(|| "a fault panicked; see stderr".into()));
+            shared.enter(at, Stage::Over);
+        });
+    }
+
+    /// Must be called before the daemons start. Returns when their calls are being watched.
+    pub(crate) async fn begin(&mut self) -> Result<(), NemesisError> {
+        let turns = self.shared.board.borrow().turns.clone();
+        for (at, turn) in turns.iter().enumerate() {
+            let mut watch = None;
+            if turn.entry.when.from == Some(Cue::Start) {
+                watch = self.shared.watch(turn).await?;
+            }
+            self.spawn(at, watch);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn set_recorder(&self, recorder: &Arc<Recorder>) {
+        self.shared.recorder.get_or_init(|| Arc::clone(recorder));
+    }
+
+    pub(super) fn set_launchers(&self, launchers: Launchers) {
+        self.shared.launchers.get_or_init(|| launchers);
+    }
+
+    pub(crate) fn board(&self) -> watch::Receiver<Board> {
+        self.shared.board.subscribe()
+    }
+
+    /// Skips the turns that have not struck, and heals the others.
+    pub(super) async fn end(&mut self) {
+        let shared = &self.shared;
+        shared.board.send_modify(|it| it.closed = Closed::All);
+        std::mem::take(&mut self.tasks).join_all().await;
+        for error in shared.conditions.finish().await {
+            shared.fail(Some(chain("cannot wait for an event", &error)));
+        }
+        shared
+            .board
+            .send_modify(|it| effects::unsettle_idle_turns(&mut it.records));
+    }
+}
+
+/// For the timetable.
+impl Turns {
+    pub(super) fn start_clock(&self) {
+        self.shared
+            .board
+            .send_modify(|it| it.zero = Some(Instant::now()));
+    }
+
+    /// True while the hosts install or heal one of its faults.
+    pub(super) fn is_acting(&self) -> bool {
+        self.shared.order.try_lock().is_err()
+    }
+
+    fn add(&self, turn: Turn) -> usize {
+        let at = self.shared.board.borrow().turns.len();
+        self.shared.board.send_modify(|it| it.turns.push(turn));
+        at
+    }
+
+    /// Begins a turn, and returns when the next one may begin. A turn with an event has then been armed, so
+    /// that it cannot miss an event that the next fault causes.
+    pub(super) async fn take(&mut self, turn: Turn) {
+        let awaited = if turn.entry.when.event().is_some() {
+            Stage::Armed
+        } else if turn.entry.fault.installs_in_background() {
+            Stage::Striking
+        } else if turn.entry.fault.is_instant() {
+            Stage::Over
+        } else {
+            Stage::Installed
+        };
+        let at = self.add(turn);
+        self.spawn(at, None);
+        self.shared.wait(|it| it.turns[at].stage >= awaited).await;
+    }
+
+    /// Lets an operator take a turn. The timetable and its faults stand still meanwhile.
+    pub(super) async fn take_by_hand(&self, turn: Turn, step: impl AsyncFnOnce(&mut FaultRecord)) {
+        let shared = &self.shared;
+        let _order = shared.order.lock().await;
+        let (at, began) = (self.add(turn), Instant::now());
+        shared.conditions.events.tally.fault_begins();
+        let mut record = shared.record(at, |it, _| it.clone());
+        step(&mut record).await;
+        shared.record(at, |it, _| *it = record);
+        shared
+            .board
+            .send_modify(|it| it.zero = it.zero.map(|zero| zero + began.elapsed()));
+        shared.enter(at, Stage::Over);
+    }
+
+    pub(super) fn skip(&self, turn: Turn, reason: &str) {
+        let at = self.add(turn);
+        self.shared.record(at, |it, recorder| {
+            effects::record_skipped(it, reason, recorder);
+        });
+        self.shared.enter(at, Stage::Over);
+    }
+
+    /// Skips the turns that still wait for their event, and heals the others once all are installed.
+    pub(crate) async fn end_timed(&self) {
+        let shared = &self.shared;
+        for (closed, stage) in [
+            (Closed::Waiting, Stage::Installed),
+            (Closed::Timed, Stage::Over),
+        ] {
+            shared.board.send_modify(|it| it.closed = closed);
+            shared
+                .wait(|it| it.timed().all(|turn| turn.stage >= stage))
+                .await;
+        }
+    }
+}
+
+/// For the turns with `from`.
+impl Turns {
+    pub(crate) fn cues(&self) -> Vec<Cue> {
+        let board = self.shared.board.borrow();
+        board
+            .turns
+            .iter()
+            .map_while(|it| it.entry.when.from)
+            .collect()
+    }
+
+    /// The number of turns that have struck.
+    pub(crate) fn struck(&self) -> usize {
+        self.shared.board.borrow().struck()
+    }
+
+    /// Waits until more than a number of turns have struck.
+    pub(crate) async fn strike(&self, before: usize) {
+        self.shared.wait(|it| it.struck() > before).await;
+    }
+
+    /// Waits until no turn lasts.
+    pub(crate) async fn calm(&self) {
+        self.shared.wait(|it| !it.is_busy()).await;
+    }
+
+    /// Waits until the first turns are over. Returns false if one has not struck within a time.
+    pub(crate) async fn finish_first(&self, turns: usize, limit: Duration) -> bool {
+        let are_over = |it: &Board| it.turns[..turns].iter().all(|it| it.stage == Stage::Over);
+        if timeout(limit, self.shared.wait(are_over)).await.is_err() {
+            self.calm().await;
+        }
+        are_over(&self.shared.board.borrow())
+    }
+
+    /// Begins a turn with `from: recovery`.
+    pub(crate) fn cue(&self, at: usize) {
+        self.shared.enter(at, Stage::Cued);
+    }
+
+    /// Skips a turn with `from: recovery`, and those that follow from it.
+    pub(crate) fn leave_out(&self, first: usize) {
+        self.shared.board.send_modify(|board| {
+            let later = board.turns[first + 1..].iter();
+            for at in first..=first + later.take_while(|it| it.follows_previous()).count() {
+                board.turns[at].stage = Stage::Over;
+                board.record(at, 0).description = FaultRecord::LEFT_OUT.into();
+            }
+        });
+    }
+}

@@ -1,0 +1,88 @@
+//! What is observed during a run, apart from its history.
+
+use std::time::Instant;
+
+use anyhow::Result;
+use ordeal_playbook::Expect;
+use ordeal_store::verdict::{FaultRecord, GaugeSeries, Property, excuses};
+
+use super::checks::{availability, crashes, recovery};
+use super::plan::Plan;
+use super::tally::Counts;
+use super::{assertions, commands};
+
+#[derive(Debug, Default)]
+pub(super) struct Observations {
+    pub(super) errors: Vec<String>,
+    /// True once the system has come up.
+    pub(super) has_been_ready: bool,
+    /// The clients did not work, so their history proves nothing about the system.
+    pub(super) clients_failed: bool,
+    /// Something outside the plan that happened to the nodes. They are not to blame for anything then.
+    pub(super) disturbance: Option<String>,
+    pub(super) faults: Vec<FaultRecord>,
+    /// The nodes that the system does not count as members at the end.
+    pub(super) departed: Vec<String>,
+    pub(super) gauges: GaugeSeries,
+    pub(super) crashes: crashes::Evidence,
+    /// None if the run ended early.
+    pub(super) recovery: Option<recovery::Observed>,
+    /// The comparison of the nodes' data, or the reason why there is none.
+    pub(super) replicas: Option<Result<Property, String>>,
+    pub(super) invariants: Option<Property>,
+    pub(super) assertions: Option<assertions::Judged>,
+    pub(super) commands: commands::Judged,
+    /// Time 0 of the history.
+    pub(super) began: Option<Instant>,
+}
+
+impl Observations {
+    /// Collects an error, so that the run can go on.
+    pub(super) fn collect<T>(&mut self, result: Result<T>) -> Option<T> {
+        result
+            .map_err(|error| self.errors.push(format!("{error:#}")))
+            .ok()
+    }
+
+    /// Adds what is only known when the run is over: the excuses, and the data that cannot be read.
+    pub(super) fn settle(&mut self, plan: &Plan, counts: &Counts) {
+        excuses::settle(&mut self.faults, &self.departed);
+        if let Some(observed) = &mut self.recovery {
+            for unread in counts.readback.unread() {
+                let workload = plan.loaded.playbook.workloads[unread.workload].kind.name();
+                if observed
+                    .problems
+                    .iter()
+                    .all(|it| it.node.is_none() || it.node != unread.node)
+                {
+                    observed
+                        .problems
+                        .push(recovery::Problem::of_unread(&unread, workload));
+                }
+            }
+        }
+    }
+
+    /// The reason why the history proves nothing about the system, if there is one.
+    pub(super) fn why_unreliable(&self) -> Option<String> {
+        let of_clients = self
+            .clients_failed
+            .then(|| "the clients did not work".into());
+        self.disturbance.clone().or(of_clients)
+    }
+
+    /// The properties that do not depend on the history.
+    pub(super) fn properties(&self, expect: &Expect, counts: &Counts) -> Vec<Property> {
+        let mut properties = self.commands.properties.clone();
+        properties.extend(self.assertions.iter().map(|it| it.property.clone()));
+        properties.push(crashes::judge(expect.crashes, &self.crashes, &self.faults));
+        properties.extend(self.invariants.clone());
+        properties.extend(self.replicas.iter().flatten().cloned());
+        if let Some(promise) = &expect.available {
+            properties.push(availability::judge(promise, &counts.writes, &self.faults));
+        }
+        let judge = |it| recovery::judge(expect.unrecovered, it, &self.crashes, &self.faults);
+        properties.extend(self.recovery.as_ref().map(judge));
+        properties
+    }
+}

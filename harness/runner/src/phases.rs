@@ -1,0 +1,523 @@
+//! The phases of a run on a deployed system, from the first operation to the final reads.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime};
+
+use anyhow::{Context, Result};
+use ordeal_checker::history::segments;
+use ordeal_control::operator_log::RunRegistration;
+use ordeal_playbook::{Cue, Time};
+use ordeal_store::record::{Phases, RunRecord};
+use ordeal_store::verdict::{DaemonExit, FaultRecord, GaugeSeries, Outcomes, Property};
+use ordeal_system::{Configuration, Node};
+
+use super::checks::crashes::{self, LogSearch};
+use super::checks::recovery::Observed;
+use super::checks::{coverage, invariants, live_check, replicas};
+use super::clients::Clients;
+use super::clients::final_reads::Sources;
+use super::clients::pauses::Pauses;
+use super::clients::worker::Recording;
+use super::commands::Repeating;
+use super::ending::{Cause, Ending};
+use super::faults::injection::Injection;
+use super::faults::timetable::Timetable;
+use super::monitors::lifecycle::Monitor;
+use super::monitors::{gauges, membership_log, operator_actions};
+use super::observations::Observations;
+use super::recorder::Recorder;
+use super::recovery::{self, Recovery};
+use super::tally::Period;
+use super::{Deployed, RunContext, setup};
+
+/// How often a phase in overtime looks at its goals.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The least time for which a run waits for the event of a fault with `from`, after `time.during`.
+const SINGLE_TURN_WAIT_MIN: Duration = Duration::from_secs(10);
+
+pub(super) async fn run(
+    context: &RunContext<'_>,
+    deployed: &Deployed,
+    record: &mut RunRecord,
+    injection: &mut Injection,
+    seen: &mut Observations,
+) -> Result<()> {
+    let registration = RunRegistration::new(context.cluster, context.folder.path())?;
+    let prepared = injection.prepare(context.plan).await;
+    prepared.context("cannot prepare the hosts for faults")?;
+    context.progress.phase("start clients");
+    let clients =
+        Clients::start(context.plan, context.cluster, &context.folder.file("logs")).await?;
+    let recorder = &begin_history(context, record, seen)?;
+    let run = Run {
+        context,
+        deployed,
+        recorder,
+        recording: Recording::new(recorder, &deployed.tally),
+    };
+    let watchers = Watchers::start(&run, registration).await?;
+    injection.turns.set_recorder(recorder);
+    let load = Load::start(&run, clients, injection)?;
+    let phases = &mut record.phases;
+
+    run.enter(phases, "before", Period::Before);
+    run.warm_up(&load).await;
+
+    run.enter(phases, "faults", Period::During);
+    Timetable::new(context, injection, recorder).run().await;
+    if context.is_taken_over() {
+        load.working.stop();
+    }
+
+    run.enter(phases, "heal", Period::During);
+    injection.turns.end_timed().await;
+    let unrecovered = run.take_single_turns(injection, &load).await;
+    injection.heal_rest().await;
+    let mut members = Membership::ask(context, injection).await;
+    let mut recovery = run.begin_recovery(&members, injection).await;
+    let healed_ns = recorder.now_ns();
+
+    run.enter(phases, "after", Period::After);
+    context
+        .ending
+        .sleep(context.plan.loaded.playbook.time.after.0)
+        .await;
+    if context.has_operator_actions() {
+        members = Membership::ask(context, injection).await;
+        recovery.keep(&members.nodes);
+    }
+    seen.recovery = match unrecovered {
+        Some(observed) => Some(observed),
+        None => {
+            run.await_recovery(recovery, &mut members, injection, &load)
+                .await
+        }
+    };
+    if members.configuration.is_none() {
+        members = Membership::ask(context, injection).await;
+    }
+    seen.departed = members.departed(context);
+    run.meet_goals(Period::After, &load, || false).await;
+    let (clients, commands) = load.finish(&run, seen).await?;
+
+    run.enter(phases, "final", Period::Final);
+    let commands = commands.finish().await?;
+    let is_settled = deployed.awaited.has_shown()
+        && seen
+            .recovery
+            .as_ref()
+            .is_none_or(|it| !it.problems.is_empty());
+    if is_settled {
+        // Keeps the run from being valid without its final reads.
+        context.ending.add(Cause::Suspicion(
+            "a server has the error that the run was to repeat".into(),
+        ));
+    } else if !context.is_taken_over() {
+        let servers = members.servers(context);
+        let sources = run.sources(&servers, seen.recovery.as_ref());
+        clients
+            .final_reads(context.plan, &sources, Arc::clone(&run.recording))
+            .await;
+        seen.commands = commands
+            .conclude(&servers, healed_ns, context.progress)
+            .await;
+        seen.errors.append(&mut seen.commands.errors);
+        seen.replicas =
+            Some(replicas::compare(&deployed.probes, &servers, replicas::CATCH_UP_TIMEOUT).await);
+        seen.collect(setup::record_upgraded(context.plan, &deployed.probes, context.folder).await);
+    }
+    watchers.finish(seen).await?;
+    phases.end(recorder.now_ns());
+    run.finish(seen);
+    Ok(())
+}
+
+/// Creates the history, and starts the clock of the run.
+fn begin_history(
+    context: &RunContext<'_>,
+    record: &mut RunRecord,
+    seen: &mut Observations,
+) -> Result<Arc<Recorder>> {
+    let (began, on_wall_clock) = both_clocks(Instant::now, SystemTime::now);
+    seen.began = Some(began);
+    let recorder = Recorder::create(context.folder.path(), began);
+    let recorder = recorder.context("cannot create the history")?;
+    record.history_began = Some(humantime::format_rfc3339_micros(on_wall_clock).to_string());
+    let client_hosts = context.plan.loaded.playbook.client_hosts.len();
+    Ok(Arc::new(recorder.merging(client_hosts)))
+}
+
+/// One moment on both clocks. A sweep orders the nodes' calls and the clients' operations by these, and a busy
+/// machine can pause this thread between two readings. So this is the closest of several pairs.
+fn both_clocks(
+    mut monotonic: impl FnMut() -> Instant,
+    wall: impl Fn() -> SystemTime,
+) -> (Instant, SystemTime) {
+    let pairs = (0..5).map(|_| {
+        let (before, wall) = (monotonic(), wall());
+        (monotonic() - before, before, wall)
+    });
+    let (_, instant, wall) = pairs.min().expect("there are five");
+    (instant, wall)
+}
+
+/// A run whose history has begun.
+struct Run<'a> {
+    context: &'a RunContext<'a>,
+    deployed: &'a Deployed,
+    recorder: &'a Arc<Recorder>,
+    recording: Arc<Recording>,
+}
+
+impl<'a> Run<'a> {
+    fn enter(&self, phases: &mut Phases, name: &str, period: Period) {
+        phases.enter(name, self.recorder.now_ns());
+        self.deployed.tally.enter(period);
+        let shown = if period == Period::Final {
+            "final reads"
+        } else {
+            name
+        };
+        self.context.progress.phase(shown);
+    }
+
+    /// Lets the clients work without faults. The first fault waits for a write that it could lose.
+    async fn warm_up(&self, load: &Load) {
+        let playbook = &self.context.plan.loaded.playbook;
+        self.context.ending.sleep(playbook.time.before.0).await;
+        let will_write = !playbook.faults.is_empty() && self.context.plan.has_writers();
+        let lacks_write =
+            || will_write && self.deployed.tally.read(|it| it.first_write_ns.is_none());
+        self.meet_goals(Period::Before, load, lacks_write).await;
+    }
+
+    async fn begin_recovery(
+        &self,
+        members: &Membership<'_>,
+        injection: &Injection,
+    ) -> Recovery<'a> {
+        let within = (self.context, self.deployed, &**self.recorder);
+        let changing = injection.changing_members(self.context);
+        Recovery::begin(
+            within,
+            members.configuration.as_ref(),
+            changing,
+            &injection.records(),
+        )
+        .await
+    }
+
+    /// A node that has just restarted may name earlier members. So the system is asked again once it serves, and
+    /// the members that were overlooked must recover too.
+    async fn await_recovery(
+        &self,
+        mut recovery: Recovery<'a>,
+        members: &mut Membership<'a>,
+        injection: &Injection,
+        load: &Load,
+    ) -> Option<Observed> {
+        let mut observed = recovery.wait(|| load.is_working()).await?;
+        // An operator may be halfway through adding a node.
+        if observed.problems.is_empty() && !self.context.has_operator_actions() {
+            match recovery.corrected_members().await {
+                Ok(None) => {}
+                Ok(corrected) => {
+                    *members = Membership::of(corrected, self.context, injection);
+                    let mut again = self.begin_recovery(members, injection).await;
+                    return again.wait(|| load.is_working()).await;
+                }
+                Err(_) if self.context.ending.is_requested() => return None,
+                Err(unconfirmed) => observed.problems.push(unconfirmed),
+            }
+        }
+        Some(observed)
+    }
+
+    /// Waits for the faults with `from`, and cues those that follow a recovery. Returns a recovery that has
+    /// failed: no further fault strikes then.
+    async fn take_single_turns(&self, injection: &Injection, load: &Load) -> Option<Observed> {
+        let (ending, cues) = (&self.context.ending, injection.turns.cues());
+        let playbook = &self.context.plan.loaded.playbook;
+        let waits = playbook.faults.iter().filter_map(|it| it.when.within);
+        let limit = Time::overtime(playbook.time.during).max(SINGLE_TURN_WAIT_MIN)
+            + waits.map(|it| it.0).max().unwrap_or_default();
+        for at in (0..cues.len()).filter(|at| cues[*at] == Cue::Recovery) {
+            if !ending
+                .unless(injection.turns.finish_first(at, limit))
+                .await?
+            {
+                return None;
+            }
+            let deadline = self.context.plan.deadline.as_ref();
+            if deadline.is_some_and(|it| it.leaves_out(at)) {
+                injection.turns.leave_out(at);
+                continue;
+            }
+            let mut members = Membership::ask(self.context, injection).await;
+            let recovery = self.begin_recovery(&members, injection).await;
+            let writes = || self.deployed.tally.read(|it| it.workload_writes.clone());
+            let observed = self
+                .await_recovery(recovery, &mut members, injection, load)
+                .await?;
+            if !observed.problems.is_empty() {
+                return Some(observed);
+            }
+            let (before, deadline) = (writes(), Instant::now() + limit);
+            let has_written = |(workload, now): (usize, Outcomes)| {
+                before.get(&workload).is_none_or(|it| now.ok > it.ok)
+            };
+            while (before.is_empty() || !writes().into_iter().all(has_written))
+                && self.context.plan.has_writers()
+                && load.is_working()
+                && !ending.is_requested()
+                && Instant::now() < deadline
+            {
+                ending.sleep(POLL_INTERVAL).await;
+            }
+            injection.turns.cue(at);
+        }
+        ending
+            .unless(injection.turns.finish_first(cues.len(), limit))
+            .await;
+        None
+    }
+
+    /// Goes into overtime while a period has had too few successful operations, or `lacks_more` is true.
+    async fn meet_goals(&self, period: Period, load: &Load, lacks_more: impl Fn() -> bool) {
+        let (playbook, ending) = (&self.context.plan.loaded.playbook, &self.context.ending);
+        let planned = if period == Period::Before {
+            playbook.time.before
+        } else {
+            playbook.time.after
+        };
+        let limit = Instant::now() + Time::overtime(planned);
+        let is_short =
+            || !coverage::short_of_goals(&playbook.expect, period, &self.deployed.tally).is_empty();
+        while (is_short() || lacks_more())
+            && load.is_working()
+            && !ending.is_requested()
+            && Instant::now() < limit
+        {
+            ending.sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// The nodes for the final reads: the members that serve clients, or all if there is none.
+    fn sources(&self, servers: &[&Node], recovery: Option<&Observed>) -> Sources {
+        let system = &self.context.plan.system;
+        let name = |at: &usize| &system.nodes[*at].name;
+        let mut members = system.servers();
+        members.retain(|at| servers.is_empty() || servers.iter().any(|it| it.name == *name(at)));
+        let mut recovered = members.clone();
+        recovered.retain(|at| {
+            recovery.is_some_and(|it| {
+                it.problems
+                    .iter()
+                    .all(|it| it.node.as_ref() != Some(name(at)))
+            }) && self
+                .deployed
+                .tally
+                .read(|counts| counts.service.has_answered(*at))
+        });
+        Sources { members, recovered }
+    }
+
+    fn finish(&self, seen: &mut Observations) {
+        self.recorder.finish();
+        seen.errors.extend(self.recorder.error());
+        seen.clients_failed = self.recording.failure.initialized();
+        seen.errors.extend(self.recording.failure.get().cloned());
+    }
+}
+
+/// The members of the cluster after the faults.
+struct Membership<'a> {
+    configuration: Option<Configuration>,
+    nodes: Vec<&'a Node>,
+}
+
+impl<'a> Membership<'a> {
+    async fn ask(context: &RunContext<'a>, injection: &Injection) -> Self {
+        Self::of(injection.configuration(context).await, context, injection)
+    }
+
+    fn of(
+        configuration: Option<Configuration>,
+        context: &RunContext<'a>,
+        injection: &Injection,
+    ) -> Self {
+        let all = &context.plan.system.nodes;
+        let nodes = recovery::members(all, configuration.as_ref(), &injection.records());
+        Self {
+            configuration,
+            nodes,
+        }
+    }
+
+    fn servers(&self, context: &RunContext<'_>) -> Vec<&'a Node> {
+        let nodes = self.nodes.iter().copied();
+        nodes
+            .filter(|node| context.plan.system.serves_clients(node))
+            .collect()
+    }
+
+    /// The nodes that the system itself does not count as members.
+    fn departed(&self, context: &RunContext<'_>) -> Vec<String> {
+        let names = context
+            .plan
+            .system
+            .nodes
+            .iter()
+            .map(|node| node.name.clone());
+        let is_out = |name: &String| {
+            self.configuration
+                .as_ref()
+                .is_some_and(|it| !it.contains(name))
+        };
+        names.filter(is_out).collect()
+    }
+}
+
+/// The clients and commands while they work, and what follows their work.
+struct Load {
+    working: Monitor<Clients>,
+    commands: Repeating,
+    gauges: Monitor<GaugeSeries>,
+    showing: Monitor<()>,
+}
+
+impl Load {
+    fn start(run: &Run<'_>, clients: Clients, injection: &Injection) -> Result<Load> {
+        let Run {
+            context,
+            deployed,
+            recorder,
+            recording,
+        } = run;
+        let total = context.plan.loaded.playbook.time.total().0;
+        let pauses = Pauses {
+            plan: context.plan.clone(),
+            probes: Arc::clone(&deployed.probes),
+            changing: injection.changing_members(context),
+            turns: injection.turns.board(),
+        };
+        Ok(Load {
+            working: Monitor::start(|stop| clients.run(Arc::clone(recording), pauses, stop)),
+            commands: Repeating::start(context, recorder, deployed.assertions.as_ref())?,
+            gauges: gauges::start(context, &deployed.probes, recorder),
+            showing: Monitor::until_stopped(context.progress.show_counts(
+                &deployed.tally,
+                recorder,
+                total,
+            )),
+        })
+    }
+
+    /// False once the clients have no operations left.
+    fn is_working(&self) -> bool {
+        !self.working.has_ended()
+    }
+
+    async fn finish(self, run: &Run<'_>, seen: &mut Observations) -> Result<(Clients, Repeating)> {
+        run.deployed.tally.close(run.recorder.now_ns());
+        self.commands.stop();
+        let clients = self.working.finish().await.context("a client panicked")?;
+        self.showing.finish().await?;
+        seen.gauges = self.gauges.finish().await?;
+        Ok((clients, self.commands))
+    }
+}
+
+/// The tasks that watch the nodes and the history until the final reads are over.
+struct Watchers {
+    /// They end a run with `--stop-on-violation`.
+    _live_checks: Vec<Monitor<()>>,
+    invariants: Option<Monitor<Property>>,
+    exits: Monitor<Vec<DaemonExit>>,
+    searches: Monitor<Vec<LogSearch>>,
+    actions: Monitor<Vec<FaultRecord>>,
+    membership_log: Monitor<()>,
+    syncing: Monitor<()>,
+}
+
+impl Watchers {
+    async fn start(run: &Run<'_>, registration: RunRegistration) -> Result<Watchers> {
+        let Run {
+            context,
+            deployed,
+            recorder,
+            recording,
+        } = run;
+        let (plan, ending, mut live_checks) = (context.plan, &context.ending, Vec::new());
+        if plan.stop_on_violation {
+            let history = context.folder.file(segments::FILE);
+            let symptom = plan.mark.as_ref().and_then(|mark| mark.symptom.clone());
+            let times = plan
+                .loaded
+                .playbook
+                .workloads
+                .iter()
+                .map(ordeal_system::workload::Load::converge);
+            let parts = plan.parts().into_iter().zip(times).collect();
+            live_checks.push(live_check::start(history, parts, symptom, ending.clone())?);
+            live_checks.extend(
+                deployed
+                    .assertions
+                    .as_ref()
+                    .map(|inbox| inbox.end_on_failure(ending)),
+            );
+        }
+        let (watched, log) = (|| Arc::clone(&deployed.deployment), || Arc::clone(recorder));
+        let (faults, awaited) = (
+            plan.loaded.playbook.faults.0.clone(),
+            Arc::clone(&deployed.awaited),
+        );
+        Ok(Watchers {
+            _live_checks: live_checks,
+            invariants: invariants::start(plan, recorder, ending).await?,
+            exits: Monitor::start(|stop| {
+                crashes::watch_exits(watched(), log(), stop, move |exit| {
+                    awaited.notice(exit);
+                })
+            }),
+            searches: Monitor::start(|stop| crashes::watch_logs(watched(), log(), faults, stop)),
+            actions: Monitor::start(|stop| operator_actions::record(registration, log(), stop)),
+            membership_log: membership_log::start(context, &deployed.probes, recorder),
+            syncing: Monitor::until_stopped(sync(Arc::clone(recording), ending.clone())),
+        })
+    }
+
+    async fn finish(self, seen: &mut Observations) -> Result<()> {
+        if let Some(invariants) = self.invariants {
+            seen.invariants = Some(invariants.finish().await?);
+        }
+        seen.crashes.searches = self.searches.finish().await?;
+        seen.crashes.exits.extend(self.exits.finish().await?);
+        seen.faults.extend(self.actions.finish().await?);
+        self.membership_log.finish().await?;
+        self.syncing.finish().await
+    }
+}
+
+/// Syncs the history regularly. Ends the run if that fails, or if a client fails.
+async fn sync(recording: Arc<Recording>, ending: Ending) {
+    tokio::select! {
+        () = Arc::clone(&recording.recorder).sync_until_error() => ending.add(Cause::NotRecorded),
+        _ = recording.failure.wait() => ending.add(Cause::ClientFailed),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pause_between_the_two_clocks_is_left_out() {
+        let start = Instant::now();
+        let at = |ms| start + Duration::from_millis(ms);
+        let mut readings = [0, 90, 100, 101, 110, 115, 120, 125, 130, 135].into_iter();
+        let (moment, _) = both_clocks(|| at(readings.next().unwrap()), SystemTime::now);
+        assert_eq!(moment, at(100));
+    }
+}

@@ -1,0 +1,580 @@
+//! Waits for the members to come back after the final heal, while the clients keep working.
+//!
+//! The system has the time that its file states in `ready.within`. Slow is not dead: the wait goes on while
+//! a daemon shows signs of work, and a machine that starves it leaves the verdict unknown.
+//! [`checks::recovery`](super::checks::recovery) judges what was seen.
+
+mod member;
+mod own_waits;
+mod pace;
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use ordeal_playbook::Tolerance;
+use ordeal_store::verdict::{Behaviour, FaultRecord, OVERLOADED, excuses};
+use ordeal_system::{Configuration, Members, Node};
+
+use super::checks::crashes::LOG_LINES_SHOWN;
+use super::checks::recovery::{Ailment, Observed, Problem};
+use super::recorder::Recorder;
+use super::tally::{Access, Unserved};
+use super::{Deployed, RunContext};
+use member::{Duty, Member, State};
+use own_waits::{OwnWaits, THREADS};
+
+/// Clients get at least this long to be served again, since they need time to reconnect.
+const SERVICE_TIME_MIN: Duration = Duration::from_secs(10);
+
+/// While a daemon works, it gets three times the stated time more, but at least and at most this.
+const EXTENSION: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(180));
+
+/// A busy machine is no excuse for a daemon that has had this many times the stated time without any wait.
+/// The margin is for the waits of its peers.
+const UNHINDERED_TIMES: u32 = 2;
+
+/// A daemon that has done nothing for this long is not coming back.
+const IDLE_MAX: Duration = Duration::from_secs(5);
+
+/// The pause between two looks is an eighth of the time so far, but at least and at most this.
+const PAUSE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
+
+/// The most members that are sampled for a failure of the whole cluster, and whose logs are read.
+const MEMBERS_SAMPLED_MAX: usize = 7;
+
+pub(super) struct Recovery<'a> {
+    context: &'a RunContext<'a>,
+    deployed: &'a Deployed,
+    recorder: &'a Recorder,
+    members: Vec<Member<'a>>,
+    /// Whom to ask, if the members may have changed.
+    changing: Option<Arc<Members>>,
+    /// True once the system has said who the members are.
+    has_answered: bool,
+    healed: Instant,
+    /// The time that the system file states.
+    stated: Duration,
+    /// The last thing that did not work after the stated time.
+    late: Option<Problem>,
+    /// The time for which the harness itself did not get to run.
+    lag: Duration,
+    /// As they were when the first operation had timed out.
+    own_waits: Option<OwnWaits>,
+}
+
+/// The nodes that are members. Without a configuration, those that began as members or were added.
+pub(super) fn members<'a>(
+    nodes: &'a [Node],
+    configuration: Option<&Configuration>,
+    faults: &[FaultRecord],
+) -> Vec<&'a Node> {
+    let is_member = |node: &&Node| match configuration {
+        Some(configuration) => configuration.contains(&node.name),
+        None => {
+            !node.joins
+                || faults
+                    .iter()
+                    .any(|it| excuses::added_by(it) == Some(&node.name))
+        }
+    };
+    nodes.iter().filter(is_member).collect()
+}
+
+impl<'a> Recovery<'a> {
+    /// Begins at the final heal, and starts the daemons that have exited.
+    pub(super) async fn begin(
+        (context, deployed, recorder): (&'a RunContext<'a>, &'a Deployed, &'a Recorder),
+        configuration: Option<&Configuration>,
+        changing: Option<Arc<Members>>,
+        faults: &[FaultRecord],
+    ) -> Recovery<'a> {
+        let (system, mut faults) = (&context.plan.system, faults.to_vec());
+        excuses::settle(&mut faults, &[]);
+        let (current, now_ns) = (
+            members(&system.nodes, configuration, &faults),
+            recorder.now_ns(),
+        );
+        let mut members = Vec::new();
+        for (index, node) in system.nodes.iter().enumerate() {
+            let excuse = excuses::find(&faults, Behaviour::StayDown, &node.name, (now_ns, now_ns));
+            let duty =
+                if excuse.is_some_and(|(_, verdict)| verdict == ordeal_checker::Verdict::Valid) {
+                    Duty::Excused
+                } else if configuration.is_some_and(|it| it.learners.contains(&node.name)) {
+                    Duty::Run
+                } else {
+                    Duty::Serve
+                };
+            let is_member = current.iter().any(|it| it.name == node.name);
+            members.extend(is_member.then(|| Member::new(node, index, duty)));
+        }
+        let times = current
+            .iter()
+            .map(|node| deployed.probes.time_to_be_ready(node));
+        let mut recovery = Recovery {
+            context,
+            deployed,
+            recorder,
+            members,
+            changing,
+            has_answered: configuration.is_some(),
+            healed: Instant::now(),
+            stated: times.max().unwrap_or_default(),
+            late: None,
+            lag: Duration::ZERO,
+            own_waits: None,
+        };
+        if recovery.may_start() {
+            join_all(
+                recovery
+                    .members
+                    .iter_mut()
+                    .map(|it| it.supervise(deployed, true)),
+            )
+            .await;
+        }
+        recovery.healed = Instant::now();
+        deployed.tally.healed(recorder.now_ns());
+        recovery.exempt();
+        recovery
+    }
+
+    /// Tells the tally which nodes need not serve in this recovery.
+    fn exempt(&self) {
+        let (system, tally) = (&self.context.plan.system, &self.deployed.tally);
+        for (index, node) in system.nodes.iter().enumerate() {
+            let member = self.members.iter().find(|it| it.index == index);
+            if member.is_none() || !system.serves_clients(node) {
+                tally.exclude_from_recovery(index);
+            }
+            if member.is_none_or(|it| it.duty != Duty::Serve) {
+                tally.exempt_from_service(index);
+            }
+        }
+    }
+
+    /// Just after a crash, no node may be able to say who the members are.
+    async fn ask_members(&mut self) {
+        if !self.has_answered
+            && let Some(members) = &self.changing
+            && let Some(now) = members.configuration().await
+        {
+            self.has_answered = true;
+            self.members.retain(|it| now.contains(&it.node.name));
+            for member in &mut self.members {
+                if member.duty == Duty::Serve && now.learners.contains(&member.node.name) {
+                    member.duty = Duty::Run;
+                }
+            }
+            self.exempt();
+        }
+    }
+
+    /// Asks for the members again. Returns them if a node owes more than was asked of it. Fails if an earlier
+    /// answer has spared a node, and the system does not confirm that.
+    pub(super) async fn corrected_members(&self) -> Result<Option<Configuration>, Problem> {
+        let Some(members) = &self.changing else {
+            return Ok(None);
+        };
+        let nodes = self.context.plan.system.nodes.iter();
+        let names = nodes.map(|it| it.name.as_str());
+        let spared: Vec<_> = names.filter(|it| self.is_spared(it)).collect();
+        let deadline = Instant::now() + self.service_time();
+        while Instant::now() < deadline && !self.context.ending.is_requested() {
+            let now = members.configuration().await;
+            if now.is_some() || spared.is_empty() || !self.has_answered {
+                return Ok(now.filter(|it| self.has_overlooked(it)));
+            }
+            self.context.ending.sleep(PAUSE.1).await;
+        }
+        Err(Problem {
+            description: format!(
+                "the system's list of voters lacked {} after the faults",
+                spared.join(", ")
+            ),
+            doubt: Some("that list may be stale, and `members.view` no longer answers".into()),
+            time_ns: self.recorder.now_ns(),
+            ..Problem::default()
+        })
+    }
+
+    fn duty(&self, node: &str) -> Option<Duty> {
+        let member = self.members.iter().find(|it| it.node.name == node);
+        member.map(|it| it.duty)
+    }
+
+    /// True if the node need not serve because it is no voter.
+    fn is_spared(&self, node: &str) -> bool {
+        matches!(self.duty(node), None | Some(Duty::Run))
+    }
+
+    /// True if it has asked less of a node than these members owe.
+    fn has_overlooked(&self, now: &Configuration) -> bool {
+        now.voters.iter().any(|it| self.is_spared(it))
+            || now.learners.iter().any(|it| self.duty(it).is_none())
+    }
+
+    /// An operator may want a node to stay down.
+    fn may_start(&self) -> bool {
+        !self.context.has_operator_actions() && !self.context.is_taken_over()
+    }
+
+    /// Stops waiting for the nodes that have left the cluster since the final heal.
+    pub(super) fn keep(&mut self, members: &[&Node]) {
+        self.members
+            .retain(|member| members.iter().any(|it| it.name == member.node.name));
+        self.exempt();
+    }
+
+    /// A client that still calls a node completes an operation within this time.
+    fn window(&self) -> Duration {
+        2 * self
+            .context
+            .plan
+            .system
+            .definition
+            .client
+            .timeout
+            .0
+            .max(Duration::from_millis(1500))
+    }
+
+    fn unserved(&self) -> Vec<Unserved> {
+        let (now_ns, window) = (self.recorder.now_ns(), self.window());
+        self.deployed
+            .tally
+            .read(|counts| counts.service.unserved(now_ns, window))
+    }
+
+    /// Waits until all members serve, or cannot be expected to any more. None if the run ends early.
+    pub(super) async fn wait(&mut self, clients_work: impl Fn() -> bool) -> Option<Observed> {
+        let (mut is_shown, began) = (false, Instant::now());
+        loop {
+            if self.context.ending.is_requested() {
+                return None;
+            }
+            self.ask_members().await;
+            self.look().await;
+            let unserved = self.unserved();
+            let is_back = unserved.is_empty() && self.members.iter().all(Member::is_settled);
+            if is_back && !(clients_work() && self.awaits_writes(began.elapsed())) {
+                return Some(self.conclude(&[]).await);
+            }
+            if !is_back {
+                if !std::mem::replace(&mut is_shown, true) {
+                    self.context.progress.phase("recover");
+                }
+                self.sample(&unserved).await;
+                self.note_lateness(&unserved);
+                if self.is_hopeless(&unserved) {
+                    return Some(self.conclude(&unserved).await);
+                }
+            }
+            let (pause, asleep) = (
+                (began.elapsed() / 8).clamp(PAUSE.0, PAUSE.1),
+                Instant::now(),
+            );
+            self.context.ending.sleep(pause).await;
+            self.lag += asleep.elapsed().saturating_sub(pause);
+        }
+    }
+
+    /// True if more time may show whether some node takes writes.
+    fn awaits_writes(&self, waited: Duration) -> bool {
+        let window = self.window();
+        self.deployed.tally.read(|counts| {
+            (waited < window && counts.service.awaits_writes(false, window))
+                || (waited < SERVICE_TIME_MIN && counts.service.awaits_writes(true, window))
+        })
+    }
+
+    async fn look(&mut self) {
+        let (deployed, may_start, unserved) = (self.deployed, self.may_start(), self.unserved());
+        let looks = self.members.iter_mut().filter_map(|member| {
+            let is_suspect = unserved.iter().any(|it| it.node == Some(member.index));
+            (is_suspect || !member.is_settled())
+                .then(|| member.look(deployed, is_suspect, may_start))
+        });
+        join_all(looks).await;
+    }
+
+    async fn sample(&mut self, unserved: &[Unserved]) {
+        if unserved.iter().any(|it| it.has_timed_out) {
+            self.own_waits
+                .get_or_insert_with(|| OwnWaits::read(THREADS));
+        }
+        let pending = self
+            .members
+            .iter_mut()
+            .filter(|it| is_pending(it, unserved));
+        join_all(
+            pending
+                .take(MEMBERS_SAMPLED_MAX)
+                .map(|it| it.sample(self.deployed)),
+        )
+        .await;
+    }
+
+    fn sampled(&self, unserved: &[Unserved]) -> impl Iterator<Item = &Member<'a>> {
+        self.members
+            .iter()
+            .filter(|it| is_pending(it, unserved))
+            .take(MEMBERS_SAMPLED_MAX)
+    }
+
+    fn service_time(&self) -> Duration {
+        self.stated.max(SERVICE_TIME_MIN)
+    }
+
+    fn note_lateness(&mut self, unserved: &[Unserved]) {
+        let elapsed = self.healed.elapsed();
+        let is_unready = |it: &&Member<'_>| it.duty != Duty::Excused && !it.is_ready();
+        let unready = self
+            .members
+            .iter()
+            .find(is_unready)
+            .filter(|_| elapsed > self.stated);
+        let overdue_ns = elapsed.saturating_sub(self.service_time()).as_nanos() as u64;
+        let failing = unserved
+            .iter()
+            .find(|it| overdue_ns > 0 && it.last_ns + overdue_ns > self.recorder.now_ns());
+        let node = match (unready, failing) {
+            (Some(member), _) => Some(member.node.name.clone()),
+            (None, Some(failing)) => self.name_of(failing),
+            (None, None) => return,
+        };
+        let (name, seconds) = (
+            node.as_deref().unwrap_or("the cluster"),
+            elapsed.as_secs_f64(),
+        );
+        self.late = Some(Problem {
+            description: format!(
+                "{name} needed more than {seconds:.0} s to recover, and {}",
+                self.limit()
+            ),
+            doubt: Some("it did recover; increase that time if the system may take so long".into()),
+            time_ns: self.recorder.now_ns(),
+            node,
+            ..Problem::default()
+        });
+    }
+
+    fn limit(&self) -> String {
+        format!("`ready.within` allows {} s", self.stated.as_secs_f64())
+    }
+
+    fn name_of(&self, unserved: &Unserved) -> Option<String> {
+        unserved
+            .node
+            .map(|at| self.context.plan.system.nodes[at].name.clone())
+    }
+
+    fn is_hopeless(&self, unserved: &[Unserved]) -> bool {
+        let elapsed = self.healed.elapsed();
+        let extension = (3 * self.stated).clamp(EXTENSION.0, EXTENSION.1);
+        let is_waived = self.context.plan.loaded.playbook.expect.unrecovered == Tolerance::Allowed;
+        let is_repeated = self.deployed.awaited.has_shown()
+            && self.members.iter().any(Member::has_failed_enough_starts);
+        if is_repeated
+            || elapsed >= self.service_time() + extension
+            || (is_waived && elapsed >= self.stated)
+        {
+            return true;
+        }
+        // The clients of a node that is not ready fail anyway.
+        let is_unready = |at: usize| {
+            self.members
+                .iter()
+                .any(|it| it.index == at && !it.is_ready())
+        };
+        let mut failing = unserved
+            .iter()
+            .filter(|it| !it.node.is_some_and(is_unready));
+        let may_come_back = |member: &Member<'_>| match member.state {
+            Some(State::Unreachable(_)) => false,
+            Some(State::Exited) if !self.may_start() => false,
+            _ if member.duty == Duty::Excused || member.keeps_exiting() => false,
+            None | Some(State::Exited) => true,
+            _ => member.is_on_probation() || member.pace.may_be_working(IDLE_MAX),
+        };
+        elapsed >= self.stated
+            && failing.all(|it| it.is_proven && elapsed >= self.service_time())
+            && !self.sampled(unserved).any(may_come_back)
+    }
+
+    /// True if each daemon that its machine has slowed down has had enough time nevertheless.
+    fn has_had_its_time(&self) -> bool {
+        let enough = UNHINDERED_TIMES * self.service_time() + self.lag;
+        let mut starved = self.members.iter().filter(|it| it.pace.is_starved());
+        self.healed.elapsed() >= enough && starved.all(|it| it.pace.unhindered() >= enough)
+    }
+
+    async fn conclude(&mut self, unserved: &[Unserved]) -> Observed {
+        let is_starved = self.members.iter().any(|it| it.pace.is_starved())
+            || 5 * self.lag > self.healed.elapsed();
+        let mut problems: Vec<Problem> = self
+            .members
+            .iter()
+            .filter_map(|it| self.problem_of(it, unserved))
+            .collect();
+        let of_cluster = unserved.iter().find(|it| it.node.is_none());
+        problems.extend(of_cluster.map(|it| self.problem_of_service(it)));
+        let unreachable = self.members.iter().find_map(|member| match &member.state {
+            Some(State::Unreachable(why)) => Some(format!(
+                "the host of {} does not work: {why}",
+                member.node.name
+            )),
+            _ => None,
+        });
+        let overloaded = (is_starved && !self.has_had_its_time())
+            .then(|| format!("{OVERLOADED}, so it may only be slow"));
+        for (at, problem) in problems.iter_mut().enumerate() {
+            let member = self
+                .members
+                .iter()
+                .find(|it| problem.node.as_ref() == Some(&it.node.name));
+            // Neither a hang nor an exit is caused by a busy machine.
+            let may_be_slow = member.is_none_or(|it| {
+                it.is_ready() || (!it.keeps_exiting() && self.is_anyone_working(unserved))
+            });
+            let of_machine = unreachable
+                .clone()
+                .or(overloaded.clone().filter(|_| may_be_slow));
+            problem.doubt = problem.doubt.take().or(of_machine);
+            if let Some(member) = member.filter(|_| at < MEMBERS_SAMPLED_MAX) {
+                let tail = self
+                    .deployed
+                    .deployment
+                    .log_tail(member.node, LOG_LINES_SHOWN)
+                    .await;
+                problem.log = tail.unwrap_or_default().join("\n");
+            }
+        }
+        let mut notes = Vec::new();
+        match self
+            .late
+            .take()
+            .filter(|late| problems.iter().all(|it| it.node != late.node))
+        {
+            Some(late) if is_starved => {
+                notes.push(format!("{}; {OVERLOADED}", late.description));
+            }
+            late => problems.extend(late),
+        }
+        if self
+            .deployed
+            .tally
+            .read(|counts| counts.service.awaits_writes(true, self.window()))
+        {
+            notes.push("no write was tried after the faults".into());
+        }
+        Observed {
+            members: self.members.iter().map(|it| it.node.name.clone()).collect(),
+            problems,
+            notes,
+            ended_ns: self.recorder.now_ns(),
+        }
+    }
+
+    fn is_anyone_working(&self, unserved: &[Unserved]) -> bool {
+        self.sampled(unserved)
+            .any(|it| it.pace.may_be_working(IDLE_MAX))
+    }
+
+    fn problem_of(&self, member: &Member<'_>, unserved: &[Unserved]) -> Option<Problem> {
+        let (name, seconds) = (&member.node.name, self.healed.elapsed().as_secs_f64());
+        let description = match &member.state {
+            _ if member.keeps_exiting() => {
+                format!(
+                    "{name} keeps exiting: it was started {} times after the faults",
+                    member.restarts
+                )
+            }
+            Some(State::Ready) => {
+                let own = unserved.iter().filter(|it| it.node == Some(member.index));
+                return Some(
+                    self.problem_of_service(own.max_by_key(|it| self.doubt_about(it).is_none())?),
+                );
+            }
+            None | Some(State::Exited) => {
+                format!("{name} has exited, and is not running after the faults")
+            }
+            Some(State::Unready(why) | State::Unreachable(why)) => {
+                format!(
+                    "{name} was not ready {seconds:.0} s after the faults, and {}: {why}",
+                    self.limit()
+                )
+            }
+        };
+        let (node, time_ns) = (Some(name.clone()), self.recorder.now_ns());
+        let exits = member.keeps_exiting() || matches!(member.state, None | Some(State::Exited));
+        Some(Problem {
+            ailment: if exits {
+                Ailment::Exits
+            } else {
+                Ailment::Unready
+            },
+            node,
+            description,
+            time_ns,
+            ..Problem::default()
+        })
+    }
+
+    fn problem_of_service(&self, unserved: &Unserved) -> Problem {
+        let node = self.name_of(unserved);
+        let subject = node
+            .as_ref()
+            .map_or("no node serves".into(), |it| format!("{it} does not serve"));
+        let access = if unserved.access == Access::Read {
+            "reads"
+        } else {
+            "writes"
+        };
+        let workload = self.context.plan.loaded.playbook.workloads[unserved.workload]
+            .kind
+            .name();
+        let (
+            Unserved {
+                failures, error, ..
+            },
+            seconds,
+        ) = (unserved, self.healed.elapsed().as_secs_f64());
+        Problem {
+            node,
+            description: format!(
+                "{subject} {access} {seconds:.0} s after the faults: all {failures} of the workload \
+                 {workload} failed, the last with {error:?}"
+            ),
+            ailment: Ailment::Unserved,
+            doubt: self.doubt_about(unserved),
+            time_ns: self.recorder.now_ns(),
+            ..Problem::default()
+        }
+    }
+
+    /// Why the system may not be to blame for operations that fail.
+    fn doubt_about(&self, unserved: &Unserved) -> Option<String> {
+        if unserved.has_other_cause {
+            Some("the client, or the size of the data, may be the cause".into())
+        } else if unserved.has_timed_out
+            && let Some(earlier) = &self.own_waits
+            && let Some(wait) = OwnWaits::read(THREADS).starvation_since(earlier)
+        {
+            Some(format!(
+                "{OVERLOADED}: Ordeal waited {wait:.0?} for each turn on a processor"
+            ))
+        } else {
+            (!unserved.is_proven).then(|| "too few operations were tried to be sure".into())
+        }
+    }
+}
+
+/// True if a member is not back, or may be the reason why operations fail.
+fn is_pending(member: &Member<'_>, unserved: &[Unserved]) -> bool {
+    !member.is_settled()
+        || unserved
+            .iter()
+            .any(|it| it.node.is_none_or(|at| at == member.index))
+}

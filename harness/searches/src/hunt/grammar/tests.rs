@@ -1,0 +1,288 @@
+use std::collections::BTreeSet;
+
+use ordeal_playbook::Cue;
+use ordeal_yaml::units::Span;
+
+use super::super::reach::Reach;
+use super::*;
+
+fn grammar(system: &str, set: &[(&str, &str)]) -> Grammar {
+    let set = set.iter().map(|(name, it)| ((*name).into(), (*it).into()));
+    let subject = Subject::find(system, &set.collect(), 1).unwrap();
+    Grammar::new(&subject).unwrap().0
+}
+
+fn episodes(grammar: &Grammar, guide: &dyn Guide, count: usize) -> Vec<(Plan, Vec<Aim>)> {
+    let mut random = ordeal_system::generator::random(1, "test", 0);
+    let drawn = (0..count).map(|number| grammar.draw(order(number, 1), guide, &mut random));
+    drawn
+        .map(|it| it.unwrap_or_else(|why| panic!("{why:#}")))
+        .map(|(plan, outline)| (plan, outline.aims))
+        .collect()
+}
+
+fn order(number: usize, episodes: usize) -> Order {
+    Order { number, episodes }
+}
+
+#[test]
+fn the_episodes_of_a_run_have_their_own_faults_and_each_waits_for_a_recovery() {
+    let (grammar, mut kinds) = (grammar("etcd", &[]), 0);
+    let mut random = ordeal_system::generator::random(1, "test", 0);
+    for number in 0..10 {
+        let drawn = grammar.run(order(number, 6), &Reach::default(), &mut random);
+        let (plan, outline) = drawn.unwrap();
+        for start in &outline.starts[1..] {
+            assert_eq!(
+                plan.loaded.playbook.faults[*start].when.from,
+                Some(Cue::Recovery)
+            );
+        }
+        kinds = kinds.max(kinds_of(&plan).len());
+    }
+    assert!(kinds > 7, "{kinds}");
+}
+
+fn kinds_of(plan: &Plan) -> BTreeSet<&'static str> {
+    let entries = plan.loaded.playbook.faults.iter();
+    entries.map(|it| it.fault.kind()).collect()
+}
+
+#[test]
+fn episodes_are_valid_and_each_has_a_few_of_all_faults() {
+    let grammar = grammar("etcd", &[]);
+    let drawn = episodes(&grammar, &Reach::default(), 150);
+    let (mut kinds, mut aims, mut setups) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+    for (plan, own) in &drawn {
+        let playbook = &plan.loaded.playbook;
+        assert!(kinds_of(plan).len() <= 7 && playbook.workloads.len() <= WORKLOADS_MAX);
+        assert_eq!(
+            playbook.faults.last().unwrap().when.from,
+            Some(Cue::Recovery)
+        );
+        kinds.extend(kinds_of(plan));
+        aims.extend(own.iter().map(|it| it.situation.as_str()));
+        setups.insert((
+            playbook.nodes,
+            playbook.system.with["snapshot_count"].to_string(),
+        ));
+    }
+    let missing: Vec<_> = grammar
+        .fault_kinds()
+        .filter(|it| !kinds.contains(it))
+        .collect();
+    assert!(missing.len() <= 2, "{missing:?}");
+    assert!(
+        grammar.situations.iter().all(|it| aims.contains(&*it.name)),
+        "{aims:?}"
+    );
+    assert!(aims.contains(OVERLAP) && aims.contains(MEMBERS));
+    assert!(setups.len() > 50 && setups.first().unwrap().0 == 1 && setups.last().unwrap().0 == 5);
+}
+
+#[test]
+fn every_shipped_system_has_episodes_within_its_promises() {
+    for (name, _) in &ordeal_system::shipped::systems(|_| true) {
+        // That one only has the operations of the example programs.
+        if name == "example-objects" {
+            continue;
+        }
+        let grammar = grammar(name, &[]);
+        grammar.largest().unwrap();
+        for (plan, _) in episodes(&grammar, &Reach::default(), 3) {
+            let except = &plan.system.definition.promises.except;
+            assert!(
+                except.iter().all(|it| !kinds_of(&plan).contains(&**it)),
+                "{name}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_system_that_needs_it_gets_a_restart_after_each_error_of_its_disk() {
+    // For each error, whether all nodes crash after its end.
+    let restarts = |system: &str| -> BTreeSet<bool> {
+        let drawn = episodes(&grammar(system, &[]), &Reach::default(), 30);
+        let all = drawn.iter().map(|it| json!(it.0.loaded.playbook.faults));
+        let seconds = |it: &Value| serde_json::from_value::<Span>(it.clone()).ok();
+        let mut restarts = BTreeSet::new();
+        for entries in all {
+            for pair in entries.as_array().unwrap().windows(2) {
+                let (error, next) = (&pair[0], &pair[1]);
+                if error["disk"]["fail"].is_string() || error["disk"]["full"] == true {
+                    let is_later = seconds(&next["at"][0]).map(|it| it.0)
+                        > seconds(&error["for"]).map(|it| it.0);
+                    restarts.insert(
+                        next["from"] == "previous" && next["read_back"] == true && is_later,
+                    );
+                }
+            }
+        }
+        restarts
+    };
+    assert_eq!(restarts("nats"), [true].into());
+    assert!(restarts("etcd").contains(&false));
+}
+
+#[test]
+fn a_setting_that_the_user_has_set_is_not_varied() {
+    let grammar = grammar("etcd", &[("snapshot_count", "77")]);
+    for (plan, _) in episodes(&grammar, &Reach::default(), 3) {
+        assert_eq!(
+            plan.loaded.playbook.system.with["snapshot_count"]
+                .to_string()
+                .trim_matches('"'),
+            "77"
+        );
+    }
+}
+
+#[test]
+fn settings_with_several_names_are_drawn_together_or_not_at_all() {
+    let pairs = |set: &[(&str, &str)]| {
+        let drawn = episodes(&grammar("raft-node", set), &Reach::default(), 12);
+        let pairs = drawn.iter().map(|(plan, _)| {
+            let with = &plan.loaded.playbook.system.with;
+            json!([with.get("sessions"), with.get("retries")]).to_string()
+        });
+        let pairs: BTreeSet<String> = pairs.map(|it| it.replace('"', "")).collect();
+        Vec::from_iter(pairs)
+    };
+    assert_eq!(pairs(&[]), ["[false,0]", "[true,3]"]);
+    assert_eq!(pairs(&[("sessions", "false")]), ["[false,null]"]);
+}
+
+#[test]
+fn a_setting_with_several_names_needs_a_value_for_each() {
+    let text = "extends: raft-node\npromises: {settings: {'sessions, retries': [[true]]}}";
+    let folder = tempfile::tempdir().unwrap();
+    let (file, text) = (folder.path().join("mine.yaml"), text.to_owned());
+    std::fs::write(&file, &text).unwrap();
+    let why = super::super::standard::lint(&Source { file, text }, &BTreeMap::new());
+    let why = format!("{:#}", why.unwrap_err());
+    assert!(why.contains("one value for each of the 2 names"), "{why}");
+}
+
+#[test]
+fn a_change_of_members_is_only_drawn_if_the_system_can_undo_it() {
+    let changes = |system| {
+        let plan = grammar(system, &[]).largest().unwrap();
+        serde_json::to_string(&plan.loaded.playbook.faults).unwrap()
+    };
+    let (node, nats) = (changes("raft-node"), changes("nats"));
+    assert!(node.contains("demote") && node.contains("replace"));
+    assert!(nats.contains("vote-at-once") && !nats.contains("promote"));
+}
+
+/// Wants only one situation.
+struct Fixed(Duration);
+
+impl Guide for Fixed {
+    fn recovery(&self, _: usize) -> Duration {
+        self.0
+    }
+
+    fn weight(&self, situation: &str, _: &str) -> f64 {
+        f64::from(situation == "crash-recovery")
+    }
+}
+
+#[test]
+fn times_and_situations_follow_what_earlier_episodes_have_shown() {
+    let grammar = grammar("etcd", &[]);
+    let [quick, slow] = [300, 3000].map(|millis| {
+        let drawn = episodes(&grammar, &Fixed(Duration::from_millis(millis)), 50);
+        let aims: BTreeSet<&str> = drawn
+            .iter()
+            .flat_map(|it| &it.1)
+            .map(|it| &*it.situation)
+            .collect();
+        assert!(
+            aims.contains("crash-recovery") && !aims.contains("election"),
+            "{aims:?}"
+        );
+        let entries = drawn
+            .iter()
+            .flat_map(|it| it.0.loaded.playbook.faults.iter());
+        let mut lengths: Vec<_> = entries
+            .filter_map(|it| Some(it.when.lasts?.mean.0))
+            .collect();
+        lengths.sort();
+        lengths[lengths.len() * 3 / 4]
+    });
+    assert!(slow > 4 * quick, "{quick:?} {slow:?}");
+}
+
+#[test]
+fn a_walk_crashes_a_recovering_node_at_one_call_after_another() {
+    let guide = Fixed(Duration::from_secs(1));
+    let drawn = episodes(&grammar("etcd", &[]), &guide, 20);
+    let has_walk = |plan: &Plan| {
+        let entries = json!(plan.loaded.playbook.faults);
+        let entries = entries.as_array().unwrap().windows(4);
+        entries.into_iter().any(|turns| {
+            let is_next = |(it, nth): (&Value, u64)| {
+                it["after"]["nth"].as_u64().unwrap_or(1) == nth && it["watch"] == turns[0]["watch"]
+            };
+            turns[0]["watch"].is_array() && turns.iter().zip(1..).all(is_next)
+        })
+    };
+    assert!(drawn.iter().any(|it| has_walk(&it.0)));
+}
+
+#[test]
+fn each_order_of_magnitude_is_equally_likely() {
+    let mut random = ordeal_system::generator::random(1, "test", 0);
+    let mut digits = [0; 4];
+    for _ in 0..3000 {
+        let drawn = shape::draw(
+            &json!({"by": {"from": 1, "to": 999, "unit": "ms"}}),
+            &mut random,
+        );
+        digits[drawn["by"]
+            .as_str()
+            .unwrap()
+            .strip_suffix("ms")
+            .unwrap()
+            .len()] += 1;
+    }
+    assert!(
+        digits[1..].iter().all(|it| (900..1100).contains(it)),
+        "{digits:?}"
+    );
+}
+
+#[test]
+fn steering_aims_at_more_pairs_of_situation_and_fault() {
+    let grammar = grammar("raft-node", &[]);
+    let pairs = |seed, is_steered: bool| {
+        let (mut reach, mut pairs) = (Reach::default(), BTreeSet::new());
+        for number in 0..60 {
+            let mut random = ordeal_system::generator::random(seed, "test", number as u64);
+            let drawn = grammar.draw(order(number, 1), &reach, &mut random);
+            let (plan, outline) = drawn.unwrap();
+            for aim in outline.aims {
+                let kind = plan.loaded.playbook.faults[aim.entry].fault.kind();
+                if is_steered {
+                    let struck = serde_json::json!({"nodes": 3, "situations": {}, "recoveries_ms": [],
+                                                    "aims": [[aim.situation, kind, true]]});
+                    reach.add(serde_json::from_value(struck).unwrap());
+                }
+                pairs.insert((aim.situation, kind));
+            }
+        }
+        pairs.len()
+    };
+    let [steered, blind] = [true, false].map(|it| [1, 2, 3].map(|seed| pairs(seed, it)));
+    assert!(
+        steered.iter().sum::<usize>() > blind.iter().sum(),
+        "{steered:?}, {blind:?}"
+    );
+}
+
+#[test]
+fn a_system_that_need_not_survive_kills_gets_no_overlapping_restarts() {
+    let has_restarts = |system| grammar(system, &[]).fault_kinds().any(|it| it == "restart");
+    assert!(has_restarts("etcd") && !has_restarts("galera"));
+}

@@ -1,0 +1,401 @@
+//! The stage of a hunt that brings each [scene](ordeal_playbook::scenes) about, and strikes at each of its steps.
+//!
+//! A *rehearsal* is a recorded run of the scene alone. It shows whether the system has the scene, and its [`steps`].
+//! Each later run has several scenes on one cluster, each with one of the [`strikes`].
+
+mod playbooks;
+mod staging;
+mod steps;
+mod strikes;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use anyhow::{Result, bail};
+use ordeal_checker::Verdict;
+use ordeal_playbook::Cast;
+use ordeal_playbook::scenes;
+use ordeal_runner::Plan;
+use ordeal_runner::checks::scenes::beginning;
+use ordeal_store::verdict::{FaultRecord, RECOVERY};
+use ordeal_system::Scene;
+use regex_lite::Regex;
+use serde_json::json;
+
+use super::grammar::Grammar;
+use super::stages::Row;
+use super::subject::Subject;
+use crate::launcher::FinishedRun;
+use crate::timeline::Timeline;
+use playbooks::Playbooks;
+pub(super) use staging::Account;
+use staging::{Rehearsal, Staging, Tried};
+use steps::{Calls, Step};
+use strikes::Strike;
+
+const STRIKES_PER_RUN: usize = 8;
+
+#[derive(Default)]
+pub(super) struct Scenes {
+    playbooks: Playbooks,
+    all: Vec<Staging>,
+    /// For each situation, the log lines that show it.
+    signs: BTreeMap<String, Regex>,
+    message_kinds: Vec<String>,
+    drawn: usize,
+    /// Its number, and the number of shards.
+    pub(super) shard: (usize, usize),
+}
+
+/// A run that has begun.
+#[derive(Clone)]
+pub(super) enum Task {
+    /// Has the index of its staging.
+    Rehearsal(usize),
+    Strikes(Vec<Attempt>),
+}
+
+/// A strike in a run.
+#[derive(Clone)]
+pub(super) struct Attempt {
+    staging: usize,
+    strike: Strike,
+    /// The number of earlier attempts.
+    earlier: u32,
+    /// Its index among the faults of the run.
+    entry: usize,
+}
+
+impl Scenes {
+    /// Without `chosen` names, it has all scenes.
+    pub(super) fn new(subject: &Subject, grammar: &Grammar, chosen: &[&str]) -> Result<Scenes> {
+        let (definition, mut known) = (&subject.system.definition, scenes::all(&subject.system)?);
+        if let Some(name) = chosen.iter().find(|it| !known.contains_key(**it)) {
+            bail!(
+                "unknown scene `{name}`; expected one of {}",
+                known.into_keys().collect::<Vec<_>>().join(", ")
+            );
+        }
+        known.retain(|name, _| chosen.is_empty() || chosen.contains(&name.as_str()));
+        let (playbooks, mut all) = (
+            Playbooks::new(grammar.variants.clone(), &definition.promises),
+            Vec::new(),
+        );
+        for (name, (scene, mut ways)) in known {
+            let (mut obstacle, is_own) = (None, definition.promises.scenes.contains_key(&name));
+            ways.retain(|way| {
+                let is_too_small =
+                    !is_own && playbooks.nodes() < 3 && way.entries.iter().any(Cast::is_needed_by);
+                let why = is_too_small.then(|| "it needs three nodes".to_owned());
+                let why =
+                    why.or_else(|| playbooks.rehearsal(0, way).err().map(|it| it.to_string()));
+                why.map(|it| obstacle = Some(it)).is_none()
+            });
+            if let Some(why) = obstacle.clone().filter(|_| is_own) {
+                Err(subject.source.error(
+                    &["promises".into(), "scenes".into(), name.as_str().into()],
+                    why,
+                ))?;
+            }
+            let scene = Scene {
+                needs: scene.needs.filter(|_| obstacle.is_none()),
+                ..scene
+            };
+            all.extend((0..playbooks.drafts.len()).map(|variant| {
+                let key = (name.clone(), variant);
+                Staging::new(key, scene.clone(), ways.clone(), obstacle.clone())
+            }));
+        }
+        let signs = grammar
+            .situations
+            .iter()
+            .filter_map(|it| Some((it.name.clone(), Regex::new(it.log.as_ref()?).ok()?)));
+        let message_kinds = definition
+            .messages
+            .iter()
+            .flat_map(|it| it.kinds.keys().cloned())
+            .collect();
+        Ok(Scenes {
+            playbooks,
+            all,
+            signs: signs.collect(),
+            message_kinds,
+            drawn: 0,
+            shard: (1, 1),
+        })
+    }
+
+    /// The plans that may need more than the episodes do, such as the files of an upgrade.
+    pub(super) fn upgrades(&self) -> impl Iterator<Item = Plan> {
+        let ways = self
+            .all
+            .iter()
+            .filter(|it| it.variant == 0)
+            .flat_map(|it| &it.ways);
+        ways.filter(|way| way.has_upgrade())
+            .filter_map(|it| self.playbooks.rehearsal(0, it).ok())
+    }
+
+    /// The cheapest rehearsal that is due, with its cost. Other settings are only tried on a scene that has come about.
+    fn next_rehearsal(&self) -> Option<(f64, usize)> {
+        let all = self.all.iter().enumerate();
+        all.filter(|(at, it)| {
+            it.variant == 0 || self.all[at - it.variant].rehearsal == Rehearsal::Done
+        })
+        .filter_map(|(at, it)| Some((it.cost_of_rehearsal()?, at)))
+        .min_by(|one, other| one.0.total_cmp(&other.0))
+    }
+
+    /// The cheapest strike of some stagings: its cost, its staging, and its index there.
+    fn next_strike(&self, is_wanted: impl Fn(&Staging) -> bool) -> Option<(f64, usize, usize)> {
+        let all = self.all.iter().enumerate().filter(|it| is_wanted(it.1));
+        all.flat_map(|(at, it)| {
+            it.costs()
+                .zip(0..)
+                .map(move |(cost, index)| (cost, at, index))
+        })
+        .min_by(|one, other| one.0.total_cmp(&other.0))
+    }
+
+    pub(super) fn has_task(&self) -> bool {
+        self.next_rehearsal().is_some() || self.next_strike(|_| true).is_some()
+    }
+
+    pub(super) fn draw(&mut self) -> Result<Option<(Task, Plan)>> {
+        let strike = self.next_strike(|_| true);
+        let rehearsal = self.next_rehearsal();
+        if let Some((_, at)) = rehearsal.filter(|it| strike.is_none_or(|other| it.0 <= other.0)) {
+            let own = &mut self.all[at];
+            own.rehearsal = Rehearsal::Running;
+            let plan = Plan {
+                purpose: Some(format!("hunt: rehearsal of {}", own.name)),
+                ..self.playbooks.rehearsal(own.variant, &own.ways[0])?
+            };
+            return Ok(Some((Task::Rehearsal(at), plan)));
+        }
+        strike.map(|it| self.draw_strikes(it.1)).transpose()
+    }
+
+    /// The cheapest strikes that can share a cluster with those of a staging.
+    fn draw_strikes(&mut self, first: usize) -> Result<(Task, Plan)> {
+        let (variant, is_single) = (self.all[first].variant, self.all[first].is_single());
+        let fits = |it: &Staging| it.variant == variant && it.is_single() == is_single;
+        let mut chosen = Vec::new();
+        while chosen.len() < if is_single { 1 } else { STRIKES_PER_RUN }
+            && let Some((_, at, index)) = self.next_strike(fits)
+        {
+            chosen.push((at, self.all[at].take(index)));
+        }
+        let acts = chosen.iter();
+        let acts: Vec<_> = acts
+            .map(|(at, (strike, _))| (&self.all[*at].ways[0], strike))
+            .collect();
+        let (mut plan, entries) = self.playbooks.with_strikes(variant, self.drawn, &acts)?;
+        self.drawn += 1;
+        let names: BTreeSet<&str> = chosen.iter().map(|it| &*self.all[it.0].name).collect();
+        plan.purpose = Some(format!("hunt: scene {}", Vec::from_iter(names).join(", ")));
+        let strikes = chosen.into_iter().zip(entries);
+        let strikes = strikes.map(|((staging, (strike, earlier)), entry)| Attempt {
+            staging,
+            strike,
+            earlier,
+            entry,
+        });
+        Ok((Task::Strikes(strikes.collect()), plan))
+    }
+
+    pub(super) fn account(
+        &self,
+        task: &Task,
+        plan: &Plan,
+        ran: &FinishedRun,
+        took: Duration,
+        is_in_lab: bool,
+    ) -> Vec<Account> {
+        let (results, mut blamed) = (ran.report.results(), BTreeSet::new());
+        let mut properties = results.properties.iter();
+        let has_failed = properties.any(|it| it.name == RECOVERY && it.verdict != Verdict::Valid);
+        let mut account = |at: usize, share: usize, result| Account {
+            scene: self.all[at].name.clone(),
+            variant: self.all[at].variant,
+            seconds: took.as_secs_f64() / share as f64,
+            has_failed: has_failed && blamed.insert(at),
+            result,
+        };
+        let strikes = match task {
+            Task::Strikes(strikes) => strikes,
+            Task::Rehearsal(at) => {
+                let own = &self.all[*at];
+                let (ways, steps) = (own.ways.len(), self.steps(own, plan, ran, is_in_lab));
+                return vec![account(*at, 1, Tried::Rehearsal { ways, steps })];
+            }
+        };
+        let has_come = |entry: usize| {
+            let cause = results.faults.get(entry - 1);
+            cause.is_some_and(FaultRecord::has_struck)
+        };
+        let share = strikes
+            .iter()
+            .filter(|it| has_come(it.entry))
+            .count()
+            .max(1);
+        let strikes = strikes.iter().zip(0..);
+        let accounts = strikes.map(|(attempt, number)| {
+            let (turn, has_come) = (results.faults.get(attempt.entry), has_come(attempt.entry));
+            let is_left_out = turn.is_some_and(|it| it.description == FaultRecord::LEFT_OUT);
+            // If the cluster has recovered, only the scene itself can be why its turn never came. It must not be tried for ever.
+            let may_be_hindered = number > 0 && has_failed;
+            let counts = has_come || !(is_left_out || may_be_hindered);
+            let result = Tried::Strike {
+                strike: attempt.strike.clone(),
+                attempts: attempt.earlier + u32::from(counts),
+                has_landed: has_come.then(|| turn.is_some_and(FaultRecord::is_effective)),
+            };
+            account(attempt.staging, share, result)
+        });
+        accounts.collect()
+    }
+
+    /// The steps of a rehearsal, or why the scene did not come about.
+    fn steps(
+        &self,
+        own: &Staging,
+        plan: &Plan,
+        ran: &FinishedRun,
+        is_in_lab: bool,
+    ) -> Result<Vec<Step>, String> {
+        let turns = &ran.report.results().faults;
+        let began_ns = beginning(&own.ways[0], turns)?;
+        let timeline = plan
+            .records_calls
+            .map(|_| Timeline::read(&ran.folder, plan, is_in_lab))
+            .transpose();
+        let timeline = timeline
+            .map_err(|why| format!("{why:#}"))?
+            .unwrap_or_default();
+        // Until a node restarts or returns, the others only do what they always do.
+        let upsets = turns.iter().filter(|it| it.has_struck()).filter_map(|it| {
+            if it.kind == "partition" {
+                it.end_ns
+            } else {
+                Some(it.start_ns)
+            }
+        });
+        let (calm_ns, mut steps) = (
+            0..upsets.map(u64::cast_signed).fold(began_ns, i64::min),
+            Vec::new(),
+        );
+        for (at, part) in own.scene.parts.iter().enumerate() {
+            let node = turns[0].parts.get(part).map_or(part, |nodes| &nodes[0]);
+            let calls = Calls::of(&timeline, node, &calm_ns, began_ns);
+            if let Some(sign) = own
+                .scene
+                .shows
+                .as_ref()
+                .filter(|_| at == 0 && !calls.has_new_files())
+            {
+                let lines = ordeal_review::report::log_since(
+                    &ran.report.folder,
+                    node,
+                    began_ns.unsigned_abs(),
+                );
+                if !self
+                    .signs
+                    .get(sign)
+                    .is_some_and(|sign| lines.iter().any(|it| sign.is_match(it)))
+                {
+                    return Err(format!(
+                        "{part} neither logged `{sign}` nor made a new kind of file"
+                    ));
+                }
+            }
+            steps.extend(calls.steps(part));
+            steps.extend(self.message_kinds.iter().map(|kind| Step {
+                part: part.clone(),
+                event: json!({"message": kind}),
+                call: None,
+                is_usual: true,
+                position: 0,
+                after_ms: 0,
+            }));
+        }
+        Some(steps)
+            .filter(|it| !it.is_empty())
+            .ok_or_else(|| "its nodes made no call to their `data` folders".into())
+    }
+
+    /// Takes the account of a run, also of an earlier command or of another shard.
+    pub(super) fn add(&mut self, account: Account) {
+        let is_own = |it: &Staging| (&it.name, it.variant) == (&account.scene, account.variant);
+        let Some(at) = self.all.iter().position(is_own) else {
+            return;
+        };
+        let Some(steps) = self.all[at].add(account) else {
+            return;
+        };
+        let (playbooks, (shard, shards)) = (&self.playbooks, self.shard);
+        let (ways, variants) = (self.all[at].ways.clone(), playbooks.drafts.len());
+        let allowed = Strike::at_each(&steps).filter(|it| playbooks.allows(&ways[0], it));
+        self.all[at].plan(allowed.skip(shard - 1).step_by(shards));
+        if self.all[at].variant > 0 {
+            return;
+        }
+        // These strikes need no steps, so they need not wait for the rehearsals with other settings.
+        let lasting = Strike::throughout(&steps, &self.all[at].scene.parts[0]);
+        for (other, number) in self.all[at..at + variants].iter_mut().zip(at..) {
+            other.ways.clone_from(&ways);
+            let is_own =
+                |it: &&Strike| number % shards == shard - 1 && playbooks.allows(&ways[0], it);
+            other.plan(lasting.iter().filter(is_own).cloned());
+        }
+    }
+
+    pub(super) fn rows(&self) -> impl Iterator<Item = Row> {
+        self.all
+            .chunk_by(|one, next| one.name == next.name)
+            .map(|all| {
+                let (first, sum) = (&all[0], |of: fn(&Staging) -> usize| {
+                    all.iter().map(of).sum::<usize>()
+                });
+                let note = if first.ways.is_empty() {
+                    let needs = first
+                        .scene
+                        .needs
+                        .as_ref()
+                        .map(|it| format!("it needs {it}"));
+                    Some(format!(
+                        "left out: {}",
+                        first
+                            .obstacle
+                            .iter()
+                            .cloned()
+                            .chain(needs)
+                            .collect::<Vec<_>>()
+                            .join("; ")
+                    ))
+                } else {
+                    match sum(|it| {
+                        usize::from(it.rehearsal != Rehearsal::Done && !it.ways.is_empty())
+                    }) {
+                        0 => None,
+                        _ if first.rehearsal != Rehearsal::Done => Some("not rehearsed yet".into()),
+                        more => Some(format!(
+                            "{more} of {} settings not rehearsed yet",
+                            all.len()
+                        )),
+                    }
+                };
+                Row {
+                    name: format!("scene {}", first.name),
+                    unit: "strikes",
+                    made: sum(|it| it.made),
+                    possible: sum(|it| it.possible),
+                    missed: sum(|it| it.missed),
+                    seconds_left: Some(sum(|it| it.seconds_left() as usize) as u64),
+                    note,
+                }
+            })
+    }
+}

@@ -1,0 +1,189 @@
+//! One scene under one variant of the settings: what is known about it, and what is left to try.
+
+use ordeal_playbook::scenes::Way;
+use ordeal_system::Scene;
+use serde::{Deserialize, Serialize};
+
+use super::steps::Step;
+use super::strikes::Strike;
+
+/// A strike that has not landed in this many runs is given up.
+const ATTEMPTS_MAX: u32 = 3;
+
+/// After this many blows of one kind, the next costs twice as much, so that a short hunt has all kinds.
+const BLOWS_PER_DOUBLING: f64 = 16.0;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Rehearsal {
+    Due,
+    Running,
+    Done,
+}
+
+pub(super) struct Staging {
+    pub(super) name: String,
+    pub(super) variant: usize,
+    pub(super) scene: Scene,
+    /// The first is in use. None is left if the scene does not come about.
+    pub(super) ways: Vec<Way>,
+    /// Why the last way has failed.
+    pub(super) obstacle: Option<String>,
+    pub(super) rehearsal: Rehearsal,
+    /// The strikes that are left, each with its attempts so far.
+    left: Vec<(Strike, u32)>,
+    /// For each kind of blow, how many have left that list.
+    drawn: [u32; 6],
+    pub(super) possible: usize,
+    pub(super) made: usize,
+    pub(super) missed: usize,
+    /// The runs in which the cluster did not recover. They take long, and mostly show the same again.
+    failed: u32,
+    /// The time of its runs, and how often they had the scene.
+    spent: (f64, usize),
+}
+
+/// What a run has added to a scene, for each time that it had the scene. It is stored with the run.
+#[derive(Debug, Serialize, Deserialize)]
+pub(in super::super) struct Account {
+    pub(super) scene: String,
+    pub(super) variant: usize,
+    pub(super) seconds: f64,
+    pub(super) has_failed: bool,
+    pub(super) result: Tried,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Tried {
+    Rehearsal {
+        /// The number of ways that were left, with this one.
+        ways: usize,
+        steps: Result<Vec<Step>, String>,
+    },
+    Strike {
+        strike: Strike,
+        /// With this one.
+        attempts: u32,
+        /// None if its turn never came.
+        has_landed: Option<bool>,
+    },
+}
+
+impl Staging {
+    pub(super) fn new(
+        (name, variant): (String, usize),
+        scene: Scene,
+        ways: Vec<Way>,
+        obstacle: Option<String>,
+    ) -> Staging {
+        Staging {
+            name,
+            variant,
+            scene,
+            ways,
+            obstacle,
+            rehearsal: Rehearsal::Due,
+            left: Vec::new(),
+            drawn: [0; 6],
+            possible: 0,
+            made: 0,
+            missed: 0,
+            failed: 0,
+            spent: (0.0, 0),
+        }
+    }
+
+    fn weigh(&self, cost: f64) -> f64 {
+        cost * f64::from(2 + self.failed) / f64::from(self.scene.worth.map_or(1, u8::from))
+    }
+
+    /// Work with a lower cost comes first. Many bugs show in a scene alone, so the first rehearsals come early.
+    pub(super) fn cost_of_rehearsal(&self) -> Option<f64> {
+        let own = if self.variant == 0 {
+            0.5
+        } else {
+            (1 + 2 * self.variant) as f64
+        };
+        (self.rehearsal == Rehearsal::Due && !self.ways.is_empty()).then(|| self.weigh(own))
+    }
+
+    /// The cost of each strike that is left.
+    pub(super) fn costs(&self) -> impl Iterator<Item = f64> {
+        let (variant, left) = (self.variant as f64, self.left.iter());
+        left.filter(|_| !self.ways.is_empty())
+            .map(move |(strike, attempts)| {
+                let factor = match strike {
+                    Strike::Slow { .. } | Strike::Behind { .. } if self.variant == 0 => 1.0,
+                    Strike::Slow { .. } | Strike::Behind { .. } => 4.0 + variant,
+                    Strike::At { step, .. } if step.part == self.scene.parts[0] => {
+                        1.0 + 2.0 * variant
+                    }
+                    Strike::At { .. } => 2.5 * (1.0 + 2.0 * variant),
+                };
+                let repeated = strike.blow().map_or(0, |it| self.drawn[it as usize]);
+                let of_repetition = 1.0 + f64::from(repeated) / BLOWS_PER_DOUBLING;
+                self.weigh(strike.cost() * factor * of_repetition * f64::from(1 + attempts))
+            })
+    }
+
+    /// A node can only be upgraded once, so such a scene has a run to itself.
+    pub(super) fn is_single(&self) -> bool {
+        self.ways.first().is_some_and(Way::has_upgrade)
+    }
+
+    pub(super) fn plan(&mut self, strikes: impl Iterator<Item = Strike>) {
+        let before = self.left.len();
+        self.left.extend(strikes.map(|it| (it, 0)));
+        self.possible += self.left.len() - before;
+    }
+
+    /// Takes one of the strikes that are left.
+    pub(super) fn take(&mut self, index: usize) -> (Strike, u32) {
+        if let Some(blow) = self.left[index].0.blow() {
+            self.drawn[blow as usize] += 1;
+        }
+        self.left.remove(index)
+    }
+
+    /// Returns the steps, if it is the account of the first rehearsal that has worked.
+    pub(super) fn add(&mut self, account: Account) -> Option<Vec<Step>> {
+        self.failed += u32::from(account.has_failed);
+        match account.result {
+            Tried::Rehearsal { ways, .. }
+                if ways != self.ways.len() || self.rehearsal == Rehearsal::Done => {}
+            Tried::Rehearsal { steps: Ok(all), .. } => {
+                (self.rehearsal, self.spent) = (Rehearsal::Done, (account.seconds, 1));
+                return Some(all);
+            }
+            Tried::Rehearsal {
+                steps: Err(why), ..
+            } => {
+                self.ways.remove(0);
+                (self.obstacle, self.rehearsal) = (Some(why), Rehearsal::Due);
+            }
+            Tried::Strike {
+                strike,
+                attempts,
+                has_landed,
+            } => {
+                if let Some(index) = self.left.iter().position(|it| it.0.is_same(&strike)) {
+                    self.take(index);
+                }
+                if let Some(has_landed) = has_landed {
+                    self.spent = (self.spent.0 + account.seconds, self.spent.1 + 1);
+                    self.made += usize::from(has_landed);
+                    self.missed += usize::from(!has_landed);
+                }
+                if has_landed != Some(true) && attempts < ATTEMPTS_MAX {
+                    self.left.push((strike, attempts));
+                }
+            }
+        }
+        None
+    }
+
+    /// How long the strikes that are left would take in one lab.
+    pub(super) fn seconds_left(&self) -> f64 {
+        self.spent.0 / self.spent.1.max(1) as f64 * self.costs().count() as f64
+    }
+}

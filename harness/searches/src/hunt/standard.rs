@@ -1,0 +1,257 @@
+//! The search of a hunt that has only a system file: its stages, or scenarios by name.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Result, bail};
+use ordeal_runner::Plan;
+use ordeal_yaml::source::Source;
+use serde_json::Value;
+
+use super::grammar::{self, Grammar};
+use super::scenarios;
+use super::scenes::Scenes;
+use super::stages::Stage;
+use super::subject::{Dropped, Subject};
+use crate::launcher::Place;
+use crate::sweep::playbooks;
+
+/// What a hunt tries, and what was left out.
+pub struct Search {
+    /// The playbooks that it varies. With a grammar, there is one, which only says what the episodes need.
+    pub plans: Vec<Plan>,
+    pub(crate) grammar: Option<Grammar>,
+    pub(crate) dropped: Vec<Dropped>,
+    pub(super) stages: Vec<Stage>,
+    pub(super) scenes: Scenes,
+    /// The runs to record, one for each variant of the settings.
+    pub(super) sweeps: Vec<Plan>,
+}
+
+impl Search {
+    pub fn of_playbooks(plans: Vec<Plan>, dropped: Vec<Dropped>) -> Search {
+        Search {
+            plans,
+            grammar: None,
+            dropped,
+            stages: vec![Stage::Episodes],
+            scenes: Scenes::default(),
+            sweeps: Vec::new(),
+        }
+    }
+}
+
+/// `set` has values for the system's parameters. Without `scenarios`, it has all stages.
+pub fn search(
+    name: &str,
+    set: &BTreeMap<String, String>,
+    seed: u64,
+    scenarios: &[String],
+    place: &Place,
+) -> Result<Search> {
+    let mut search = search_of(&Subject::find(name, set, seed)?.at(place)?, scenarios)?;
+    if let Some(grammar) = search
+        .grammar
+        .as_ref()
+        .filter(|_| search.stages.contains(&Stage::Sweep))
+    {
+        let recordings = grammar.variants.iter().map(|variant| {
+            let with = serde_json::from_value(variant.keys["system"]["with"].clone())?;
+            playbooks::recording(playbooks::of_system(name, with, None, seed)?, place)
+        });
+        match recordings.collect::<Result<_>>() {
+            Ok(sweeps) => search.sweeps = sweeps,
+            Err(why) => search
+                .dropped
+                .push(Dropped::whole("the sweep", format!("{why:#}"))),
+        }
+    }
+    Ok(search)
+}
+
+/// Finds the mistakes in what a system file promises. Those that it only inherits matter to nobody until a hunt.
+pub fn lint(source: &Source, set: &BTreeMap<String, String>) -> Result<()> {
+    let keys: Value = source.parse().unwrap_or_default();
+    let checked = [
+        "faults",
+        "checks",
+        "settings",
+        "situations",
+        "scenes",
+        "except",
+    ];
+    if checked.iter().any(|key| !keys["promises"][key].is_null()) {
+        search_of(&Subject::of(source.clone(), set, 1)?, &[])?;
+    }
+    Ok(())
+}
+
+fn search_of(subject: &Subject, names: &[String]) -> Result<Search> {
+    let mut kinds = grammar::kinds();
+    kinds.sort_unstable();
+    kinds.dedup();
+    let mut except = subject.system.definition.promises.except.iter();
+    if let Some(kind) = except.find(|it| !kinds.contains(it)) {
+        let why = format!(
+            "a hunt has no fault `{kind}`; expected one of {}",
+            kinds.join(", ")
+        );
+        return Err(subject
+            .source
+            .error(&["promises".into(), "except".into()], why)
+            .into());
+    }
+    let (chosen, others): (Vec<&String>, Vec<&String>) =
+        names.iter().partition(|it| it.starts_with("scene:"));
+    let stages: Option<Vec<Stage>> = others
+        .iter()
+        .map(|name| Stage::ALL.into_iter().find(|it| it.to_string() == **name))
+        .collect();
+    if let Some(named) = stages {
+        let is_wanted = |it: &Stage| {
+            names.is_empty() || named.contains(it) || (*it == Stage::Scenes && !chosen.is_empty())
+        };
+        let stages: Vec<Stage> = Stage::ALL.into_iter().filter(is_wanted).collect();
+        let (grammar, dropped) = Grammar::new(subject)?;
+        let chosen: Vec<&str> = chosen.iter().map(|it| &it["scene:".len()..]).collect();
+        let scenes = stages
+            .contains(&Stage::Scenes)
+            .then(|| Scenes::new(subject, &grammar, &chosen));
+        return Ok(Search {
+            plans: vec![grammar.largest()?],
+            scenes: scenes.transpose()?.unwrap_or_default(),
+            grammar: Some(grammar),
+            dropped,
+            stages,
+            sweeps: Vec::new(),
+        });
+    }
+    let (mut plans, mut dropped) = scenarios::plans(subject)?;
+    let short = |name: &str| name.trim_start_matches("hunt-").to_owned();
+    let names: Vec<String> = names.iter().map(|it| short(it)).collect();
+    let known: Vec<String> = plans
+        .iter()
+        .map(|it| short(&it.loaded.playbook.name))
+        .collect();
+    if let Some(name) = names.iter().find(|it| *it != "all" && !known.contains(it)) {
+        bail!(
+            "this system has no scenario `{name}`; expected all, one of {}, or else only stages such as `scenes` or `scene:snapshot`",
+            known.join(", ")
+        );
+    }
+    let is_chosen = |name: &str| names.iter().any(|it| it == "all" || *it == short(name));
+    plans.retain(|it| is_chosen(&it.loaded.playbook.name));
+    dropped.retain(|it| is_chosen(&it.scenario));
+    Ok(Search::of_playbooks(plans, dropped))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn lab() -> Place {
+        Place {
+            selector: "lab".into(),
+            store: "store".into(),
+        }
+    }
+
+    fn standard(system: &str) -> Vec<Plan> {
+        let found = search(system, &BTreeMap::new(), 1, &["all".into()], &lab());
+        found
+            .unwrap_or_else(|error| panic!("{system}: {error:#}"))
+            .plans
+    }
+
+    #[test]
+    fn what_does_not_apply_to_a_system_is_listed_with_the_reason() {
+        let dropped = |system| {
+            search(system, &BTreeMap::new(), 1, &["all".into()], &lab())
+                .unwrap()
+                .dropped
+        };
+        let is_cut =
+            |it: &Dropped| it.fault.as_deref() == Some("power-cut") && it.reason.contains("except");
+        assert!(dropped("patroni").iter().any(is_cut));
+        assert!(
+            dropped("postgresql")
+                .iter()
+                .any(|it| it.scenario == "hunt-partitions")
+        );
+    }
+
+    #[test]
+    fn scenarios_are_chosen_by_their_names() {
+        let chosen = |names: &[&str]| {
+            let names: Vec<String> = names.iter().map(|it| (*it).into()).collect();
+            search("etcd", &BTreeMap::new(), 1, &names, &lab()).map(|it| it.plans.len())
+        };
+        assert_eq!(chosen(&["crashes", "hunt-members"]).unwrap(), 2);
+        assert!(
+            chosen(&["crash"])
+                .unwrap_err()
+                .to_string()
+                .contains("crashes")
+        );
+    }
+
+    #[test]
+    fn every_shipped_system_can_be_hunted() {
+        for (name, _) in &ordeal_system::shipped::systems(|_| true) {
+            // That one only has the operations of the example programs.
+            assert!(
+                name == "example-objects" || !standard(name).is_empty(),
+                "{name}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_mistake_in_the_promises_is_shown_at_its_line() {
+        let with = |promises: &str| {
+            let text = format!("extends: etcd\npromises:\n{promises}");
+            let folder = tempfile::tempdir().unwrap();
+            let file = folder.path().join("mine.yaml");
+            std::fs::write(&file, &text).unwrap();
+            lint(&Source { file, text }, &BTreeMap::new()).map_err(|error| error.to_string())
+        };
+        let unused = "  checks: {watch: watch-latest}\n  workloads: [register]";
+        assert_eq!(with(unused), Ok(()));
+        for (promises, line) in [
+            ("  checks: {watch: watch-lastest}", 3),
+            ("  settings: {snapshot_cuont: [1, 2]}", 3),
+            ("  settings:\n    snapshot_count: {from: 9, to: 1}", 4),
+            ("  situations: {backup: '('}", 3),
+            ("  except: [kills]", 3),
+            ("  checks: {wach: watch-latest}", 3),
+            (
+                "  faults:\n  - {kill: one, at: 1s}\n  - {kill: n9, at: 9s}",
+                5,
+            ),
+        ] {
+            let error = with(promises).unwrap_err();
+            assert!(error.contains(&format!("mine.yaml:{line}:")), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_hunt_asks_for_no_more_than_the_system_promises() {
+        let has = |plans: &[Plan], kind: &str| {
+            let mut entries = plans.iter().flat_map(|it| it.loaded.playbook.faults.iter());
+            entries.any(|entry| entry.fault.kind() == kind)
+        };
+        assert!(has(&standard("etcd"), "power-cut") && has(&standard("etcd"), "partition"));
+        assert!(!has(&standard("patroni"), "power-cut"));
+        assert!(has(&standard("etcd"), "membership") && !has(&standard("pysyncobj"), "membership"));
+        assert!(has(&standard("nats"), "damage") && !has(&standard("etcd"), "damage"));
+        for plan in standard("zookeeper") {
+            let loads = serde_json::to_string(&plan.loaded.playbook.workloads).unwrap();
+            assert!(loads.contains("watch-latest"), "{loads}");
+        }
+        for plan in standard("postgresql") {
+            let playbook = plan.loaded.playbook;
+            assert_eq!(playbook.nodes, 1);
+            let mut levels = playbook.workloads.iter().map(|it| it.level.as_deref());
+            assert!(levels.any(|level| level == Some("serializable")));
+        }
+    }
+}

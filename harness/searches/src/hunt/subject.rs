@@ -1,0 +1,127 @@
+//! The system of a hunt that has no playbook, with all the workloads that it promises to pass.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use anyhow::{Result, anyhow};
+use ordeal_control::cluster::{self, Kind};
+use ordeal_playbook::system_parameters;
+use ordeal_system::System;
+use ordeal_yaml::source::Source;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use crate::launcher::Place;
+use crate::promises::{self, Draft};
+
+pub(super) struct Subject {
+    pub(super) source: Source,
+    pub(super) system: System,
+    /// The sizes of its clusters, from the smallest.
+    pub(super) sizes: Vec<usize>,
+    /// A playbook for the largest cluster, without faults.
+    pub(super) draft: Draft,
+    /// The parameters that the user has set.
+    pub(super) fixed: BTreeSet<String>,
+    /// The names of the nodes, unless they are those of a lab.
+    pub(super) hosts: Vec<String>,
+}
+
+/// A scenario of the standard search, or one of its faults, that does not apply to the system.
+#[derive(Debug, PartialEq, Eq, Serialize)]
+pub struct Dropped {
+    pub(super) scenario: String,
+    /// The kind of the fault. None for the whole scenario.
+    pub(super) fault: Option<String>,
+    pub(super) reason: String,
+}
+
+impl Dropped {
+    pub(super) fn whole(scenario: &str, reason: String) -> Dropped {
+        Dropped {
+            scenario: scenario.into(),
+            fault: None,
+            reason,
+        }
+    }
+}
+
+/// The workloads of `workloads.yml`.
+pub(super) fn standard_workloads() -> Vec<Value> {
+    let (file, text) = ("workloads.yml".into(), include_str!("workloads.yml").into());
+    Source { file, text }.parse().expect("valid workloads")
+}
+
+impl Subject {
+    /// `set` has values for the system's parameters.
+    pub(super) fn find(name: &str, set: &BTreeMap<String, String>, seed: u64) -> Result<Subject> {
+        let source = ordeal_system::find(name, Path::new(".")).map_err(|why| anyhow!(why))?;
+        Subject::of(source, set, seed)
+    }
+
+    /// A system of services has the one size that its Compose file gives it. Other clusters have at most the hosts
+    /// of their inventory.
+    pub(super) fn at(mut self, place: &Place) -> Result<Subject> {
+        if let Some(stack) = place.stack(&self.system)? {
+            self.hosts = stack
+                .preview()
+                .hosts
+                .into_iter()
+                .map(|host| host.name)
+                .collect();
+            self.sizes = vec![self.hosts.len()];
+            self.draft = self.draft.with("nodes", self.hosts.len());
+        } else if place.kind() != Kind::Lab {
+            let hosts = cluster::open(&place.selector)?.hosts.into_iter();
+            self.hosts = hosts.map(|host| host.name).collect();
+            let fitting = self.sizes.partition_point(|it| *it <= self.hosts.len());
+            self.sizes.truncate(fitting.max(1));
+            self.draft = self.draft.with("nodes", self.sizes[self.sizes.len() - 1]);
+        }
+        Ok(self)
+    }
+
+    pub(super) fn of(source: Source, set: &BTreeMap<String, String>, seed: u64) -> Result<Subject> {
+        let (system, set) = (promises::system(&source)?, system_parameters(set));
+        let promised = &system.definition.promises;
+        let mut with = promised.with.clone();
+        with.extend(set.clone());
+        ordeal_system::check_parameters(&system.definition, &with)
+            .map_err(|(_, why)| anyhow!(why))?;
+
+        let standard = standard_workloads();
+        let is_known = |kind: &&String| {
+            promised.workloads.contains(kind) || standard.iter().any(|it| it["kind"] == **kind)
+        };
+        if let Some(kind) = promised.checks.keys().find(|kind| !is_known(kind)) {
+            let why = format!("the hunt has no workload `{kind}`; name it in `workloads`");
+            return Err(source
+                .error(&["promises".into(), "checks".into()], why)
+                .into());
+        }
+
+        let mut sizes = promised.nodes.clone();
+        if sizes.is_empty() {
+            sizes = vec![1, 3];
+        }
+        sizes.sort_unstable();
+        let reference = json!({"use": std::path::absolute(&source.file)?, "with": with});
+        let keys = json!({"name": "hunt", "system": reference, "nodes": sizes.last()});
+        let draft = Draft { keys, seed };
+        let workloads = promises::workloads(&source, &system, &standard, &draft)?;
+        let subject = Subject {
+            draft: draft.with("workloads", workloads),
+            source,
+            system,
+            sizes,
+            fixed: set.into_keys().collect(),
+            hosts: Vec::new(),
+        };
+        for (index, fault) in subject.system.definition.promises.faults.iter().enumerate() {
+            let at = ["promises".into(), "faults".into(), index.into()];
+            let plan = subject.draft.with("faults", vec![fault.clone()]).plan();
+            plan.map_err(|error| subject.source.error(&at, error.message))?;
+        }
+        Ok(subject)
+    }
+}

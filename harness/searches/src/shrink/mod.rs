@@ -1,0 +1,307 @@
+//! Turns a failing run into a *recipe*: a short playbook that fails in the same way, nearly every time.
+//!
+//! Each round has some [`candidates`], the smallest first. They run side by side, and the first that fails is kept.
+
+mod candidates;
+
+use std::time::Instant;
+
+use anyhow::Result;
+use ordeal_playbook::short_form;
+use ordeal_review::report::many;
+use ordeal_runner::Plan;
+use ordeal_store::RunFolder;
+use ordeal_store::verdict::Results;
+use ordeal_store::verdict::failure::Failure;
+use serde::{Deserialize, Serialize};
+
+use super::launcher::FinishedRun;
+use super::trials::{Outcome, Pool, Source};
+use candidates::{Candidate, Failing};
+
+pub const RECIPE: &str = "recipe.yaml";
+
+/// The limits of a search.
+#[derive(Debug, Clone, Copy)]
+pub struct SearchLimits {
+    /// The number of attempts before a smaller plan counts as passing.
+    pub tries: u32,
+    /// The maximum number of runs during the search.
+    pub runs: u32,
+    /// The number of runs of the smallest plan, to measure how often it fails.
+    pub confirm: u32,
+    /// No smaller plan is tried after this time.
+    pub deadline: Option<Instant>,
+}
+
+/// The smallest run that failed, and how often its plan failed when it was repeated.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Shrunk {
+    pub run: String,
+    pub size: String,
+    pub failed: u32,
+    pub repeated: u32,
+    /// What the faults of that run did, in their order.
+    #[serde(default)]
+    pub faults: Vec<String>,
+    /// True if smaller plans were left untried.
+    #[serde(default)]
+    pub(crate) is_unfinished: bool,
+    /// True if the folder of that run has its plan as [`RECIPE`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_recipe: bool,
+}
+
+/// The purpose of the runs that shrink a recorded one.
+pub(crate) fn purpose(recorded: &RunFolder) -> String {
+    format!("shrink {}", recorded.name())
+}
+
+/// Searches for the smallest plan with a failure of a recorded run.
+pub fn shrink(
+    pool: &Pool,
+    recorded: &RunFolder,
+    failure: Failure,
+    limits: SearchLimits,
+) -> Result<Shrunk> {
+    let (plan, results) = Plan::replay_with_results(recorded)?;
+    pool.progress
+        .log(&format!("looking for smaller runs with {failure}"));
+    let mut search = Search {
+        pool,
+        limits,
+        is_unfinished: false,
+        purpose: purpose(recorded),
+        smallest: Failing {
+            folder: recorded.clone(),
+            plan,
+            results,
+            failure,
+        },
+    };
+    search.reduce()?;
+    let unhalved = search.smallest.clone();
+    search.halve()?;
+    let (failed, repeated) = search.make_reliable(unhalved)?;
+    let Failing {
+        folder,
+        plan,
+        results,
+        ..
+    } = &search.smallest;
+    folder.write(RECIPE, &recipe(&search.smallest))?;
+    folder.hand_over();
+    let mut struck: Vec<_> = results
+        .faults
+        .iter()
+        .filter(|it| it.may_have_acted())
+        .collect();
+    struck.sort_by_key(|it| it.start_ns);
+    Ok(Shrunk {
+        run: folder.name(),
+        size: size(plan, results),
+        failed,
+        repeated,
+        faults: struck
+            .iter()
+            .map(|it| format!("{}: {}", it.kind, it.description))
+            .collect(),
+        is_unfinished: search.is_unfinished,
+        has_recipe: true,
+    })
+}
+
+/// It names the user's system file and not the run's copy, so that it tests the next build.
+fn recipe(Failing { plan, failure, .. }: &Failing) -> String {
+    let (mut playbook, file) = (plan.loaded.playbook.clone(), &plan.system.source.file);
+    playbook.system.name = if ordeal_system::shipped::contains(file) {
+        plan.system.definition.name.clone()
+    } else {
+        file.display().to_string()
+    };
+    (playbook.name, playbook.seed) = ("recipe".into(), Some(plan.seed));
+    // A `${` would be taken for a parameter.
+    playbook.about = failure.to_string().replace('$', "");
+    let timed = playbook.faults.iter().filter(|it| it.when.from.is_none());
+    playbook.faults_at_once = playbook.faults_at_once.min(timed.count()).max(1);
+    short_form::write(&playbook)
+}
+
+struct Search<'a> {
+    pool: &'a Pool,
+    /// The remaining search budget.
+    limits: SearchLimits,
+    smallest: Failing,
+    purpose: String,
+    is_unfinished: bool,
+}
+
+impl Search<'_> {
+    fn reduce(&mut self) -> Result<()> {
+        let ends = self.smallest.ends();
+        if !ends.is_empty() && self.narrow(ends)?.is_none() {
+            self.narrow(self.smallest.likelier(&[1, 3]))?;
+        }
+        self.remove_faults()?;
+        self.narrow(self.smallest.lighter()).map(drop)
+    }
+
+    /// Without faults, the load is all that is left to understand.
+    fn halve(&mut self) -> Result<()> {
+        while self.smallest.plan.loaded.playbook.faults.is_empty()
+            && self.narrow(self.smallest.halved())?.is_some()
+        {}
+        Ok(())
+    }
+
+    /// [Confirms](Self::confirm) the smallest plan. If it fails too seldom, tries it with more repetitions, and then
+    /// with the load that it had before.
+    fn make_reliable(&mut self, unhalved: Failing) -> Result<(u32, u32)> {
+        let is_rare = |(failed, repeated)| 5 * failed < 4 * repeated;
+        let is_halved = unhalved.folder.name() != self.smallest.folder.name();
+        let (mut best, mut rate) = (self.smallest.clone(), self.confirm()?);
+        for other in [None]
+            .into_iter()
+            .chain(is_halved.then_some(Some(unhalved)))
+        {
+            if !is_rare(rate) {
+                break;
+            }
+            match other {
+                Some(unhalved) => self.smallest = unhalved,
+                None if self.narrow(best.likelier(&[usize::MAX]))?.is_some() => {}
+                None => continue,
+            }
+            let own = self.confirm()?;
+            if own.0 > rate.0 {
+                (best, rate) = (self.smallest.clone(), own);
+            }
+        }
+        self.smallest = best;
+        Ok(rate)
+    }
+
+    /// Removes faults: all at once, then half of them, and so on down to single ones.
+    fn remove_faults(&mut self) -> Result<()> {
+        let mut chunk = usize::MAX;
+        let mut end = usize::MAX;
+        loop {
+            let count = self.smallest.plan.loaded.playbook.faults.len();
+            let chunks = std::iter::successors(Some(chunk.min(count)), |it| Some(it / 2))
+                .take_while(|it| *it > 0);
+            let mut gaps = Vec::new();
+            for size in chunks {
+                let ends = (1..=if size == chunk { end.min(count) } else { count })
+                    .rev()
+                    .step_by(size);
+                gaps.extend(ends.map(|end| (size, end.saturating_sub(size)..end)));
+            }
+            // A run without any fault is only tried in the first round.
+            gaps.retain(|(_, gap)| gap.len() < count || chunk == usize::MAX);
+            let tried = gaps
+                .into_iter()
+                .filter_map(|(size, gap)| Some(((size, gap.start), self.smallest.without(gap)?)));
+            let (places, candidates): (Vec<_>, Vec<_>) = tried.unzip();
+            let Some(kept) = self.narrow(candidates)? else {
+                return Ok(());
+            };
+            (chunk, end) = places[kept];
+        }
+    }
+
+    fn trial(&self, plan: &Plan) -> Plan {
+        let failure = &self.smallest.failure;
+        Plan {
+            purpose: Some(self.purpose.clone()),
+            awaits: Some(failure.clone()),
+            stop_on_violation: !failure.is_outage() && plan.loaded.playbook.workloads.len() == 1,
+            ..plan.clone()
+        }
+    }
+
+    /// Keeps the first candidate that fails, and returns its index.
+    fn narrow(&mut self, candidates: Vec<Candidate>) -> Result<Option<usize>> {
+        let (pool, failure, tries) = (
+            self.pool,
+            self.smallest.failure.clone(),
+            self.limits.tries as usize,
+        );
+        let (deadline, wanted) = (self.limits.deadline, candidates.len() * tries);
+        let is_late = || deadline.is_some_and(|it| it < Instant::now());
+        let plans = candidates
+            .iter()
+            .cycle()
+            .take(wanted.min(self.limits.runs as usize))
+            .filter(|_| !is_late());
+        let plans: Vec<Plan> = plans.map(|it| self.trial(&it.plan)).collect();
+        let outcome = |ran: &FinishedRun| Outcome::of(ran.report.results(), &failure);
+        let runs = pool.run_until(Source::Shrink, &plans, |it| {
+            outcome(it) == Outcome::Failed || is_late()
+        })?;
+        self.limits.runs -= runs.len() as u32;
+        let failed = runs
+            .iter()
+            .filter(|it| outcome(it.1) == Outcome::Failed)
+            .map(|(at, ran)| (at % candidates.len(), ran));
+        let Some((at, ran)) = failed.min_by_key(|it| it.0) else {
+            let whole = runs
+                .values()
+                .filter(|it| outcome(it) != Outcome::Interrupted)
+                .count();
+            self.is_unfinished |= whole < wanted;
+            for Candidate { what, .. } in candidates.iter().take(whole) {
+                pool.progress
+                    .log(&format!("did not fail in the same way {what}"));
+            }
+            return Ok(None);
+        };
+        let Candidate { what, plan } = { candidates }.swap_remove(at);
+        pool.progress.log(&format!("failed in the same way {what}"));
+        let results = ran.report.results().clone();
+        self.smallest = Failing {
+            folder: ran.folder.clone(),
+            failure: failure.as_in(&results).unwrap_or(failure),
+            plan,
+            results,
+        };
+        Ok(Some(at))
+    }
+
+    /// The repetitions of the smallest plan that failed, and all that were whole.
+    fn confirm(&self) -> Result<(u32, u32)> {
+        let (times, Failing { plan, failure, .. }) = (self.limits.confirm, &self.smallest);
+        if times > 0 {
+            self.pool.progress.log(&format!(
+                "repeating the smallest plan {}",
+                many(times as usize, "time")
+            ));
+        }
+        let (mut failed, mut repeated) = (0, 0);
+        for ran in self.pool.repeat(&self.trial(plan), times)? {
+            let outcome = Outcome::of(ran.report.results(), failure);
+            failed += u32::from(outcome == Outcome::Failed);
+            repeated += u32::from(outcome != Outcome::Interrupted);
+        }
+        Ok((failed, repeated))
+    }
+}
+
+/// Describes the size of a plan.
+pub fn size(plan: &Plan, results: &Results) -> String {
+    let playbook = &plan.loaded.playbook;
+    let clients: usize = playbook
+        .workloads
+        .iter()
+        .map(|load| load.clients.on(playbook.nodes))
+        .sum();
+    // Faults that follow a cue take a time of their own.
+    let is_open = playbook.faults.iter().any(|it| it.when.from.is_some());
+    let time = (!is_open).then(|| format!("{}, ", playbook.time.total()));
+    format!(
+        "{}{}, {}, {} operations",
+        time.unwrap_or_default(),
+        many(playbook.faults.len(), "fault"),
+        many(clients, "client"),
+        results.figures.ops,
+    )
+}

@@ -1,0 +1,112 @@
+//! The plan of `ordeal try`, which calls each operation of a system once.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use ordeal_control::stderr::note;
+use ordeal_runner::{Plan, placeholders};
+use ordeal_store::exit::UsageError;
+use ordeal_system::program::{Options, Script};
+use ordeal_system::workload::{Kind, Load};
+use ordeal_system::{check_parameters, compile, find, nodes_needed};
+use ordeal_yaml::source::{Document, Source};
+use serde_json::json;
+
+/// A playbook with every workload whose operations the system has, or else with these `programs`.
+pub fn plan(
+    system: &str,
+    set: &BTreeMap<String, String>,
+    nodes: usize,
+    programs: &[PathBuf],
+) -> anyhow::Result<Plan> {
+    let file = &ordeal_system::former::follow(Path::new(system));
+    let name = if file.is_file() {
+        std::path::absolute(file)?.display().to_string()
+    } else {
+        system.to_owned()
+    };
+    let source = find(&name, Path::new(".")).map_err(UsageError)?;
+    if let Ok(Document::Playbook) = source.kind() {
+        let message =
+            format!("{name} is a playbook, not a system; run it with `ordeal run {name}`");
+        return Err(UsageError(message).into());
+    }
+    let with = ordeal_playbook::system_parameters(set);
+    if file.is_file() {
+        Plan::check_system_with(file, &with).map_err(UsageError::wrap)?;
+    }
+    let nodes = nodes_needed(&source, &with, nodes);
+    let system = compile(&source, &with, placeholders(nodes, nodes)).map_err(UsageError::wrap)?;
+    check_parameters(&system.definition, &with).map_err(|(_, why)| UsageError(why))?;
+    let mut loads = Vec::new();
+    for file in programs {
+        Script::read(file, &Options::new()).map_err(UsageError)?;
+        // No history is checked, and `stats` accepts all operations.
+        loads.push(json!({"use": file.to_string_lossy(), "clients": 1, "check": "stats"}));
+    }
+    let (mut possible, mut incomplete) = (Vec::new(), Vec::new());
+    for kind in Kind::all().filter(|_| programs.is_empty()) {
+        let load = json!({"kind": kind, "clients": 1, "keys": 2});
+        let mut load: Load = serde_json::from_value(load)?;
+        load.fit(&system);
+        if system
+            .check_operations(kind.name(), kind.needs(&load))
+            .is_ok()
+        {
+            possible.push(load);
+        } else {
+            incomplete.push(load);
+        }
+    }
+    // Workloads share names such as `add`. Those that the system promises say what a name means.
+    let is_promised = |load: &&Load| {
+        system
+            .definition
+            .promises
+            .workloads
+            .iter()
+            .any(|it| it == load.kind.name())
+    };
+    let promised = possible.iter().filter(is_promised);
+    let taken: Vec<&str> = promised.flat_map(|load| load.kind.needs(load)).collect();
+    let is_meant =
+        |load: &&Load| is_promised(load) || load.kind.needs(load).any(|f| !taken.contains(&f));
+    loads.extend(possible.iter().filter(is_meant).map(|load| json!(load)));
+    let tried: Vec<&str> = possible
+        .iter()
+        .flat_map(|load| load.kind.needs(load))
+        .collect();
+    for load in &incomplete {
+        let kind = load.kind.name();
+        let is_defined = |f: &&str| system.check_operations(kind, [*f].into_iter()).is_ok();
+        let (defined, missing): (Vec<&str>, Vec<&str>) =
+            load.kind.needs(load).partition(is_defined);
+        // A single shared name, such as `read`, does not show that the workload is meant.
+        if is_promised(&load) || defined.len() > 1 || defined.iter().any(|f| !tried.contains(f)) {
+            note(format_args!(
+                "note: skipped the workload `{kind}`: the system does not define {}",
+                missing.join(", ")
+            ));
+        }
+    }
+    if loads.is_empty() {
+        let message = format!(
+            "{}: no workload can use these operations; see `ordeal playbook operations`, \
+                 or name a workload of your own with --workload",
+            source.file.display()
+        );
+        return Err(UsageError(message).into());
+    }
+    let playbook = json!({
+        "name": "try",
+        "system": {"use": name, "with": with},
+        "nodes": nodes,
+        "workloads": loads,
+    });
+    let source = Source {
+        file: "(try)".into(),
+        text: playbook.to_string(),
+    };
+    let loaded = ordeal_playbook::parse(source).map_err(UsageError::wrap)?;
+    Plan::of(loaded, 1).map_err(UsageError::wrap)
+}

@@ -1,0 +1,123 @@
+//! What the harness notes in the `details` of a report or of an anomaly.
+//!
+//! The checker's types keep these as JSON, which is also how they are stored. Only this module knows the keys.
+
+use std::collections::BTreeSet;
+
+use ordeal_checker::{Anomaly, Report};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+const PROGRAM_FAILED: &str = "program_failed";
+const EXIT_NS: &str = "exit_ns";
+const INCIDENTS: &str = "incidents";
+const UNDECIDED: &str = "undecided_incidents";
+
+/// One of the crashes or failed recoveries that make a property invalid or unknown.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Incident {
+    /// What the node does, such as `crashes`, `exits` or `does not start`.
+    pub behaviour: String,
+    /// The title of the server's own error, or else its signal.
+    pub error: Option<String>,
+    /// The other titles that earlier releases give that error.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub former_errors: BTreeSet<String>,
+    /// A time by which it had happened.
+    pub time_ns: Option<u64>,
+    /// Its part of the property's explanation.
+    pub explanation: Vec<String>,
+}
+
+impl Incident {
+    /// Those that are violations.
+    pub fn all(report: &Report) -> Vec<Incident> {
+        Vec::deserialize(&report.details[INCIDENTS]).unwrap_or_default()
+    }
+
+    /// Those that no fault explains for certain, and that prove no bug.
+    pub fn undecided(report: &Report) -> Vec<Incident> {
+        Vec::deserialize(&report.details[UNDECIDED]).unwrap_or_default()
+    }
+
+    pub fn note_in(all: Vec<Incident>, report: &mut Report) {
+        Incident::note_under(INCIDENTS, all, report);
+    }
+
+    /// Leaves out the errors that are already noted as violations.
+    pub fn note_undecided_in(mut all: Vec<Incident>, report: &mut Report) {
+        let violations = Incident::all(report);
+        all.retain(|own| violations.iter().all(|it| it.error != own.error));
+        Incident::note_under(UNDECIDED, all, report);
+    }
+
+    /// Notes the first incident of each kind, in order of time.
+    fn note_under(key: &str, mut all: Vec<Incident>, report: &mut Report) {
+        all.sort_by_key(|it| it.time_ns.unwrap_or(u64::MAX));
+        let mut distinct: Vec<Incident> = Vec::new();
+        for mut next in all {
+            next.former_errors
+                .retain(|it| Some(it) != next.error.as_ref());
+            match distinct
+                .iter_mut()
+                .find(|it| it.behaviour == next.behaviour && it.error == next.error)
+            {
+                Some(first) => first.former_errors.extend(next.former_errors),
+                None => distinct.push(next),
+            }
+        }
+        if !distinct.is_empty() {
+            report.details[key] = json!(distinct);
+        }
+    }
+}
+
+/// When a violation that is not in the history was seen, and by whom.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Sighting {
+    pub time_ns: u64,
+    /// The node or the command.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<String>,
+    /// When the command began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub since_ns: Option<u64>,
+}
+
+impl Sighting {
+    pub fn of(anomaly: &Anomaly) -> Option<Sighting> {
+        Sighting::deserialize(&anomaly.details).ok()
+    }
+}
+
+impl From<Sighting> for Value {
+    fn from(sighting: Sighting) -> Value {
+        json!(sighting)
+    }
+}
+
+/// Why a report has its verdict, where its reason is not enough for the harness.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Ground {
+    /// The user's program that was to decide has failed.
+    ProgramFailed,
+    /// A crash, with the time of the daemon's exit if there was one.
+    Crash { exit_ns: Option<u64> },
+}
+
+impl Ground {
+    pub fn of(report: &Report) -> Option<Ground> {
+        if report.details[PROGRAM_FAILED] == true {
+            return Some(Ground::ProgramFailed);
+        }
+        let exit_ns = report.details.get(EXIT_NS)?.as_u64();
+        Some(Ground::Crash { exit_ns })
+    }
+
+    pub fn note_in(self, report: &mut Report) {
+        match self {
+            Ground::ProgramFailed => report.details[PROGRAM_FAILED] = true.into(),
+            Ground::Crash { exit_ns } => report.details[EXIT_NS] = exit_ns.into(),
+        }
+    }
+}

@@ -1,0 +1,473 @@
+//! `results.json`: the verdict on a run, and what it is based on.
+//!
+//! A run passes only if the checked properties held, the coverage goals were met and the harness
+//! worked. A violation is reported even if coverage is insufficient or the harness failed; anything
+//! else that is missing makes the verdict unknown.
+//!
+//! [`faults`] is the one account of what each fault did, and [`excuses`] decides what it excuses.
+
+mod assertions;
+mod commands;
+mod details;
+pub mod excuses;
+pub mod failure;
+mod faults;
+mod findings;
+mod raft_rules;
+mod server_error;
+
+use std::collections::BTreeMap;
+
+use ordeal_checker::{Anomaly, Report, Verdict};
+use ordeal_control::names::mentions;
+pub use ordeal_nemesis::{Grudge, Loss, Outage};
+use ordeal_system::Outcome;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+pub use assertions::{AssertionKind, AssertionRecord, AssertionResult, Evaluation};
+pub use commands::CommandRecord;
+pub use details::{Ground, Incident, Sighting};
+pub use faults::{Behaviour, Excuse, FaultRecord, Leadership, Settled, TurnOutcome};
+pub use raft_rules::RaftRule;
+pub use server_error::ServerError;
+
+/// Why the results of a run that is in progress are incomplete.
+pub const STILL_RUNNING: &str = "the run is still in progress";
+
+/// The kind of fault that an operator's command is recorded as.
+pub const BY_HAND: &str = "by hand";
+
+/// The contents of `results.json`. Fields that were added later have defaults, so that old runs
+/// can be opened.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct Results {
+    /// The version of this format. Added fields do not change it.
+    #[serde(default = "crate::version::unnumbered")]
+    pub format: u32,
+    /// `valid`, `invalid` or `unknown`.
+    #[schemars(with = "String")]
+    pub verdict: Verdict,
+    /// Exit code of `ordeal run`.
+    pub exit_code: u8,
+    /// One property per workload, followed by those that the harness observed itself.
+    pub properties: Vec<Property>,
+    /// The properties that could not be checked and do not affect the verdict, each with the reason.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub not_checked: BTreeMap<String, String>,
+    pub coverage: Vec<Coverage>,
+    /// The assertions of daemons, clients and commands, the worst first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub assertions: Vec<AssertionRecord>,
+    /// The outcomes of the playbook's `commands`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub commands: Vec<CommandRecord>,
+    pub harness: Harness,
+    pub figures: Figures,
+    pub faults: Vec<FaultRecord>,
+    /// The cause and time of an interruption.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub interrupted: Option<String>,
+}
+
+/// A property that was checked.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct Property {
+    pub name: String,
+    /// `valid`, `invalid` or `unknown`.
+    #[schemars(with = "String")]
+    pub verdict: Verdict,
+    /// Why the property does not hold or could not be decided. Empty if it holds.
+    pub reason: String,
+    /// The checker's report, as `ordeal check --json` prints it.
+    #[schemars(with = "Value")]
+    pub report: Report,
+}
+
+/// The name of the property that no daemon crashes.
+pub const CRASHES: &str = "crashes";
+
+/// The name of the property that every member serves again after the faults.
+pub const RECOVERY: &str = "recovery";
+
+/// Part of the reason for which [`RECOVERY`] is unknown, if the daemons had to wait for their machine.
+pub const OVERLOADED: &str = "the machine was overloaded";
+
+/// The name of the property that nodes at the same position of the log have the same data.
+pub const REPLICAS: &str = "replicas";
+
+/// The name of the property that the nodes maintain Raft's invariants.
+pub const INVARIANTS: &str = "invariants";
+
+/// The name of the property that writes succeed as the playbook promises.
+pub const AVAILABILITY: &str = "availability";
+
+/// The name of the property that no assertion of a daemon, a client or a command fails.
+pub const ASSERTIONS: &str = "assertions";
+
+/// The model of the properties that the playbook's commands pass, and the first word of their names.
+pub const COMMAND: &str = "command";
+
+/// A violation that the harness observed on the nodes, rather than in the history.
+#[derive(Debug)]
+pub struct Violation {
+    pub name: &'static str,
+    pub description: String,
+    /// When it was proven, in nanoseconds since the start of the run.
+    pub time_ns: u64,
+}
+
+impl Property {
+    pub fn new(name: &str, verdict: Verdict, reason: Option<String>) -> Property {
+        let mut report = Report::new(name, verdict);
+        report.reason = reason;
+        Property::from_report(name, report)
+    }
+
+    pub fn from_report(name: &str, report: Report) -> Property {
+        Property {
+            name: name.into(),
+            verdict: report.verdict,
+            reason: report.reason.clone().unwrap_or_default(),
+            report,
+        }
+    }
+
+    /// The exit that decided the property [`CRASHES`]. Old runs do not record it; for them, this is
+    /// the only exit of the node, if it had just one.
+    pub fn cited_exit<'a>(&self, exits: &'a [DaemonExit]) -> Option<&'a DaemonExit> {
+        let mut exits = exits.iter().filter(|it| mentions(&self.reason, &it.node));
+        match Ground::of(&self.report) {
+            Some(Ground::Crash { exit_ns }) => exits.find(|exit| exit_ns == Some(exit.time_ns)),
+            _ => exits.next().filter(|_| exits.next().is_none()),
+        }
+    }
+
+    /// A property that holds if there are no violations.
+    pub fn observed(name: &str, violations: &[Violation]) -> Property {
+        if violations.is_empty() {
+            return Property::new(name, Verdict::Valid, None);
+        }
+        let anomalies = violations.iter().map(|violation| Anomaly {
+            name: violation.name.into(),
+            count: 1,
+            is_minimum: true,
+            explanation: vec![violation.description.clone()],
+            ops: Vec::new(),
+            details: Sighting {
+                time_ns: violation.time_ns,
+                ..Sighting::default()
+            }
+            .into(),
+        });
+        let mut descriptions: Vec<&str> = violations.iter().map(|it| &*it.description).collect();
+        // One observation can break several rules.
+        descriptions.dedup();
+        let mut property = Property::new(name, Verdict::Invalid, Some(descriptions.join("; ")));
+        property.report.anomalies = anomalies.collect();
+        property
+    }
+}
+
+/// A daemon that exited without being stopped by the harness.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct DaemonExit {
+    pub node: String,
+    /// The role of the daemon, if the system has roles.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub role: Option<String>,
+    /// The number of the process's start, among those of all daemons on its node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start: Option<u64>,
+    /// Nanoseconds since the start of the run.
+    pub time_ns: u64,
+    /// The exit code, or 128 plus the number of the signal.
+    pub code: u8,
+    /// The last lines of its log.
+    pub log: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<ServerError>,
+}
+
+/// A coverage goal: something that must happen during a run for its verdict to mean anything.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Coverage {
+    pub name: String,
+    pub wanted: Value,
+    pub got: Value,
+    pub met: bool,
+    /// Line of the playbook that sets the goal.
+    pub line: Option<usize>,
+}
+
+/// Follows the fault in the name of the goal that each entry under `faults` has.
+pub const INSTALLED: &str = "installed at least once";
+
+impl Coverage {
+    /// True if this goal only asks that a fault was installed.
+    pub fn is_about_a_fault(&self) -> bool {
+        self.name.contains(INSTALLED)
+    }
+
+    /// A goal of at least `wanted`.
+    pub fn at_least(name: String, wanted: u64, got: u64, line: Option<usize>) -> Coverage {
+        Coverage {
+            name,
+            wanted: json!(wanted),
+            got: json!(got),
+            met: got >= wanted,
+            line,
+        }
+    }
+}
+
+/// The health of the harness.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Harness {
+    pub ok: bool,
+    pub errors: Vec<String>,
+}
+
+/// Measurements of a run.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Figures {
+    pub ops: u64,
+    pub ok: u64,
+    pub fail: u64,
+    pub info: u64,
+    /// Operations per second, without the final reads.
+    pub rate: f64,
+    /// How long the clients worked, without the final reads.
+    pub seconds: f64,
+    pub functions: BTreeMap<String, Outcomes>,
+    pub errors: BTreeMap<String, u64>,
+    /// How often a client program ended and had to be restarted.
+    pub client_restarts: u64,
+    /// The share of `ok` transactions that overlapped with another, on a key that one of them wrote.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub contention: Option<f64>,
+    /// Daemons that exited on their own.
+    pub daemon_exits: Vec<DaemonExit>,
+    /// Latencies of `ok` operations, by function. With a `rate`, they count from the time at which an
+    /// operation was due, so they include its wait for a client that was busy.
+    pub latency: BTreeMap<String, Latency>,
+    /// The times from request to answer of the same operations, as reports show them.
+    pub response_time: BTreeMap<String, Latency>,
+    pub gauges: GaugeSeries,
+    pub longest_outage_ms: f64,
+    /// Time from the final heal until clients of every node succeeded again.
+    pub recovery_ms: Option<f64>,
+    /// The figures at the top of the run's report. None if the run did not store them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub headline: Option<Headline>,
+}
+
+/// The figures over all operations that a report begins with.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Headline {
+    /// Answered operations per second, without the final reads.
+    pub throughput: f64,
+    /// Of `ok` operations, from request to answer.
+    pub p99_ms: f64,
+    /// The longest time without an answer while operations were pending.
+    pub outage_ms: f64,
+}
+
+/// Number of operations by outcome.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Outcomes {
+    pub ok: u64,
+    pub fail: u64,
+    pub info: u64,
+}
+
+impl Outcomes {
+    pub fn total(self) -> u64 {
+        self.ok + self.fail + self.info
+    }
+
+    pub fn count(&mut self, outcome: Outcome) {
+        match outcome {
+            Outcome::Ok => self.ok += 1,
+            Outcome::Fail => self.fail += 1,
+            Outcome::Info => self.info += 1,
+        }
+    }
+
+    pub fn add(&mut self, other: Outcomes) {
+        self.ok += other.ok;
+        self.fail += other.fail;
+        self.info += other.info;
+    }
+}
+
+/// Latency quantiles.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Latency {
+    pub p50_ms: f64,
+    pub p90_ms: f64,
+    pub p99_ms: f64,
+    pub p999_ms: f64,
+    pub max_ms: f64,
+}
+
+/// Gauges reported by the nodes, by gauge and node.
+pub type GaugeSeries = BTreeMap<String, BTreeMap<String, GaugeSummary>>;
+
+/// The values of one gauge of one node over a run.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct GaugeSummary {
+    pub first: f64,
+    pub last: f64,
+    pub max: f64,
+}
+
+impl Results {
+    /// Derives the verdict from its parts.
+    pub fn new(
+        properties: Vec<Property>,
+        coverage: Vec<Coverage>,
+        errors: Vec<String>,
+        figures: Figures,
+        faults: Vec<FaultRecord>,
+        interrupted: Option<String>,
+    ) -> Results {
+        let harness = Harness {
+            ok: errors.is_empty(),
+            errors,
+        };
+        let is_complete = interrupted.is_none() && coverage.iter().all(|one| one.met);
+        let (verdict, exit_code) = decide(&properties, is_complete, harness.ok);
+        Results {
+            format: crate::version::FORMAT,
+            verdict,
+            exit_code,
+            properties,
+            not_checked: BTreeMap::new(),
+            coverage,
+            assertions: Vec::new(),
+            commands: Vec::new(),
+            harness,
+            figures,
+            faults,
+            interrupted,
+        }
+    }
+
+    /// The results of a run that has not written any: it is still running, or the harness was killed. They
+    /// are never valid.
+    pub fn unfinished(is_running: bool) -> Results {
+        let why = if is_running {
+            STILL_RUNNING
+        } else {
+            "the harness was killed"
+        };
+        let why = Some(why.to_owned());
+        Results::new(vec![], vec![], vec![], Figures::default(), vec![], why)
+    }
+
+    /// The same results with another failure of the harness.
+    #[must_use]
+    pub fn with_error(mut self, error: String) -> Results {
+        self.harness.errors.push(error);
+        let properties = std::mem::take(&mut self.properties);
+        self.with_properties(properties)
+    }
+
+    /// The first property with a verdict.
+    pub fn first(&self, verdict: Verdict) -> Option<&Property> {
+        self.properties.iter().find(|it| it.verdict == verdict)
+    }
+
+    pub fn missed_goals(&self) -> impl Iterator<Item = &Coverage> {
+        self.coverage.iter().filter(|goal| !goal.met)
+    }
+
+    /// The main reason why the run is not valid.
+    pub fn reason(&self) -> Option<String> {
+        let property = self.first(Verdict::Invalid);
+        let property = property.or_else(|| self.first(Verdict::Unknown));
+        let goal = self.missed_goals().next();
+        property
+            .map(|it| format!("{}: {}", it.name, it.reason))
+            .or_else(|| self.harness.errors.first().cloned())
+            .or_else(|| self.interrupted.clone())
+            .or_else(|| goal.map(|it| format!("goal not met: {}", it.name)))
+    }
+
+    /// The same run with a new check of its history.
+    #[must_use]
+    pub fn with_properties(self, mut properties: Vec<Property>) -> Results {
+        properties.extend(self.properties.into_iter().filter(Property::is_observed));
+        let results = Results::new(
+            properties,
+            self.coverage,
+            self.harness.errors,
+            self.figures,
+            self.faults,
+            self.interrupted,
+        );
+        Results {
+            not_checked: self.not_checked,
+            assertions: self.assertions,
+            commands: self.commands,
+            ..results
+        }
+    }
+}
+
+/// `is_complete` is true if the run had its full time and met its coverage goals.
+fn decide(properties: &[Property], is_complete: bool, harness_ok: bool) -> (Verdict, u8) {
+    let verdicts = properties.iter().map(|property| property.verdict);
+    match verdicts.reduce(Verdict::and).unwrap_or(Verdict::Unknown) {
+        Verdict::Invalid => (Verdict::Invalid, 1),
+        _ if !harness_ok => (Verdict::Unknown, 3),
+        Verdict::Valid if is_complete => (Verdict::Valid, 0),
+        _ => (Verdict::Unknown, 2),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn property(verdict: Verdict) -> Property {
+        Property::new("register", verdict, None)
+    }
+
+    #[test]
+    fn a_violation_comes_before_an_undecided_property() {
+        let properties = [Verdict::Unknown, Verdict::Invalid]
+            .map(|verdict| Property::new("set", verdict, Some(verdict.name().into())));
+        let results = Results::unfinished(false).with_properties(properties.into());
+        assert_eq!(results.reason().unwrap(), "set: invalid");
+    }
+
+    #[test]
+    fn a_run_passes_only_if_properties_coverage_and_harness_do() {
+        use Verdict::{Invalid, Unknown, Valid};
+        let table = [
+            (Valid, true, true, (Valid, 0)),
+            (Valid, false, true, (Unknown, 2)),
+            (Valid, true, false, (Unknown, 3)),
+            (Unknown, true, true, (Unknown, 2)),
+            (Unknown, true, false, (Unknown, 3)),
+            (Invalid, true, true, (Invalid, 1)),
+            (Invalid, false, false, (Invalid, 1)),
+        ];
+        for (verdict, is_complete, ok, expected) in table {
+            let decided = decide(&[property(Valid), property(verdict)], is_complete, ok);
+            assert_eq!(decided, expected, "{verdict:?} {is_complete} {ok}");
+        }
+        assert_eq!(
+            decide(&[], true, true),
+            (Unknown, 2),
+            "a run that checked nothing"
+        );
+        let interrupted = Results::unfinished(false).with_properties(vec![property(Valid)]);
+        assert_eq!((interrupted.verdict, interrupted.exit_code), (Unknown, 2));
+    }
+}
