@@ -29,7 +29,11 @@ const OPTION_TRIALS: [&str; 4] = [
 ];
 
 fn is_missing(name: &str) -> bool {
-    !tools::is_installed(name) && !host::from_login(name.as_ref()).exists()
+    if name.contains('/') {
+        !host::from_login(name.as_ref()).exists()
+    } else {
+        !tools::is_installed(name)
+    }
 }
 
 /// Those of the programs and files that the host lacks.
