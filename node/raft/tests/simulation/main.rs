@@ -10,7 +10,8 @@ mod simulator;
 
 use std::sync::{Mutex, OnceLock};
 
-use simulator::{run, try_run};
+use simulator::founding::{self, Mistake};
+use simulator::{catch, run, try_run};
 
 fn env_number(name: &str) -> Option<u64> {
     let text = std::env::var(name).ok()?;
@@ -69,6 +70,33 @@ fn invariants_hold() {
         panic!(
             "seed {seed} violates an invariant: {error}\n\
              repeat with: ORDEAL_SEED={seed} cargo test -p ordeal-raft --test simulation invariants_hold"
+        );
+    }
+}
+
+#[test]
+fn invariants_hold_from_a_founding_to_a_recovery() {
+    let (first, count) = (
+        env_number("ORDEAL_FROM").unwrap_or(1),
+        env_number("ORDEAL_SEEDS").unwrap_or(500),
+    );
+    let seeds = env_number("ORDEAL_SEED").map_or(first..first + count, |it| it..it + 1);
+    let failures = in_parallel(seeds, |seed| {
+        Some((seed, catch(|| founding::run(seed, None)).err()?))
+    });
+    assert!(failures.is_empty(), "seeds and violations: {failures:#?}");
+}
+
+#[test]
+fn a_second_founding_and_a_merger_of_two_histories_are_detected() {
+    for mistake in [Mistake::EmptiedDiskFounds, Mistake::OldDataJoins] {
+        let mut errors =
+            (1..=50).filter_map(|seed| catch(|| founding::run(seed, Some(mistake))).err());
+        assert!(
+            errors
+                .any(|it| it.starts_with("[log matching]")
+                    || it.starts_with("[state machine safety]")),
+            "{mistake:?}"
         );
     }
 }

@@ -65,11 +65,17 @@ impl Cluster {
         for id in 1..=members + SPARE_HOSTS {
             cluster.add_host(id);
         }
-        for client in 0..CLIENTS {
-            cluster.schedule(0, Event::ClientStarts(client));
-        }
-        cluster.schedule(0, Event::Fault);
+        cluster.activate();
         cluster
+    }
+
+    /// Starts the clients and the faults.
+    pub(super) fn activate(&mut self) {
+        self.active = true;
+        for client in 0..CLIENTS {
+            self.schedule(0, Event::ClientStarts(client));
+        }
+        self.schedule(0, Event::Fault);
     }
 
     fn add_host(&mut self, id: NodeId) {

@@ -206,7 +206,7 @@ impl Cluster {
     }
 
     /// The context of a member in a configuration: the generation of its disk.
-    fn context(&self, id: NodeId) -> Bytes {
+    pub(super) fn context(&self, id: NodeId) -> Bytes {
         vec![self.hosts[&id].disk.generation].into()
     }
 

@@ -9,7 +9,7 @@ use raft::{
     SnapshotMeta, Term, Write,
 };
 
-use super::disk::Log;
+use super::disk::{Disk, Log};
 use super::host::{Hosts, Process};
 use super::state_machine::{Command, Request, StateMachine, digest_entry};
 
@@ -71,6 +71,29 @@ impl Invariants {
         self.check("messages do not multiply", scheduled < EVENTS_MAX, || {
             format!("{scheduled} events are scheduled")
         });
+    }
+
+    /// A recovery begins a new history. It must keep every committed entry that the survivor has.
+    pub(crate) fn recovered_from(&mut self, survivor: &Disk) {
+        let committed = (1..).zip(&self.committed);
+        let kept = committed
+            .take_while(|(index, it)| survivor.contains(*index, it.term))
+            .count();
+        self.committed.truncate(kept);
+        self.states.truncate(kept);
+        let last = kept as Index;
+        for values in self.values.values_mut() {
+            values.retain(|(index, _)| *index <= last);
+        }
+        self.requests.retain(|_, index| *index <= last);
+        self.last_finished = self.last_finished.min(last);
+        // Terms and indexes are used again, and entries that another leader had replaced can take effect.
+        self.committed.iter_mut().for_each(|it| it.in_term = 0);
+        self.leaders.clear();
+        self.votes.clear();
+        self.entries.clear();
+        self.promised_terms.clear();
+        self.refused.clear();
     }
 
     // --- elections --------------------------------------------------------------------------

@@ -5,6 +5,7 @@ mod cluster;
 mod disk;
 mod event;
 mod faults;
+pub(crate) mod founding;
 mod host;
 mod invariants;
 mod network;
@@ -40,7 +41,12 @@ pub(crate) fn run(seed: u64, adjust: &dyn Fn(&mut Setup)) -> Cluster {
 
 /// Like [`run`], but returns the message of a panic as an error.
 pub(crate) fn try_run(seed: u64, adjust: &dyn Fn(&mut Setup)) -> Result<Cluster, String> {
-    catch_unwind(AssertUnwindSafe(|| run(seed, adjust))).map_err(|panic| {
+    catch(|| run(seed, adjust))
+}
+
+/// Returns the message of a panic as an error.
+pub(crate) fn catch<T>(work: impl FnOnce() -> T) -> Result<T, String> {
+    catch_unwind(AssertUnwindSafe(work)).map_err(|panic| {
         let message = panic.downcast_ref::<String>().cloned();
         message
             .or_else(|| panic.downcast_ref::<&str>().map(ToString::to_string))
