@@ -41,6 +41,8 @@ pub(super) fn has_virtual_clock() -> Result<bool> {
 /// Sends the injector one of the commands of its usage text.
 pub(super) fn ask(words: &[&str]) -> Result<String> {
     let injector = UnixStream::connect(file("socket")).context("the injector has exited")?;
+    // A watchdog must get to its other faults.
+    injector.set_read_timeout(Some(Duration::from_secs(180)))?;
     server::ask(&injector, words).map_err(|error| match error.to_string().split_once(": ") {
         Some(("unsupported", reason)) => unsupported(reason).into(),
         Some(("busy", reason)) => busy(reason).into(),
@@ -191,18 +193,34 @@ impl Request for StopInjector {
     }
 }
 
+/// Also aborts the calls in progress. A killed injector cannot exit while it drops a page that a writer has locked, and
+/// that writer waits for the injector's answer.
+fn unmount() -> Result<()> {
+    for mount in Mounts::read()?.0.iter().rev().filter(|it| it.is_layer()) {
+        // A user namespace may forbid force. Both fail for a mount that has gone with another one.
+        let _ = umount2(&mount.place, MntFlags::MNT_DETACH | MntFlags::MNT_FORCE)
+            .or_else(|_| umount2(&mount.place, MntFlags::MNT_DETACH));
+    }
+    Ok(())
+}
+
 pub(super) fn stop() -> Result<()> {
     if !is_started() {
         return Ok(());
     }
     let _turn = FileLock::exclusive(&volatile("injector.lock"))?;
     let daemon = paths::lines(&file("daemon"))?.pop().map(Pidfile::new);
-    let was_running = daemon.as_ref().map(Pidfile::kill).transpose()? == Some(State::Ended);
+    let kill_daemon = || daemon.as_ref().map(Pidfile::kill).transpose();
+    let killed = kill_daemon();
+    unmount()?;
+    let was_running = match killed {
+        Ok(state) => state == Some(State::Ended),
+        // It may have been stuck in the file system.
+        Err(_) => kill_daemon()?.is_some(),
+    };
     Pidfile::new(file("pid")).kill()?;
-    for mount in Mounts::read()?.0.iter().rev().filter(|it| it.is_layer()) {
-        // Fails for a mount that has gone with another one.
-        let _ = umount2(&mount.place, MntFlags::MNT_DETACH);
-    }
+    // An injector that was still starting may have mounted more.
+    unmount()?;
     ensure!(
         !Mounts::read()?.has_layer(),
         "cannot unmount the injector's file system"

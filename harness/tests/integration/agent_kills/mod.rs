@@ -7,7 +7,7 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 
-use crate::support::{Lab, Run, finish, scene, wait_until};
+use crate::support::{Lab, Run, finish, kill, scene, wait_until};
 
 const SYSTEM: &str = r#"
 name: kills
@@ -149,6 +149,31 @@ fn survives_the_death_of(victim: &str) {
             * 3
             >= moments.len()
     );
+}
+
+#[test]
+fn a_disk_fault_is_healed_while_another_program_fails_to_write() {
+    let Some(lab) = Lab::up("writer", 2) else {
+        return;
+    };
+    lab.folder.write("system.yaml", SYSTEM);
+    let playbook = PLAYBOOK
+        .replace("600ms", "1h")
+        .replace("n1}, at: 0s, for: 500ms", "n1}, at: 0s, for: 1h");
+    let mut harness = lab.run(&playbook).start();
+    wait_until("writes fail", || {
+        lab.exec_ok("n1", &["grep", "-rqx", "rule", "/run/ordeal/undo"])
+            && sh(&lab, "n1", LEFTOVERS).contains("writes fail")
+    });
+    kill(&mut harness);
+    let write = "until echo >/var/lib/kills/file; do :; done 2>/dev/null";
+    let mut writer = lab
+        .manage("exec")
+        .args(["n1", "--", "sh", "-c", write])
+        .start();
+    wait_until("a write succeeds", || writer.try_wait().unwrap().is_some());
+    finish(writer).exits(0);
+    wait_until("nothing is left", || sh(&lab, "n1", LEFTOVERS).is_empty());
 }
 
 #[test]
