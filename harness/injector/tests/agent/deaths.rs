@@ -109,3 +109,11 @@ fn the_watchdog_heals_without_the_agent_and_then_no_fault_begins() {
     assert!(host.agent.ask(&Heartbeat { tag: "t".into() }).is_err());
     assert!(host.attempt(3, HostFault::Kill(daemon.clone())).is_err() && host.runs(&daemon));
 }
+
+#[test]
+fn a_kill_of_a_daemon_that_the_host_has_forgotten_can_be_healed_and_does_not_count() {
+    let mut host = Host::new();
+    let daemon = host.root.path().join("forgotten.pid");
+    host.install(1, HostFault::Kill, &daemon);
+    assert!(host.heal(1).was_absent);
+}

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::undo::{UndoLog, UndoStep, lease, lock_host, receipts};
 use super::{Counters, clock, disk, load, network, user_defined};
+use crate::agent::daemons::Pidfile;
 use crate::agent::host::{bell, paths, volatile};
 use crate::agent::layers;
 use crate::agent::{Effect, Exchange, Request};
@@ -149,7 +150,14 @@ impl Healing<'_> {
                 log.resume_unless_held(&daemon)
             }
             UndoStep::Start(daemon) | UndoStep::Down(daemon) => {
-                log.start_unless_held(&daemon).map(drop)
+                match log.start_unless_held(&daemon) {
+                    // A host forgets its daemons when it reboots. No later attempt could start this one.
+                    Err(_) if Pidfile::command_in(&daemon.file("start"))?.is_empty() => {
+                        counters.was_absent = true
+                    }
+                    started => _ = started?,
+                }
+                Ok(())
             }
             UndoStep::End(helper) => load::end_helper(&helper),
             UndoStep::Queue(engine) => network::stop_engine(&engine, counters),
