@@ -16,6 +16,7 @@
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::io::{BufRead, BufReader};
+use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
@@ -93,6 +94,8 @@ const OUR_PATHS: [&str; 4] = [
 pub(crate) struct Hosts {
     /// All hosts, including a jump host.
     pub(crate) names: Vec<String>,
+    /// The numbers of the hosts that have their second address.
+    renumbered: BTreeSet<u8>,
     server: Child,
     /// The working directory of commands. It has the inventories, and the user's home in `home`.
     pub(crate) folder: Folder,
@@ -124,6 +127,7 @@ impl Hosts {
         }
         let mut hosts = Self {
             names,
+            renumbered: BTreeSet::new(),
             server: serve.spawn().expect("bash starts"),
             folder,
         };
@@ -131,6 +135,25 @@ impl Hosts {
         let is_ready = stdout.lines().map_while(Result::ok).any(|it| it == "ready");
         assert!(is_ready, "cannot build hosts with {traits:?}");
         Some(hosts)
+    }
+
+    /// The address with which a host begins, and the one that [`renumber`](Self::renumber) gives it.
+    pub(crate) fn addresses(host: u8) -> [Ipv4Addr; 2] {
+        [10, 20].map(|first| Ipv4Addr::new(10, 77, 0, first + host))
+    }
+
+    pub(crate) fn address(&self, host: u8) -> Ipv4Addr {
+        Self::addresses(host)[usize::from(self.renumbered.contains(&host))]
+    }
+
+    /// Gives a host its other address. The inventories stay as they are.
+    pub(crate) fn renumber(&mut self, host: u8) {
+        self.renumbered = &self.renumbered ^ &BTreeSet::from([host]);
+        let script = format!(
+            "ip -4 address flush dev eth0; ip address add {}/24 dev eth0",
+            self.address(host)
+        );
+        self.sh(&format!("n{host}"), &script).exits(0);
     }
 
     /// A program on the control machine.

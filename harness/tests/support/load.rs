@@ -119,9 +119,9 @@ impl Api {
         work: impl AsyncFnOnce(Vec<SocketAddr>) -> T + Send + 'static,
     ) -> JoinHandle<T> {
         let network = std::fs::File::open(format!("/proc/{}/ns/net", hosts.pid("control")));
-        let nodes = (11..)
+        let nodes = (1..)
             .take(hosts.names.len())
-            .map(|last: u8| ([10, 77, 0, last], self.port()).into());
+            .map(|host| (hosts.address(host), self.port()).into());
         let nodes = nodes.collect();
         std::thread::spawn(move || {
             let kind = nix::sched::CloneFlags::CLONE_NEWNET;
@@ -211,16 +211,12 @@ impl Api {
             let asking = self.on_control_machine(hosts, async move |nodes| {
                 for node in &nodes {
                     if let Some(voters) = self.voters(*node).await {
-                        let votes =
-                            |it: &SocketAddr| voters.concat().contains(&format!("{}:", it.ip()));
-                        return Some((
-                            *node,
-                            (1..)
-                                .zip(&nodes)
-                                .filter(|(_, it)| votes(it))
-                                .map(|(at, _)| at)
-                                .collect(),
-                        ));
+                        let votes = |host: &u8| {
+                            Hosts::addresses(*host)
+                                .iter()
+                                .any(|it| voters.concat().contains(&format!("{it}:")))
+                        };
+                        return Some((*node, (1..).take(nodes.len()).filter(votes).collect()));
                     }
                 }
                 None

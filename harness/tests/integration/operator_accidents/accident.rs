@@ -19,6 +19,8 @@ pub(super) enum Accident {
     EmptiedDisk,
     ReinstalledHost,
     Clone,
+    /// The host returns from a reboot with another address, which the inventory then has.
+    NewAddress,
     HostOfAnotherCluster,
     FullDisk,
     /// An upgrade to a program that dies some seconds after each start.
@@ -34,6 +36,7 @@ impl Accident {
             Self::EmptiedDisk,
             Self::ReinstalledHost,
             Self::Clone,
+            Self::NewAddress,
             Self::HostOfAnotherCluster,
         ];
         // etcd reserves its log in advance, and comes from a package.
@@ -47,7 +50,10 @@ impl Accident {
         let deafen = |node, to| {
             cluster.sh(
                 node,
-                &format!("iptables -w -A INPUT -s 10.77.0.1{to} -j DROP"),
+                &format!(
+                    "iptables -w -A INPUT -s {} -j DROP",
+                    cluster.hosts.address(to)
+                ),
             );
         };
         match self {
@@ -63,6 +69,10 @@ impl Accident {
                 cluster.checked_command(&format!("cluster start n{victim}"));
             }
             Self::ReinstalledHost => cluster.sh(victim, &format!("{KILL}; {REINSTALL}")),
+            Self::NewAddress => {
+                cluster.sh(victim, KILL);
+                cluster.hosts.renumber(victim);
+            }
             Self::Clone => {
                 let hosts = &cluster.hosts;
                 let from = hosts.path(&format!("n{victim}"), "/var/lib/ordeal");
@@ -87,7 +97,7 @@ impl Accident {
             Self::FullDisk => {
                 cluster.sh(victim, "cat /dev/zero >/var/lib/ordeal/data/filler || :");
                 // Uses up the segments that the log has in reserve.
-                let url = format!("10.77.0.1{other}:7000/kv/large-[1-40]");
+                let url = format!("{}:7000/kv/large-[1-40]", cluster.hosts.address(other));
                 let mut curl = cluster.hosts.command("curl");
                 curl.args([
                     "-sf",

@@ -30,6 +30,17 @@ pub(super) struct Cluster {
     acknowledged: BTreeSet<u64>,
 }
 
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        for host in self.hosts.names.iter().filter(|_| std::thread::panicking()) {
+            let log = self
+                .hosts
+                .sh(host, "date; tail -n 80 /var/log/ordeal-*.log");
+            println!("== the log of {host}\n{}", log.text());
+        }
+    }
+}
+
 impl Cluster {
     pub(super) fn new(api: Api, origin: Origin) -> Option<Self> {
         has_root().then(|| install("curl", "curl"))?;
@@ -110,7 +121,8 @@ impl Cluster {
         let key = self.hosts.folder.join("key");
         let mut inventory = format!("user: root\nidentity: {}\nhosts:\n", key.display());
         for host in listed {
-            writeln!(inventory, "  - {{name: n{host}, address: 10.77.0.1{host}}}").unwrap();
+            let address = self.hosts.address(*host);
+            writeln!(inventory, "  - {{name: n{host}, address: {address}}}").unwrap();
         }
         self.hosts.folder.write("listed.yaml", inventory);
         let mut command = self.hosts.ordeal(&format!("{line} --on listed.yaml"));
