@@ -18,7 +18,7 @@ pub(crate) fn arrange(folder: &Path) {
     let setting = |name| env::var(name).unwrap_or_default();
     if setting("DEBUG") == "false" {
         // Symbols would be a large part of what each new host gets.
-        println!("cargo::rustc-link-arg-bin=ordeal-injector=-s");
+        println!("cargo::rustc-link-arg-bin=ordeal-injector=-Wl,--strip-all");
     }
     if setting("CARGO_CFG_TARGET_OS") != "linux" || setting("CARGO_CFG_TARGET_ENV") != "gnu" {
         return;

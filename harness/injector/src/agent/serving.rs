@@ -8,9 +8,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use anyhow::{Context, Result, anyhow, bail};
+use nix::fcntl::{FcntlArg, fcntl};
 use parking_lot::{Condvar, Mutex};
 
-use super::wire::{FrameKind, HEADER_BYTES, Header, READY, bad_frame};
+use super::wire::{FrameKind, HEADER_BYTES, Header, PIPE_BYTES, READY, bad_frame};
 use super::{
     Effect, Exchange, Rejection, Request, commands, daemons, facts, faults, files, footprint,
     installation, layers, locks, logs, operated,
@@ -136,6 +137,8 @@ pub(crate) fn serve(upload: Option<&str>) -> Result<()> {
 
 fn read_frames(output: &Arc<Mutex<File>>, pending: &Arc<Pending>) -> Result<()> {
     let (mut input, mut last) = (io::stdin().lock(), 0);
+    // Fails if the input is a socket.
+    let _ = fcntl(&input, FcntlArg::F_SETPIPE_SZ(PIPE_BYTES));
     while !input.fill_buf()?.is_empty() {
         let cut = |_| bad_frame("it was cut short");
         let mut header = [0; HEADER_BYTES];

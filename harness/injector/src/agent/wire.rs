@@ -12,7 +12,10 @@ pub const PAYLOAD_BYTES_MAX: usize = 16 << 20;
 pub const CHUNK_BYTES: usize = 64 << 10;
 
 /// The most chunks of a request's input that are on their way, or wait in the agent.
-pub const WINDOW: usize = 32;
+pub const WINDOW: usize = 14;
+
+/// The agent's input holds a whole window. What does not fit stays in a buffer of `sshd`, which copies it at each step of its growth.
+pub(super) const PIPE_BYTES: i32 = 1 << 20;
 
 /// The line that the agent writes before its first frame.
 pub const READY: &str = "ordeal-agent-ready\n";

@@ -11,13 +11,14 @@ use nix::errno::Errno;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sys::statvfs::{FsFlags, statvfs};
 use nix::sys::wait::wait;
+use ordeal_injector::agent::PROGRAM_PATH;
 
 use super::namespaces::{bind, make_namespaces, mount_proc, spawn_init};
 use super::network::{self, ip, mac_address, node_address};
 use super::processes::{self, Step};
 use super::{ClusterError, Lab, node_name};
 use crate::cluster::compose;
-use crate::programs::PATH;
+use crate::programs::{self, PATH};
 
 /// Removes capabilities from a node's root user that would affect the whole machine.
 pub(super) const BOUNDING_SET: &str = "--bounding-set=-sys_time,-sys_module,-sys_boot";
@@ -73,6 +74,7 @@ pub(super) fn init(lab: &Lab, id: u16) -> Result<(), ClusterError> {
     nix::unistd::sethostname(node_name(id))
         .map_err(ClusterError::io("cannot set the host name"))?;
     std::env::set_current_dir("/").map_err(ClusterError::io("cannot change directory to /"))?;
+    let agent = programs::find_own("ordeal-injector").map(fs::File::open);
     // Kept open while the node runs, so that the loop device survives unmounting.
     let _disk = set_up_file_system(lab, id, record.disk_mb)?;
     for folder in ["/run/sshd", "/run/lock", ETC] {
@@ -85,7 +87,21 @@ pub(super) fn init(lab: &Lab, id: u16) -> Result<(), ClusterError> {
     write(&in_etc("host_key"), &host_key, 0o600)?;
     write(&in_etc("authorized_keys"), &client_key, 0o600)?;
     write(&in_etc("sshd_config"), &sshd_config(id), 0o600)?;
+    if let Some(Ok(agent)) = agent {
+        // If this fails, the first login uploads it.
+        let _ = provide_agent(agent);
+    }
     serve()
+}
+
+/// A node begins with the agent, like a host that has had a run.
+fn provide_agent(mut agent: fs::File) -> std::io::Result<()> {
+    Path::new(PROGRAM_PATH)
+        .parent()
+        .map_or(Ok(()), fs::create_dir_all)?;
+    let mut copy = fs::File::create(PROGRAM_PATH)?;
+    std::io::copy(&mut agent, &mut copy)?;
+    copy.set_permissions(Permissions::from_mode(0o755))
 }
 
 /// Runs `sshd`, and restarts it when it exits.
