@@ -158,7 +158,7 @@ impl Snapshot {
                 Presence::Unlisted => {
                     format!("{node} is a member, but not in the inventory; {gone}")
                 }
-                Presence::Unreachable => format!("SSH does not reach {node}; {gone}"),
+                Presence::Unreachable => format!("SSH does not reach {node}; if it has a new address, correct the inventory; {gone}"),
                 _ => return None,
             })
         })
