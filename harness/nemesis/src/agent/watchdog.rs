@@ -102,10 +102,14 @@ async fn send_heartbeats(session: Arc<Session>, boots: Arc<Boots>, tag: String, 
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     // The watchdog has only just started.
     ticks.reset();
+    let mut has_failed = false;
     loop {
         ticks.tick().await;
         let _up = boots.of(session.name()).read().await;
-        if let Err(error) = session.ask(Heartbeat { tag: tag.clone() }).await {
+        let sent = session.ask(Heartbeat { tag: tag.clone() }).await;
+        if !std::mem::replace(&mut has_failed, sent.is_err())
+            && let Err(error) = sent
+        {
             warn!(host = session.name(), %error, "failed to send a heartbeat to a watchdog");
         }
     }

@@ -227,7 +227,7 @@ impl UndoLog {
         };
         ensure!(
             lease(self.tag()).exists(),
-            "the watchdog has stopped: it received no heartbeat in time"
+            "the watchdog has stopped: the host has rebooted, or it received no heartbeat in time"
         );
         ensure!(
             !step.to_string().contains('\n'),

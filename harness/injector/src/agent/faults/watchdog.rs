@@ -88,7 +88,7 @@ pub(super) fn beat(tag: &str) -> Result<()> {
     );
     ensure!(
         !patience_ms.is_empty(),
-        "the watchdog has stopped: it received no heartbeat in time"
+        "the watchdog has stopped: the host has rebooted, or it received no heartbeat in time"
     );
     if bell::ring(&socket) {
         return Ok(());
