@@ -14,13 +14,13 @@ use anyhow::{Context, Result};
 use crate::agent::daemons::{container, parent};
 use crate::agent::faults::{load, watchdog};
 use crate::agent::operated::boot;
-use crate::agent::{BUILD, serving};
+use crate::agent::{BUILD, installation, serving};
 use crate::{clock, crash, packets, server};
 
 const USAGE: &str = "\
 usage: ordeal-injector COMMAND      (ordeal runs this program on the nodes)
   agent                     answer the requests of ordeal on stdin
-  build                     print which agent this is
+  build                     print which agent this is; `build installed` fails if its file has changed
   boot SYSTEM               start the node of an operated cluster; `shutdown SYSTEM` stops it
   serve SETUP               mount the file system, start the relay, and answer the commands below
   exec PROGRAM ARG...       run a program on the virtual clock
@@ -45,6 +45,7 @@ pub fn main() -> ExitCode {
         ["agent"] => serving::serve(None),
         ["agent", upload] => serving::serve(Some(upload)),
         ["build"] => print(BUILD),
+        ["build", "installed"] => installation::require_unchanged().and_then(|()| print(BUILD)),
         ["boot", system] => boot::start(system).and_then(|why| {
             why.map_or(Ok(()), |why| {
                 print(&format!("{system} is not started: {why}"))

@@ -105,6 +105,26 @@ fn files_of_others_are_saved_and_come_back() {
 }
 
 #[test]
+fn the_agent_is_uploaded_again_only_if_its_file_has_changed() {
+    let Some(hosts) = Hosts::up_with(1, &[]) else {
+        return;
+    };
+    let look = |command: &str| {
+        hosts
+            .sh("n1", &format!("{command} /opt/ordeal/ordeal-agent"))
+            .exits(0)
+            .stdout
+    };
+    hosts.ordeal("cluster deploy --on hosts.yaml").exits(0);
+    let (digest, stamp) = (look("cksum"), look("stat -c %i,%z"));
+    hosts.ordeal("cluster status --on hosts.yaml").exits(0);
+    assert_eq!(look("stat -c %i,%z"), stamp);
+    hosts.sh_on_each("cd /opt/ordeal; cp -p ordeal-agent new; echo >>new; mv new ordeal-agent");
+    hosts.ordeal("cluster status --on hosts.yaml").exits(0);
+    assert_eq!(look("cksum"), digest);
+}
+
+#[test]
 fn folders_that_others_need_are_refused() {
     let Some(hosts) = Hosts::up_with(1, &[Trait::SpareDisk]) else {
         return;

@@ -1,6 +1,6 @@
 # shellcheck shell=sh
 # Starts the agent, and asks for its program if the host does not have this build. Usage: PROGRAM BUILD
-[ "$("$1" build 2>/dev/null </dev/null)" != "$2" ] || exec "$1" agent
+[ "$("$1" build installed 2>/dev/null </dev/null)" != "$2" ] || exec "$1" agent
 
 processor=$(uname -m) file=
 trap 'rm -f -- "$file"' EXIT
@@ -16,7 +16,8 @@ for folder in /dev/shm /tmp /opt /run /var/tmp; do
         if [ "$(wc -c <"$file")" -eq "$bytes" ]; then
             build=$("$file" build 2>&1 </dev/null)
             [ "$build" != "$2" ] || exec "$file" agent "$file"
-            printf 'ordeal-injector does not run there, or is not from the same build as ordeal: %.200s\n' "$build" >&2
+            printf 'ordeal-injector does not run there, or is not from the same build as ordeal (%.200s); %s\n' "${build:-no output}" \
+                'install all programs of one build next to ordeal' >&2
             exit 1
         fi
     fi

@@ -12,7 +12,7 @@ pub mod faults;
 pub mod files;
 pub mod footprint;
 mod host;
-mod installation;
+pub mod installation;
 pub mod layers;
 pub mod locks;
 pub mod logs;

@@ -11,7 +11,7 @@ use nix::errno::Errno;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sys::statvfs::{FsFlags, statvfs};
 use nix::sys::wait::wait;
-use ordeal_injector::agent::PROGRAM_PATH;
+use ordeal_injector::agent::{PROGRAM_PATH, installation};
 
 use super::namespaces::{bind, make_namespaces, mount_proc, spawn_init};
 use super::network::{self, ip, mac_address, node_address};
@@ -100,7 +100,7 @@ fn provide_agent(mut agent: fs::File) -> std::io::Result<()> {
         .parent()
         .map_or(Ok(()), fs::create_dir_all)?;
     let mut copy = fs::File::create(PROGRAM_PATH)?;
-    std::io::copy(&mut agent, &mut copy)?;
+    installation::copy(&mut agent, &mut copy)?;
     copy.set_permissions(Permissions::from_mode(0o755))
 }
 
