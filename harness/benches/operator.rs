@@ -1,4 +1,5 @@
-//! Measures `cluster status` against a login, and the outage while `members set` moves a whole cluster.
+//! Measures `cluster status` against a login and against `cluster health`, and the gaps between writes while `members set` moves a
+//! whole cluster, and while `cluster health` compares a million keys.
 //!
 //! Needs root and an idle machine. The hosts are namespaces with an sshd each, and share its processors.
 
@@ -17,6 +18,7 @@ const MOVES: usize = 5;
 fn main() {
     status();
     moves();
+    large_state();
 }
 
 fn seconds(mut command: Command) -> f64 {
@@ -56,11 +58,36 @@ fn status() {
     print("one login, seconds", pairs.iter().map(|it| it.0));
     print("status of five hosts, seconds", pairs.iter().map(|it| it.1));
     print("status / login", pairs.iter().map(|it| it.1 / it.0));
+    let health = || seconds(hosts.ordeal("cluster health --on hosts.yaml"));
+    print("health / status", (0..ROUNDS).map(|_| health() / status()));
     hosts.sh("n5", "iptables -w -I INPUT -j DROP").exits(0);
     print(
         "seconds that a dead host adds",
         pairs.iter().map(|it| status() - it.1),
     );
+}
+
+fn large_state() {
+    let hosts = Hosts::up(&[]).expect("this needs root");
+    hosts.ordeal("cluster deploy --on hosts.yaml").exits(0);
+    support::load::fill(&hosts, 1_000);
+    let gap_during = |verb: &str| {
+        let load = Load::paced(&hosts, Api::RaftNode, Duration::from_millis(10));
+        load.resume();
+        hosts
+            .ordeal(&format!("cluster {verb} --on hosts.yaml"))
+            .exits(0);
+        load.resume();
+        load.longest_gap().as_secs_f64()
+    };
+    let gaps = [(); 5].map(|()| ["status", "health"].map(gap_during));
+    print(
+        "a million keys: longest gap between writes during status, seconds",
+        gaps.iter().map(|it| it[0]),
+    );
+    print("the same during health", gaps.iter().map(|it| it[1]));
+    let output = hosts.ordeal("cluster health --on hosts.yaml").exits(0);
+    assert!(!output.stdout.contains("unchecked"), "{}", output.stdout);
 }
 
 fn moves() {

@@ -89,6 +89,26 @@ pub(crate) fn contents(lab: &Lab, node: &str) -> BTreeSet<u64> {
     reading.join().expect("it is read")
 }
 
+/// Writes thousands of keys to a cluster of `ordeal-node`.
+pub(crate) fn fill(hosts: &Hosts, thousands: usize) {
+    let writing = Api::RaftNode.on_control_machine(hosts, async move |nodes| {
+        for batch in 0..thousands {
+            let ops: Value = (0..1_000)
+                .map(|it| json!({"f": "w", "key": format!("fill-{batch}-{it}"), "value": it}))
+                .collect();
+            let answer = send_to(
+                nodes[0],
+                Method::POST,
+                "/txn",
+                &json!({"ops": ops}).to_string(),
+            )
+            .await;
+            assert!(matches!(answer, Some((200, _))), "{answer:?}");
+        }
+    });
+    writing.join().expect("they are written");
+}
+
 /// A node's position in the log, and the hash of its data there.
 pub(crate) fn state_hash(lab: &Lab, node: &str) -> Option<(u64, String)> {
     let node = node.to_owned();
