@@ -410,3 +410,24 @@ fn the_top_folder_holds_only_known_files() {
         names.filter(|name| !name.starts_with('.') && !allowed.contains(&name.as_str())),
     );
 }
+
+#[test]
+fn no_dependency_needs_a_newer_rust_than_the_manual_names() {
+    let minor = |version: &str| version.split('.').nth(1)?.parse::<u32>().ok();
+    let mut cargo = std::process::Command::new(env!("CARGO"));
+    cargo.args(["metadata", "--locked", "--format-version=1"]);
+    cargo.arg(format!(
+        "--filter-platform={}-unknown-linux-gnu",
+        std::env::consts::ARCH
+    ));
+    let metadata: serde_json::Value =
+        serde_json::from_slice(&cargo.output().unwrap().stdout).unwrap();
+    for package in metadata["packages"].as_array().unwrap() {
+        let needed = package["rust_version"].as_str().and_then(minor);
+        assert!(
+            needed <= minor(env!("CARGO_PKG_RUST_VERSION")),
+            "{}",
+            package["id"]
+        );
+    }
+}
