@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::{Context, Result};
+use futures::future::LocalBoxFuture;
 use ordeal_control::memory;
 use ordeal_system::Node;
 use ordeal_yaml::source::Source;
@@ -67,7 +68,17 @@ pub struct BenchFigures {
 }
 
 /// Runs a number of operations. The history is written to `folder`.
-pub async fn bench(folder: &Path, options: &BenchOptions) -> Result<BenchFigures> {
+///
+/// The future is boxed for the same reason as that of [`run`](crate::run).
+#[inline(never)]
+pub fn bench<'a>(
+    folder: &'a Path,
+    options: &'a BenchOptions,
+) -> LocalBoxFuture<'a, Result<BenchFigures>> {
+    Box::pin(measure(folder, options))
+}
+
+async fn measure(folder: &Path, options: &BenchOptions) -> Result<BenchFigures> {
     let server = start_server()?;
     let plan = plan(server, options)?;
     let start = Instant::now();

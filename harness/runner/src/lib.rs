@@ -42,6 +42,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
+use futures::future::LocalBoxFuture;
 use ordeal_checker::Verdict;
 use ordeal_checker::history::segments;
 use ordeal_control::Control;
@@ -108,7 +109,15 @@ pub struct Deployed {
 /// Executes a plan, checks the recorded history, and writes both into the run's folder.
 ///
 /// Returns an error only if nothing was started yet. Later errors are part of the results.
-pub async fn run(context: RunContext<'_>) -> Result<(RunRecord, Results)> {
+///
+/// The future is boxed, so that it is compiled here. An `async fn` is compiled in each crate that awaits it, with that crate's
+/// level of optimisation.
+#[inline(never)]
+pub fn run(context: RunContext<'_>) -> LocalBoxFuture<'_, Result<(RunRecord, Results)>> {
+    Box::pin(execute(context))
+}
+
+async fn execute(context: RunContext<'_>) -> Result<(RunRecord, Results)> {
     let RunContext { plan, folder, .. } = &context;
     setup::record_plan(plan, folder)?;
     let mut record = plan.record(context.cluster);
