@@ -153,7 +153,7 @@ impl Healing<'_> {
                 match log.start_unless_held(&daemon) {
                     // A host forgets its daemons when it reboots. No later attempt could start this one.
                     Err(_) if Pidfile::command_in(&daemon.file("start"))?.is_empty() => {
-                        counters.was_absent = true
+                        counters.was_absent = true;
                     }
                     started => _ = started?,
                 }

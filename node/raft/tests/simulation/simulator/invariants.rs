@@ -88,7 +88,9 @@ impl Invariants {
         self.requests.retain(|_, index| *index <= last);
         self.last_finished = self.last_finished.min(last);
         // Terms and indexes are used again, and entries that another leader had replaced can take effect.
-        self.committed.iter_mut().for_each(|it| it.in_term = 0);
+        for entry in &mut self.committed {
+            entry.in_term = 0;
+        }
         self.leaders.clear();
         self.votes.clear();
         self.entries.clear();
