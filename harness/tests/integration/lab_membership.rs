@@ -151,6 +151,16 @@ fn an_entry_that_has_had_no_turn_gets_one_in_overtime() {
 }
 
 #[test]
+fn a_spare_turn_that_is_not_needed_is_not_reported_as_skipped() {
+    let Some(lab) = Lab::up("spare", 1) else {
+        return;
+    };
+    let playbook = SLOW.replace("at: [2s, 4s]", "every: 4s");
+    lab.run(&playbook.replace("sleep 17", "sleep 9")).exits(0);
+    assert_eq!(descriptions(&lab.results(), "pause"), ["n1 paused"]);
+}
+
+#[test]
 fn the_replicas_are_compared_without_a_node_that_an_operator_removed() {
     let Some(lab) = Lab::up("removed", 3) else {
         return;

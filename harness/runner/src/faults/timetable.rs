@@ -228,11 +228,12 @@ impl<'a> Timetable<'a> {
     }
 
     /// Skips the waiting faults that the goals do not need, unless they were planned before the `end`, and only slow hosts have held them up.
+    /// A spare turn was never planned, and leaves no record.
     fn skip_repetitions(&mut self, end: Duration) {
         for (planned, condition) in std::mem::take(&mut self.waiting) {
             if self.is_wanted(planned.entry) || condition.is_none() && planned.at < end {
                 self.waiting.push((planned, condition));
-            } else {
+            } else if planned.at < end {
                 self.turns.skip(self.turn(&planned), &why_late(condition));
             }
         }
