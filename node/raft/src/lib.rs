@@ -89,7 +89,8 @@
 //!    last hard state, the latest snapshot, and all entries after it. [`Ready::apply`] continues
 //!    after the snapshot.
 //! 10. **Lost disks.** A node that restarts with an empty disk must set [`Restored::wiped`], and
-//!     its peers must call [`Raft::peer_lost_disk`].
+//!     its peers must call [`Raft::peer_lost_disk`]. One that gets the ID of a removed member must
+//!     call [`Raft::set_floor`].
 //!
 //! Two optional features have duties of their own:
 //!

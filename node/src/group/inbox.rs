@@ -8,6 +8,7 @@ use super::{GroupId, Groups};
 use crate::encoding::copy_commands;
 use crate::lineage::Lineage;
 use crate::state_machine::SHARED_LEN_MIN;
+use crate::storage::Commits;
 use crate::transport::{Receiver, Reply, Request, Response};
 
 /// Capacity of the queue. Further messages are dropped, which Raft tolerates.
@@ -60,7 +61,13 @@ impl Inbox {
             PeerRequest::IsWiped { incarnation } => {
                 let mut groups = self.groups.iter();
                 let wiped = groups.any(|group| group.has_other_incarnation(from, incarnation));
-                Some(encode_response(&Ok(wiped)))
+                // Read second, so that they include the removal after which a registration was forgotten.
+                let commits: Commits = self
+                    .groups
+                    .iter()
+                    .map(|group| *group.commit.read())
+                    .collect();
+                Some(encode_response(&Ok((wiped, commits))))
             }
             PeerRequest::GetIncarnation => Some(encode_response(&Ok(self.incarnation))),
             PeerRequest::Propose(_)

@@ -58,6 +58,8 @@ pub(crate) struct SharedGroup {
     pub(crate) state: RwLock<State>,
     /// Registered incarnations in the log that the node started with. They may not be applied yet.
     pub(crate) registrations: Vec<(Index, NodeId, u64)>,
+    /// A committed entry that is not older than the applied state.
+    pub(crate) commit: RwLock<(Term, Index)>,
     /// The known leader.
     pub(crate) leader: watch::Sender<Option<NodeId>>,
 }

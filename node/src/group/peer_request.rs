@@ -17,7 +17,8 @@ pub(crate) enum PeerRequest {
     /// Propose this encoded command.
     Propose(Bytes),
     Admin(AdminCommand),
-    /// Returns true if the sender is registered with a different incarnation.
+    /// Returns true if the sender is registered with a different incarnation, followed by the receiver's
+    /// [commits](crate::storage::Commits). Nodes up to version 0.2 neither send nor read those.
     IsWiped {
         incarnation: u64,
     },

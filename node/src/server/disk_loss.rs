@@ -11,6 +11,9 @@
 //! It also waits for every peer that it can connect to. The others may have lost their
 //! disks too, and would found an empty cluster that overwrites the last copy of the data.
 //!
+//! The cluster forgets the incarnation of a removed member, but a node that has missed the removal still counts on its vote. So the
+//! peers also say what they have committed, which becomes the new node's [floor](raft::Raft::set_floor).
+//!
 //! Limitation: all peers that have the registration may be unreachable. This can only happen if
 //! other nodes lost their disks or lag behind at the same time.
 
@@ -27,8 +30,8 @@ use crate::config::Config;
 use crate::group::{GroupId, PeerRequest, decode_response};
 use crate::router::Router;
 use crate::state_machine::{Outcome, Refusal};
-use crate::storage::finish_rebuilding;
-use crate::transport::{RequestError, Transport};
+use crate::storage::{Commits, Floors, finish_rebuilding};
+use crate::transport::{RequestError, Response, Transport};
 
 /// How long to wait for unreachable peers if a majority has answered.
 const ALL_PEERS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -43,11 +46,12 @@ const REGISTRATION_PAUSE: Duration = Duration::from_millis(250);
 /// Pause between two checks that the node is still registered.
 const CHECK_PAUSE: Duration = Duration::from_secs(30);
 
-/// Asks the peers whether this node lost an earlier data directory.
+/// Asks the peers whether this node lost an earlier data directory, and adds their commits to `floors`.
 pub(crate) async fn is_wiped(
     transport: &Arc<Transport>,
     config: &Config,
     incarnation: u64,
+    floors: &mut Floors,
 ) -> bool {
     let members = config.members.iter().map(|member| member.id);
     let listed: BTreeSet<NodeId> = members.filter(|id| *id != config.id).collect();
@@ -69,9 +73,10 @@ pub(crate) async fn is_wiped(
         }
         let mut is_slow = false;
         while let Some(Ok((peer, response))) = responses.join_next().await {
-            match response.map(|response| decode_response(&response)) {
-                Ok(Ok(true)) => return true,
-                Ok(_) => {
+            match response.map(|response| decode_answer(&response)) {
+                Ok((true, _)) => return true,
+                Ok((false, commits)) => {
+                    floors.add(transport.lineage(peer), commits);
                     pending.remove(&peer);
                     witnesses.extend(with_data.get(&peer));
                 }
@@ -103,6 +108,11 @@ pub(crate) async fn is_wiped(
         }
         tokio::time::sleep(RETRY_PAUSE).await;
     }
+}
+
+fn decode_answer(response: &Response) -> (bool, Commits) {
+    let without_commits = |_| (decode_response(response).unwrap_or(false), Commits::new());
+    decode_response(response).unwrap_or_else(without_commits)
 }
 
 /// Keeps this node's incarnation registered in every group for as long as the node runs. If

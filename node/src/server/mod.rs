@@ -20,7 +20,7 @@ use crate::config::Config;
 use crate::group::{AddressBook, Engine, EngineParts, Inbox};
 use crate::http::{self, Api, HostNames, Limits, Metrics};
 use crate::router::Router;
-use crate::storage::{DirectoryLock, Wal};
+use crate::storage::{DirectoryLock, Floors, Wal};
 use crate::transport::{Secrets, Transport, TransportOptions};
 pub(crate) use founding::format;
 
@@ -59,7 +59,7 @@ impl Server {
         }
 
         let storage = restore::open(config, &bugs, on_disk_failure)?;
-        let wal = storage.wal;
+        let (wal, floors) = (storage.wal, storage.floors);
         let (identity, is_rebuilding) = (storage.identity, storage.is_rebuilding);
         let incarnation = identity.incarnation;
         let (restored, groups) =
@@ -105,7 +105,13 @@ impl Server {
             addresses,
         };
         let (stop_engine, engine_stopped) = watch::channel(false);
-        let engine = tokio::spawn(run_engine(parts, restored, is_rebuilding, engine_stopped));
+        let engine = tokio::spawn(run_engine(
+            parts,
+            restored,
+            floors,
+            is_rebuilding,
+            engine_stopped,
+        ));
         let rebuilding = is_rebuilding.then(|| config.data.clone());
         let registration = disk_loss::register(Arc::clone(&router), rebuilding);
         let registration = tokio::spawn(registration);
@@ -203,6 +209,7 @@ async fn bind(address: SocketAddr, flag: &str) -> anyhow::Result<TcpListener> {
 async fn run_engine(
     mut parts: EngineParts,
     restored: Vec<Restored>,
+    mut floors: Floors,
     is_rebuilding: bool,
     stopped: watch::Receiver<bool>,
 ) -> anyhow::Result<()> {
@@ -212,17 +219,17 @@ async fn run_engine(
     let incarnation = parts.identity.incarnation;
     let mut stopping = stopped.clone();
     // `None` if the node is stopped first.
-    let is_wiped = async {
+    let mut is_wiped = async || {
         tokio::select! {
             _ = stopping.wait_for(|stop| *stop) => None,
-            wiped = disk_loss::is_wiped(&transport, &config, incarnation) => Some(wiped),
+            wiped = disk_loss::is_wiped(&transport, &config, incarnation, &mut floors) => Some(wiped),
         }
     };
     let is_new = restored.iter().all(Restored::is_fresh);
-    let engine = if is_new && is_rebuilding {
+    let mut engine = if is_new && is_rebuilding {
         Engine::new(parts, restore::start_wiped(&config, &wal).await?)
     } else if is_new && config.is_founder() {
-        let rafts = match is_wiped.await {
+        let rafts = match is_wiped().await {
             None => return Ok(()),
             Some(true) => restore::start_wiped(&config, &wal).await?,
             Some(false) => restore::start_groups(&config, &founding::found(&mut parts)?, restored)?,
@@ -233,7 +240,7 @@ async fn run_engine(
         let rafts = restore::start_groups(&config, &configuration, restored)?;
         let mut engine = Engine::new(parts, rafts);
         if is_new {
-            match engine.stand_by(is_wiped).await {
+            match engine.stand_by(is_wiped()).await {
                 None => return Ok(()),
                 Some(true) => engine.replace_groups(restore::start_wiped(&config, &wal).await?),
                 Some(false) => {}
@@ -241,6 +248,10 @@ async fn run_engine(
         }
         engine
     };
+    if is_new {
+        floors.write(&config.data)?;
+    }
+    engine.set_floors(floors);
     engine.run(stopped).await;
     Ok(())
 }

@@ -109,10 +109,15 @@ pub(super) fn restore(
             Some((entry.index, node, incarnation))
         });
         let registrations = registrations.collect();
+        let commit = restored
+            .snapshot
+            .as_ref()
+            .map(|meta| (meta.term, meta.index));
         restored_groups.push(restored);
         groups.push(Arc::new(SharedGroup {
             state: RwLock::new(state),
             registrations,
+            commit: RwLock::new(commit.unwrap_or_default()),
             ..SharedGroup::default()
         }));
     }

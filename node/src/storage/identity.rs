@@ -147,7 +147,7 @@ pub(crate) fn write_next_lineage(dir: &Path, next: Option<Lineage>) -> Result<()
 }
 
 /// Replaces a file atomically: after a crash, either the old or the new contents are there.
-fn replace(path: &Path, bytes: &[u8]) -> Result<(), StorageError> {
+pub(super) fn replace(path: &Path, bytes: &[u8]) -> Result<(), StorageError> {
     let temporary = path.with_extension("new");
     let write = || -> io::Result<()> {
         let mut file = File::create(&temporary)?;

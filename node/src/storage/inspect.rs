@@ -68,6 +68,7 @@ pub(crate) fn inspect(
         Ok((BTreeMap::new(), RecoveryReport::default()))
     } else {
         recovery::recover(&log_dir, visit).and_then(|recovered| {
+            super::Floors::read(dir)?;
             files.require(&recovered.restored)?;
             Ok((recovered.restored, recovered.report))
         })

@@ -3,6 +3,7 @@
 //! ```text
 //! DIR/identity.json             cluster, node, incarnation and lineage
 //! DIR/next-lineage              present while the members agree on a lineage
+//! DIR/floors                    what was committed before the node joined
 //! DIR/groups                    the number of groups
 //! DIR/rebuilding                present if the data was set aside, in DIR/old-NUMBER
 //! DIR/lock                      locked by the process that uses the directory
@@ -16,6 +17,7 @@
 
 mod error;
 mod file;
+mod floors;
 mod identity;
 mod inspect;
 mod rebuilding;
@@ -25,6 +27,7 @@ mod wal;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use floors::{Commits, Floors};
 pub(crate) use identity::{
     DirectoryLock, Identity, claim_groups, read_next_lineage, write_next_lineage,
 };
@@ -49,6 +52,7 @@ pub(crate) struct Storage {
     pub(crate) identity: Identity,
     /// The node's data was set aside, so that it is rebuilt from the others.
     pub(crate) is_rebuilding: bool,
+    pub(crate) floors: Floors,
     pub(crate) wal: Wal,
     pub(crate) snapshots: Snapshots,
     /// Contents of the log, for the groups that have written to it.
@@ -81,6 +85,7 @@ impl Storage {
             identity.incarnation = rand::random();
             identity.write(dir)?;
         }
+        let floors = Floors::read(dir)?;
         let snapshots = Snapshots::open(&snapshots_dir(dir))?;
         file::sync_dir(dir)?;
         let recovered = recovery::recover(&log_dir, |_, _, _| {})?;
@@ -89,6 +94,7 @@ impl Storage {
         Ok(Storage {
             identity,
             is_rebuilding: rebuilding::is_marked(dir),
+            floors,
             wal,
             snapshots,
             restored: recovered.restored,

@@ -125,6 +125,45 @@ async fn a_node_that_lost_its_disk_does_not_vote_until_it_is_readmitted() {
 }
 
 #[tokio::test]
+async fn a_reused_id_gives_no_majority_to_a_node_that_missed_the_removal() {
+    let mut cluster = Cluster::start(3, &[]).await;
+    for id in 1..=3 {
+        cluster.wait_for_registration(id).await;
+        cluster
+            .wait_for_status(id, "a lineage", |it| it["lineage"] != "0000000000000000")
+            .await;
+    }
+    cluster.kill(3);
+    change(&cluster, json!([{"remove": 3}])).await;
+    change(&cluster, json!([{"remove": 2}])).await;
+    cluster.put(1, "k", 1).await;
+    cluster.kill(2);
+    std::fs::remove_dir_all(&cluster.node(2).data).unwrap();
+    cluster.start_node_with(2, &["--join"]);
+    let floors = cluster.node(2).data.join("floors");
+    eventually("node 2 has asked node 1", async || {
+        floors.exists().then_some(())
+    })
+    .await;
+
+    // For node 3, the voters are still 1, 2 and 3.
+    cluster.kill(1);
+    cluster.start_node(3);
+    cluster.wait_for_voters(3, &[1, 2, 3]).await;
+    for _ in 0..10 {
+        cluster.post(3, "/campaign", json!({})).await;
+        tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+        assert_ne!(cluster.status(3).await["role"], "leader");
+    }
+
+    cluster.start_node(1);
+    change(&cluster, json!([{"join": cluster.member(2)}])).await;
+    cluster.wait_for_voters(2, &[1, 2]).await;
+    transfer(&cluster, 1, json!({"to": 2})).await;
+    assert_eq!(cluster.get(2, "k").await, Some(json!(1)));
+}
+
+#[tokio::test]
 async fn a_joining_node_asks_a_peer_whether_it_lost_its_disk() {
     let mut cluster = Cluster::start(3, &[]).await;
     cluster.wait_for_registration(3).await;

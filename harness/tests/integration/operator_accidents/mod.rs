@@ -145,3 +145,24 @@ fn health_names_each_accident_and_the_first_founder_founds_nothing() {
     Accident::LateCrash.strike(&mut cluster, 1, 2);
     cluster.assert_takes_writes();
 }
+
+#[test]
+fn a_voter_that_missed_its_removal_finds_no_majority_with_a_redeployed_node() {
+    let Some(mut cluster) = Cluster::new(Api::RaftNode, Origin::Grown) else {
+        return;
+    };
+    for command in [
+        "cluster stop n3",
+        "members set --retire n2 n3 n4",
+        "members remove n3",
+        "cluster deploy --join n1",
+        "cluster start n3",
+    ] {
+        cluster.checked_command(command).exits(0);
+    }
+    // Several election timeouts.
+    std::thread::sleep(std::time::Duration::from_secs(4));
+    cluster.assert_takes_writes();
+    cluster.ordeal("members set n1 n2 n3").exits(0);
+    cluster.follow_advice();
+}

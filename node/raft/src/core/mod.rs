@@ -41,6 +41,8 @@ pub(crate) struct Core {
     installing: Option<SnapshotMeta>,
     /// The node lost its disk and must not vote until it is readmitted.
     pub(crate) wiped: bool,
+    /// See [`Raft::set_floor`](crate::Raft::set_floor).
+    pub(crate) floor: Position,
     /// Ticks since the start, without those that passed while the group was asleep.
     pub(crate) now: u64,
     pub(crate) asleep: bool,
@@ -98,6 +100,7 @@ impl Core {
             snapshot,
             installing: None,
             wiped: restored.wiped,
+            floor: Position::default(),
             now: 0,
             asleep: false,
             lease_ticks: config.lease_ticks(),
@@ -207,6 +210,7 @@ impl Core {
         in_force.any(|configuration| configuration.is_voter(self.id()))
             && self.installing.is_none()
             && self.term() < NUMBER_MAX
+            && self.log.last() >= self.floor
             && (!self.wiped || self.bug(Bug::WipedVotes))
     }
 

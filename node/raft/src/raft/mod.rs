@@ -10,7 +10,7 @@ use bytes::Bytes;
 use crate::bugs::Bug;
 use crate::config::{self, Config, ConfigError};
 use crate::core::Core;
-use crate::entry::{Configuration, Index, NodeId, Payload, Term};
+use crate::entry::{Configuration, Index, NodeId, Payload, Position, Term};
 use crate::error::{InvalidMessage, Refused};
 use crate::membership::{Change, MembershipChange};
 use crate::message::{Body, ElectionStage, Message};
@@ -118,6 +118,9 @@ impl Raft {
 
     fn receive(&mut self, from: NodeId, message: Message) {
         let Message { term, body } = message;
+        if term < self.core.floor.term && self.core.term() < self.core.floor.term {
+            return;
+        }
         if !matches!(
             body,
             Body::Heartbeat { sleep: true, .. } | Body::HeartbeatReply { .. }
@@ -390,6 +393,15 @@ impl Raft {
     /// proposed after the loss, such as the one that adds it to the cluster again.
     pub fn readmit(&mut self) {
         self.core.wiped = false;
+    }
+
+    /// Names an entry that was committed before this node got its empty disk. The node then helps to elect nobody whose log
+    /// lacks that entry, not even itself, and follows no leader of an earlier term. No rightful leader is affected.
+    ///
+    /// This makes it safe to reuse the ID of a removed member, if the entry is not older than the removal. Otherwise the node could
+    /// count as that member in an old configuration. Call it after each start, before the first tick or message.
+    pub fn set_floor(&mut self, committed: Position) {
+        self.core.floor = committed;
     }
 
     /// Changes the heartbeat interval and the election timeouts, for example to adapt to the

@@ -68,7 +68,7 @@ impl Core {
             Ordering::Greater => true,
         };
         let wiped = self.wiped && !self.bug(Bug::WipedVotes);
-        let granted = may_vote && up_to_date && !wiped;
+        let granted = may_vote && up_to_date && last >= self.floor && !wiped;
         if granted && stage == ElectionStage::Vote {
             self.set_vote(Some(from));
         }

@@ -101,6 +101,14 @@ pub(crate) enum Command {
     Wipe(NodeId),
     /// Lets a wiped node vote again.
     Readmit(NodeId),
+    /// Names a committed entry to a new node: `floor 3 index=5 term=2`.
+    Floor {
+        node: NodeId,
+        #[arg(key)]
+        index: u64,
+        #[arg(key)]
+        term: u64,
+    },
     /// Holds back the writes of a node.
     HoldDisk(NodeId),
     /// Completes the given number of writes, or all writes and ends the hold: `release_disk 1 2`.
@@ -221,6 +229,9 @@ impl Script {
             Command::Restart(node) => self.start(*node, Configuration::default()),
             Command::Wipe(node) => self.wipe(*node),
             Command::Readmit(node) => self.raft(*node)?.readmit(),
+            &Command::Floor { node, index, term } => {
+                self.raft(node)?.set_floor(raft::Position { index, term })
+            }
             Command::HoldDisk(node) => {
                 self.node(*node).held_writes.get_or_insert_default();
             }

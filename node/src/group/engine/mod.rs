@@ -29,7 +29,7 @@ use crate::diagnostics::trace;
 use crate::diagnostics::warnings::Warnings;
 use crate::encoding::entry_len;
 use crate::lineage::Lineage;
-use crate::storage::{Append, Identity, Snapshots, Wal};
+use crate::storage::{Append, Floors, Identity, Snapshots, Wal};
 use crate::transport::{self, Transport};
 
 /// Maximum number of items taken from one queue per iteration.
@@ -61,6 +61,7 @@ pub(crate) struct Engine {
     config: Config,
     bugs: Bugs,
     identity: Identity,
+    floors: Floors,
     naming: Naming,
     replicas: Vec<Replica>,
     /// Groups whose Raft state machine may have output.
@@ -127,6 +128,7 @@ impl Engine {
             config: parts.config,
             bugs: parts.bugs,
             identity: parts.identity,
+            floors: Floors::default(),
             dirty: (0..replicas.len() as GroupId).collect(),
             replicas,
             wal: parts.wal,
@@ -173,6 +175,18 @@ impl Engine {
             *replica = Replica::new(replica.id, raft, Arc::clone(&replica.shared));
         }
         self.dirty = (0..self.replicas.len() as GroupId).collect();
+    }
+
+    /// Call this before [`run`](Self::run).
+    pub(crate) fn set_floors(&mut self, floors: Floors) {
+        self.floors = floors;
+        self.use_floors_of(self.identity.lineage);
+    }
+
+    fn use_floors_of(&mut self, lineage: Option<Lineage>) {
+        for replica in &mut self.replicas {
+            replica.raft.set_floor(self.floors.of(lineage, replica.id));
+        }
     }
 
     /// Runs until `stop` turns true, then transfers leadership to other nodes if that succeeds
@@ -323,6 +337,9 @@ impl Engine {
             return;
         }
         let lineage = self.present_lineage(lineage);
+        if self.identity.lineage.is_none() && lineage.is_some() {
+            self.use_floors_of(lineage);
+        }
         for (group, message) in messages {
             // The transport cannot filter messages queued before this node adopted a lineage.
             if !Lineage::are_compatible(self.identity.lineage, lineage) {
@@ -419,6 +436,7 @@ impl Engine {
             self.replicas[at].role_changed(change);
         }
         if let Some(meta) = ready.install_snapshot {
+            *self.replicas[at].shared.commit.write() = (meta.term, meta.index);
             self.replicas[at].abandon_up_to(meta.index);
             self.snapshots.install(group, meta);
         }
@@ -451,7 +469,8 @@ impl Engine {
                 self.update_addresses(at);
             }
         }
-        if !ready.apply.is_empty() {
+        if let Some(last) = ready.apply.last() {
+            *self.replicas[at].shared.commit.write() = (last.term, last.index);
             trace::committed(group, &ready.apply);
             self.apply(group, ready.apply);
         }
