@@ -2,6 +2,53 @@
 
 use std::fmt::{Display, Write as _};
 use std::io::Write;
+use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+const SILENCE_MAX: Duration = Duration::from_millis(4500);
+
+static LAST_OUTPUT: Mutex<Option<Instant>> = Mutex::new(None);
+
+/// Postpones all reminders, because the user has seen progress.
+pub fn end_silence() {
+    *LAST_OUTPUT.lock() = Some(Instant::now());
+}
+
+/// Until it is dropped, prints a line whenever the command has been silent for a few seconds.
+///
+/// It starts a thread, after which a rootless lab can no longer be entered.
+#[derive(Debug)]
+#[must_use]
+pub struct Reminder {
+    _end: Sender<()>,
+}
+
+impl Reminder {
+    pub fn of(work: impl Display) -> Self {
+        let (work, start) = (work.to_string(), Instant::now());
+        Self::with(move || format!("{work}: still working ({} s)", start.elapsed().as_secs()))
+    }
+
+    pub fn with(line: impl Fn() -> String + Send + 'static) -> Self {
+        let (sender, end) = channel();
+        std::thread::spawn(move || {
+            let mut wait = Duration::from_millis(300);
+            LAST_OUTPUT.lock().get_or_insert_with(Instant::now);
+            while end.recv_timeout(wait) == Err(RecvTimeoutError::Timeout) {
+                let mut last = LAST_OUTPUT.lock();
+                wait = SILENCE_MAX.saturating_sub(last.map_or(Duration::ZERO, |it| it.elapsed()));
+                if wait.is_zero() {
+                    *last = Some(Instant::now());
+                    drop(last);
+                    note(line());
+                }
+            }
+        });
+        Self { _end: sender }
+    }
+}
 
 /// Prints a line to stderr. `eprintln!` would panic if stderr is closed, as in `2>&1 | head`.
 pub fn note(text: impl Display) {
@@ -11,6 +58,7 @@ pub fn note(text: impl Display) {
 /// Like [`note`], after a label of ours that may have colours.
 pub fn labelled_note(label: &str, text: impl Display) {
     let text = printable(&crate::secrets::mask(&text.to_string()), &[]);
+    end_silence();
     // This error cannot be reported anywhere.
     let _ = writeln!(std::io::stderr(), "{label}{text}");
 }

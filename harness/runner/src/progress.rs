@@ -1,18 +1,14 @@
 //! Progress on stderr: one updated line on a terminal, otherwise a line for each phase, and one whenever that is silent.
 
 use std::io::IsTerminal;
-use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
-use ordeal_control::stderr::{note, printable};
+use ordeal_control::stderr::{Reminder, note, printable};
 
 use super::recorder::Recorder;
 use super::tally::Tally;
-
-/// Without a terminal, a phase says after this long that it goes on.
-const SILENCE_MAX: Duration = Duration::from_millis(4500);
 
 /// Without a terminal, a run of a campaign shows its counts after each such number of seconds.
 const COUNTS_EVERY: u64 = 60;
@@ -28,8 +24,7 @@ pub struct Progress {
     /// Position in a campaign, such as `3/20`.
     position: Arc<Mutex<String>>,
     start: Instant,
-    /// Dropping the sender ends the reminders of a phase.
-    reminders: Arc<Mutex<Option<Sender<()>>>>,
+    reminders: Arc<Mutex<Option<Reminder>>>,
 }
 
 impl Progress {
@@ -85,25 +80,17 @@ impl Progress {
     }
 
     fn remind_of(&self, phase: &str) {
-        let (sender, end) = channel();
-        *self.reminders.lock().expect("no holder panics") = Some(sender);
         let (start, bar, phase) = (self.start, self.bar.clone(), phase.to_owned());
-        std::thread::spawn(move || {
-            while end.recv_timeout(SILENCE_MAX) == Err(RecvTimeoutError::Timeout) {
-                let counts = bar.message();
-                line(
-                    start,
-                    &format!(
-                        "{phase}: {}",
-                        if counts.is_empty() {
-                            "still working"
-                        } else {
-                            &counts
-                        }
-                    ),
-                );
-            }
+        let reminder = Reminder::with(move || {
+            let counts = bar.message();
+            let state = if counts.is_empty() {
+                "still working"
+            } else {
+                &counts
+            };
+            timed(start, &format!("{phase}: {state}"))
         });
+        *self.reminders.lock().expect("no holder panics") = Some(reminder);
     }
 
     /// Shows a message on a line of its own.
@@ -166,6 +153,9 @@ impl Progress {
 }
 
 fn line(start: Instant, text: &str) {
-    let seconds = start.elapsed().as_secs_f64();
-    note(format_args!("{seconds:>6.1}s  {text}"));
+    note(timed(start, text));
+}
+
+fn timed(start: Instant, text: &str) -> String {
+    format!("{:>6.1}s  {text}", start.elapsed().as_secs_f64())
 }

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use anyhow::Context as _;
 use clap::Args;
 use ordeal_control::runtime::runtime;
-use ordeal_control::stderr::{labelled_note, note, printable};
+use ordeal_control::stderr::{end_silence, labelled_note, note, printable};
 use ordeal_control::{secrets, user_state};
 use ordeal_review::findings::known::Known;
 use ordeal_review::findings::{self, Finding};
@@ -234,6 +234,7 @@ impl Context {
     /// Prints text to stdout. A closed pipe (`| head`) is not an error.
     pub fn print_text(&self, text: impl std::fmt::Display) -> anyhow::Result<()> {
         self.has_printed.store(true, Ordering::Relaxed);
+        end_silence();
         let text = text.to_string();
         let own = if self.color { &STYLES[..] } else { &[] };
         let clear = if self.color && text.starts_with(CLEAR) {

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use super::{Context, Exit, Refused};
 pub(super) use ordeal_control::runtime::on_new_thread;
-use ordeal_control::stderr::note;
+use ordeal_control::stderr::{end_silence, note};
 pub(super) use ordeal_operator::target::{
     Target, absolute, host, remember_system, system_of, system_on, with_record,
 };
@@ -95,6 +95,9 @@ impl User for Terminal<'_> {
             Event::Progress { what, done, all } => {
                 let mut bar = self.bar.borrow_mut();
                 let bar = bar.get_or_insert_with(|| new_bar(what));
+                if !bar.is_hidden() {
+                    end_silence();
+                }
                 bar.set_length(all);
                 return bar.set_position(done);
             }

@@ -8,7 +8,7 @@ use clap::Args;
 use ordeal_control::cluster::compose::{Stack, files_of};
 use ordeal_control::cluster::{self, Cluster};
 use ordeal_control::packages;
-use ordeal_control::stderr::note;
+use ordeal_control::stderr::{Reminder, note};
 use ordeal_doctor::{
     Finding, Grade, Needs, examine_hosts, examine_machine, examine_services, fix_machine,
 };
@@ -80,6 +80,7 @@ impl Doctor {
         let mut findings = examine_machine(cluster.as_ref());
         if let Some((cluster, needs)) = cluster.zip(needs) {
             cluster.enter()?;
+            let _reminder = Reminder::of("check the hosts");
             findings.extend(block_on(examine_hosts(&cluster, &needs))?);
         }
         self.conclude(context, &findings)
