@@ -4,9 +4,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use ordeal_control::lock::{ClusterLock, Use};
+use ordeal_control::stderr::Reminder;
 use ordeal_doctor::consent;
 use ordeal_store::exit::Unfinished;
-use ordeal_system::{ChangeStep, Configuration};
+use ordeal_system::{Change, ChangeStep, Configuration};
 
 use super::daemons::Verb;
 use super::history;
@@ -128,6 +129,7 @@ impl Job<'_> {
     }
 
     async fn look(&self, wish: &Wish) -> Snapshot {
+        let _reminder = Reminder::of("look at the cluster");
         let mut seen = Box::pin(self.operator.settled_snapshot()).await;
         if matches!(wish, Wish::Recover(_) | Wish::Restore { .. }) {
             self.operator.read_disks(&mut seen, DISK_TIMEOUT).await;
@@ -173,6 +175,7 @@ impl Job<'_> {
             if !effects.steps.is_empty() {
                 self.steps.rest(progress.at_rest())?;
             }
+            let _reminder = Reminder::of(planned);
             let purpose = lock_for(planned);
             let was_held = self.switch(&mut turn, purpose).await?;
             let (step, now) = self
@@ -185,9 +188,18 @@ impl Job<'_> {
             let start = Instant::now();
             // Others get a turn between two restarts, and while a backup is fetched.
             let lock = turn.take_if(|_| matches!(step, Step::Restart(..) | Step::Backup { .. }));
-            let stops_node = matches!(
+            let may_end_commits = matches!(
                 step,
-                Step::Restart(..) | Step::Control(Verb::Stop | Verb::Kill | Verb::Pause, _)
+                Step::Restart(..)
+                    | Step::Control(Verb::Stop | Verb::Kill | Verb::Pause, _)
+                    | Step::Change(ChangeStep::Request {
+                        change: Change::Add
+                            | Change::Promote
+                            | Change::Demote
+                            | Change::Remove
+                            | Change::Replace,
+                        ..
+                    })
             );
             let is_first_restart = !course
                 .taken()
@@ -195,7 +207,7 @@ impl Job<'_> {
                 .any(|it| matches!(it, Step::Restart(..)));
             let watch = Watch {
                 // A restart ends with all nodes up, even if the user has accepted an outage.
-                commits: stops_node
+                commits: may_end_commits
                     && (matches!(step, Step::Restart(..)) || !plan.risks_quorum())
                     && Box::pin(self.commits(&now)).await,
                 period: if is_first_restart {
@@ -318,7 +330,7 @@ impl Job<'_> {
             Step::Provide(program, nodes) => self.provide(program, nodes).await?,
             Step::Install(nodes) => self.install(nodes, now, effects).await?,
             Step::Launch(node) => self.launch(node).await?,
-            Step::Change(step) => self.change(step).await?,
+            Step::Change(step) => self.change_watched(step, now, watch).await?,
             Step::HandOver(node) => self.transfer(None, node).await?,
             Step::Lead { group, node } => self.transfer(Some(*group as u64), node).await?,
             Step::Relocate(node) => self.relocate(node).await?,

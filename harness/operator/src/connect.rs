@@ -5,6 +5,7 @@ use std::sync::Arc;
 use ordeal_control::Control;
 use ordeal_control::lock::{ClusterLock, Use};
 use ordeal_control::runtime::runtime;
+use ordeal_control::stderr::Reminder;
 
 use super::Operator;
 use super::observe::discover;
@@ -43,6 +44,7 @@ impl Target {
     ) -> anyhow::Result<T> {
         let steps = Steps::default();
         let work = Box::pin(async {
+            let connecting = Reminder::of("connect to the hosts");
             let (control, unreachable) = Control::connect_responsive(&self.cluster).await?;
             let control = Arc::new(control);
             // Before the record is read, so that two commands never give out the same id.
@@ -51,6 +53,7 @@ impl Target {
                 None => None,
             };
             let site = Box::pin(discover(self, control, &unreachable)).await?;
+            drop(connecting);
             command(&self.operator(&site)?, &steps).await
         });
         if lock.is_none() {

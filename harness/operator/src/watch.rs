@@ -7,6 +7,7 @@ use anyhow::{Context as _, bail, ensure};
 use futures::future::select_ok;
 use ordeal_control::cluster::Host;
 use ordeal_control::daemon::{Daemon, State};
+use ordeal_system::ChangeStep;
 
 use super::daemons::{Verb, log_bytes, log_since};
 use super::job::{DaemonReport, Event, Job};
@@ -98,6 +99,23 @@ impl Job<'_> {
         let undone = self.control(undo, &down).await;
         undone.with_context(|| format!("{why}; the {} cannot be undone", verb.name()))?;
         bail!("{why}; the {} was undone", verb.name())
+    }
+
+    /// Changes the members, and fails unless they commit. Undoing the change would need a commit too.
+    pub(super) async fn change_watched(
+        &self,
+        step: &ChangeStep,
+        now: &Snapshot,
+        watch: Watch,
+    ) -> anyhow::Result<()> {
+        self.change(step).await?;
+        let Some(mut members) = now.members.clone().filter(|_| watch.commits) else {
+            return Ok(());
+        };
+        members.apply(step).map_err(anyhow::Error::msg)?;
+        let voters = now.nodes(|node, _| members.voters.contains(node));
+        let committed = self.await_commit(&voters, self.commit_timeout()).await;
+        committed.with_context(|| format!("the cluster does not work after the step `{step}` (`ordeal cluster health` names a way out)"))
     }
 
     /// Restarts a node, and fails unless it works.

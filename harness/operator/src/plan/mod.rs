@@ -43,6 +43,7 @@ pub struct Planned {
     /// The nodes that have data which the step deletes.
     pub deletes: Vec<String>,
     pub sets_aside: Vec<String>,
+    hazards: Vec<Hazard>,
 }
 
 pub fn plan(seen: &Snapshot, wish: &Wish) -> Result<Plan, Refusal> {
@@ -60,6 +61,7 @@ pub fn plan(seen: &Snapshot, wish: &Wish) -> Result<Plan, Refusal> {
             .chain([route[at].clone()])
         {
             let mut judged = rules::judge(&now, &step)?;
+            let hazards = judged.risks.iter().map(|(hazard, _)| *hazard).collect();
             judged.risks.retain(|risk| {
                 !plan
                     .risks
@@ -79,6 +81,7 @@ pub fn plan(seen: &Snapshot, wish: &Wish) -> Result<Plan, Refusal> {
                 sets_aside: with_data(step.sets_aside()),
                 after: judged.after.members.clone(),
                 weakest_after: judged.after.weakest_group(),
+                hazards,
                 step,
             });
             now = judged.after;
@@ -156,15 +159,20 @@ impl Plan {
 
     /// Begins to follow the plan, whose objections the user has accepted.
     pub(crate) fn course(&self) -> Course {
-        let steps = self.steps.iter().map(|planned| planned.step.clone());
+        // Another node may lead by then.
+        let steps = self
+            .steps
+            .iter()
+            .filter(|it| !matches!(it.step, Step::HandOver(_)));
+        let (steps, expected) = steps
+            .map(|it| (it.step.clone(), it.hazards.clone()))
+            .unzip();
         Course {
-            // Another node may lead by then.
-            steps: steps
-                .filter(|step| !matches!(step, Step::HandOver(_)))
-                .collect(),
+            steps,
+            expected,
             taken: 0,
             has_handed_over: false,
-            accepted: self.risks.iter().map(|(hazard, _)| *hazard).collect(),
+            shown: self.risks.clone(),
         }
     }
 }
@@ -176,7 +184,9 @@ pub struct Course {
     taken: usize,
     /// One attempt is enough: a preferred leader takes the leadership back.
     has_handed_over: bool,
-    accepted: Vec<Hazard>,
+    /// The hazards that the plan has found for each step.
+    expected: Vec<Vec<Hazard>>,
+    shown: Vec<Risk>,
 }
 
 impl Course {
@@ -193,7 +203,9 @@ impl Course {
         let step = &self.remaining()[0];
         let judged = rules::judge(now, step).map_err(|refusal| refusal.to_string())?;
         let mut risks = judged.risks.into_iter();
-        if let Some((_, why)) = risks.find(|(hazard, _)| !self.accepted.contains(hazard)) {
+        let is_accepted =
+            |risk: &Risk| self.expected[self.taken].contains(&risk.0) || self.shown.contains(risk);
+        if let Some((_, why)) = risks.find(|risk| !is_accepted(risk)) {
             return Err(why);
         }
         let first = hand_over(now, self.remaining()).filter(|_| !self.has_handed_over);

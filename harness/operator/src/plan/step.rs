@@ -176,7 +176,7 @@ impl fmt::Display for Step {
     }
 }
 
-/// The kinds of risks. `--force` accepts those that the user was shown, for all steps.
+/// The kinds of risks. `--force` accepts each for the steps at which the plan has found it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Hazard {
     Quorum,

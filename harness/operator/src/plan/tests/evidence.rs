@@ -252,3 +252,20 @@ fn deleting_the_last_redundancy_is_noticed() {
         [None, None]
     );
 }
+
+#[test]
+fn force_accepts_no_new_risk_of_a_later_step() {
+    let seen = cluster(|it| it.unwritable = [("n3".into(), "full".into())].into());
+    let plan = plan(&seen, &Wish::Restart(Renewal::Nothing, names("n2 n3"))).unwrap();
+    assert!(plan.risks_quorum());
+    let mut course = plan.course();
+    course.advance(&course.next(&seen).unwrap());
+    assert!(course.next(&seen).is_ok());
+    let without_n2 = cluster(|it| it.reachable = names("n1 n3"));
+    assert!(
+        course
+            .next(&without_n2)
+            .unwrap_err()
+            .contains("the quorum would be lost")
+    );
+}
