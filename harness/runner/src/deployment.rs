@@ -186,7 +186,7 @@ async fn search_for_crashes(
     let errors = seen.collect(deployment.search_logs(&patterns).await);
     seen.crashes.errors = errors.unwrap_or_default();
     let elapsed = seen.began.map(|began| began.elapsed()).unwrap_or_default();
-    // After an error, the exits that the watch has seen are lost, and so are their times.
+    // After a panic, the watch has lost its exits. Without their times, no fault could explain them.
     if is_complete || seen.began.is_none() {
         // Those of the first start come first, have no time, and are forgotten on the nodes.
         let exits = &mut seen.crashes.exits;

@@ -58,8 +58,29 @@ pub(super) async fn run(
     };
     let watchers = Watchers::start(&run, registration).await?;
     injection.turns.set_recorder(recorder);
-    let load = Load::start(&run, clients, injection)?;
-    let phases = &mut record.phases;
+    let played = play(&run, clients, &mut record.phases, injection, seen).await;
+    // The exits count even if the run has failed.
+    let watched = watchers.finish(seen).await;
+    played.and(watched)?;
+    record.phases.end(recorder.now_ns());
+    run.finish(seen);
+    Ok(())
+}
+
+async fn play(
+    run: &Run<'_>,
+    clients: Clients,
+    phases: &mut Phases,
+    injection: &mut Injection,
+    seen: &mut Observations,
+) -> Result<()> {
+    let Run {
+        context,
+        deployed,
+        recorder,
+        ..
+    } = *run;
+    let load = Load::start(run, clients, injection)?;
 
     run.enter(phases, "before", Period::Before);
     run.warm_up(&load).await;
@@ -99,7 +120,7 @@ pub(super) async fn run(
     }
     seen.departed = members.departed(context);
     run.meet_goals(Period::After, &load, || false).await;
-    let (clients, commands) = load.finish(&run, seen).await?;
+    let (clients, commands) = load.finish(run, seen).await?;
 
     run.enter(phases, "final", Period::Final);
     let commands = commands.finish().await?;
@@ -127,9 +148,6 @@ pub(super) async fn run(
             Some(replicas::compare(&deployed.probes, &servers, replicas::CATCH_UP_TIMEOUT).await);
         seen.collect(setup::record_upgraded(context.plan, &deployed.probes, context.folder).await);
     }
-    watchers.finish(seen).await?;
-    phases.end(recorder.now_ns());
-    run.finish(seen);
     Ok(())
 }
 
@@ -489,12 +507,12 @@ impl Watchers {
     }
 
     async fn finish(self, seen: &mut Observations) -> Result<()> {
-        if let Some(invariants) = self.invariants {
-            seen.invariants = Some(invariants.finish().await?);
-        }
         seen.crashes.searches = self.searches.finish().await?;
         seen.crashes.exits.extend(self.exits.finish().await?);
         seen.faults.extend(self.actions.finish().await?);
+        if let Some(invariants) = self.invariants {
+            seen.invariants = Some(invariants.finish().await?);
+        }
         self.membership_log.finish().await?;
         self.syncing.finish().await
     }
