@@ -139,6 +139,9 @@ pub(super) fn lock_host() -> Result<FileLock> {
     FileLock::exclusive(&volatile("lock"))
 }
 
+pub(super) const NO_LEASE: &str =
+    "the watchdog has stopped: the host has rebooted, or it received no heartbeat in time";
+
 /// While this file exists, a watchdog guards the faults with this tag.
 pub(super) fn lease(tag: &str) -> PathBuf {
     volatile(&format!("lease.{tag}"))
@@ -225,10 +228,7 @@ impl UndoLog {
         let Some(file) = &self.file else {
             return Ok(());
         };
-        ensure!(
-            lease(self.tag()).exists(),
-            "the watchdog has stopped: the host has rebooted, or it received no heartbeat in time"
-        );
+        ensure!(lease(self.tag()).exists(), NO_LEASE);
         ensure!(
             !step.to_string().contains('\n'),
             "a path of the fault has a line break"

@@ -12,7 +12,7 @@ use anyhow::{Result, ensure};
 use serde::{Deserialize, Serialize};
 
 use super::healing::{end_lease, heal_all, watchdog_socket};
-use super::undo::{lease, receipts};
+use super::undo::{NO_LEASE, lease, receipts};
 use crate::agent::daemons::login;
 use crate::agent::host::{bell, paths, tools, volatile};
 use crate::agent::{Effect, Exchange, Request};
@@ -86,10 +86,7 @@ pub(super) fn beat(tag: &str) -> Result<()> {
         paths::read(&lease(tag))?,
         watchdog_socket(tag),
     );
-    ensure!(
-        !patience_ms.is_empty(),
-        "the watchdog has stopped: the host has rebooted, or it received no heartbeat in time"
-    );
+    ensure!(!patience_ms.is_empty(), NO_LEASE);
     if bell::ring(&socket) {
         return Ok(());
     }
