@@ -139,6 +139,22 @@ pub(crate) fn sort_by_time(history: &mut History, renumber: bool) {
     }
 }
 
+/// The history in which each operation ends later, but not after its process begins the next.
+pub(crate) fn with_later_ends(history: &History, by_ns: u64) -> History {
+    let (mut longer, mut next_starts) = (history.clone(), HashMap::new());
+    for row in (0..history.len()).rev() {
+        let (process, time) = (history.process_column()[row], history.time_column()[row]);
+        if begins(history, row as u32) {
+            next_starts.insert(process, time);
+        } else {
+            let limit = next_starts.get(&process).copied().unwrap_or(u64::MAX);
+            longer.set_time(row, time.saturating_add(by_ns).min(limit));
+        }
+    }
+    sort_by_time(&mut longer, false);
+    longer
+}
+
 fn begins(history: &History, row: u32) -> bool {
     history.row(row as usize).type_ == Type::Invoke
 }

@@ -1,7 +1,7 @@
 //! A verdict must not rest on a guess about the recording. For each [`Doubt`], the history is also checked in
 //! its other reading, and the verdict is unknown if the two differ.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::{questions, value_field};
 use crate::history::{Doubt, History, Process, Type, ValueId, order};
@@ -26,7 +26,8 @@ pub(super) fn check(
             options.certify &= explain;
             check(history, &options)
         };
-        check_order(history, &|it| check_ties(it, options, &plain))
+        let exact = |it: &History| check_ties(it, options, &plain);
+        check_order(history, &|it| check_rounding(it, options, &exact))
     };
     let report = questions::check(history, options, &check);
     if let Some(reason) =
@@ -74,6 +75,33 @@ fn check_order(history: &History, check: Check) -> Report {
     )
 }
 
+fn check_rounding(history: &History, options: &Options, check: Check) -> Report {
+    let report = check(history);
+    let may_matter = report.verdict == Verdict::Invalid
+        && uses_order(options)
+        && !history.is_without_real_time();
+    let Some(tick_ns) = history.rounding_ns().filter(|_| may_matter) else {
+        return report;
+    };
+    let other = check(&order::with_later_ends(history, tick_ns));
+    let tick = Duration::from_nanos(tick_ns);
+    if other.verdict != Verdict::Invalid {
+        let field = field_with(history, "duration").unwrap_or("duration");
+        return withdrawn(
+            report,
+            &format!(
+                "the verdict depends on whether the field {field:?} was rounded, by less than {tick:?}: record \
+             the ends, or finer durations"
+            ),
+        );
+    }
+    safer_proof(
+        report,
+        other,
+        format!("the proof adds {tick:?} to each duration, which may have been rounded"),
+    )
+}
+
 fn check_ties(history: &History, options: &Options, check: Check) -> Report {
     let report = check(history);
     if !history.has_doubt(Doubt::Ties) || report.verdict != Verdict::Invalid || !uses_order(options)
@@ -95,6 +123,13 @@ fn check_ties(history: &History, options: &Options, check: Check) -> Report {
                                   record times with a finer clock",
         );
     }
+    let note =
+        "where ops of several clients have the same time, the proof gives them new process numbers";
+    safer_proof(report, other, note.to_owned())
+}
+
+/// Only the proof in `other` is known not to rest on a guess. That in `report` is closer to the file.
+fn safer_proof(report: Report, mut other: Report, note: String) -> Report {
     let invocations = |it: &Report| {
         let mut indexes: Vec<u64> = it.counterexample.iter().map(|op| op.index).collect();
         indexes.sort_unstable();
@@ -103,13 +138,8 @@ fn check_ties(history: &History, options: &Options, check: Check) -> Report {
     if invocations(&report) == invocations(&other) {
         return report;
     }
-    // Only this proof is known not to rest on a tie.
-    let note =
-        "where ops of several clients have the same time, the proof gives them new process numbers";
-    Report {
-        notes: [other.notes.as_slice(), &[note.to_owned()]].concat(),
-        ..other
-    }
+    other.notes.push(note);
+    other
 }
 
 /// The history of a lock, with the process as the argument of each operation that names no owner.
@@ -132,15 +162,13 @@ fn uses_order(options: &Options) -> bool {
         && (!options.model.has_levels() || level != level.without_real_time())
 }
 
+fn field_with<'a>(history: &'a History, role: &str) -> Option<&'a str> {
+    let mut fields = history.origin().fields.iter();
+    fields.find(|it| it.1 == Some(role)).map(|it| it.0.as_str())
+}
+
 fn two_clocks(history: &History) -> String {
-    let field = |role| {
-        history
-            .origin()
-            .fields
-            .iter()
-            .find(|it| it.1 == Some(role))
-            .map(|it| it.0.as_str())
-    };
+    let field = |role| field_with(history, role);
     let [start, end] =
         ["start", "end"].map(|role| field(role).or(field("duration")).unwrap_or(role));
     let pipelines = field("process").map(|it| {

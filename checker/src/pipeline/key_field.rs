@@ -17,7 +17,8 @@ use crate::report::{Report, Verdict};
 const USUAL_WORDS: &str = "key account register reg object obj resource variable var item row doc document entity \
     path file lock mutex queue topic stream slot cell counter bucket table partition shard";
 
-const IN_REASON: &str = "is unknown, and the history is";
+/// The field of a report's details for the unknown fields that change the verdict as parts of the key.
+pub(super) const POSSIBLE_KEYS: &str = "possible_keys";
 
 /// So many operations show how a field is used.
 const ENOUGH: usize = 8;
@@ -83,6 +84,7 @@ pub(super) fn check_again(history: &History, options: &Options, mut report: Repo
             Ok(verdict) if ![Verdict::Unknown, report.verdict].contains(&verdict) => verdict.name(),
             _ => continue,
         };
+        report.details[POSSIBLE_KEYS] = fields.into();
         return report.without_verdict(reason(history, fields, verdict));
     }
     if let Some(field) = suspects.first().filter(|_| is_free_form && is_invalid) {
@@ -92,11 +94,6 @@ pub(super) fn check_again(history: &History, options: &Options, mut report: Repo
         ));
     }
     report
-}
-
-/// True if [`check_again`] has withdrawn the verdict.
-pub(super) fn has_withdrawn(report: &Report) -> bool {
-    report.reason.iter().any(|it| it.contains(IN_REASON))
 }
 
 fn reason(history: &History, fields: &[&str], verdict: &str) -> String {
@@ -116,7 +113,7 @@ fn reason(history: &History, fields: &[&str], verdict: &str) -> String {
         .into_iter()
         .find(|it| !it.is_null());
     format!(
-        "the field {field:?} {IN_REASON} {verdict} if its values, such as {}, are {}: use --field \
+        "the field {field:?} is unknown, and the history is {verdict} if its values, such as {}, are {}: use --field \
          key={}, or --field ignore={field}, or {ADVICE}",
         quoted(&name(history.values().value(example.unwrap_or_default()))),
         if parts.len() > 1 {

@@ -2,7 +2,7 @@
 
 use hashbrown::HashSet;
 
-use super::key_field;
+use super::key_field::POSSIBLE_KEYS;
 use super::questions::QUESTIONS;
 use crate::history::mapping::{Kind, is_explained};
 use crate::history::question::{ADVICE, quoted};
@@ -21,7 +21,7 @@ pub(super) fn doubt(
     // Values in an unknown field also look like outcomes or keys, and this is the better explanation.
     let has_other_reason = verdict == Verdict::Unknown
         && report.details[QUESTIONS].is_null()
-        && !key_field::has_withdrawn(report);
+        && report.details[POSSIBLE_KEYS].is_null();
     if has_other_reason
         || !history.origin().is_free_form
         || history.ignored_fields().next().is_none()

@@ -32,6 +32,8 @@ pub(crate) enum Doubt {
     Clocks,
     /// A read of `0` or `""` may have found no value.
     Zeros,
+    /// The durations are multiples of so many nanoseconds, and may have been rounded down.
+    Durations(u64),
 }
 
 /// How the times and the order of a history were obtained.
@@ -197,6 +199,14 @@ impl History {
                 Err(_) => self.add_unread(format!("an op {DOUBT:?} of the nemesis")),
             }
         }
+    }
+
+    /// See [`Doubt::Durations`].
+    pub(crate) fn rounding_ns(&self) -> Option<u64> {
+        self.doubts.iter().find_map(|doubt| match doubt {
+            Doubt::Durations(tick_ns) => Some(*tick_ns),
+            _ => None,
+        })
     }
 
     /// Why the history is without real time.

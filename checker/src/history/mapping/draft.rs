@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use hashbrown::HashMap;
+use hashbrown::{HashMap, HashSet};
 use serde_json::Value;
 
 use super::cell::Cell;
@@ -16,6 +16,12 @@ use crate::history::{History, clock, name};
 
 /// A field with more open values gets patterns.
 const VALUES_MAX: usize = 20;
+
+/// A field with more values is shown by examples.
+const SHOWN_MAX: usize = 12;
+
+const UNIT: &str = "add its unit, as in duration_ms, unless the other time has none either";
+const ONLY_IF: &str = "  # only for the values that tell an outcome";
 
 /// A longer value gets a pattern.
 const CHARS_MAX: usize = 120;
@@ -91,20 +97,19 @@ pub(in crate::history) fn draft(
         .iter()
         .map(|it| (it.0.clone(), scalar(&it.1)))
         .collect();
+    let has_operations = survey
+        .origin()
+        .fields
+        .iter()
+        .any(|it| it.1 == Some(Role::F.name()));
     for (field, role) in &survey.origin().fields {
         let values = values(survey, field);
         let is_clock = clock::of_field(field).is_some()
             && read.is_some_and(|history| history.ignored_fields().all(|it| it != field));
         let meaning = mapping.field(field).map(|it| &*it.meaning).or(*role);
         let _ = match meaning {
-            // Odd answers are only found in a history that can be read.
-            Some(meaning @ ("value" | "output")) if read.is_none() => {
-                writeln!(
-                    fields,
-                    "  {}: {meaning}  # {}",
-                    scalar(field),
-                    examples(&values)
-                )
+            Some("duration") if read.is_none() && mapping.unit(field).is_none() => {
+                writeln!(fields, "  {}: duration  # {UNIT}", scalar(field))
             }
             Some(meaning) => writeln!(fields, "  {}: {meaning}", scalar(field)),
             None if is_clock => writeln!(fields, "  # {}: time", scalar(field)),
@@ -116,14 +121,23 @@ pub(in crate::history) fn draft(
             ),
         };
         let role = ROLES.iter().find(|it| Some(it.1) == *role).map(|it| it.0);
-        if role == Some(Role::F) {
+        let may_name_operations = role.is_none()
+            && !has_operations
+            && values.len() <= SHOWN_MAX
+            && values.iter().all(|it| is_word(&it.0));
+        if role == Some(Role::F) || may_name_operations {
             for f in values
                 .iter()
                 .map(|it| name(it.0.clone()))
                 .filter(|f| !is_operation(f))
                 .take(VALUES_MAX)
             {
-                names.entry(f).or_insert_with(|| OPEN.to_owned());
+                let entry = if may_name_operations {
+                    format!("{OPEN}  # only if {} is f", scalar(field))
+                } else {
+                    OPEN.to_owned()
+                };
+                names.entry(f).or_insert(entry);
             }
         }
         let mut open = asked.remove(field.as_str()).unwrap_or_default();
@@ -149,12 +163,52 @@ pub(in crate::history) fn draft(
                 }
             }
         }
-        outcomes.push_str(&section(mapping, field, open, &defaults));
+        // Without the other answers, nothing shows which of these values matter. Listing them saves a second draft.
+        let may_matter =
+            role.is_none() || (read.is_none() && matches!(role, Some(Role::Value | Role::Output)));
+        if may_matter && !is_clock {
+            let possible = possible_outcomes(&values, role.is_none());
+            outcomes.push_str(&section(mapping, (field, ONLY_IF), possible, &[]));
+        } else {
+            outcomes.push_str(&section(mapping, (field, ""), open, &defaults));
+        }
     }
     for (old, new) in names {
         let _ = writeln!(operations, "  {}: {new}", scalar(&old));
     }
     fields + &operations + &outcomes
+}
+
+fn is_word(value: &Value) -> bool {
+    value
+        .as_str()
+        .is_some_and(|it| !it.contains(|it: char| it.is_ascii_digit() || it == ' '))
+}
+
+/// The values of a field that could be codes or messages.
+fn possible_outcomes<'a>(
+    values: &[(Value, Uses<'a>)],
+    is_unknown: bool,
+) -> BTreeMap<String, Uses<'a>> {
+    let are_codes =
+        is_unknown && values.len() <= SHOWN_MAX && values.iter().any(|it| it.1.count > 1);
+    let texts = values
+        .iter()
+        .filter(|it| !it.0.is_array())
+        .map(|(value, uses)| (name(value.clone()), *uses));
+    let possible: BTreeMap<String, Uses> = texts
+        .filter(|(text, _)| {
+            are_codes
+                || text.starts_with('-')
+                || without_numbers(text).contains(char::is_alphabetic)
+        })
+        .collect();
+    let wordings: HashSet<String> = possible.keys().map(|it| without_numbers(it)).collect();
+    if wordings.len() <= VALUES_MAX {
+        possible
+    } else {
+        BTreeMap::new()
+    }
 }
 
 /// The values of a field in the order of the file.
@@ -185,7 +239,6 @@ fn values<'a>(history: &'a History, field: &str) -> Vec<(Value, Uses<'a>)> {
 
 /// All values if they are few. Otherwise texts of different forms, or the first few.
 fn examples(values: &[(Value, Uses)]) -> String {
-    const SHOWN_MAX: usize = 12;
     const OF_A_FORM_MAX: usize = 2;
     let mut forms: HashMap<String, usize> = HashMap::new();
     let texts = values.iter().map(|it| name(it.0.clone())).filter(|text| {
@@ -207,7 +260,7 @@ fn examples(values: &[(Value, Uses)]) -> String {
 /// The part of `outcomes` for one field.
 fn section(
     mapping: &Mapping,
-    field: &str,
+    (field, remark): (&str, &str),
     open: BTreeMap<String, Uses>,
     defaults: &[(String, &str)],
 ) -> String {
@@ -217,10 +270,15 @@ fn section(
         .map(|it| format!("{}: {}", scalar(&it.0), it.1.name()))
         .collect();
     let are_many = open.len() > VALUES_MAX;
+    // Codes recur, and IDs do not.
+    let mut unique: HashMap<String, usize> = HashMap::new();
+    for (value, _) in open.iter().filter(|it| it.1.count == 1) {
+        *unique.entry(without_numbers(value)).or_default() += 1;
+    }
     let mut patterns: BTreeMap<String, Uses> = BTreeMap::new();
     for (value, uses) in open {
         let mut pattern = Some(without_numbers(&value))
-            .filter(|it| are_many && it != "*")
+            .filter(|it| (are_many || unique.get(it) > Some(&3)) && it != "*")
             .unwrap_or(value);
         if let Some((end, _)) = pattern.char_indices().nth(CHARS_MAX) {
             pattern.replace_range(end.., "*");
@@ -252,7 +310,11 @@ fn section(
     if lines.is_empty() {
         return String::new();
     }
-    format!("  {}:\n    {}\n", scalar(field), lines.join("\n    "))
+    format!(
+        "  {}:{remark}\n    {}\n",
+        scalar(field),
+        lines.join("\n    ")
+    )
 }
 
 /// A text as YAML, which includes the strings of JSON.

@@ -15,6 +15,8 @@ use crate::history::entry::{Entry, entries};
 use crate::history::question::{Outcomes, Question};
 use crate::history::{History, ValueId, name};
 
+const PLAIN_WRITES: &str = "write put set";
+
 /// The completions with odd answers, each with its question.
 pub(crate) fn odd_answers(history: &History) -> Vec<(usize, Question)> {
     let origin = history.origin();
@@ -29,6 +31,7 @@ pub(crate) fn odd_answers(history: &History) -> Vec<(usize, Question)> {
         written.insert(written_value(history, kind(entry), entry.argument));
     }
     let looks = LazyCell::new(|| Looks::of(history, &written));
+    let sentinels = LazyCell::new(|| sentinels(history, &entries, &kinds, &written));
     let mut forms = HashMap::new();
     let mut odd = Vec::new();
     for entry in entries
@@ -45,7 +48,12 @@ pub(crate) fn odd_answers(history: &History) -> Vec<(usize, Question)> {
         }
         let answer = history.values().value(entry.answer);
         let outcomes = if is_read {
-            looks.doubt(&answer)
+            let of_sentinel = || {
+                sentinels
+                    .contains(&entry.answer)
+                    .then_some(Outcomes::OK | Outcomes::ABSENT)
+            };
+            looks.doubt(&answer).or_else(of_sentinel)
         } else {
             forms
                 .entry(entry.f)
@@ -72,16 +80,53 @@ pub(crate) fn odd_answers(history: &History) -> Vec<(usize, Question)> {
     odd
 }
 
+/// Numbers such as 9999 that may stand for "no value": they have more digits than any that was written, and were read from a key
+/// that may have had no value.
+fn sentinels(
+    history: &History,
+    entries: &[Entry],
+    kinds: &[Kind],
+    written: &HashSet<ValueId>,
+) -> HashSet<ValueId> {
+    if !history
+        .functions()
+        .iter()
+        .any(|f| is_one_of(f, PLAIN_WRITES))
+    {
+        return HashSet::new();
+    }
+    let digits = |value: ValueId| history.values().value(value).as_u64()?.checked_ilog10();
+    let longest = written.iter().filter_map(|it| digits(*it)).max();
+    // For each key, the row from which it certainly has a value.
+    let mut filled: HashMap<ValueId, u32> = HashMap::new();
+    let (mut found, has_deletes) = (HashSet::new(), kinds.contains(&Kind::Delete));
+    for entry in entries {
+        let filled = filled.entry(entry.key).or_insert(u32::MAX);
+        match kinds[history.function_of(entry.invoked as usize)] {
+            Kind::Other if !has_deletes => *filled = entry.ended.min(*filled),
+            Kind::Read if entry.invoked < *filled && digits(entry.answer) > longest => {
+                _ = found.insert(entry.answer)
+            }
+            _ => {}
+        }
+    }
+    found
+}
+
 /// False if each answer is null, an ordinary number, or the argument of an earlier op. This needs no pairs.
 fn may_have_any(history: &History) -> bool {
     let mut is_argument = vec![false; history.values().len()];
-    let mut numbers = HashSet::new();
+    let (mut numbers, mut largest) = (HashSet::new(), [0, 0]);
     let ops = history.tag_column().iter().zip(history.value_column());
     for (tag, &value) in ops.filter(|it| !it.1.is_null()) {
         let is_invocation = tag.trailing_zeros() >= 2;
         let is_new = match value.small_integer() {
             Some(..=0 | 400..600) => numbers.insert(value),
-            Some(_) => false,
+            Some(number) => {
+                let largest = &mut largest[usize::from(is_invocation)];
+                *largest = number.max(*largest);
+                false
+            }
             None => !std::mem::replace(&mut is_argument[value.raw() as usize], true),
         };
         let is_of_read = || Kind::of(&history.functions()[usize::from(tag >> 2)]) == Kind::Read;
@@ -89,7 +134,8 @@ fn may_have_any(history: &History) -> bool {
             return true;
         }
     }
-    false
+    let [of_answers, of_arguments] = largest.map(i64::checked_ilog10);
+    of_answers > of_arguments
 }
 
 /// The value that an operation leaves in a register.
@@ -243,7 +289,7 @@ impl Forms {
             has_status: numbers().any(|it| it < 300)
                 && numbers().all(|it| (200..600).contains(&it)),
             has_codes: (2..=CODES_MAX).contains(&answers.len())
-                && is_one_of(f, "write put set")
+                && is_one_of(f, PLAIN_WRITES)
                 && answers.iter().any(has_zero),
         }
     }

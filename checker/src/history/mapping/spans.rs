@@ -6,7 +6,7 @@ use super::cell::Cell;
 use super::layout::Layout;
 use super::names::Role;
 use crate::history::clock::{BILLION, Scale, Stamp};
-use crate::history::{History, Type, Unexpected};
+use crate::history::{Doubt, History, Type, Unexpected};
 
 /// False for the ways in which tests leave an end out.
 #[inline]
@@ -94,6 +94,12 @@ pub(super) fn add_durations(
             "the operations of each client only follow each other if the field {name:?} is their {role}: \
              use --field {role}={name}, or that meaning in a mapping"
         ));
+    }
+    let ticks_ns = [1_000_000_000, 1_000_000, 1_000].into_iter();
+    let mut ticks_ns = ticks_ns.filter(|tick| unit.is_some_and(|it| i128::from(*tick) <= it));
+    if let Some(tick_ns) = ticks_ns.find(|tick| durations.iter().all(|it| it.is_multiple_of(*tick)))
+    {
+        history.doubt(Doubt::Durations(tick_ns));
     }
     let longest = durations.iter().copied().max().unwrap_or(0);
     let mut last = HashMap::new();

@@ -10,6 +10,7 @@ use hashbrown::{HashMap, HashSet};
 
 use super::cell::Cell;
 use super::names::{Kind, Role, Word};
+use super::odd_answers::without_numbers;
 use super::outcomes::Basis;
 use crate::history::question::{Outcomes, Question};
 use crate::history::{History, ValueId, clock, name};
@@ -310,6 +311,28 @@ pub(super) fn ask(history: &mut History, completions: &[Completion]) -> Vec<(u32
     open
 }
 
+/// Replaces each message by the first that differs from it only in its numbers. An ID would make every value unique.
+fn by_wording(history: &History, mut column: Vec<ValueId>) -> Vec<ValueId> {
+    let text = |value: ValueId| {
+        let json = history.values().json_bytes(value)?;
+        str::from_utf8(json)
+            .ok()
+            .filter(|it| it.starts_with('"') && it.contains([' ', '=']))
+    };
+    let sample: HashSet<ValueId> = column.iter().take(SAMPLE).copied().collect();
+    let is_varied = sample.len() > SUCCESSES_MAX || 2 * sample.len() >= column.len();
+    if !is_varied || sample.iter().any(|it| text(*it).is_none() && !it.is_null()) {
+        return column;
+    }
+    let mut firsts = HashMap::new();
+    for same in column.chunk_by_mut(|one, other| one == other) {
+        if let Some(text) = text(same[0]) {
+            same.fill(*firsts.entry(without_numbers(text)).or_insert(same[0]));
+        }
+    }
+    column
+}
+
 fn questions(history: &History, completions: &[Completion]) -> Vec<(Question, Vec<u32>)> {
     let sample = Proofs::of(history, &completions[..completions.len().min(SAMPLE)]);
     let proofs = LazyCell::new(|| Proofs::of(history, completions));
@@ -318,7 +341,7 @@ fn questions(history: &History, completions: &[Completion]) -> Vec<(Question, Ve
         let column = Column {
             history,
             completions,
-            values: history.ignored_column(field),
+            values: by_wording(history, history.ignored_column(field)),
             is_named: clock::has_word(field, OUTCOME_WORDS),
         };
         let successes = (!column.is_cleared_by(&sample)).then(|| column.successes(&proofs));
