@@ -26,7 +26,7 @@ impl Job<'_> {
                 target,
                 ..
             } => self.adding(target)?,
-            _ => None,
+            _ => self.readdressed()?,
         };
         let members = operator.as_ref().unwrap_or(self.operator).members()?;
         let taken = members.take(step, self.within, progress).await;
@@ -54,10 +54,29 @@ impl Job<'_> {
         Operator::new(site, site.recipe.compile(site.nodes(), &own)?).map(Some)
     }
 
+    /// The cluster as it is now, if this command has deployed a node anew that had moved. Its former address means nothing then.
+    fn readdressed(&self) -> anyhow::Result<Option<Operator<'_>>> {
+        let site = self.operator.site;
+        let mut nodes = self.operator.system.nodes.iter();
+        if !nodes.any(|it| it.moved_from.is_some() && !site.identity(&it.name).has_moved()) {
+            return Ok(None);
+        }
+        let system = match self.target.group {
+            Some(group) => site.group(group)?,
+            None => site.recipe.compile(site.nodes(), &[].into())?,
+        };
+        Operator::new(site, system).map(Some)
+    }
+
     pub(super) async fn transfer(&self, group: Option<u64>, node: &str) -> anyhow::Result<()> {
         let site = self.operator.site;
+        let current = self.readdressed()?;
         let system = group.map_or_else(
-            || Ok(Arc::clone(&self.operator.system)),
+            || {
+                Ok(Arc::clone(
+                    &current.as_ref().unwrap_or(self.operator).system,
+                ))
+            },
             |it| site.group(it),
         );
         let (operator, step) = (

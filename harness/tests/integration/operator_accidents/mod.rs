@@ -166,3 +166,15 @@ fn a_voter_that_missed_its_removal_finds_no_majority_with_a_redeployed_node() {
     cluster.ordeal("members set n1 n2 n3").exits(0);
     cluster.follow_advice();
 }
+
+#[test]
+fn a_voter_that_moved_and_was_removed_joins_at_its_new_address() {
+    let Some(mut cluster) = Cluster::new(Api::Etcd, Origin::Grown) else {
+        return;
+    };
+    Accident::NewAddress.strike(&mut cluster, 3, 1);
+    for command in ["members remove n3", "members set n2 n3"] {
+        cluster.checked_command(command).exits(0);
+    }
+    cluster.follow_advice();
+}
