@@ -72,24 +72,7 @@ pub(in crate::history) fn draft(
     read: Option<&History>,
     is_operation: &dyn Fn(&str) -> bool,
 ) -> String {
-    let odd = read.map(odd_answers).unwrap_or_default();
-    let mut asked: HashMap<&str, BTreeMap<String, Uses>> = HashMap::new();
-    if let Some(history) = read {
-        for (row, question) in history
-            .open_rows()
-            .chain(odd.iter().map(|it| (it.0, &it.1)))
-        {
-            let values = asked.entry(&question.field).or_default();
-            values
-                .entry(question.value.clone())
-                .or_insert(Uses {
-                    count: 0,
-                    history,
-                    row,
-                })
-                .count += 1;
-        }
-    }
+    let mut asked = read.map(open_values).unwrap_or_default();
     let [mut fields, mut operations, mut outcomes] =
         [FIELDS, OPERATIONS, OUTCOMES].map(str::to_owned);
     let mut names: BTreeMap<String, String> = mapping
@@ -177,6 +160,29 @@ pub(in crate::history) fn draft(
         let _ = writeln!(operations, "  {}: {new}", scalar(&old));
     }
     fields + &operations + &outcomes
+}
+
+/// The values that are open questions, by their fields.
+fn open_values(history: &History) -> HashMap<String, BTreeMap<String, Uses<'_>>> {
+    let (odd, mut asked) = (
+        odd_answers(history),
+        HashMap::<String, BTreeMap<_, _>>::new(),
+    );
+    for (row, question) in history
+        .open_rows()
+        .chain(odd.iter().map(|it| (it.0, &it.1)))
+    {
+        let values = asked.entry_ref(question.field.as_str()).or_default();
+        values
+            .entry(question.value.clone())
+            .or_insert(Uses {
+                count: 0,
+                history,
+                row,
+            })
+            .count += 1;
+    }
+    asked
 }
 
 fn is_word(value: &Value) -> bool {

@@ -105,7 +105,7 @@ fn sentinels(
         match kinds[history.function_of(entry.invoked as usize)] {
             Kind::Other if !has_deletes => *filled = entry.ended.min(*filled),
             Kind::Read if entry.invoked < *filled && digits(entry.answer) > longest => {
-                _ = found.insert(entry.answer)
+                found.insert(entry.answer);
             }
             _ => {}
         }

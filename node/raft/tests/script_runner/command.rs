@@ -230,7 +230,7 @@ impl Script {
             Command::Wipe(node) => self.wipe(*node),
             Command::Readmit(node) => self.raft(*node)?.readmit(),
             &Command::Floor { node, index, term } => {
-                self.raft(node)?.set_floor(raft::Position { index, term })
+                self.raft(node)?.set_floor(raft::Position { index, term });
             }
             Command::HoldDisk(node) => {
                 self.node(*node).held_writes.get_or_insert_default();
