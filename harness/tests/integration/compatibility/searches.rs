@@ -28,6 +28,23 @@ fn a_hunt_keeps_its_findings_and_goes_on() {
     }
 }
 
+fn without_added_fields(now: Value, stored: &Value) -> Value {
+    match now {
+        Value::Object(fields) => fields
+            .into_iter()
+            .filter_map(|(name, it)| {
+                Some((name.clone(), without_added_fields(it, stored.get(name)?)))
+            })
+            .collect(),
+        Value::Array(all) => all
+            .into_iter()
+            .enumerate()
+            .map(|(at, it)| without_added_fields(it, &stored[at]))
+            .collect(),
+        other => other,
+    }
+}
+
 fn resume_hunt(commit: &str) {
     let Some((lab, stored)) = lab(commit, "hunt.json") else {
         return;
@@ -39,7 +56,7 @@ fn resume_hunt(commit: &str) {
         .exits(1)
         .json()
     };
-    assert_eq!(hunt("0s"), stored);
+    assert_eq!(without_added_fields(hunt("0s"), &stored), stored);
     assert!(hunt("1s")["runs"].as_u64() > stored["runs"].as_u64());
 }
 
