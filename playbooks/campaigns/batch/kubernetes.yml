@@ -6,6 +6,8 @@
 #   ordeal runs merge /campaign/shard-*      # on a machine that mounts the volume
 #   ordeal runs --campaign node
 #
+# For a hunt, set WORK to `hunt --system etcd --passes 1`. After the merge, that command with `--for 0s` sums it up.
+#
 # If a shard finds a violation, the others continue, and the Job ends as Failed. `kubectl wait` would
 # miss that, because it waits for one condition, and by default for 30 s.
 #
@@ -36,10 +38,12 @@ spec:
         - name: shard
           image: IMAGE
           securityContext: {privileged: true}
+          env:
+            - {name: WORK, value: run --matrix campaigns/node --seed 1 --resume}
           command: [sh, -c]
           args:
             - >-
-              exec ordeal run --matrix campaigns/node --seed 1 --resume
+              exec ordeal $WORK
               --shard $((JOB_COMPLETION_INDEX + 1))/8
               --store /campaign/shard-$JOB_COMPLETION_INDEX
           volumeMounts:

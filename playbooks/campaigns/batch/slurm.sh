@@ -2,6 +2,9 @@
 # Runs a campaign as a Slurm job array. `sbatch slurm.sh campaigns/gallery` starts eight jobs, and each
 # runs an eighth of the campaign. Further arguments go to `ordeal run`. When all jobs have ended:
 # `ordeal runs merge shards/*`, `ordeal runs --campaign gallery`. `sbatch --array=3 slurm.sh …` repeats one job.
+#
+# `sbatch slurm.sh hunt --system my-system.yaml --passes 1` runs a hunt. After the merge,
+# `ordeal hunt --system my-system.yaml --passes 1 --for 0s` sums it up.
 #SBATCH --job-name=ordeal
 #SBATCH --array=1-8
 #SBATCH --cpus-per-task=2
@@ -20,5 +23,7 @@ if [ ! -e "$count" ]; then
     echo "$SLURM_ARRAY_TASK_COUNT" >"$count.$SLURM_ARRAY_TASK_ID"
     mv -f "$count.$SLURM_ARRAY_TASK_ID" "$count"
 fi
-exec ordeal run --seed 1 --resume --shard "$SLURM_ARRAY_TASK_ID/$(cat "$count")" \
-    --on "lab:slurm-$SLURM_JOB_ID" --store "shards/$SLURM_ARRAY_TASK_ID" --matrix "$@"
+if [ "$1" != hunt ]; then
+    set -- run --seed 1 --resume --matrix "$@"
+fi
+exec ordeal "$@" --shard "$SLURM_ARRAY_TASK_ID/$(cat "$count")" --on "lab:slurm-$SLURM_JOB_ID" --store "shards/$SLURM_ARRAY_TASK_ID"
