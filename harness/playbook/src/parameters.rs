@@ -100,7 +100,7 @@ pub(super) fn values(
                 format!("--set {name}: the playbook has no such parameter"),
                 Some(match hint {
                     Some(near) => format!("did you mean `{near}`?"),
-                    None => "edit the playbook, or declare the name under `parameters`".into(),
+                    None => format!("use `--set system.{name}=…` for a parameter of the system, or declare the name under `parameters`"),
                 }),
             ));
         };

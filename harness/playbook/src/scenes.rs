@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ordeal_system::Scene;
-use ordeal_system::System;
+use ordeal_system::{Join, Scene, System};
 use ordeal_yaml::source::{Source, YamlError};
 use serde_json::{Map, Value};
 
@@ -36,10 +35,17 @@ impl Way {
         self.entries.iter().any(|it| it.fault.kind() == "upgrade")
     }
 
-    fn parse(written: &[Map<String, Value>]) -> Result<Way, String> {
+    /// A system without learners can only add a node as a voter.
+    fn parse(written: &[Map<String, Value>], has_learners: bool) -> Result<Way, String> {
         let (mut entries, mut marks) = (Vec::new(), Vec::new());
         for (at, mut keys) in written.iter().cloned().enumerate() {
             marks.extend(keys.remove("steps").map(|it| (at, it)));
+            if let Some(Value::Object(change)) = keys
+                .get_mut("membership")
+                .filter(|it| !has_learners && (it["do"] == "add" || it["do"] == "replace"))
+            {
+                change.entry("join").or_insert("vote-at-once".into());
+            }
             let mut entry: FaultEntry =
                 serde_json::from_value(keys.into()).map_err(|it| it.to_string())?;
             entry.when.from.get_or_insert(if at == 0 {
@@ -77,6 +83,11 @@ pub fn all(system: &System) -> Result<BTreeMap<String, (Scene, Vec<Way>)>, YamlE
     let (file, text) = ("scenes.yml".into(), include_str!("scenes.yml").into());
     let mut scenes: BTreeMap<String, Scene> = Source { file, text }.parse()?;
     scenes.extend(system.definition.promises.scenes.clone());
+    let has_learners = system
+        .definition
+        .members
+        .iter()
+        .all(|it| it.usual_join() == Join::SyncFirst);
     let parsed = scenes.into_iter().map(|(name, scene)| {
         let invalid = |key: &str, why: String| {
             system.source.error(
@@ -106,7 +117,7 @@ pub fn all(system: &System) -> Result<BTreeMap<String, (Scene, Vec<Way>)>, YamlE
         let ways = scene
             .ways
             .iter()
-            .map(|it| Way::parse(it))
+            .map(|it| Way::parse(it, has_learners))
             .collect::<Result<_, _>>();
         let ways = ways.map_err(|why| invalid("ways", why))?;
         Ok((name, (scene, ways)))

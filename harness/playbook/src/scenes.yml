@@ -49,6 +49,14 @@ stale-candidate:
       - {kill: the-leader, from: before-heal, for: 2s}
       - {pause: the-rest, from: before-heal, for: 800ms}
 
+# One follower lacks much and the other a little, and the leader needs the first to begin a new term.
+uneven-lag:
+  parts: [the-follower, the-leader]
+  ways:
+    - - {kill: the-follower, until: {writes: 40}, for: 15s, steps: heal}
+      - {kill: the-rest, from: before-heal, for: 3s}
+      - {kill: the-leader, at: 200ms, for: 50ms}
+
 # Every write needs both the leader and the follower.
 bare-majority:
   parts: [the-leader, the-follower]
@@ -115,6 +123,14 @@ replace:
   parts: [the-follower, the-leader]
   ways:
     - [{membership: *remove}, {membership: {do: replace, on: the-leader, with: the-follower}, from: recovery, steps: start}]
+
+# The leader gets a second change while it cannot commit the first.
+two-changes:
+  parts: [the-leader]
+  ways:
+    - - {disk: {on: [the-follower, the-rest], stall-fsync: 3s}, for: 3s, steps: heal}
+      - {membership: {do: demote, on: the-follower, unsafely: true}}
+      - {membership: {do: remove, on: the-follower, unsafely: true}, from: before-previous, at: 500ms}
 
 # The leader reaches only a member without a vote.
 learner:
