@@ -10,6 +10,7 @@
 )]
 
 pub mod bisect;
+mod call_coverage;
 pub mod campaign;
 pub mod explain;
 mod failure_rate;

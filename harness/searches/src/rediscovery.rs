@@ -117,6 +117,7 @@ pub fn hunt(
         progress.log(&format!("hunt {} of {planned}: {name}", results.len() + 1));
         let start = Instant::now();
         let searched = hunter.search(Budget::new(series.time, None), progress.clone());
+        let searched = hunter.publish(false).and(searched);
         let hunted = Hunted {
             conditions,
             found_in: hunter.found_in,

@@ -2,19 +2,24 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Result, bail};
-use ordeal_review::findings::{self, Finding};
+use anyhow::{Result, ensure};
+use ordeal_checker::Verdict;
+use ordeal_review::findings::known::Known;
+use ordeal_review::findings::{self, Finding, Occurrence, State};
 use ordeal_runner::{Plan, Progress};
 use ordeal_store::RunFolder;
 use ordeal_store::exit::UsageError;
-use ordeal_store::record::{RunRecord, Setup};
 use ordeal_store::verdict::Results;
+use ordeal_store::verdict::failure::Failure;
 use serde::Serialize;
 use serde_json::Value;
 
 use super::failure_rate::{CONFIDENCE, FailureRate};
 use super::launcher::{FinishedRun, Place};
-use super::trials::{Labs, Outcome, Pool, Source, doubt};
+use super::trials::{Build, Labs, Pool, Source, doubt};
+
+/// The runs on each build, if it is not known how often the finding recurs.
+const FIRST_RUNS: u32 = 3;
 
 #[derive(Debug, Default, Serialize)]
 pub struct Retest {
@@ -24,152 +29,219 @@ pub struct Retest {
     pub passed: u32,
     /// Why each of the other runs proves nothing.
     pub inconclusive: Vec<String>,
-    /// The run that has the finding.
+    /// The run that has the finding, or another violation in its place.
     pub failed_in: Option<String>,
+    /// The title of that other violation.
+    pub fails_as: Option<String>,
     /// One minus the probability that a build with the bug passes as often.
     pub confidence: f64,
     /// The repetitions on the build with the bug.
     pub before: FailureRate,
 }
 
+struct Retester<'a> {
+    pool: &'a Pool,
+    plan: &'a Plan,
+    failure: &'a Failure,
+    /// Those of the run with the finding.
+    original: &'a Results,
+    known: &'a Known,
+    runs_max: u32,
+}
+
 /// `with` has new values for the system's parameters.
 pub fn retest(
     place: &Place,
-    finding: &Finding,
+    (finding, known): (&Finding, &Known),
     with: BTreeMap<String, Value>,
     runs_max: u32,
     labs: Labs,
     progress: Progress,
 ) -> Result<Retest> {
-    let recorded = RunFolder::open(&place.store, &finding.example.run)?;
-    let record: RunRecord = recorded.read_json("run.json")?;
-    let (mut plan, results) = Plan::replay_with_results(&recorded)?;
-    // A turn without an effect would never strike in a repetition either.
-    plan.loaded.playbook.faults.keep(|at| {
-        results
-            .faults
-            .iter()
-            .any(|it| it.entry == Some(at) && it.may_have_acted())
-    });
-    let failure = &finding.example.failure;
-    let has_it = |results: &Results| failure.is_in(results);
-    let before = rate(place, &Plan::replay(&recorded)?, (finding, &record), has_it)?;
-    if before.failed == 0 {
-        let (replay, build) = (
-            place.command_to_repeat("replay", &finding.id),
-            &finding.example.build,
-        );
-        bail!(UsageError(format!(
-            "cannot retest {}: no repetition has shown it yet, so one that passes would prove nothing; run \
-             `{replay} --times 3` on build {build} first",
-            finding.id
-        )));
-    }
-    plan.loaded.playbook.system.with.extend(with);
-    let planned = plan
-        .loaded
-        .clone()
+    let (recorded, failure) = (
+        RunFolder::open(&place.store, &finding.example.run)?,
+        &finding.example.failure,
+    );
+    // A recipe is repeated as it was when its failures were counted.
+    let (mut unchanged, original) = Plan::stored(&recorded, !finding.example.has_recipe)?;
+    unchanged.awaits = Some(failure.clone());
+    let mut loaded = unchanged.loaded.clone();
+    let has_other_parameters = !with.is_empty();
+    loaded.playbook.system.with.extend(with);
+    let planned = loaded
         .written_again()
-        .and_then(|it| Plan::of(it, plan.seed));
+        .and_then(|it| Plan::of(it, unchanged.seed));
     let plan = Plan {
         purpose: Some(format!("retest {}", finding.id)),
-        repeats: plan.repeats,
-        awaits: Some(failure.clone()),
+        repeats: unchanged.repeats.clone(),
+        awaits: unchanged.awaits.clone(),
         ..planned.map_err(UsageError::wrap)?
     };
     place.check(&plan)?;
-
-    let needed = (1..runs_max)
-        .find(|it| before.confidence(*it, 1) >= CONFIDENCE)
-        .unwrap_or(runs_max);
-    progress.log(&format!(
-        "{} of {} repetitions have failed so far; {}",
-        before.failed,
-        before.runs,
-        super::estimate(&recorded, needed)?
-    ));
+    let mut retest = Retest {
+        before: rate(&recorded, failure),
+        ..Retest::default()
+    };
+    let is_same = |build: Build| build.change_since(recorded.path()).is_none();
+    let measures = retest.before.failed == 0
+        && has_other_parameters
+        && Build::of(&unchanged, place, &mut BTreeMap::new()).is_ok_and(is_same);
     let work = |pool: &Pool| {
-        let (mut retest, mut left) = (
-            Retest {
-                before,
-                ..Retest::default()
-            },
+        let retester = Retester {
+            pool,
+            plan: &plan,
+            failure,
+            original: &original,
+            known,
             runs_max,
-        );
-        while retest.passed < needed && left > 0 && !pool.is_closed() {
-            let count = left.min(needed - retest.passed);
-            left -= count;
-            let is_enough = |ran: &FinishedRun| {
-                has_it(ran.report.results()) || !ran.report.results().harness.ok
-            };
-            for ran in pool
-                .run_until(
-                    Source::Repeat,
-                    &vec![plan.clone(); count as usize],
-                    is_enough,
-                )?
-                .values()
-            {
-                let (name, results) = (ran.folder.name(), ran.report.results());
-                retest.build = findings::build(&ran.folder, &ran.folder.read_json("run.json")?);
-                match Outcome::of(results, failure) {
-                    Outcome::Failed => {
-                        return Ok(Retest {
-                            failed_in: Some(name),
-                            ..retest
-                        });
-                    }
-                    _ if !results.harness.ok => bail!(
-                        "cannot test this build: {}",
-                        results.harness.errors.join("; ")
-                    ),
-                    Outcome::Passed => retest.passed += 1,
-                    Outcome::Interrupted => {
-                        retest.inconclusive.push(format!("{name}: it ended early"));
-                    }
-                    Outcome::Undecided(why) => retest.inconclusive.push(format!("{name}: {why}")),
-                }
-            }
-            pool.progress
-                .log(&format!("{} of {needed} runs have passed", retest.passed));
+        };
+        // One failure is an answer, whatever the rate.
+        if retest.before.failed == 0 {
+            retester.pass(FIRST_RUNS, &mut retest)?;
         }
-        retest.confidence = before.confidence(retest.passed, 1);
-        retest.is_fixed = retest.confidence >= CONFIDENCE;
+        if measures && retest.failed_in.is_none() {
+            pool.progress.log(&format!(
+                "repeating it on build {}, to learn how often it fails",
+                finding.example.build
+            ));
+            pool.repeat(&unchanged, FIRST_RUNS)?;
+            retest.before = rate(&recorded, failure);
+        }
+        let before @ FailureRate { failed: 1.., .. } = retest.before else {
+            return Ok(retest);
+        };
+        let needed = (1..runs_max)
+            .find(|it| before.confidence(*it, 1) >= CONFIDENCE)
+            .unwrap_or(runs_max);
+        let estimate = super::estimate(&recorded, needed)?;
+        pool.progress.log(&format!(
+            "{} of {} repetitions have failed so far; {estimate}",
+            before.failed, before.runs
+        ));
+        retester.pass(needed, &mut retest)?;
+        if retest.failed_in.is_none() {
+            retest.confidence = before.confidence(retest.passed, 1);
+            retest.is_fixed = retest.confidence >= CONFIDENCE;
+        }
         Ok(retest)
     };
-    Pool::scope(place, [&plan], labs, progress, work)?.cleanly()
+    let plans = [&plan].into_iter().chain(measures.then_some(&unchanged));
+    Pool::scope(place, plans, labs, progress, work)?.cleanly()
 }
 
-/// How often the other runs of the same plan on the same build have the finding.
-fn rate(
-    place: &Place,
-    plan: &Plan,
-    (finding, first): (&Finding, &RunRecord),
-    has_it: impl Fn(&Results) -> bool,
-) -> Result<FailureRate> {
-    let playbook = &plan.loaded.playbook;
-    let is_of_plan = |setup: &Setup| {
-        let mut pairs = setup.faults.iter().zip(playbook.faults.iter());
-        setup.faults.len() == playbook.faults.len()
-            && pairs.all(|(keys, entry)| keys.get(entry.fault.kind()).is_some())
-    };
-    let workloads = |folder: &RunFolder| Setup::read(folder.path()).map(|it| it.workloads);
-    let own = workloads(&RunFolder::open(&place.store, &finding.example.run)?);
-    let mut rate = FailureRate::default();
-    for folder in ordeal_store::list(&place.store)? {
-        if let Ok(record) = folder.read_json::<RunRecord>("run.json")
-            && (&record.name, record.seed, &record.system["parameters"])
-                == (&first.name, first.seed, &first.system["parameters"])
-            && record.started != first.started
-            && findings::build(&folder, &record) == finding.example.build
-            && workloads(&folder) == own
-            && Setup::read(folder.path()).is_some_and(|it| is_of_plan(&it))
-            && let Ok(results) = folder.read_json::<Results>("results.json")
-            && (has_it(&results) || doubt(&results).is_none())
+impl Retester<'_> {
+    /// Makes runs until so many have passed, or one has failed.
+    fn pass(&self, needed: u32, retest: &mut Retest) -> Result<()> {
+        while retest.failed_in.is_none() && !self.pool.is_closed() {
+            let left = self.runs_max - retest.passed - retest.inconclusive.len() as u32;
+            let count @ 1.. = left.min(needed.saturating_sub(retest.passed)) else {
+                break;
+            };
+            let is_enough = |ran: &FinishedRun| {
+                self.failure.is_in(ran.report.results()) || !ran.report.results().harness.ok
+            };
+            let plans = vec![self.plan.clone(); count as usize];
+            for ran in self
+                .pool
+                .run_until(Source::Repeat, &plans, is_enough)?
+                .values()
+            {
+                self.count(ran, retest)?;
+            }
+            self.pool
+                .progress
+                .log(&format!("{} of {needed} runs have passed", retest.passed));
+        }
+        Ok(())
+    }
+
+    fn count(&self, ran: &FinishedRun, retest: &mut Retest) -> Result<()> {
+        let (name, results, record) = (
+            ran.folder.name(),
+            ran.report.results(),
+            ran.folder.read_json("run.json")?,
+        );
+        retest.build = findings::build(&ran.folder, &record);
+        if self.failure.is_in(results) {
+            (retest.failed_in, retest.fails_as) = (Some(name), None);
+            return Ok(());
+        } else if retest.failed_in.is_some() {
+            return Ok(());
+        }
+        ensure!(
+            results.harness.ok,
+            "cannot test this build: {}",
+            results.harness.errors.join("; ")
+        );
+        let mut others = findings::group(
+            &Occurrence::all(&name, &ran.folder, &record, results),
+            self.known,
+        )
+        .into_iter();
+        if let Some(other) =
+            others.find(|it| it.state != State::Known && it.verdict == Verdict::Invalid)
         {
-            rate.runs += 1;
-            rate.failed += u32::from(has_it(&results));
+            (retest.failed_in, retest.fails_as) = (Some(name), Some(other.title));
+        } else if let Some(why) = doubt(results).or_else(|| missing_fault(self.original, results)) {
+            retest.inconclusive.push(format!("{name}: {why}"));
+        } else {
+            retest.passed += 1;
+        }
+        Ok(())
+    }
+}
+
+/// Each fault that may have caused the finding must have had an effect for certain.
+fn missing_fault(original: &Results, repetition: &Results) -> Option<String> {
+    let has_struck = |entry| {
+        repetition
+            .faults
+            .iter()
+            .any(|it| it.entry == entry && it.is_effective())
+    };
+    let mut causes = original
+        .faults
+        .iter()
+        .filter(|it| it.entry.is_some() && it.may_have_acted());
+    let missing = causes.find(|it| !has_struck(it.entry))?;
+    Some(format!("the fault `{}` may not have struck", missing.kind))
+}
+
+/// The run that was chosen for its failure says nothing about the rate.
+fn rate(recorded: &RunFolder, failure: &Failure) -> FailureRate {
+    let runs = findings::recurrence(recorded.path(), failure);
+    let failed = runs.iter().filter(|it| **it).count() as u32;
+    FailureRate {
+        failed: failed.saturating_sub(1),
+        runs: runs.len() as u32 - failed.min(1),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ordeal_store::verdict::FaultRecord;
+    use ordeal_store::verdict::TurnOutcome::{Effective, Skipped, Uncertain};
+
+    use super::*;
+
+    #[test]
+    fn a_fault_that_may_not_have_struck_does_not_count() {
+        let run = |outcome| {
+            let mut results = Results::unfinished(false);
+            results.faults = vec![FaultRecord::example("kill: one", &["n1"], 1..2, outcome)];
+            results.faults[0].entry = Some(0);
+            results
+        };
+        for (original, repetition, counts) in [
+            (Effective, Effective, true),
+            (Effective, Uncertain, false),
+            (Uncertain, Skipped, false),
+            (Skipped, Skipped, true),
+        ] {
+            assert_eq!(
+                missing_fault(&run(original), &run(repetition)).is_none(),
+                counts
+            );
         }
     }
-    Ok(rate)
 }

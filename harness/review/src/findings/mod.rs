@@ -6,9 +6,11 @@
 //! The list is derived from the runs. Only the team's decisions are stored, in [a file of their own](known).
 
 pub mod known;
+mod recurrence;
 #[cfg(test)]
 mod tests;
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -22,6 +24,16 @@ use ordeal_store::{RunFolder, sweeps};
 use serde::Serialize;
 
 use known::Known;
+pub(crate) use recurrence::how_often;
+pub use recurrence::recurrence;
+
+/// The short playbook in the folder of a run that was shrunk.
+pub const RECIPE: &str = "recipe.yaml";
+
+/// True for the run of a search that is only unknown because a strike has missed. Nobody needs to read it.
+pub fn is_miss(record: &RunRecord, results: &Results) -> bool {
+    record.purpose.is_some() && results.lacks_only_faults()
+}
 
 /// One violation or unexplained exit in one run.
 #[derive(Debug, Clone, Serialize)]
@@ -42,6 +54,11 @@ pub struct Occurrence {
     system: String,
     #[serde(skip)]
     ops: u64,
+    #[serde(skip)]
+    pub has_recipe: bool,
+    /// The other anomalies of its history. They are usually its symptoms, so each only counts once those before it are known.
+    #[serde(skip)]
+    later: Vec<Occurrence>,
 }
 
 /// The most urgent comes first.
@@ -83,9 +100,12 @@ pub struct Finding {
     pub faults: Kinds,
     pub first: Occurrence,
     pub last: Occurrence,
-    /// The one with the fewest faults, among those that decide the state.
+    /// The one with the latest recipe or else the fewest faults, among those that decide the state.
     pub example: Occurrence,
     pub runs: Vec<String>,
+    /// The oldest first.
+    #[serde(skip)]
+    pub occurrences: Vec<Occurrence>,
     /// The findings that all its runs have too. It may be only a symptom of these.
     pub only_with: Vec<String>,
     /// The kinds of faults that are part of its ID.
@@ -134,7 +154,7 @@ impl Occurrence {
             .chain(Failure::all(results))
             .map(|it| (it.signature(), it));
         let failures: BTreeMap<String, Failure> = failures.collect();
-        let occurrences = failures.into_values().map(|failure| {
+        let occurrence = |failure: Failure| {
             let proof_ns = failure
                 .proven_after(results)
                 .map_or(u64::MAX, |it| it.as_nanos() as u64);
@@ -156,10 +176,28 @@ impl Occurrence {
                     .unwrap_or_default()
                     .to_owned(),
                 ops: results.figures.ops,
+                has_recipe: folder.file(RECIPE).is_file(),
+                later: Vec::new(),
                 failure,
             }
+        };
+        let occurrences = failures.into_values().map(|failure| Occurrence {
+            later: failure.later(results).into_iter().map(occurrence).collect(),
+            ..occurrence(failure)
         });
         occurrences.collect()
+    }
+
+    /// Itself, and the later anomalies that no unlisted one stands for.
+    fn with_uncovered(&self, known: &Known) -> Vec<&Occurrence> {
+        let is_known = |it: &Occurrence| it.state(it.entry(known)) == State::Known;
+        let mut all = vec![self];
+        for later in &self.later {
+            if later.entry(known).is_some() || all.iter().copied().all(is_known) {
+                all.push(later);
+            }
+        }
+        all
     }
 
     /// The kinds of faults that may tell it from others with its signature.
@@ -179,7 +217,7 @@ impl Occurrence {
         format!("F{:.8}", sha256(lines.join("\n").as_bytes()))
     }
 
-    /// The entry that covers it: the one that is still open, and then the one with the most faults.
+    /// The entry that covers it: one that was fixed before it, one that is still open, and then the one with the most faults.
     fn entry<'a>(&self, known: &'a Known) -> Option<&'a known::Entry> {
         self.entry_with(&self.failure.signatures(), known)
     }
@@ -208,7 +246,7 @@ impl Occurrence {
             it.faults.iter().all(|kind| self.faults.contains(kind)) && ids.any(|id| id == it.id)
         };
         let entries = known.findings.iter().filter(covers);
-        entries.max_by_key(|it| (it.fixed.is_none(), it.faults.len()))
+        entries.max_by_key(|it| (Reverse(self.state(Some(it))), it.faults.len()))
     }
 
     fn state(&self, entry: Option<&known::Entry>) -> State {
@@ -222,18 +260,6 @@ impl Occurrence {
     }
 }
 
-/// The signatures of those violations of a run that are known, and not marked as fixed.
-pub fn known_in(folder: &RunFolder, results: &Results, known: &Known) -> Vec<String> {
-    let all = folder
-        .read_json("run.json")
-        .map(|it| Occurrence::all("", folder, &it, results));
-    let is_known = |it: &Occurrence| {
-        it.state(it.entry(known).or_else(|| it.former_entry(known))) == State::Known
-    };
-    let all = all.into_iter().flatten().filter(is_known);
-    all.map(|it| it.failure.signature()).collect()
-}
-
 /// True if a word has the form of a finding's ID.
 pub fn is_id(word: &str) -> bool {
     let digits = word.strip_prefix('F').unwrap_or_default();
@@ -243,7 +269,7 @@ pub fn is_id(word: &str) -> bool {
 /// The findings of some violations: the most urgent first, and then the latest.
 pub fn group<'a>(all: impl IntoIterator<Item = &'a Occurrence>, known: &Known) -> Vec<Finding> {
     let mut alike: BTreeMap<(String, &str), BTreeMap<Kinds, Vec<&Occurrence>>> = BTreeMap::new();
-    for it in all {
+    for it in all.into_iter().flat_map(|it| it.with_uncovered(known)) {
         let of_build = alike.entry((it.id(&Kinds::new()), &it.build)).or_default();
         of_build.entry(it.kinds()).or_default().push(it);
     }
@@ -257,12 +283,13 @@ pub fn group<'a>(all: impl IntoIterator<Item = &'a Occurrence>, known: &Known) -
                 let fewer = seen.filter(|it| it.is_subset(kinds));
                 choices.extend(fewer.map(|it| (first.id_with(&signature, it), it)));
             }
-            let listed = first.entry(known).map(|it| (it.id.clone(), &it.faults));
-            let (id, needs) = listed
-                .or(choices.into_iter().min_by_key(|it| it.1.len()))
-                .expect("its own faults are a choice");
-            let group = groups.entry(id).or_insert((needs, Vec::new()));
-            group.1.extend(own);
+            let fewest = choices.into_iter().min_by_key(|it| it.1.len());
+            let fewest = fewest.expect("its own faults are a choice");
+            for it in own {
+                let listed = it.entry(known).map(|it| (it.id.clone(), &it.faults));
+                let (id, needs) = listed.unwrap_or_else(|| fewest.clone());
+                groups.entry(id).or_insert((needs, Vec::new())).1.push(it);
+            }
         }
     }
     let findings = groups.into_iter().filter_map(|(id, (needs, mut own))| {
@@ -276,6 +303,7 @@ pub fn group<'a>(all: impl IntoIterator<Item = &'a Occurrence>, known: &Known) -
             (
                 it.state(entry),
                 it.failure.is_undecided(),
+                Reverse(it.has_recipe.then_some(&it.started)),
                 it.faults.len(),
                 is_gravest(it),
                 it.ops,
@@ -294,6 +322,7 @@ pub fn group<'a>(all: impl IntoIterator<Item = &'a Occurrence>, known: &Known) -
             last: (*own.last()?).clone(),
             example: example.clone(),
             runs: own.iter().map(|it| it.run.clone()).collect(),
+            occurrences: own.iter().copied().cloned().collect(),
             only_with: Vec::new(),
             former_ids: own
                 .iter()

@@ -27,6 +27,8 @@ fn seen(day: u8, error: Option<&str>, faults: &[&str]) -> Occurrence {
         failure,
         system: "db".into(),
         ops: 0,
+        has_recipe: false,
+        later: Vec::new(),
     }
 }
 
@@ -218,4 +220,48 @@ fn a_finding_is_unknown_until_one_of_its_runs_is_invalid() {
         [Verdict::Unknown, Verdict::Invalid]
     );
     assert_eq!(before.id, after.id);
+}
+
+#[test]
+fn a_known_finding_does_not_cover_the_return_of_a_fixed_one() {
+    let mut known = Known::default();
+    group(&[seen(1, None, &["kill"])], &known)[0].note_in(&mut known);
+    let (build, at) = ("1.2".into(), Timestamp::try_from(time(2)).unwrap());
+    group(&[seen(1, None, &["power-cut"])], &known)[0]
+        .note_in(&mut known)
+        .fixed = Some(Fix { build, at });
+    let state = |day, faults: &[&str]| group(&[seen(day, None, faults)], &known)[0].state;
+    assert_eq!(state(3, &["kill", "power-cut"]), State::Back);
+    assert_eq!(
+        [state(1, &["kill", "power-cut"]), state(3, &["kill"])],
+        [State::Known; 2]
+    );
+}
+
+#[test]
+fn the_next_anomaly_of_a_history_counts_once_the_first_is_known() {
+    let failure = json!({"property": "set", "broken": [], "anomaly": "unexpected"});
+    let second = Occurrence {
+        failure: serde_json::from_value(failure).unwrap(),
+        ..seen(1, None, &[])
+    };
+    let (all, mut known) = (
+        [Occurrence {
+            later: vec![second],
+            ..seen(1, None, &[])
+        }],
+        Known::default(),
+    );
+    for expected in [
+        &[State::New][..],
+        &[State::New, State::Known],
+        &[State::Known; 2],
+    ] {
+        let findings = group(&all, &known);
+        assert_eq!(
+            findings.iter().map(|it| it.state).collect::<Vec<_>>(),
+            expected
+        );
+        findings[0].note_in(&mut known);
+    }
 }

@@ -43,6 +43,8 @@ pub struct NotARun(PathBuf);
 #[derive(Debug)]
 pub struct Report {
     pub folder: Folder,
+    /// The IDs and titles of the findings to which a page of the site links.
+    pub(crate) findings: Vec<(String, String)>,
     timeline: Timeline,
     cluster: Cluster,
     /// The page has full detail around these.
@@ -87,6 +89,7 @@ impl Report {
         folder.results.figures.headline = Some(timeline.headline());
         Ok(Self {
             folder,
+            findings: Vec::new(),
             timeline,
             cluster,
             moments,
@@ -96,6 +99,10 @@ impl Report {
 
     pub fn results(&self) -> &Results {
         &self.folder.results
+    }
+
+    pub(crate) fn story(&self) -> Vec<analysis::story::Event> {
+        analysis::story::of(self)
     }
 
     /// The number of operations in the history.

@@ -6,7 +6,7 @@ use std::path::Path;
 use anyhow::{Context, Result};
 use ordeal_control::stderr::note;
 
-use super::{pages, summary};
+use super::{finding, pages, summary};
 use crate::report::{Hosting, Report};
 
 /// Writes the list of runs, their reports, trends and campaigns as static pages. Returns the
@@ -19,9 +19,12 @@ pub fn export(store: &Path, folder: &Path) -> Result<usize> {
             .with_context(|| format!("cannot write {}", file.display()))
     };
     let mut runs = Vec::new();
-    for run in summary::runs(store)? {
+    let all = summary::runs(store)?;
+    let findings = summary::findings(&all)?;
+    for run in all {
         match Report::read(run.folder.path()) {
-            Ok(report) => {
+            Ok(mut report) => {
+                report.findings = finding::links(&findings, &run.run);
                 note(format_args!("exporting {}", run.run));
                 write(
                     &format!("run/{}/index.html", run.run),
@@ -48,6 +51,9 @@ pub fn export(store: &Path, folder: &Path) -> Result<usize> {
     write("index.html", pages::index(&runs, &[], &Vec::new(), true)?)?;
     for (file, overview) in pages::overviews(&runs) {
         write(&file, overview.render(&runs)?)?;
+    }
+    for it in summary::findings(&runs)? {
+        write(&finding::file_name(&it.id), finding::page(store, &it)?)?;
     }
     Ok(runs.len())
 }

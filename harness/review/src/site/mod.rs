@@ -1,4 +1,4 @@
-//! The store as a web site: a list of runs, their reports, comparisons, trends and campaigns.
+//! The store as a web site: findings, runs and their reports, hunts, comparisons, trends and campaigns.
 //!
 //! The pages are rendered here, and load nothing from elsewhere. [`serve`] answers a browser,
 //! [`export()`] writes the same pages to a folder.
@@ -7,10 +7,15 @@ mod campaign;
 mod comparison;
 mod export;
 mod files;
+mod finding;
+mod hunt;
 mod pages;
+mod render;
 mod server;
 mod summary;
 
 pub use comparison::{Difference, compare};
 pub use export::export;
+pub use hunt::hunt_page;
+pub use render::render;
 pub use server::serve;

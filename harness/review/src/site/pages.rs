@@ -1,42 +1,22 @@
-//! Renders the pages. All texts are escaped, because they can come from the system under test.
+//! The pages about several runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use minijinja::context;
 use minijinja::value::{Serde, Value};
 use ordeal_store::RunFolder;
 
 use super::campaign::Campaign;
 use super::comparison::compare;
-use super::summary::RunSummary;
-use crate::findings::{self, known::Known};
-use crate::report::{Linear, Report, STYLE, content_security_policy, short, template_engine};
-
-const TEMPLATES: [(&str, &str); 5] = [
-    ("layout.html", include_str!("templates/layout.html")),
-    ("index.html", include_str!("templates/index.html")),
-    ("compare.html", include_str!("templates/compare.html")),
-    ("trend.html", include_str!("templates/trend.html")),
-    ("campaign.html", include_str!("templates/campaign.html")),
-];
+use super::render::render;
+use super::summary::{RunSummary, findings};
+use crate::report::{Linear, Report, short};
 
 const RUNS_PER_PAGE: usize = 200;
 
 /// The values of a query, such as `verdict=invalid`.
 pub(super) type Query = Vec<(String, String)>;
-
-fn render(name: &str, title: &str, values: Value) -> Result<String> {
-    let mut engine = template_engine();
-    for (name, source) in TEMPLATES {
-        engine.add_template(name, source)?;
-    }
-    let policy = content_security_policy();
-    let version = env!("CARGO_PKG_VERSION");
-    let values = context! { title, policy, version, style => STYLE, ..values };
-    let page = engine.get_template(name)?.render(values);
-    page.with_context(|| format!("cannot render {name}"))
-}
 
 /// The findings and the runs. `query` can select a `finding`, a `playbook`, a `system` and a `verdict`. A static page has no
 /// forms.
@@ -79,10 +59,7 @@ pub(super) fn index(
     };
     let mut runs = Vec::from_iter(all);
     runs.retain(|run| properties(run).into_iter().all(fits));
-    let mut findings = findings::group(
-        all.iter().flat_map(|it| &it.occurrences),
-        &Known::read(&Known::file())?,
-    );
+    let mut findings = findings(all)?;
     if let Some(id) = filter.get("finding") {
         findings.retain(|it| it.id == *id);
         runs.retain(|run| findings.iter().any(|it| it.runs.contains(&run.run)));
@@ -122,7 +99,7 @@ pub(super) fn index(
         filter => Serde(filter),
         is_static,
     };
-    render("index.html", title, values)
+    render(include_str!("templates/index.html"), title, values)
 }
 
 /// The properties by which runs can be filtered.
@@ -171,7 +148,11 @@ impl Overview<'_> {
                     |run: &&RunSummary| run.mark.as_ref().is_some_and(|it| it.campaign == name);
                 let runs: Vec<&RunSummary> = runs.iter().filter(is_part).collect();
                 let campaign = Value::from(Serde(&Campaign::new(&runs)));
-                render("campaign.html", campaign_title(name), context! { campaign })
+                render(
+                    include_str!("templates/campaign.html"),
+                    campaign_title(name),
+                    context! { campaign },
+                )
             }
         }
     }
@@ -194,7 +175,7 @@ pub(super) fn comparison(first: &RunFolder, second: &RunFolder) -> Result<String
     ];
     let (first, second, rows) = (first.name(), second.name(), Value::from(Serde(&rows)));
     render(
-        "compare.html",
+        include_str!("templates/compare.html"),
         "Comparison",
         context! { charts, first, second, rows },
     )
@@ -216,7 +197,11 @@ fn trend(runs: &[RunSummary], playbook: &str) -> Result<String> {
     ];
     let title = format!("Trend of {playbook}");
     let runs = Value::from(Serde(&runs));
-    render("trend.html", &title, context! { runs, charts })
+    render(
+        include_str!("templates/trend.html"),
+        &title,
+        context! { runs, charts },
+    )
 }
 
 fn chart(name: &'static str, runs: &[RunSummary], measure: fn(&RunSummary) -> f64) -> Value {

@@ -21,9 +21,9 @@ use ordeal_store::RunFolder;
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 
-use super::files;
 use super::pages::{self, Query};
-use super::summary::{RunSummary, runs};
+use super::summary::{RunSummary, findings, runs};
+use super::{files, finding, hunt};
 use crate::report::{Hosting, Report, content_security_policy};
 
 /// How many pages are rendered at the same time.
@@ -172,7 +172,9 @@ fn content(store: &Path, path: &str, query: &Query) -> Result<Option<Content>> {
             if (first.starts_with("hunt-") || first.starts_with("sweep-"))
                 && files::searches(store).contains(&parts.join("/")) =>
         {
-            files::read(&store.join(parts.join("/"))).map(Content::StoredPage)
+            let file = store.join(parts.join("/"));
+            let current = hunt::served(&file).transpose()?.map(Content::Page);
+            current.or_else(|| files::read(&file).map(Content::StoredPage))
         }
         // The links of those pages.
         [run, "report.html"] => go_to(run.into()),
@@ -197,6 +199,13 @@ fn page(store: &Path, parts: &[&str], query: &Query) -> Result<Option<String>> {
                 _ => index(),
             }
         }
+        [file] if file.starts_with("finding-") => {
+            let all = findings(&runs(store)?)?;
+            let is_meant = |id: &String| finding::file_name(id) == file;
+            let renamed = || all.iter().find(|it| it.former_ids.iter().any(is_meant));
+            let meant = all.iter().find(|it| is_meant(&it.id)).or_else(renamed);
+            meant.map(|it| finding::page(store, it)).transpose()
+        }
         [file] => {
             let runs = runs(store)?;
             let overview = pages::overviews(&runs).remove(file);
@@ -209,8 +218,11 @@ fn page(store: &Path, parts: &[&str], query: &Query) -> Result<Option<String>> {
             let at = query.iter().find(|(name, _)| name == "at");
             // The stored page is never served: a store can come from elsewhere, with any script in
             // it.
-            let report =
+            let mut report =
                 Report::read_at(run.path(), at.and_then(|(_, second)| second.parse().ok()))?;
+            if report.results().verdict != ordeal_checker::Verdict::Valid {
+                report.findings = finding::links(&findings(&runs(store)?)?, name);
+            }
             Ok(Some(report.hosted_html(Hosting::Server)?))
         }
         _ => Ok(None),

@@ -13,7 +13,8 @@ use ordeal_store::record::{Mark, RunRecord};
 use ordeal_store::verdict::{Headline, Results};
 use serde::Serialize;
 
-use crate::findings::Occurrence;
+use crate::findings::known::Known;
+use crate::findings::{Finding, Occurrence, group, is_miss};
 use crate::report::{Report, text};
 
 /// A run of the store.
@@ -30,7 +31,7 @@ pub(super) struct RunSummary {
     pub(super) system: String,
     pub(super) seed: u64,
     pub(super) started: String,
-    /// `valid`, `invalid`, `unknown`, `running` or `unfinished`.
+    /// `valid`, `invalid`, `unknown`, [`missed`](is_miss), `running` or `unfinished`.
     pub(super) verdict: &'static str,
     /// The first violation, or why there is no verdict.
     pub(super) reason: String,
@@ -69,6 +70,11 @@ pub(super) fn runs(store: &Path) -> Result<Vec<RunSummary>> {
     Ok(runs.collect())
 }
 
+pub(super) fn findings(runs: &[RunSummary]) -> Result<Vec<Finding>> {
+    let all = runs.iter().flat_map(|it| &it.occurrences);
+    Ok(group(all, &Known::read(&Known::file())?))
+}
+
 impl RunSummary {
     /// None for a folder that is damaged, or has links, which could lead out of the store.
     pub(super) fn read(name: &str, folder: &RunFolder) -> Option<RunSummary> {
@@ -87,6 +93,7 @@ impl RunSummary {
             stored => stored.unwrap_or_default(),
         };
         let verdict = match &results {
+            Some(results) if is_miss(&record, results) => "missed",
             Some(results) => results.verdict.name(),
             None if ordeal_store::is_running(folder.path()) => "running",
             None => "unfinished",

@@ -4,7 +4,6 @@
 //! addresses of the nodes local ones, so that the commands work on one machine.
 
 mod archive;
-mod recurrence;
 mod requests;
 mod steps;
 mod stored;
@@ -79,7 +78,8 @@ pub fn issue(report: &Report, failure: Option<Failure>) -> Result<(String, Archi
     issue.steps();
     issue.proof();
     issue.logs();
-    issue.recurrence();
+    let how_often = crate::findings::how_often(&issue.report.folder.absolute(), &issue.failure);
+    issue.paragraph(&format!("## How often\n\n{how_often}"));
     let archive = issue.archive()?;
     Ok((issue.public(&issue.text), archive))
 }

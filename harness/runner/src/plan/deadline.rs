@@ -1,7 +1,7 @@
 //! The time at which a run of a search must come to its end.
 
 use std::ops::Range;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 
@@ -11,6 +11,8 @@ pub struct Deadline {
     pub time: watch::Receiver<Instant>,
     /// The single turns that may be left out. Those after them bring earlier damage to light.
     pub optional: Range<usize>,
+    /// A cluster that may still recover after this long leaves the verdict unknown.
+    pub recovery_max: Duration,
 }
 
 impl Deadline {

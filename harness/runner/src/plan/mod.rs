@@ -192,6 +192,11 @@ impl Plan {
 
     /// Like [`replay`](Self::replay), with the run's results. The `entry` of their faults refers to the new plan.
     pub fn replay_with_results(folder: &RunFolder) -> anyhow::Result<(Plan, Results)> {
+        Plan::stored(folder, true)
+    }
+
+    /// The plan of a stored run, and its results. With `is_pinned`, its faults repeat their random choices and their times.
+    pub fn stored(folder: &RunFolder, is_pinned: bool) -> anyhow::Result<(Plan, Results)> {
         let record: RunRecord = folder.read_json("run.json")?;
         let mut results: Results = folder.read_json("results.json")?;
         let text = std::fs::read_to_string(folder.file("playbook.yaml"))?;
@@ -212,7 +217,9 @@ impl Plan {
         if let Some(file) = current_system(&record, &loaded) {
             loaded.playbook.system.name = file.display().to_string();
         }
-        repeated_faults::pin(&mut loaded.playbook, &mut results.faults);
+        if is_pinned {
+            repeated_faults::pin(&mut loaded.playbook, &mut results.faults);
+        }
         let plan = Plan::of(loaded.written_again()?, record.seed)?;
         Ok((plan.repeating(folder)?, results))
     }

@@ -269,6 +269,13 @@ impl<'a> Recovery<'a> {
                 self.note_lateness(&unserved);
                 if self.is_hopeless(&unserved) {
                     return Some(self.conclude(&unserved).await);
+                } else if self.is_too_dear() {
+                    let mut observed = self.conclude(&unserved).await;
+                    for problem in &mut observed.problems {
+                        problem.doubt =
+                            Some("the search did not wait for longer; a replay does".into());
+                    }
+                    return Some(observed);
                 }
             }
             let (pause, asleep) = (
@@ -368,6 +375,17 @@ impl<'a> Recovery<'a> {
         unserved
             .node
             .map(|at| self.context.plan.system.nodes[at].name.clone())
+    }
+
+    /// True if a search has better uses for its time. The system always gets what its file states.
+    fn is_too_dear(&self) -> bool {
+        let limit = self
+            .context
+            .plan
+            .deadline
+            .as_ref()
+            .map(|it| it.recovery_max);
+        limit.is_some_and(|it| self.healed.elapsed() > it.max(self.service_time() + IDLE_MAX))
     }
 
     fn is_hopeless(&self, unserved: &[Unserved]) -> bool {

@@ -1,246 +1,289 @@
-//! Groups the failures of a hunt by their cause.
-//!
-//! One bug often breaks several properties. A failure counts as a symptom of another if they have occurred together,
-//! and it has never occurred in a run in which the other's property was checked without that failure. A symptom is
-//! still listed and still fails the hunt, but is not shrunk. Two different errors of the server are never one finding.
+//! The part of the store's findings that the runs of one hunt have. A hunt keeps no findings of its own.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
-use ordeal_review::report::words;
-use ordeal_store::sweeps;
+use anyhow::Result;
+use ordeal_checker::Verdict;
+use ordeal_review::findings::known::Known;
+use ordeal_review::findings::{self, Occurrence, State};
+use ordeal_store::record::RunRecord;
 use ordeal_store::verdict::failure::Failure;
-use ordeal_store::verdict::{CRASHES, Property};
+use ordeal_store::verdict::{Property, Results};
+use ordeal_store::{RunFolder, sweeps};
 use serde::Serialize;
 
-use crate::shrink::Shrunk;
+use crate::shrink::{self, Shrunk};
 
-#[derive(Debug, Default, Serialize)]
-#[serde(transparent)]
-pub(super) struct Findings {
-    /// In the order in which they were found.
-    pub(super) all: Vec<Finding>,
-    /// For each run, the names of its properties.
-    #[serde(skip)]
-    checked: BTreeMap<String, BTreeSet<String>>,
+/// The runs of a store, each read once, and which of them belong to the hunt.
+#[derive(Default)]
+pub(super) struct StoreView {
+    runs: BTreeMap<String, StoredRun>,
+    /// The runs that have a record of the hunt, by their paths in the store, each with what it was shrunk to.
+    pub(super) searched: BTreeMap<String, Vec<(Failure, Shrunk)>>,
+    /// The names of the folders of its sweeps.
+    pub(super) sweeps: BTreeSet<String>,
 }
 
-/// All runs that failed in the same way.
+struct StoredRun {
+    folder: RunFolder,
+    path: String,
+    purpose: Option<String>,
+    occurrences: Vec<Occurrence>,
+    /// Each signature, with a pattern of `--known` that matches it.
+    matches: BTreeSet<(String, String)>,
+    is_miss: bool,
+    /// The reason, if it is unknown and no miss.
+    doubt: Option<String>,
+}
+
+/// All runs of a hunt, with those of its sweeps and its shrinking.
+#[derive(Debug, Default, Serialize)]
+pub(super) struct RunCounts {
+    pub(super) runs: usize,
+    /// Those that a person should read, each with its reason.
+    pub(super) unknown: BTreeMap<String, String>,
+    /// See [`findings::is_miss`].
+    pub(super) missed: usize,
+}
+
+/// A finding of the store, as the hunt has seen it.
 #[derive(Debug, Serialize)]
-pub(super) struct Finding {
+pub(super) struct HuntFinding {
+    pub(super) id: String,
+    pub(super) title: String,
+    pub(super) verdict: Verdict,
+    /// These two are from the first of `runs`.
     pub(super) failure: Failure,
-    /// That of its smallest run in `ordeal findings`, once the hunt has ended.
-    #[serde(skip)]
-    pub(super) id: Option<String>,
-    /// The reason that its first run gives.
     pub(super) reason: String,
-    /// What tells it from other failures of the same property.
-    #[serde(skip)]
-    cause: String,
     /// True if `--known` matches it, or the list of known findings has it.
     pub(super) known: bool,
+    /// The runs of the search. If these do not have it, the other runs of the hunt.
     pub(super) runs: Vec<String>,
+    /// The number of all runs of the hunt that have it.
+    #[serde(skip)]
+    pub(super) seen: usize,
     pub(super) smallest: Option<Shrunk>,
-    /// The index of the finding of which this one seems to be a further symptom.
+    /// The index of a finding that all its runs have too, and of which it seems to be a symptom.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) symptom_of: Option<usize>,
+    #[serde(skip)]
+    only_with: Vec<String>,
 }
 
-impl Findings {
-    /// The finding with the same cause, or a new one. `property` is the one that has failed.
-    pub(super) fn entry(
-        &mut self,
-        failure: &Failure,
-        property: Option<&Property>,
-        known: bool,
-    ) -> &mut Finding {
-        let cause = property
-            .filter(|_| failure.error().is_none())
-            .map(cause)
-            .unwrap_or_default();
-        // By its heading, because one bug breaks more levels in some runs than in others.
-        let key = (failure.to_string(), &cause, known);
-        let is_same = |it: &Finding| (it.failure.to_string(), &it.cause, it.known) == key;
-        let at = self.all.iter().position(is_same).unwrap_or_else(|| {
-            self.all.push(Finding {
-                failure: failure.clone(),
-                id: None,
-                reason: property.map(|it| it.reason.clone()).unwrap_or_default(),
-                cause,
-                known,
-                runs: Vec::new(),
-                smallest: None,
-                symptom_of: None,
-            });
-            self.all.len() - 1
-        });
-        &mut self.all[at]
+impl StoredRun {
+    /// None for a run that has not ended.
+    fn read(store: &Path, name: &str, folder: RunFolder, patterns: &[String]) -> Option<Self> {
+        let results: Results = folder.read_json("results.json").ok()?;
+        let record: RunRecord = folder.read_json("run.json").ok()?;
+        let mut failures = [Failure::all(&results), Failure::undecided(&results)].concat();
+        failures.extend(
+            Failure::all(&results)
+                .iter()
+                .flat_map(|it| it.later(&results)),
+        );
+        let mut matches = BTreeSet::new();
+        for pattern in patterns {
+            let matching = failures
+                .iter()
+                .filter(|it| is_match(it, it.evidence(&results).as_ref(), pattern));
+            matches.extend(matching.map(|it| (it.signature(), pattern.clone())));
+        }
+        let is_miss = findings::is_miss(&record, &results);
+        Some(StoredRun {
+            path: sweeps::path_in(store, &folder),
+            occurrences: Occurrence::all(name, &folder, &record, &results),
+            doubt: (results.verdict == Verdict::Unknown && !is_miss)
+                .then(|| results.reason().unwrap_or_default()),
+            purpose: record.purpose,
+            matches,
+            is_miss,
+            folder,
+        })
+    }
+}
+
+impl StoreView {
+    /// Reads the runs that have ended since the last call.
+    pub(super) fn refresh(&mut self, store: &Path, patterns: &[String]) -> Result<()> {
+        for (name, folder) in sweeps::all_runs(store)? {
+            if !self.runs.contains_key(&name)
+                && let Some(run) = StoredRun::read(store, &name, folder, patterns)
+            {
+                self.runs.insert(name, run);
+            }
+        }
+        Ok(())
     }
 
-    /// Groups the findings again, after the failures of a run have been added.
-    pub(super) fn conclude<'a>(
-        &mut self,
-        run: String,
-        properties: impl Iterator<Item = &'a Property>,
-    ) {
-        self.checked
-            .insert(run, properties.map(|it| it.name.clone()).collect());
-        let mut order: Vec<usize> = (0..self.all.len()).collect();
-        order.sort_by_key(|at| {
+    /// Notes that a run of the search was shrunk.
+    pub(super) fn add_shrunk(&mut self, run: &str, failure: Failure, shrunk: Shrunk) {
+        // That one has got a recipe.
+        self.runs.remove(&sweeps::name_of(&shrunk.run));
+        self.searched
+            .entry(run.to_owned())
+            .or_default()
+            .push((failure, shrunk));
+    }
+
+    fn own(&self) -> BTreeMap<&String, &StoredRun> {
+        let is_searched = |run: &StoredRun| {
+            self.searched.contains_key(&run.path)
+                || run
+                    .path
+                    .split_once('/')
+                    .is_some_and(|it| self.sweeps.contains(it.0))
+        };
+        let searched = self.runs.values().filter(|it| is_searched(it));
+        let purposes: BTreeSet<_> = searched
+            .map(|it| Some(shrink::purpose(&it.folder)))
+            .collect();
+        self.runs
+            .iter()
+            .filter(|(_, run)| is_searched(run) || purposes.contains(&run.purpose))
+            .collect()
+    }
+
+    pub(super) fn counts(&self) -> RunCounts {
+        let own = self.own();
+        RunCounts {
+            runs: own.len(),
+            unknown: own
+                .values()
+                .filter_map(|it| Some((it.path.clone(), it.doubt.clone()?)))
+                .collect(),
+            missed: own.values().filter(|it| it.is_miss).count(),
+        }
+    }
+
+    pub(super) fn has_match(&self, pattern: &str) -> bool {
+        self.own()
+            .values()
+            .flat_map(|it| &it.matches)
+            .any(|it| it.1 == pattern)
+    }
+
+    /// In the order in which they were found.
+    pub(super) fn findings(&self, listed: &Known) -> Vec<HuntFinding> {
+        let (own, of_store) = (
+            self.own(),
+            findings::group(self.runs.values().flat_map(|it| &it.occurrences), listed),
+        );
+        let mut all: Vec<HuntFinding> = of_store
+            .into_iter()
+            .filter_map(|it| self.seen_in(&own, it))
+            .collect();
+        all.sort_by_cached_key(|it| {
             (
-                self.all[*at].smallest.is_none(),
-                self.all[*at].failure.is_outage(),
-                Reverse(self.all[*at].runs.len()),
+                sweeps::name_of(&it.runs[0]),
+                it.failure.is_outage(),
+                it.id.clone(),
             )
         });
-        let mut causes = Vec::new();
-        for at in order {
-            let explains = |cause: &usize| self.explains(&self.all[*cause], &self.all[at]);
-            let cause = causes.iter().copied().find(explains);
-            causes.extend(cause.is_none().then_some(at));
-            self.all[at].symptom_of = cause;
-        }
+        note_symptoms(&mut all);
+        all
     }
 
-    pub(super) fn take_ids(&mut self, of_store: &[ordeal_review::findings::Finding]) {
-        for Finding {
-            id,
-            failure,
-            runs,
-            smallest,
-            ..
-        } in &mut self.all
-        {
-            let run = smallest.as_ref().map_or(&runs[0], |it| &it.run);
-            let (name, gravest) = (sweeps::name_of(run), failure.signatures().remove(0));
-            let mut alike = of_store
+    fn seen_in(
+        &self,
+        own: &BTreeMap<&String, &StoredRun>,
+        finding: findings::Finding,
+    ) -> Option<HuntFinding> {
+        let mut seen: Vec<_> = finding
+            .occurrences
+            .iter()
+            .filter_map(|it| Some((it, *own.get(&it.run)?)))
+            .collect();
+        let is_searched = |run: &StoredRun| self.searched.contains_key(&run.path);
+        seen.sort_by_key(|(it, run)| (it.failure.is_undecided(), !is_searched(run)));
+        let &(first, first_run) = seen.first()?;
+        let is_matched = seen.iter().all(|(it, run)| {
+            run.matches
                 .iter()
-                .filter(|it| it.example.failure.signatures()[0] == gravest);
-            *id = alike
-                .find(|it| it.runs.contains(&name))
-                .map(|it| it.id.clone());
-        }
+                .any(|own| own.0 == it.failure.signature())
+        });
+        // A smaller run can have another finding than the run that it came from, which then must not be shrunk again.
+        let is_own = |path: &String| seen.iter().any(|it| it.1.path == *path);
+        let shrunk = self
+            .searched
+            .iter()
+            .flat_map(|(path, all)| all.iter().map(move |it| (path, it)));
+        let shrunk = shrunk.filter(|(path, (failure, shrunk))| {
+            (is_own(path) || is_own(&shrunk.run))
+                && failure.signatures()[0] == first.failure.signatures()[0]
+        });
+        let runs = seen
+            .iter()
+            .filter(|it| is_searched(it.1) == is_searched(first_run));
+        Some(HuntFinding {
+            verdict: first.failure.verdict(),
+            failure: first.failure.clone(),
+            reason: first.reason.clone(),
+            known: is_matched || finding.state == State::Known,
+            runs: runs.map(|it| it.1.path.clone()).collect(),
+            seen: seen.len(),
+            smallest: shrunk
+                .map(|(_, (_, it))| it)
+                .min_by_key(|it| it.faults.len())
+                .cloned(),
+            symptom_of: None,
+            id: finding.id,
+            title: finding.title,
+            only_with: finding.only_with,
+        })
     }
 
-    pub(super) fn has_run(&self, run: &str) -> bool {
-        self.checked.contains_key(run)
-    }
-
-    fn explains(&self, cause: &Finding, symptom: &Finding) -> bool {
-        let (together, apart): (Vec<_>, Vec<_>) =
-            symptom.runs.iter().partition(|it| cause.runs.contains(it));
-        let was_checked = |run: &String| {
-            self.checked
-                .get(run)
-                .is_none_or(|it| it.contains(cause.failure.property()))
+    /// The findings that are still to be shrunk. A kind of failure without a recipe comes first, and wrong data before crashes.
+    pub(super) fn open<'a>(&self, all: &'a [HuntFinding]) -> Vec<&'a HuntFinding> {
+        let is_open = |it: &&HuntFinding| {
+            it.verdict == Verdict::Invalid
+                && !it.known
+                && it.smallest.is_none()
+                && it.symptom_of.is_none()
+                && self.searched.contains_key(&it.runs[0])
         };
-        let errors = cause.failure.error().zip(symptom.failure.error());
-        // A bug that shows in most runs is also there when another one brings a node down.
-        let is_coincidence = symptom.failure.is_outage()
-            && !cause.failure.is_outage()
-            && together.len() < cause.runs.len();
-        errors.is_none_or(|(one, other)| one == other)
-            && !is_coincidence
-            && cause.known == symptom.known
-            && !together.is_empty()
-            && !apart.into_iter().any(was_checked)
-    }
-
-    /// The findings that are not symptoms, each with its index.
-    pub(super) fn causes(&self) -> impl Iterator<Item = (usize, &Finding)> {
-        self.all
-            .iter()
-            .enumerate()
-            .filter(|it| it.1.symptom_of.is_none())
-    }
-
-    pub(super) fn symptoms_of(&self, cause: usize) -> impl Iterator<Item = &Finding> {
-        self.all
-            .iter()
-            .filter(move |it| it.symptom_of == Some(cause))
-    }
-
-    /// The findings that are still to be shrunk. Wrong data comes before crashes.
-    pub(super) fn open(&self) -> Vec<usize> {
-        let open = self
-            .causes()
-            .filter(|(_, it)| it.smallest.is_none() && !it.known);
-        let mut open: Vec<usize> = open.map(|it| it.0).collect();
-        open.sort_by_key(|at| self.all[*at].failure.is_outage());
+        let mut open: Vec<_> = all.iter().filter(is_open).collect();
+        open.sort_by_cached_key(|it| {
+            let alike = self
+                .searched
+                .values()
+                .flatten()
+                .filter(|shrunk| shrunk.0.signature() == it.failure.signature());
+            (alike.count(), it.failure.is_outage())
+        });
         open
     }
 }
 
-/// The reasons of the checker name operations, and differ for one cause. Those of the harness do not. Crashes
-/// differ in what the daemon has logged.
-fn cause(property: &Property) -> String {
-    let reason = property
-        .reason
-        .split(':')
-        .next()
-        .filter(|_| property.is_observed());
-    let reason = reason.map(|it| it.split(" after ").next().unwrap_or(it));
-    let mut lines = property.report.explanation.iter();
-    let logged = lines.rfind(|it| property.name == CRASHES && it.starts_with("log: "));
-    let texts = reason.into_iter().chain(logged.map(String::as_str));
-    texts.flat_map(words).collect::<Vec<_>>().join(" ")
+/// One bug often breaks several properties. An error of the server is never a mere symptom, and a known finding hides no other.
+fn note_symptoms(all: &mut [HuntFinding]) {
+    let (mut order, mut causes): (Vec<usize>, Vec<usize>) = ((0..all.len()).collect(), Vec::new());
+    order.sort_by_key(|at| (Reverse(all[*at].seen), all[*at].smallest.is_none()));
+    for at in order {
+        let own = &all[at];
+        let explains = |cause: &HuntFinding| {
+            own.only_with.contains(&cause.id)
+                && (own.known, own.verdict) == (cause.known, cause.verdict)
+        };
+        let cause = causes.iter().copied().find(|it| explains(&all[*it]));
+        let cause = cause.filter(|_| own.failure.error().is_none() && own.smallest.is_none());
+        causes.extend(cause.is_none().then_some(at));
+        all[at].symptom_of = cause;
+    }
 }
 
-#[cfg(test)]
-mod tests {
-    use ordeal_checker::Verdict;
-    use ordeal_store::verdict::Results;
-
-    use super::*;
-
-    /// The causes after some runs. Each word is a property; `!` marks a failed one, and `known` is known.
-    fn causes(runs: &[&str]) -> Vec<String> {
-        let mut findings = Findings::default();
-        for (run, text) in runs.iter().enumerate() {
-            let properties = text.split(' ').map(|word| match word.strip_prefix('!') {
-                Some(name) => Property::new(name, Verdict::Invalid, Some("wrong".into())),
-                None => Property::new(word, Verdict::Valid, None),
-            });
-            let results = Results::unfinished(false).with_properties(properties.collect());
-            for failure in Failure::all(&results) {
-                let finding = findings.entry(&failure, None, failure.property() == "known");
-                finding.runs.push(run.to_string());
-            }
-            findings.conclude(run.to_string(), results.properties.iter());
-        }
-        findings
-            .causes()
-            .map(|it| it.1.failure.property().to_owned())
-            .collect()
-    }
-
-    #[test]
-    fn failures_that_come_together_are_one_finding() {
-        assert_eq!(causes(&["!set !log !bank"]), ["set"]);
-        assert_eq!(causes(&["!set !log", "set !log"]), ["log"]);
-        assert_eq!(causes(&["!set !log", "!set", "!log"]), ["set"]);
-    }
-
-    #[test]
-    fn failures_that_each_occur_alone_are_two_findings() {
-        assert_eq!(causes(&["!set", "!log"]), ["set", "log"]);
-        assert_eq!(
-            causes(&["!set !log", "!set log", "set !log"]),
-            ["set", "log"]
-        );
-    }
-
-    #[test]
-    fn a_frequent_anomaly_does_not_hide_a_crash() {
-        assert_eq!(causes(&["!set !crashes"]), ["set"]);
-        assert_eq!(
-            causes(&["!set crashes", "!set !crashes"]),
-            ["set", "crashes"]
-        );
-    }
-
-    #[test]
-    fn a_known_finding_does_not_hide_another() {
-        assert_eq!(causes(&["!known !log"]), ["known", "log"]);
-    }
+fn is_match(failure: &Failure, property: Option<&Property>, pattern: &str) -> bool {
+    let mut headings = vec![
+        failure.to_string(),
+        failure.heading(),
+        failure.title(property),
+    ];
+    headings.extend(failure.former().map(|it| it.to_string()));
+    let details = property.into_iter();
+    let details = details.flat_map(|it| it.report.explanation.iter().chain([&it.reason]));
+    let mut texts = details.chain(&headings);
+    let matches = |it: regex_lite::Regex| texts.any(|text| it.is_match(text));
+    property.is_some_and(|it| it.has_symptom(pattern))
+        || regex_lite::Regex::new(pattern).is_ok_and(matches)
 }

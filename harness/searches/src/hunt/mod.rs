@@ -1,7 +1,7 @@
 //! The search of `ordeal hunt`.
 //!
 //! With only a system file, it has [`stages`]: each fault alone, sweeps, [`scenes`], and random episodes. A [`grammar`]
-//! generates those, steered by what the hunt has [reached](reach).
+//! generates those, steered by what the hunt has [reached](reach). The others work in [`passes`].
 //!
 //! With playbooks, it works like a coverage-guided fuzzer. Each run is reduced to the [`behaviours`] that it
 //! showed. The next schedule is a mutation of an earlier one, chosen by how rare its behaviours are.
@@ -14,28 +14,29 @@ mod corpus;
 mod draws;
 mod findings;
 mod grammar;
+mod passes;
 mod reach;
 mod scenarios;
 mod scenes;
 mod schedule;
-mod side_findings;
 mod sources;
 mod stages;
 pub mod standard;
+mod status;
 mod subject;
 mod summary;
+#[cfg(test)]
+mod tests;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::bail;
 use ordeal_control::cluster::Kind;
-use ordeal_control::digest::sha256;
 use ordeal_playbook::Playbook;
 use ordeal_review::findings::known::Known;
 use ordeal_runner::{Plan, Progress};
-use ordeal_store::exit::Exit;
 use ordeal_store::verdict::failure::Failure;
 use ordeal_store::verdict::{FaultRecord, Results};
 use ordeal_store::{RunFolder, sweeps};
@@ -45,11 +46,13 @@ use super::launcher::{FinishedRun, Place};
 use super::shrink::Shrunk;
 use super::trials::{Build, Labs, Pool, doubt};
 use corpus::{Attempt, Corpus};
+use findings::StoreView;
 use grammar::{Grammar, Outline};
+pub use passes::Pass;
 use reach::Reached;
 use scenes::Scenes;
 use schedule::Schedule;
-use stages::{Row, Stage};
+use stages::{Stage, Swept};
 use standard::Search;
 use summary::Summary;
 
@@ -91,6 +94,8 @@ pub struct Options {
     /// The same holds for the findings that the team knows.
     pub listed: Arc<Known>,
     pub goal: Goal,
+    /// The hunt ends with this pass. It then has no episodes, which belong to none.
+    pub last_pass: Option<Pass>,
 }
 
 impl Default for Options {
@@ -104,6 +109,7 @@ impl Default for Options {
             known: Vec::new(),
             listed: Arc::default(),
             goal: Goal::All,
+            last_pass: None,
         }
     }
 }
@@ -168,9 +174,11 @@ pub struct Hunter {
     /// The numbers of the runs with single faults that have not begun, and of those that were made.
     basics: (BTreeSet<usize>, BTreeSet<usize>),
     sweeps: Vec<Plan>,
-    /// For each sweep of this command, the classes that were tried, and all.
-    swept: Vec<(usize, usize)>,
-    sweep_folders: Vec<std::path::PathBuf>,
+    /// By the name of the sweep's folder.
+    swept: BTreeMap<String, Swept>,
+    view: StoreView,
+    /// When this command first worked on each pass, and how much of that was done then.
+    passes_begun: BTreeMap<Pass, (Instant, usize)>,
     scenes: Scenes,
     /// The number of latest runs in which the harness failed.
     harness_failures: u32,
@@ -186,21 +194,18 @@ impl Hunter {
             plans,
             grammar,
             dropped,
-            stages,
+            mut stages,
             mut scenes,
             sweeps,
         } = search;
         scenes.shard = options.shard;
-        let basics = (options.shard.0 - 1..grammar.as_ref().map_or(0, Grammar::basics))
-            .step_by(options.shard.1)
-            .collect();
+        scenes.last_pass = options.last_pass;
+        stages.retain(|it| *it != Stage::Episodes || options.last_pass.is_none());
         let playbooks = || plans.iter().map(|plan| &plan.loaded.playbook);
         let entries = playbooks().flat_map(|playbook| playbook.faults.iter());
         let mut summary = Summary {
             dropped,
             place: place.clone(),
-            shrinks: options.goal == Goal::All,
-            unmatched: options.known.clone(),
             faults: entries
                 .map(|entry| (entry.fault.kind().into(), 0))
                 .collect(),
@@ -220,7 +225,7 @@ impl Hunter {
             corpus: Corpus::default(),
             begun: 0,
         });
-        Hunter {
+        let mut hunter = Hunter {
             tracks: tracks.collect(),
             options,
             place,
@@ -229,12 +234,25 @@ impl Hunter {
             found_in: None,
             stages,
             sweeps,
-            swept: Vec::new(),
-            sweep_folders: Vec::new(),
+            swept: BTreeMap::new(),
+            view: StoreView::default(),
+            passes_begun: BTreeMap::new(),
             scenes,
-            basics: (basics, BTreeSet::new()),
+            basics: (BTreeSet::new(), BTreeSet::new()),
             summary,
-        }
+        };
+        hunter.basics.0 = hunter.own_basics().collect();
+        hunter
+    }
+
+    /// The numbers of this shard's runs with single faults.
+    fn own_basics(&self) -> impl Iterator<Item = usize> {
+        let grammar = self
+            .grammar
+            .as_ref()
+            .filter(|_| self.stages.contains(&Stage::Basics));
+        let (shard, shards) = self.options.shard;
+        (shard - 1..grammar.map_or(0, Grammar::basics)).step_by(shards)
     }
 
     /// Reads the earlier runs of this hunt from the store, as far as they have tested the current build.
@@ -244,6 +262,13 @@ impl Hunter {
             Vec::new(),
         );
         for (_, folder) in sweeps::all_runs(&self.place.store)? {
+            if let Ok(swept) = folder.read_json::<Swept>(Swept::FILE)
+                && swept.hunt == self.tracks[0].id
+                && swept.variant < self.sweeps.len()
+                && build.change_since(folder.path()).is_none()
+            {
+                self.add_sweep(&folder, swept);
+            }
             if let Ok(record) = folder.read_json::<Record>(FILE)
                 && let Some(track) = self.tracks.iter().position(|it| it.id == record.hunt)
             {
@@ -261,70 +286,18 @@ impl Hunter {
                 "leaving out {runs}: {change} has changed; `ordeal findings` has their findings"
             ));
         }
-        self.count_stages();
-        Ok(())
+        // After the strikes, whose misses these include.
+        for swept in self.swept.values() {
+            self.scenes.calls.merge(&swept.cells);
+        }
+        self.sum_up()
     }
 
-    fn count_stages(&mut self) {
-        let mut rows = Vec::new();
-        if let Some(grammar) = self
-            .grammar
-            .as_ref()
-            .filter(|_| self.stages.contains(&Stage::Basics))
-        {
-            rows.push(Row {
-                name: "each fault alone".into(),
-                unit: "runs",
-                made: self.basics.1.len(),
-                possible: grammar.basics(),
-                ..Row::default()
-            });
-        }
-        if let all @ 1.. = self.sweeps.len() {
-            let (made, possible) = self
-                .swept
-                .iter()
-                .fold((0, 0), |sum, it| (sum.0 + it.0, sum.1 + it.1));
-            let note = (self.swept.len() < all).then(|| {
-                format!(
-                    "{} of {all} settings not swept by this command",
-                    all - self.swept.len()
-                )
-            });
-            rows.push(Row {
-                name: "sweep".into(),
-                unit: "classes",
-                made,
-                possible,
-                note,
-                ..Row::default()
-            });
-        }
-        rows.extend(self.scenes.rows());
-        self.summary.stages = rows;
-    }
-
-    /// Completes the findings from the store, and writes the page. Its name is the same for all parts of a hunt.
-    pub fn publish(&mut self) -> anyhow::Result<()> {
-        if self.summary.runs == 0 && self.sweep_folders.is_empty() {
-            return Ok(());
-        }
-        let (of_store, _) =
-            ordeal_review::findings::of_store(&self.place.store, &self.options.listed)?;
-        self.summary.findings.take_ids(&of_store);
-        let runs = side_findings::runs(
-            &self.place.store,
-            &self.summary.findings,
-            &self.sweep_folders,
-        )?;
-        self.summary
-            .add_side_findings(&of_store, &runs, &self.options.known);
-        if self.summary.runs == 0 {
-            return Ok(());
-        }
-        let name = format!("hunt-{:.8}.html", sha256(self.tracks[0].id.as_bytes()));
-        let system = &self.tracks[0].plan.system.definition.name;
-        self.summary.write_page(system, self.place.store.join(name))
+    fn add_sweep(&mut self, recorded: &RunFolder, swept: Swept) {
+        let path = sweeps::path_in(&self.place.store, recorded);
+        let name = path.split('/').next().unwrap_or_default();
+        self.view.sweeps.insert(name.to_owned());
+        self.swept.insert(name.to_owned(), swept);
     }
 
     pub fn plans(&self) -> impl Iterator<Item = &Plan> {
@@ -335,25 +308,9 @@ impl Hunter {
     fn add(&mut self, track: usize, folder: &RunFolder, record: Record) -> usize {
         let results = folder.read_json::<Results>("results.json").ok();
         let run = sweeps::path_in(&self.place.store, folder);
-        let listed = results
-            .as_ref()
-            .map(|it| ordeal_review::findings::known_in(folder, it, &self.options.listed));
-        for failure in &record.attempt.failures {
-            let is_listed = listed.iter().flatten().any(|it| *it == failure.signature());
-            let property = results.as_ref().and_then(|it| failure.evidence(it));
-            let finding =
-                self.summary
-                    .finding(failure, property.as_ref(), &self.options.known, is_listed);
-            finding.runs.push(run.clone());
-            if let Some((_, shrunk)) = record.shrunk.iter().find(|it| it.0 == *failure) {
-                finding.smallest = Some(shrunk.clone());
-            }
-        }
-        let properties = results.iter().flat_map(|it| &it.properties);
-        self.summary.findings.conclude(run.clone(), properties);
+        self.view.searched.insert(run.clone(), record.shrunk);
         let has_met_goal = match &self.options.goal {
-            Goal::All => false,
-            Goal::First => self.summary.exit() == Exit::Invalid,
+            Goal::All | Goal::First => false,
             Goal::Symptom(symptom, kinds) => results.as_ref().is_some_and(|results| {
                 let struck = || results.faults.iter().filter(|it| it.is_effective());
                 results.has_symptom(symptom)
@@ -392,9 +349,9 @@ impl Hunter {
     /// Records an invalid run of a sweep, unless an earlier command has.
     fn adopt(&mut self, run: &RunFolder, pool: &Pool) -> anyhow::Result<()> {
         if self
-            .summary
-            .findings
-            .has_run(&sweeps::path_in(&self.place.store, run))
+            .view
+            .searched
+            .contains_key(&sweeps::path_in(&self.place.store, run))
         {
             return Ok(());
         }
@@ -433,9 +390,14 @@ impl Hunter {
         run.hand_over();
         let new = self.add(track, run, record);
         let (number, name) = (self.summary.runs, run.name());
-        pool.progress.log(&format!(
-            "{number:>4} {name}: {outcome}; new behaviours: {new}"
-        ));
+        self.sum_up()?;
+        self.publish(true)?;
+        let gain = match &self.summary.pass {
+            Some(pass) => format!("pass {} is {}% done", pass.name as u8 + 1, pass.percent),
+            None => format!("new behaviours: {new}"),
+        };
+        pool.progress
+            .log(&format!("{number:>4} {name}: {outcome}; {gain}"));
         if self.found_in.is_some() {
             pool.close();
         }

@@ -2,7 +2,6 @@
 //! episodes towards what is missing.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::time::Duration;
 
 use ordeal_nemesis::Outage;
@@ -178,6 +177,20 @@ impl Reach {
             .min()
     }
 
+    /// Names the situations that no log has shown. Only episodes look for all of them.
+    pub(super) fn suggestion(&self) -> Option<String> {
+        let unseen = self
+            .situations
+            .iter()
+            .filter(|it| it.1.runs == 0 && self.episodes > 0);
+        let names = unseen
+            .map(|it| it.0.clone())
+            .reduce(|all, it| all + ", " + &it)?;
+        Some(format!(
+            "no log line was recognised as {names}: give the lines in `promises.situations`"
+        ))
+    }
+
     pub(super) fn add(&mut self, reached: Reached) {
         for (name, has_occurred) in reached.situations {
             self.situations.entry(name).or_default().runs += usize::from(has_occurred);
@@ -220,40 +233,6 @@ impl Guide for Reach {
     }
 }
 
-impl fmt::Display for Reach {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (reached, empty): (Vec<_>, Vec<_>) =
-            self.situations.iter().partition(|it| it.1.runs > 0);
-        let width = reached.iter().map(|it| it.0.len().max(9)).max();
-        if let Some(width) = width {
-            write!(
-                f,
-                "\n\n{:width$}  runs  faults of episodes that struck in it",
-                "situation"
-            )?;
-            for (name, row) in reached {
-                let struck = row
-                    .struck
-                    .iter()
-                    .map(|(kind, turns)| format!("{kind} {turns}"));
-                let struck = struck.reduce(|all, it| format!("{all}, {it}"));
-                write!(
-                    f,
-                    "\n{name:width$}  {:>4}  {}",
-                    row.runs,
-                    struck.as_deref().unwrap_or("none")
-                )?;
-            }
-        }
-        let empty: Vec<&str> = empty.iter().map(|it| it.0.as_str()).collect();
-        // Only episodes look for all situations.
-        if !empty.is_empty() && self.episodes > 0 {
-            write!(f, "\nnever occurred: {}", empty.join(", "))?;
-        }
-        Ok(())
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -267,7 +246,7 @@ mod tests {
             has_no_episode: true,
             ..Reached::default()
         });
-        assert!(!reach.to_string().contains("never occurred"));
+        assert!(reach.suggestion().is_none());
     }
 
     #[test]
@@ -289,10 +268,7 @@ mod tests {
         );
         assert!(empty > full && full > reach.weight("snapshot-taken", "kill"));
         assert_eq!(reach.recovery(3), Duration::from_secs(2));
-        let text = reach.to_string();
-        assert!(
-            text.contains("election      5  kill 5\nnever occurred: snapshot-taken"),
-            "{text}"
-        );
+        assert_eq!(reach.situations["election"].struck["kill"], 5);
+        assert!(reach.suggestion().unwrap().contains("as snapshot-taken:"));
     }
 }

@@ -7,11 +7,12 @@ use anyhow::Result;
 use ordeal_runner::{Deadline, Plan, Progress};
 use ordeal_store::RunFolder;
 use ordeal_store::verdict::RECOVERY;
+use ordeal_store::verdict::failure::Failure;
 use ordeal_yaml::units::Span;
 
-use super::stages::Stage;
+use super::stages::{Stage, Swept};
 use super::subject::Dropped;
-use super::{Draw, FILE, Goal, Hunter, Part, Record};
+use super::{Draw, FILE, Goal, Hunter, Part, Pass, Record};
 use crate::launcher::{Launcher, prepare_systems};
 use crate::shrink::{SearchLimits, shrink};
 use crate::sweep::{self, Sweep};
@@ -21,6 +22,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Enough to begin the first smaller plan, which keeps only the last faults before the violation.
 const SHRINK_MIN: Duration = Duration::from_secs(5);
+
+/// No shrinking, and no wait for a dead cluster, takes more than one in this many parts of the time.
+const PARTS: u32 = 5;
+
+/// Even a short hunt waits this long for a cluster that shows signs of work.
+const RECOVERY_MIN: Duration = Duration::from_secs(120);
 
 impl Hunter {
     /// Checks its plans, and installs what they need on this machine.
@@ -50,6 +57,7 @@ impl Hunter {
                 hunter: Mutex::new(self),
                 pool,
                 doubted: Mutex::default(),
+                part: budget.time / PARTS,
             };
             pool.start_clock(budget);
             Ok(std::thread::scope(|scope| {
@@ -70,7 +78,7 @@ impl Hunter {
                     .fold(followed, Result::and)
             }))
         })?;
-        self.count_stages();
+        self.sum_up()?;
         Ok(hunted.value.and(hunted.released))
     }
 }
@@ -80,6 +88,8 @@ struct Hunt<'a> {
     pool: &'a Pool,
     /// The runs that the hunt's own load may have left undecided.
     doubted: Mutex<Vec<Draw>>,
+    /// See [`PARTS`].
+    part: Duration,
 }
 
 impl<'a> Hunt<'a> {
@@ -107,6 +117,7 @@ impl<'a> Hunt<'a> {
                 draw.plan.deadline = Some(Deadline {
                     time: self.pool.end(),
                     optional,
+                    recovery_max: self.part.max(RECOVERY_MIN),
                 });
             }
             Ok(drawn)
@@ -134,39 +145,71 @@ impl<'a> Hunt<'a> {
         Ok(())
     }
 
-    /// One state of each class, for each variant of the settings. The other stages go on without a sweep that fails.
+    /// The cells of the first pass. Then one state of each class, for each variant of the settings. The other stages go on without a
+    /// sweep that fails.
     fn sweeps(&self) {
-        let (pool, hunter) = (self.pool, self.hunter());
-        let (plans, shard) = (hunter.sweeps.clone(), hunter.options.shard);
+        let hunter = self.hunter();
+        let variants = 0..hunter.sweeps.len();
+        let first = variants.clone().take(1).map(|it| (Pass::First, it));
+        let mut all: Vec<_> = first.chain(variants.map(|it| (Pass::Second, it))).collect();
+        all.retain(|(pass, _)| {
+            hunter.options.last_pass.is_none_or(|last| *pass <= last)
+                && hunter.effort(*pass).left > 0
+        });
         drop(hunter);
-        for plan in plans.iter().take_while(|_| pool.is_open_to(Source::Sweep)) {
-            let options = sweep::Options {
-                models: [].into(),
-                is_quick: true,
-                fails_fast: false,
-                shard,
-            };
-            let swept = Sweep::open(&pool.place, plan, options, &pool.progress).and_then(|sweep| {
-                self.hunter().sweep_folders.push(sweep.folder.clone());
-                let Some(recorded) = sweep.record(pool)? else {
-                    return Ok(());
-                };
-                let (summary, result) =
-                    sweep.work(&recorded, Some(pool), &|run| self.hunter().adopt(run, pool))?;
-                let mut hunter = self.hunter();
-                hunter.swept.push(summary.classes());
-                hunter.summary.unconfirmed.extend(summary.doubts());
-                result
-            });
-            let (dropped, mut hunter) = (
-                swept
-                    .err()
-                    .map(|why| Dropped::whole("a sweep", format!("{why:#}"))),
-                self.hunter(),
-            );
-            hunter.summary.dropped.extend(dropped);
-            hunter.summary.dropped.dedup();
+        for (pass, variant) in all
+            .into_iter()
+            .take_while(|_| self.pool.is_open_to(Source::Sweep))
+        {
+            if let Err(why) = self.sweep(pass, variant) {
+                let dropped = &mut self.hunter().summary.dropped;
+                dropped.push(Dropped::whole("a sweep", format!("{why:#}")));
+                dropped.dedup();
+            }
         }
+    }
+
+    fn sweep(&self, pass: Pass, variant: usize) -> Result<()> {
+        let (pool, hunter) = (self.pool, self.hunter());
+        let (plan, shard, calls) = (
+            hunter.sweeps[variant].clone(),
+            hunter.options.shard,
+            hunter.scenes.calls.clone(),
+        );
+        drop(hunter);
+        let options = sweep::Options {
+            models: [].into(),
+            is_quick: true,
+            fails_fast: false,
+            shard,
+        };
+        let mut sweep = Sweep::open(&pool.place, &plan, options, &pool.progress)?;
+        (sweep.is_in_hunt, sweep.calls) = (true, (pass == Pass::First).then(|| calls.clone()));
+        let name = sweep
+            .folder
+            .file_name()
+            .unwrap_or_default()
+            .display()
+            .to_string();
+        self.hunter().view.sweeps.insert(name);
+        let Some(recorded) = sweep.record(pool)? else {
+            return Ok(());
+        };
+        let (summary, result) =
+            sweep.work(&recorded, Some(pool), &|run| self.hunter().adopt(run, pool))?;
+        let swept = Swept {
+            hunt: self.hunter().tracks[0].id.clone(),
+            variant,
+            shard,
+            passes: pass as usize + usize::from(result.is_ok() && pool.is_open_to(Source::Sweep)),
+            classes: summary.classes(),
+            cells: calls.own(),
+            unconfirmed: summary.doubts().collect(),
+        };
+        recorded.write_json(Swept::FILE, &swept)?;
+        recorded.hand_over();
+        self.hunter().add_sweep(&recorded, swept);
+        result
     }
 
     fn follow_up(&self, is_searching: impl Fn() -> bool) -> Result<()> {
@@ -177,13 +220,20 @@ impl<'a> Hunt<'a> {
             let (goes_on, hunter) = (is_searching(), self.hunter());
             let shrinks = hunter.options.goal == Goal::All && pool.is_open_to(Source::Shrink);
             // The hunt's own load must not hide a cluster that never recovers. One proof of that is enough.
-            let is_doubted =
-                !hunter.summary.has_finding_in(RECOVERY) && pool.is_open_to(Source::Alone);
-            let open = hunter.summary.findings.open();
+            let is_doubted = hunter
+                .summary
+                .failures()
+                .all(|it| it.property() != RECOVERY)
+                && pool.is_open_to(Source::Alone);
+            let open = hunter.view.open(&hunter.summary.findings);
+            let time = self.part.min(pool.left() / open.len().max(1) as u32);
+            let first = open
+                .first()
+                .map(|it| (it.runs[0].clone(), it.failure.clone()));
             drop(hunter);
             let doubted = || self.doubted.lock().expect("no lab panics").pop();
-            if let Some(finding) = open.first().filter(|_| shrinks) {
-                self.shrink(*finding, pool.left() / open.len() as u32)?;
+            if let Some((run, failure)) = first.filter(|_| shrinks) {
+                self.shrink(&run, failure, time)?;
             } else if let Some(draw) = doubted().filter(|_| is_doubted) {
                 pool.progress
                     .log("the other labs pause, so that an undecided run can be repeated alone");
@@ -196,32 +246,30 @@ impl<'a> Hunt<'a> {
         }
     }
 
-    fn shrink(&self, finding: usize, time: Duration) -> Result<()> {
-        let hunter = self.hunter();
-        let found = &hunter.summary.findings.all[finding];
-        let (name, failure) = (found.runs[0].clone(), found.failure.clone());
+    fn shrink(&self, name: &str, failure: Failure, time: Duration) -> Result<()> {
         let limits = SearchLimits {
             tries: 1,
             runs: 30,
-            confirm: hunter.options.confirm,
+            confirm: self.hunter().options.confirm,
             deadline: Some(Instant::now() + time.max(SHRINK_MIN)),
         };
-        drop(hunter);
-        let folder = RunFolder::open(&self.pool.place.store, &name)?;
+        let folder = RunFolder::open(&self.pool.place.store, name)?;
         let mut shrunk = shrink(self.pool, &folder, failure.clone(), limits)?;
         let is_smaller = shrunk.run != folder.name();
         if !is_smaller {
             // That of a sweep has its folder in its name.
-            shrunk.run = name;
+            name.clone_into(&mut shrunk.run);
         }
         // Otherwise the next command tries again.
         if is_smaller || self.pool.is_open_to(Source::Shrink) {
             let mut record: Record = folder.read_json(FILE)?;
-            record.shrunk.push((failure, shrunk.clone()));
+            record.shrunk.push((failure.clone(), shrunk.clone()));
             folder.write_json(FILE, &record)?;
             folder.hand_over();
         }
-        self.hunter().summary.findings.all[finding].smallest = Some(shrunk);
-        Ok(())
+        let mut hunter = self.hunter();
+        hunter.view.add_shrunk(name, failure, shrunk);
+        hunter.sum_up()?;
+        hunter.publish(true)
     }
 }

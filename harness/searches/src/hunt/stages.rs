@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use ordeal_yaml::units::Span;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
+use crate::call_coverage::{Cell, Status};
 use crate::trials::Source;
 
 /// In the order of their yield.
@@ -54,31 +54,20 @@ pub(super) struct Row {
     pub(super) note: Option<String>,
 }
 
-impl fmt::Display for Row {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Row {
-            name,
-            unit,
-            made,
-            possible,
-            missed,
-            ..
-        } = self;
-        let parts = [
-            (*possible > 0).then(|| format!("{made} of {possible} {unit}")),
-            (*missed > 0).then(|| format!("{missed} missed")),
-            self.seconds_left.filter(|it| *it > 0).map(|it| {
-                format!(
-                    "{} left on one cluster",
-                    Span::seconds(it.next_multiple_of(60))
-                )
-            }),
-            self.note.clone(),
-        ];
-        write!(
-            f,
-            "{name:<27} {}",
-            parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
-        )
-    }
+/// How far one sweep of a hunt has come. It is stored with the run that the sweep has recorded, so that merged stores have it.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Swept {
+    pub(super) hunt: String,
+    pub(super) variant: usize,
+    pub(super) shard: (usize, usize),
+    /// The number of passes that it has finished.
+    pub(super) passes: usize,
+    /// Those that were tried, and all.
+    pub(super) classes: (usize, usize),
+    pub(super) cells: Vec<(Cell, Status)>,
+    pub(super) unconfirmed: Vec<String>,
+}
+
+impl Swept {
+    pub(super) const FILE: &str = "swept.json";
 }

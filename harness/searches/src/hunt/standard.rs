@@ -28,6 +28,11 @@ pub struct Search {
 }
 
 impl Search {
+    /// False if it has only random runs.
+    pub fn has_passes(&self) -> bool {
+        self.stages != [Stage::Episodes]
+    }
+
     pub fn of_playbooks(plans: Vec<Plan>, dropped: Vec<Dropped>) -> Search {
         Search {
             plans,

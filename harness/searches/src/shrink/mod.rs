@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use anyhow::Result;
 use ordeal_playbook::short_form;
+use ordeal_review::findings::RECIPE;
 use ordeal_review::report::many;
 use ordeal_runner::Plan;
 use ordeal_store::RunFolder;
@@ -18,8 +19,6 @@ use serde::{Deserialize, Serialize};
 use super::launcher::FinishedRun;
 use super::trials::{Outcome, Pool, Source};
 use candidates::{Candidate, Failing};
-
-pub const RECIPE: &str = "recipe.yaml";
 
 /// The limits of a search.
 #[derive(Debug, Clone, Copy)]
@@ -278,9 +277,11 @@ impl Search<'_> {
         }
         let (mut failed, mut repeated) = (0, 0);
         for ran in self.pool.repeat(&self.trial(plan), times)? {
-            let outcome = Outcome::of(ran.report.results(), failure);
-            failed += u32::from(outcome == Outcome::Failed);
-            repeated += u32::from(outcome != Outcome::Interrupted);
+            // Of the runs that were cut off, those that have failed must not count alone.
+            if ran.report.results().interrupted.is_none() {
+                failed += u32::from(failure.is_in(ran.report.results()));
+                repeated += 1;
+            }
         }
         Ok((failed, repeated))
     }

@@ -9,6 +9,7 @@ use ordeal_runner::rebuilt::Attempt;
 use super::Options;
 use super::outcomes::{Entry, Outcome, Outcomes, causes};
 use super::points::Point;
+use crate::call_coverage::CallCoverage;
 
 /// A cause that this many real runs have not shown stays unconfirmed.
 const CONFIRMATIONS_MAX: usize = 6;
@@ -58,6 +59,8 @@ pub(super) struct Agenda<'a> {
     options: &'a Options,
     /// The classes with a state that has been tried, or is being tried.
     tried_classes: HashSet<&'a str>,
+    /// Set in the first pass of a hunt, which only wants the cells that are missing.
+    calls: Option<&'a CallCoverage>,
 }
 
 impl<'a> Agenda<'a> {
@@ -68,6 +71,7 @@ impl<'a> Agenda<'a> {
         outcomes: Outcomes,
         recovery: Duration,
         options: &'a Options,
+        calls: Option<&'a CallCoverage>,
     ) -> Self {
         let mut agenda = Agenda {
             points,
@@ -82,6 +86,7 @@ impl<'a> Agenda<'a> {
             is_closed: false,
             options,
             tried_classes: HashSet::new(),
+            calls,
         };
         for point in own {
             agenda.review(*point);
@@ -93,6 +98,12 @@ impl<'a> Agenda<'a> {
     fn review(&mut self, point: usize) {
         let attempts = &self.outcomes.all[point];
         let class = &*self.points[point].class;
+        if let Some((calls, outcome)) = self.calls.zip(attempts.outcome()) {
+            calls.settle(
+                &self.points[point].cell,
+                Some(matches!(outcome, Outcome::Passed | Outcome::Failed(_))),
+            );
+        }
         match attempts.outcome() {
             None => self.queue.push_back(point),
             Some(Outcome::Unreached | Outcome::FailedElsewhere(_))
@@ -150,7 +161,11 @@ impl<'a> Agenda<'a> {
             if is_rebuilt || self.busy.contains(&point) {
                 continue;
             }
-            if !is_postponed && self.failed_classes.contains(class) {
+            if let Some(calls) = self.calls {
+                if is_in_first_pass(&self.points[point], calls) {
+                    break point;
+                }
+            } else if !is_postponed && self.failed_classes.contains(class) {
                 self.postponed.push_back(point);
             } else if self.tried_classes.insert(class) || !self.options.is_quick {
                 break point;
@@ -249,4 +264,10 @@ impl<'a> Agenda<'a> {
         self.review(point);
         Ok(())
     }
+}
+
+/// Claims the cell of a state, unless there is a cheaper way to it. A suspect state is wanted anyway.
+fn is_in_first_pass(point: &Point, calls: &CallCoverage) -> bool {
+    let is_cheapest = point.contents.is_some() || calls.needs_a_run(&point.cell);
+    (is_cheapest && calls.claim(&point.cell)) || (point.suspicion.is_some() && !point.is_repetition)
 }

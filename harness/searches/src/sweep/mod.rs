@@ -32,6 +32,7 @@ use ordeal_store::sweeps::{RECORDED, RUNS, STATES};
 use ordeal_store::verdict::Results;
 use serde_json::json;
 
+use super::call_coverage::{CallCoverage, is_in_shard};
 use super::launcher::{Place, lab_name, prepare_systems};
 use super::timeline::Timeline;
 use super::trials::{Budget, Build, Labs, Pool, Source};
@@ -85,6 +86,10 @@ pub struct Sweep<'a> {
     is_in_lab: bool,
     notes: Vec<String>,
     pub folder: PathBuf,
+    /// Set in a hunt, whose shards divide the cells.
+    pub(crate) is_in_hunt: bool,
+    /// Set for the first pass of a hunt.
+    pub(crate) calls: Option<CallCoverage>,
     _lock: File,
 }
 
@@ -106,6 +111,8 @@ impl<'a> Sweep<'a> {
             is_in_lab: place.kind() == Kind::Lab,
             notes,
             folder,
+            is_in_hunt: false,
+            calls: None,
             _lock: lock,
         })
     }
@@ -135,6 +142,26 @@ impl<'a> Sweep<'a> {
             fs::write(self.folder.join(RECORDED), run.folder.name())?;
         }
         self.recorded()
+    }
+
+    /// The states of this shard. Each shard has a recording of its own, and classes have the same names in all of them.
+    fn shard_of(&self, points: &[points::Point]) -> Vec<usize> {
+        let is_own = |at: &usize| {
+            let point = &points[*at];
+            let class = if self.is_in_hunt {
+                &point.cell.class
+            } else {
+                &point.class
+            };
+            let is_own = is_in_shard(class, self.options.shard);
+            match &self.calls {
+                Some(calls) if is_own => calls.offer(&point.cell, point.contents.is_some()),
+                Some(calls) => calls.leave_to_other_shard(&point.cell),
+                None => {}
+            }
+            is_own
+        };
+        (0..points.len()).filter(is_own).collect()
     }
 
     /// Tries the states that are left. Without a pool, it only sums up.
@@ -179,13 +206,7 @@ impl<'a> Sweep<'a> {
         );
         }
         let points = order::sorted(&timeline, points::all(&timeline, &options.models));
-        // Each shard has a recording of its own, and classes have the same names in all of them.
-        let is_own = |at: &usize| {
-            let digest = u64::from_str_radix(&sha256(points[*at].class.as_bytes())[..8], 16)
-                .unwrap_or_default();
-            digest as usize % options.shard.1 + 1 == options.shard.0
-        };
-        let shard: Vec<usize> = (0..points.len()).filter(is_own).collect();
+        let shard = self.shard_of(&points);
         let outcomes = Outcomes::open(&folder.join(STATES), points.len())?;
         let work = Work {
             agenda: Mutex::new(Agenda::new(
@@ -194,6 +215,7 @@ impl<'a> Sweep<'a> {
                 outcomes,
                 timeline.recovery(),
                 options,
+                self.calls.as_ref(),
             )),
             plan,
             recorded,

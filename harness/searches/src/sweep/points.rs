@@ -12,6 +12,7 @@ use ordeal_injector::crash::{Cut, Survival};
 use ordeal_injector::{Call, DiskError};
 use serde::{Deserialize, Serialize};
 
+use crate::call_coverage::{Cell, Harm};
 use crate::timeline::{Stage, Timeline};
 
 /// A real run takes seconds, so only this many calls of a class get one.
@@ -80,6 +81,7 @@ pub(super) struct Point {
     /// Identifies the contents of the folders. None if the state is not rebuilt, and needs a real run.
     pub(super) contents: Option<u64>,
     pub(super) class: String,
+    pub(super) cell: Cell,
     /// True unless it is the first of its class.
     pub(super) is_repetition: bool,
     /// What makes it suspect: the kind of the write, and what is missing of it.
@@ -104,6 +106,14 @@ impl Point {
             is_in_first_start: timeline.stage(step) == Stage::FirstStart,
             contents: None,
             class: String::new(),
+            cell: Cell {
+                class: timeline.name(step),
+                harm: if model == Model::Error {
+                    Harm::Error
+                } else {
+                    Harm::Crash
+                },
+            },
             is_repetition: false,
             suspicion: None,
             culprit: timeline.culprit(step),

@@ -8,13 +8,16 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 use minijinja::value::{Serde, Value};
 use ordeal_checker::Verdict;
+use ordeal_review::findings::known::Known;
+use ordeal_review::findings::{self, Occurrence};
 use ordeal_review::report::many;
 use ordeal_runner::Plan;
 use ordeal_store::RunFolder;
 use ordeal_store::exit::Exit;
 use ordeal_store::record::Setup;
-use ordeal_store::sweeps::RUNS;
+use ordeal_store::sweeps::{self, RUNS};
 use ordeal_store::verdict::Results;
+use ordeal_store::verdict::failure::Failure;
 use serde::Serialize;
 
 use super::agenda::Timing;
@@ -58,6 +61,9 @@ struct Counts {
 /// The states that fail for one reason.
 #[derive(Debug, Default, Serialize)]
 struct Finding {
+    /// Those of the store's finding. Several reasons can lead to the same one.
+    id: Option<String>,
+    title: Option<String>,
     /// The weakest model that shows it.
     model: Option<Model>,
     fault: String,
@@ -304,19 +310,20 @@ impl Summary {
             version.map(|it| format!(" {it}")).unwrap_or_default(),
             many(plan.system.nodes.len(), "node")
         );
+        self.identify(folder)?;
         self.verdict = page::verdict(self.exit());
         self.is_complete = self.total.states > 0 && self.total.states_tried == self.total.states;
         (self.recorded_run, self.page) = (recorded.path().to_owned(), folder.join("report.html"));
         let values = minijinja::context! {
             sweep => Value::from(Serde(&self)),
+            headline => self.headline(),
+            is_file => true,
             // The paths of runs are canonical, and the page links to them from this folder.
             folder => format!("{}/", folder.canonicalize()?.display()),
         };
-        let html = page::render(
-            &format!("Sweep of {}", self.system),
-            &self.headline(),
-            self.exit(),
+        let html = ordeal_review::site::render(
             include_str!("page.html"),
+            &format!("Sweep of {}", self.system),
             values,
         )?;
         page::write(&self.page, &html)?;
@@ -326,6 +333,28 @@ impl Summary {
         )?;
         ordeal_store::hand_over(folder);
         Ok(self)
+    }
+
+    fn identify(&mut self, folder: &Path) -> Result<()> {
+        let Some(store) = folder.parent().filter(|_| !self.findings.is_empty()) else {
+            return Ok(());
+        };
+        let (of_store, _) = findings::of_store(store, &Known::read(&Known::file())?)?;
+        for own in &mut self.findings {
+            let name = own
+                .run
+                .iter()
+                .find_map(|it| it.file_name())
+                .unwrap_or_default();
+            let run = RunFolder::open(&folder.join(RUNS), &name.to_string_lossy())?;
+            let name = sweeps::name_of(&sweeps::path_in(store, &run));
+            let signature = Failure::of(&run.read_json("results.json")?).map(|it| it.signature());
+            let is_own =
+                |it: &Occurrence| it.run == name && Some(it.failure.signature()) == signature;
+            let finding = of_store.iter().find(|it| it.occurrences.iter().any(is_own));
+            (own.id, own.title) = finding.map(|it| (it.id.clone(), it.title.clone())).unzip();
+        }
+        Ok(())
     }
 
     /// The classes that were tried, and all of them.
@@ -360,9 +389,13 @@ impl Summary {
 
     fn headline(&self) -> String {
         let total = &self.total;
+        let ids: BTreeSet<_> = self.findings.iter().map(|it| &it.id).collect();
         match (self.findings.len(), self.unconfirmed.len()) {
-            (1, _) => "invalid: 1 finding".into(),
-            (count @ 2.., _) => format!("invalid: {count} findings"),
+            (ways @ 1.., _) if ways == ids.len() => format!("invalid: {}", many(ways, "finding")),
+            (ways @ 1.., _) => format!(
+                "invalid: {}, reached in {ways} ways",
+                many(ids.len(), "finding")
+            ),
             _ if self.has_harness_failed() => {
                 "unknown: the harness has failed in some states".into()
             }
@@ -404,6 +437,9 @@ impl fmt::Display for Summary {
                 "{title} {number}{model}: {}\n  {}",
                 finding.fault, finding.reason
             )?;
+            if let Some((id, title)) = finding.id.as_ref().zip(finding.title.as_ref()) {
+                writeln!(f, "  {id}: {title}")?;
+            }
             if let Some(line) = finding
                 .explanation
                 .iter()

@@ -70,6 +70,14 @@ impl Findings {
                 let (id, entry) = (&finding.id, finding.note_in(&mut known));
                 (entry.link, entry.fixed) = (link.or(entry.link.take()), None);
                 known.write(&file)?;
+                for other in findings::of_store(&context.store, &known)?.0 {
+                    if other.state == State::New && other.only_with.contains(id) {
+                        note(format_args!(
+                            "its runs also have {}, which is new: {}",
+                            other.id, other.title
+                        ));
+                    }
+                }
                 context.print(
                     &context.open_finding(id)?,
                     format!("added {id} to {}; commit that file", file.display()),
@@ -86,7 +94,7 @@ impl Findings {
                     (context.open_finding(&id)?, system_parameters(&set.values()));
                 let result = retest(
                     &context.place_to_repeat(&context.open_run(&finding.example.run)?)?,
-                    &finding,
+                    (&finding, &read()?),
                     with,
                     runs,
                     (&labs).into(),
@@ -98,7 +106,7 @@ impl Findings {
                     finding.note_in(&mut known).fixed = Some(Fix { build, at });
                     known.write(&file)?;
                 }
-                let (exit, text) = conclusion(&finding.id, &result);
+                let (exit, text) = conclusion(context, &finding, &result);
                 context.print(&result, text)?;
                 Ok(exit)
             }
@@ -125,11 +133,15 @@ fn list(context: &Context, known: &Known, checks: bool) -> anyhow::Result<Exit> 
         let report = context.place().command_to_read("report", &first.id);
         let _ = write!(text, ", {urgent} new or back; `{report}` shows the first");
     }
-    let results = folders.iter().map(|it| it.1.read_json("results.json"));
-    let unknown = results
-        .flatten()
-        .filter(|it: &Results| it.verdict == Verdict::Unknown)
-        .count();
+    let to_read = folders.iter().filter(|(_, run)| {
+        let is_miss = |results| {
+            run.read_json("run.json")
+                .is_ok_and(|it| findings::is_miss(&it, &results))
+        };
+        run.read_json("results.json")
+            .is_ok_and(|it: Results| it.verdict == Verdict::Unknown && !is_miss(it))
+    });
+    let unknown = to_read.count();
     if unknown > 0 {
         let list = context.place().command_to_read("runs", "--verdict=unknown");
         let unknown = many(unknown, "run");
@@ -197,8 +209,8 @@ fn describe(finding: &Finding) -> String {
     )
 }
 
-fn conclusion(id: &str, result: &Retest) -> (Exit, String) {
-    let (build, before) = (&result.build, result.before);
+fn conclusion(context: &Context, finding: &Finding, result: &Retest) -> (Exit, String) {
+    let (id, build, before) = (&finding.id, &result.build, result.before);
     let evidence = format!(
         "{} passed with all faults, and {} of {} repetitions failed before; confidence: {}%",
         many(result.passed as usize, "run"),
@@ -209,7 +221,21 @@ fn conclusion(id: &str, result: &Retest) -> (Exit, String) {
     let (exit, last) = match &result.failed_in {
         Some(run) => (
             Exit::Invalid,
-            format!("{id} is not fixed in build {build}: it occurred in {run}"),
+            match &result.fails_as {
+                Some(title) => format!(
+                    "{id} still fails in build {build}, now as `{title}`: see `{}`",
+                    context.place().command_to_read("report", run)
+                ),
+                None => format!("{id} is not fixed in build {build}: it occurred in {run}"),
+            },
+        ),
+        None if before.failed == 0 => (
+            Exit::Unknown,
+            format!(
+                "cannot tell if {id} is fixed in build {build}: no repetition has shown it on build {} either; run `{}` on that build, for a recipe that does",
+                finding.example.build,
+                context.place().command_to_repeat("shrink", id)
+            ),
         ),
         None if result.is_fixed => (
             Exit::Valid,

@@ -4,11 +4,12 @@ use std::path::PathBuf;
 
 use anyhow::bail;
 use clap::Args;
+use clap::builder::ArgPredicate;
 use ordeal_review::findings::known::Known;
 use ordeal_runner::{Plan, Progress};
 use ordeal_searches::Place;
 use ordeal_searches::hunt::standard::{self, Search};
-use ordeal_searches::hunt::{Goal, Hunter, Options};
+use ordeal_searches::hunt::{Goal, Hunter, Options, Pass};
 use ordeal_searches::trials::Budget;
 use ordeal_yaml::units::Span;
 
@@ -19,6 +20,7 @@ use crate::cli::{Context, Exit, UsageError};
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  \
     ordeal hunt --system my-system.yaml --for 10m\n  \
+    ordeal hunt --system my-system.yaml --passes 1\n  \
     ordeal hunt --system etcd --set version=3.4.16\n  \
     ordeal hunt --system etcd --known 'crc mismatch'\n  \
     ordeal hunt standard --for 30m\n  \
@@ -58,8 +60,17 @@ pub(super) struct Hunt {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=50), requires = "system", conflicts_with_all = ["playbook", "scenario"])]
     episodes: Option<u8>,
 
-    /// Time for searching
-    #[arg(long = "for", value_name = "TIME", default_value = "30m")]
+    /// With --system: stop at the end of this pass. 1 has each fault, scene and class of calls once, 2 all pairs, 3 the rest
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=3), requires = "system", conflicts_with_all = ["playbook", "episodes"])]
+    passes: Option<u8>,
+
+    /// Time for searching; with --passes, the default is 24h
+    #[arg(
+        long = "for",
+        value_name = "TIME",
+        default_value = "30m",
+        default_value_if("passes", ArgPredicate::IsPresent, "24h")
+    )]
     time: Span,
 
     /// Time after --for in which the last runs must end [default: a quarter of it, and at least 1m]
@@ -123,13 +134,20 @@ impl Hunt {
             } else {
                 Goal::All
             },
+            last_pass: self.passes.map(|it| Pass::ALL[usize::from(it) - 1]),
             known: self.known.clone(),
             listed: Known::read(&Known::file())
                 .map_err(UsageError::wrap)?
                 .into(),
         };
         let (place, progress) = (context.place(), Progress::brief(context.json));
-        let mut hunter = Hunter::new(place.clone(), self.search(&place)?, options);
+        let search = self.search(&place)?;
+        if self.passes.is_some() && !search.has_passes() {
+            bail!(UsageError(
+                "random runs have no passes; leave out --passes or --scenario".into()
+            ));
+        }
+        let mut hunter = Hunter::new(place, search, options);
         let result = if budget.time.is_zero() {
             hunter.resume(&progress)?;
             Ok(())
@@ -140,7 +158,7 @@ impl Hunt {
             hunter.search(budget, progress)?
         };
         // A store may be read-only.
-        if let Err(error) = hunter.publish() {
+        if let Err(error) = hunter.publish(false) {
             ordeal_control::stderr::note(format_args!("warning: {error:#}"));
         }
         let summary = &hunter.summary;

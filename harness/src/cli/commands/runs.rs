@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use clap::{Args, Subcommand};
 use comfy_table::ColumnConstraint;
+use ordeal_review::findings::is_miss;
 use ordeal_review::report::{clip, plain};
 use ordeal_store::RunFolder;
 use ordeal_store::record::RunRecord;
@@ -27,8 +28,8 @@ pub(super) struct Runs {
     #[command(subcommand)]
     action: Option<Action>,
 
-    /// Show only runs with this verdict, and the reason for it
-    #[arg(long, value_parser = ["valid", "invalid", "unknown", "running", "unfinished"])]
+    /// Show only runs with this verdict, and the reason for it; `missed` runs of a search are only unknown because a fault did not strike
+    #[arg(long, value_parser = ["valid", "invalid", "unknown", "missed", "running", "unfinished"])]
     verdict: Option<String>,
 
     /// Show only runs whose name contains this text
@@ -65,6 +66,8 @@ struct Row {
     faults: usize,
     /// Why the run is not valid.
     reason: Option<String>,
+    /// See [`is_miss`].
+    is_miss: bool,
 }
 
 const REASON_BYTES_MAX: usize = 200;
@@ -103,7 +106,7 @@ impl Runs {
             .map(|(name, it)| row(name, it))
             .collect();
         if let Some(verdict) = &self.verdict {
-            rows.retain(|row| row.verdict == *verdict);
+            rows.retain(|row| row.verdict == *verdict || (row.is_miss && verdict == "missed"));
         }
         if let Some(name) = &self.name {
             rows.retain(|row| row.run.contains(name.as_str()));
@@ -111,7 +114,10 @@ impl Runs {
         let has_reasons = self.verdict.is_some() && rows.iter().any(|row| row.reason.is_some());
         let header = ["run", "verdict", "operations", "faults", "seed"].into_iter();
         let mut table = table(header.chain(has_reasons.then_some("reason")));
-        for row in &rows {
+        let hides_misses = self.verdict.as_deref() == Some("unknown");
+        let (hidden, shown): (Vec<_>, Vec<_>) =
+            rows.iter().partition(|it| it.is_miss && hides_misses);
+        for row in shown {
             let numbers = [row.ops, row.faults as u64, row.seed].map(|it| it.to_string());
             let reason = row.reason.iter().filter(|_| has_reasons);
             let reason = reason.map(|it| clip(&plain(it), REASON_BYTES_MAX));
@@ -122,7 +128,15 @@ impl Runs {
         if let Some(names) = table.column_mut(0) {
             names.set_constraint(ColumnConstraint::ContentWidth);
         }
-        context.print(&rows, table)
+        let mut text = table.to_string();
+        if !hidden.is_empty() {
+            let _ = write!(
+                text,
+                "\nin {} more, only a strike has missed; `--verdict missed` lists them",
+                hidden.len()
+            );
+        }
+        context.print(&rows, text)
     }
 }
 
@@ -155,6 +169,10 @@ fn row(name: &str, folder: &RunFolder) -> Row {
     Row {
         run: name.to_owned(),
         verdict,
+        is_miss: record
+            .iter()
+            .zip(&results)
+            .any(|(record, results)| is_miss(record, results)),
         seed: record.map_or(0, |record| record.seed),
         ops: results.as_ref().map_or(0, |it| it.figures.ops),
         reason: results.as_ref().and_then(Results::reason),

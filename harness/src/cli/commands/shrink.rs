@@ -1,9 +1,10 @@
 //! `ordeal shrink`: reduces a failing run to a smaller one that fails in the same way.
 
 use clap::Args;
+use ordeal_review::findings::RECIPE;
 use ordeal_runner::{Plan, Progress};
 use ordeal_searches::estimate;
-use ordeal_searches::shrink::{RECIPE, SearchLimits, shrink, size};
+use ordeal_searches::shrink::{SearchLimits, shrink, size};
 use ordeal_searches::trials::Pool;
 use ordeal_store::verdict::Results;
 

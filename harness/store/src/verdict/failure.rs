@@ -111,6 +111,24 @@ impl Failure {
         if all.is_empty() { vec![first] } else { all }
     }
 
+    /// The other anomalies of its history, the worst first.
+    pub fn later(&self, results: &Results) -> Vec<Failure> {
+        let of_history = results
+            .properties
+            .iter()
+            .filter(|it| self.is_of(it) && !it.is_observed() && !it.needs_no_clients());
+        let mut seen = BTreeSet::from_iter(&self.anomaly);
+        let anomalies = of_history
+            .flat_map(|it| &it.report.anomalies)
+            .filter(|it| seen.insert(&it.name));
+        anomalies
+            .map(|it| Failure {
+                anomaly: Some(it.name.clone()),
+                ..self.clone()
+            })
+            .collect()
+    }
+
     /// Equal for the violations of one bug in one system. A server's error is the same bug whether or not the
     /// server starts again.
     pub fn signature(&self) -> String {
@@ -184,9 +202,14 @@ impl Failure {
     /// The violated property of a run, reduced to this violation.
     pub fn evidence(&self, results: &Results) -> Option<Property> {
         let mut property = results.properties.iter().find(|it| self.is_of(it))?.clone();
+        let worst = property.report.anomalies.first();
+        let is_later = self
+            .anomaly()
+            .zip(worst)
+            .is_some_and(|(own, worst)| own != worst.name);
         let explanation = if let Some(incident) = self.incident(&property) {
             incident.explanation
-        } else if [INVARIANTS, ASSERTIONS].contains(&self.property.as_str()) {
+        } else if is_later || [INVARIANTS, ASSERTIONS].contains(&self.property.as_str()) {
             let anomalies = &mut property.report.anomalies;
             anomalies.retain(|it| Some(&it.name) == self.anomaly.as_ref());
             anomalies

@@ -386,6 +386,19 @@ impl Results {
         self.coverage.iter().filter(|goal| !goal.met)
     }
 
+    /// True if the run is only unknown because a fault did not strike.
+    pub fn lacks_only_faults(&self) -> bool {
+        self.verdict == Verdict::Unknown
+            && self.harness.ok
+            && self.interrupted.is_none()
+            && self.figures.ok > 0
+            && self
+                .properties
+                .iter()
+                .all(|it| it.verdict == Verdict::Valid)
+            && self.missed_goals().all(Coverage::is_about_a_fault)
+    }
+
     /// The main reason why the run is not valid.
     pub fn reason(&self) -> Option<String> {
         let property = self.first(Verdict::Invalid);

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, bail};
+use ordeal_control::stderr::Reminder;
 use ordeal_control::{packages, programs, user_state};
 
 const TOOLS: &str = include_str!("tools.sh");
@@ -47,6 +48,7 @@ pub(super) fn run(
         .spawn()
         .context("cannot run sh")?;
     let notes = BufReader::new(child.stdout.take().expect("it is piped"));
+    let _reminder = Reminder::of("fetch and build");
     for line in notes.split(b'\n').map_while(Result::ok) {
         progress(&String::from_utf8_lossy(&line));
     }

@@ -37,7 +37,16 @@ fn a_hunt_finds_a_broken_invariant_and_resumes() {
         .ordeal("hunt --for 0s --known vote-lost")
         .arg(&playbook)
         .exits(0);
-    assert_contains(&known.stdout, &["vote-lost in invariants (known)"]);
+    assert_contains(
+        &known.stdout,
+        &["vote-lost in invariants, after kill (known)"],
+    );
+    let retest = lab
+        .ordeal("findings retest --json")
+        .arg(finding["id"].as_str().unwrap())
+        .exits(1)
+        .json();
+    assert_eq!(retest["before"]["failed"], 1, "{retest}");
     for line in ["report", "report ./store"] {
         let no_run = lab.ordeal(line).exits(64).stderr;
         assert_contains(&no_run, &["run `ordeal runs` for a list"]);
@@ -126,11 +135,12 @@ fn a_scene_finds_a_planted_bug_and_passes_the_sound_node() {
         "{summary:#}"
     );
 
-    let summary = lab.ordeal(&format!("{line} --shard 1/19")).exits(0).json();
+    let summary = lab.ordeal(&format!("{line} --passes 1")).exits(0).json();
     assert!(
         summary["stages"][0]["made"].as_u64() > Some(1),
         "{summary:#}"
     );
+    assert_eq!(summary["pass"]["percent"], 100);
 }
 
 #[test]

@@ -46,8 +46,7 @@ fn two_panics_are_two_findings_that_become_known_fixed_and_back() {
     assert_eq!(field("state", 1), ["known", "new"]);
 
     let retest = |more: &str| site.ordeal(&format!("findings retest {} {more}", ids[1]));
-    site.shell(&advice(&retest("").exits(64).stderr)[0])
-        .exits(1);
+    assert_contains(&hunt.stdout, &[&ids[0], &ids[1]]);
     retest("--set flaw=none --runs 1").exits(2);
     assert_contains(
         &retest("--set flaw=none").exits(0).stdout,

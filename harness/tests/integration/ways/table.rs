@@ -239,7 +239,15 @@ impl<'a> Way<'a> {
         let search = searches
             .find(&list)
             .map(|it| get(&it.as_str().replace("&#x2f;", "/")));
+        let finding = Regex::new(r"finding-F\w+\.html")
+            .unwrap()
+            .find(&page)
+            .map(|it| get(it.as_str()));
         kill(&mut server);
+        assert_contains(
+            &finding.expect("a link to the finding"),
+            &["200 OK", SYMPTOM, "ordeal findings retest"],
+        );
         if self.name.contains("sweep") || self.name.contains("hunt") {
             assert_contains(
                 &search.expect("a link to the search"),

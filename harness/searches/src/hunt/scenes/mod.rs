@@ -3,6 +3,8 @@
 //! A *rehearsal* is a recorded run of the scene alone. It shows whether the system has the scene, and its [`steps`].
 //! Each later run has several scenes on one cluster, each with one of the [`strikes`].
 
+mod order;
+mod overview;
 mod playbooks;
 mod staging;
 mod steps;
@@ -10,7 +12,7 @@ mod strikes;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::Duration;
 
 use anyhow::{Result, bail};
@@ -25,14 +27,16 @@ use regex_lite::Regex;
 use serde_json::json;
 
 use super::grammar::Grammar;
-use super::stages::Row;
+use super::passes::Pass;
 use super::subject::Subject;
+use crate::call_coverage::CallCoverage;
 use crate::launcher::FinishedRun;
 use crate::timeline::Timeline;
 use playbooks::Playbooks;
 pub(super) use staging::Account;
-use staging::{Rehearsal, Staging, Tried};
+use staging::{ATTEMPTS_MAX, Rehearsal, Staging, Tried};
 use steps::{Calls, Step};
+pub(super) use strikes::KINDS;
 use strikes::Strike;
 
 const STRIKES_PER_RUN: usize = 8;
@@ -47,6 +51,11 @@ pub(super) struct Scenes {
     drawn: usize,
     /// Its number, and the number of shards.
     pub(super) shard: (usize, usize),
+    pub(super) last_pass: Option<Pass>,
+    pub(super) calls: CallCoverage,
+    /// The pairs of the strikes that have landed, and of those in running labs.
+    pairs: HashSet<u64>,
+    claimed_pairs: HashSet<u64>,
 }
 
 /// A run that has begun.
@@ -122,8 +131,8 @@ impl Scenes {
             all,
             signs: signs.collect(),
             message_kinds,
-            drawn: 0,
             shard: (1, 1),
+            ..Scenes::default()
         })
     }
 
@@ -138,31 +147,6 @@ impl Scenes {
             .filter_map(|it| self.playbooks.rehearsal(0, it).ok())
     }
 
-    /// The cheapest rehearsal that is due, with its cost. Other settings are only tried on a scene that has come about.
-    fn next_rehearsal(&self) -> Option<(f64, usize)> {
-        let all = self.all.iter().enumerate();
-        all.filter(|(at, it)| {
-            it.variant == 0 || self.all[at - it.variant].rehearsal == Rehearsal::Done
-        })
-        .filter_map(|(at, it)| Some((it.cost_of_rehearsal()?, at)))
-        .min_by(|one, other| one.0.total_cmp(&other.0))
-    }
-
-    /// The cheapest strike of some stagings: its cost, its staging, and its index there.
-    fn next_strike(&self, is_wanted: impl Fn(&Staging) -> bool) -> Option<(f64, usize, usize)> {
-        let all = self.all.iter().enumerate().filter(|it| is_wanted(it.1));
-        all.flat_map(|(at, it)| {
-            it.costs()
-                .zip(0..)
-                .map(move |(cost, index)| (cost, at, index))
-        })
-        .min_by(|one, other| one.0.total_cmp(&other.0))
-    }
-
-    pub(super) fn has_task(&self) -> bool {
-        self.next_rehearsal().is_some() || self.next_strike(|_| true).is_some()
-    }
-
     pub(super) fn draw(&mut self) -> Result<Option<(Task, Plan)>> {
         let strike = self.next_strike(|_| true);
         let rehearsal = self.next_rehearsal();
@@ -175,18 +159,27 @@ impl Scenes {
             };
             return Ok(Some((Task::Rehearsal(at), plan)));
         }
-        strike.map(|it| self.draw_strikes(it.1)).transpose()
+        strike.map_or(Ok(None), |(_, (first, _))| self.draw_strikes(first))
     }
 
     /// The cheapest strikes that can share a cluster with those of a staging.
-    fn draw_strikes(&mut self, first: usize) -> Result<(Task, Plan)> {
+    fn draw_strikes(&mut self, first: usize) -> Result<Option<(Task, Plan)>> {
         let (variant, is_single) = (self.all[first].variant, self.all[first].is_single());
         let fits = |it: &Staging| it.variant == variant && it.is_single() == is_single;
         let mut chosen = Vec::new();
         while chosen.len() < if is_single { 1 } else { STRIKES_PER_RUN }
-            && let Some((_, at, index)) = self.next_strike(fits)
+            && let Some((_, (at, index))) = self.next_strike(fits)
         {
-            chosen.push((at, self.all[at].take(index)));
+            let taken = self.all[at].take(index);
+            if let Some(cell) = taken.cell.filter(|it| self.calls.needs_a_run(it)) {
+                self.calls.claim(&cell);
+            }
+            self.claimed_pairs.extend(taken.pairs);
+            chosen.push((at, (taken.strike, taken.attempts)));
+        }
+        // The sweep has just claimed that cell.
+        if chosen.is_empty() {
+            return self.draw();
         }
         let acts = chosen.iter();
         let acts: Vec<_> = acts
@@ -203,7 +196,7 @@ impl Scenes {
             earlier,
             entry,
         });
-        Ok((Task::Strikes(strikes.collect()), plan))
+        Ok(Some((Task::Strikes(strikes.collect()), plan)))
     }
 
     pub(super) fn account(
@@ -332,70 +325,51 @@ impl Scenes {
         let Some(at) = self.all.iter().position(is_own) else {
             return;
         };
+        if let Tried::Strike {
+            strike,
+            attempts,
+            has_landed,
+        } = &account.result
+        {
+            let tried = self.all[at].pending(strike.clone(), *attempts);
+            self.claimed_pairs.retain(|it| !tried.pairs.contains(it));
+            self.pairs.extend(
+                tried
+                    .pairs
+                    .into_iter()
+                    .filter(|_| *has_landed == Some(true)),
+            );
+            if let Some(cell) = tried.cell.filter(|it| self.calls.has(it)) {
+                // The last attempts count as misses even if their scene did not come about.
+                self.calls.settle(
+                    &cell,
+                    has_landed.or((attempts + 1 >= ATTEMPTS_MAX).then_some(false)),
+                );
+            }
+        }
         let Some(steps) = self.all[at].add(account) else {
             return;
         };
-        let (playbooks, (shard, shards)) = (&self.playbooks, self.shard);
-        let (ways, variants) = (self.all[at].ways.clone(), playbooks.drafts.len());
-        let allowed = Strike::at_each(&steps).filter(|it| playbooks.allows(&ways[0], it));
-        self.all[at].plan(allowed.skip(shard - 1).step_by(shards));
+        self.plan(at, Strike::at_each(&steps));
         if self.all[at].variant > 0 {
             return;
         }
         // These strikes need no steps, so they need not wait for the rehearsals with other settings.
         let lasting = Strike::throughout(&steps, &self.all[at].scene.parts[0]);
-        for (other, number) in self.all[at..at + variants].iter_mut().zip(at..) {
-            other.ways.clone_from(&ways);
-            let is_own =
-                |it: &&Strike| number % shards == shard - 1 && playbooks.allows(&ways[0], it);
-            other.plan(lasting.iter().filter(is_own).cloned());
+        let ways = self.all[at].ways.clone();
+        for other in at..at + self.playbooks.drafts.len() {
+            self.all[other].ways.clone_from(&ways);
+            self.plan(other, lasting.iter().cloned());
+        }
+        for cell in self.all[at].left.iter().flat_map(|it| &it.cell) {
+            self.calls.offer(cell, false);
         }
     }
 
-    pub(super) fn rows(&self) -> impl Iterator<Item = Row> {
-        self.all
-            .chunk_by(|one, next| one.name == next.name)
-            .map(|all| {
-                let (first, sum) = (&all[0], |of: fn(&Staging) -> usize| {
-                    all.iter().map(of).sum::<usize>()
-                });
-                let note = if first.ways.is_empty() {
-                    let needs = first
-                        .scene
-                        .needs
-                        .as_ref()
-                        .map(|it| format!("it needs {it}"));
-                    Some(format!(
-                        "left out: {}",
-                        first
-                            .obstacle
-                            .iter()
-                            .cloned()
-                            .chain(needs)
-                            .collect::<Vec<_>>()
-                            .join("; ")
-                    ))
-                } else {
-                    match sum(|it| {
-                        usize::from(it.rehearsal != Rehearsal::Done && !it.ways.is_empty())
-                    }) {
-                        0 => None,
-                        _ if first.rehearsal != Rehearsal::Done => Some("not rehearsed yet".into()),
-                        more => Some(format!(
-                            "{more} of {} settings not rehearsed yet",
-                            all.len()
-                        )),
-                    }
-                };
-                Row {
-                    name: format!("scene {}", first.name),
-                    unit: "strikes",
-                    made: sum(|it| it.made),
-                    possible: sum(|it| it.possible),
-                    missed: sum(|it| it.missed),
-                    seconds_left: Some(sum(|it| it.seconds_left() as usize) as u64),
-                    note,
-                }
-            })
+    fn plan(&mut self, at: usize, strikes: impl Iterator<Item = Strike>) {
+        let is_wanted =
+            |it: &Strike| self.is_own(at, it) && self.playbooks.allows(&self.all[at].ways[0], it);
+        let wanted: Vec<Strike> = strikes.filter(is_wanted).collect();
+        self.all[at].plan(wanted.into_iter());
     }
 }

@@ -39,6 +39,11 @@ impl Playbooks {
         let works = |entry: &Value| all.plan(0, 0, vec![entry.clone()]).is_ok();
         let [add, promote, transfer] =
             ["add", "promote", "transfer"].map(|it| next(json!({"membership": it})));
+        let add = if works(&add) {
+            add
+        } else {
+            next(json!({"membership": {"do": "add", "join": "vote-at-once"}}))
+        };
         (all.repairs, all.can_transfer, all.can_kill, all.can_slow) = (
             [add, promote].into_iter().filter(works).collect(),
             works(&transfer) && all.nodes() > 1,

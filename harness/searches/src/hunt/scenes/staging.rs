@@ -1,14 +1,17 @@
 //! One scene under one variant of the settings: what is known about it, and what is left to try.
 
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+
 use ordeal_playbook::scenes::Way;
 use ordeal_system::Scene;
 use serde::{Deserialize, Serialize};
 
 use super::steps::Step;
-use super::strikes::Strike;
+use super::strikes::{KINDS, Strike};
+use crate::call_coverage::Cell;
 
 /// A strike that has not landed in this many runs is given up.
-const ATTEMPTS_MAX: u32 = 3;
+pub(super) const ATTEMPTS_MAX: u32 = 3;
 
 /// After this many blows of one kind, the next costs twice as much, so that a short hunt has all kinds.
 const BLOWS_PER_DOUBLING: f64 = 16.0;
@@ -20,6 +23,16 @@ pub(super) enum Rehearsal {
     Done,
 }
 
+/// A strike that has not landed yet.
+#[derive(Clone)]
+pub(super) struct Pending {
+    pub(super) strike: Strike,
+    pub(super) attempts: u32,
+    pub(super) cell: Option<Cell>,
+    /// Identifies each pair of its scene, its setting, its class and its kind.
+    pub(super) pairs: [u64; 6],
+}
+
 pub(super) struct Staging {
     pub(super) name: String,
     pub(super) variant: usize,
@@ -29,12 +42,12 @@ pub(super) struct Staging {
     /// Why the last way has failed.
     pub(super) obstacle: Option<String>,
     pub(super) rehearsal: Rehearsal,
-    /// The strikes that are left, each with its attempts so far.
-    left: Vec<(Strike, u32)>,
+    pub(super) left: Vec<Pending>,
     /// For each kind of blow, how many have left that list.
     drawn: [u32; 6],
-    pub(super) possible: usize,
-    pub(super) made: usize,
+    /// These two are by the kind of strike.
+    pub(super) possible: [usize; KINDS.len()],
+    pub(super) made: [usize; KINDS.len()],
     pub(super) missed: usize,
     /// The runs in which the cluster did not recover. They take long, and mostly show the same again.
     failed: u32,
@@ -85,8 +98,8 @@ impl Staging {
             rehearsal: Rehearsal::Due,
             left: Vec::new(),
             drawn: [0; 6],
-            possible: 0,
-            made: 0,
+            possible: [0; KINDS.len()],
+            made: [0; KINDS.len()],
             missed: 0,
             failed: 0,
             spent: (0.0, 0),
@@ -110,8 +123,10 @@ impl Staging {
     /// The cost of each strike that is left.
     pub(super) fn costs(&self) -> impl Iterator<Item = f64> {
         let (variant, left) = (self.variant as f64, self.left.iter());
-        left.filter(|_| !self.ways.is_empty())
-            .map(move |(strike, attempts)| {
+        left.filter(|_| !self.ways.is_empty()).map(
+            move |Pending {
+                      strike, attempts, ..
+                  }| {
                 let factor = match strike {
                     Strike::Slow { .. } | Strike::Behind { .. } if self.variant == 0 => 1.0,
                     Strike::Slow { .. } | Strike::Behind { .. } => 4.0 + variant,
@@ -123,7 +138,8 @@ impl Staging {
                 let repeated = strike.blow().map_or(0, |it| self.drawn[it as usize]);
                 let of_repetition = 1.0 + f64::from(repeated) / BLOWS_PER_DOUBLING;
                 self.weigh(strike.cost() * factor * of_repetition * f64::from(1 + attempts))
-            })
+            },
+        )
     }
 
     /// A node can only be upgraded once, so such a scene has a run to itself.
@@ -132,14 +148,33 @@ impl Staging {
     }
 
     pub(super) fn plan(&mut self, strikes: impl Iterator<Item = Strike>) {
-        let before = self.left.len();
-        self.left.extend(strikes.map(|it| (it, 0)));
-        self.possible += self.left.len() - before;
+        for strike in strikes {
+            self.possible[strike.kind()] += 1;
+            self.left.push(self.pending(strike, 0));
+        }
+    }
+
+    pub(super) fn pending(&self, strike: Strike, attempts: u32) -> Pending {
+        let factors = [
+            self.name.clone(),
+            self.variant.to_string(),
+            strike.class().unwrap_or_default(),
+            strike.kind().to_string(),
+        ];
+        let hasher = BuildHasherDefault::<DefaultHasher>::default();
+        let pairs = [(0, 1), (0, 2), (0, 3), (1, 2), (1, 3), (2, 3)];
+        Pending {
+            pairs: pairs
+                .map(|(one, other)| hasher.hash_one((one, other, &factors[one], &factors[other]))),
+            cell: strike.cell(),
+            strike,
+            attempts,
+        }
     }
 
     /// Takes one of the strikes that are left.
-    pub(super) fn take(&mut self, index: usize) -> (Strike, u32) {
-        if let Some(blow) = self.left[index].0.blow() {
+    pub(super) fn take(&mut self, index: usize) -> Pending {
+        if let Some(blow) = self.left[index].strike.blow() {
             self.drawn[blow as usize] += 1;
         }
         self.left.remove(index)
@@ -166,16 +201,16 @@ impl Staging {
                 attempts,
                 has_landed,
             } => {
-                if let Some(index) = self.left.iter().position(|it| it.0.is_same(&strike)) {
+                if let Some(index) = self.left.iter().position(|it| it.strike.is_same(&strike)) {
                     self.take(index);
                 }
                 if let Some(has_landed) = has_landed {
                     self.spent = (self.spent.0 + account.seconds, self.spent.1 + 1);
-                    self.made += usize::from(has_landed);
+                    self.made[strike.kind()] += usize::from(has_landed);
                     self.missed += usize::from(!has_landed);
                 }
                 if has_landed != Some(true) && attempts < ATTEMPTS_MAX {
-                    self.left.push((strike, attempts));
+                    self.left.push(self.pending(strike, attempts));
                 }
             }
         }

@@ -3,12 +3,25 @@
 use std::mem::discriminant;
 use std::ops::RangeInclusive;
 
-use ordeal_injector::Call;
+use ordeal_injector::{Call, Source};
 use ordeal_playbook::{Cast, Cue};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::steps::Step;
+use crate::call_coverage::{Cell, Harm};
+
+/// The names of the blows in their order, and then those of the other strikes.
+pub(in super::super) const KINDS: [&str; 8] = [
+    "kill",
+    "power cut",
+    "delay",
+    "error",
+    "stop",
+    "lost link",
+    "all slow",
+    "one slow",
+];
 
 /// A strike waits this much longer for its step than twice the time that the rehearsal took to get there.
 const PATIENCE_MS: u64 = 3000;
@@ -72,6 +85,43 @@ impl Strike {
             Strike::At { blow, .. } => Some(*blow),
             Strike::Slow { .. } | Strike::Behind { .. } => None,
         }
+    }
+
+    /// Its index in [`KINDS`].
+    pub(super) fn kind(&self) -> usize {
+        match self {
+            Strike::At { blow, .. } => *blow as usize,
+            Strike::Slow { .. } => Blow::ALL.len(),
+            Strike::Behind { .. } => Blow::ALL.len() + 1,
+        }
+    }
+
+    pub(super) fn step(&self) -> Option<&Step> {
+        match self {
+            Strike::At { step, .. } => Some(step),
+            Strike::Slow { .. } | Strike::Behind { .. } => None,
+        }
+    }
+
+    /// The class of its call or its message.
+    pub(super) fn class(&self) -> Option<String> {
+        self.step().map(|step| match &step.call {
+            Some((call, files)) => format!("{} {files}", Source::Call(*call)),
+            None => step.event.to_string(),
+        })
+    }
+
+    pub(super) fn cell(&self) -> Option<Cell> {
+        self.step()?.call.as_ref()?;
+        let harm = match self.blow()? {
+            Blow::Kill | Blow::PowerCut => Harm::Crash,
+            Blow::Error => Harm::Error,
+            _ => return None,
+        };
+        Some(Cell {
+            class: self.class()?,
+            harm,
+        })
     }
 
     /// Each shard has a rehearsal of its own, whose times differ.

@@ -109,3 +109,36 @@ fn no_scene_has_a_fault_that_the_system_need_not_survive() {
     assert!(has("etcd", "power-cut") && has("etcd", "delay"));
     assert!(!has("patroni", "power-cut"));
 }
+
+#[test]
+fn the_first_pass_has_each_cell_once_and_the_second_has_fewer_strikes_than_all() {
+    let mut own = scenes("raft-node", (1, 1));
+    let [first, second, third] = Pass::ALL.map(|pass| {
+        own.last_pass = Some(pass);
+        assert!(own.effort(pass).left > 0);
+        exhaust(&mut own, true);
+        assert_eq!(own.effort(pass).left, 0);
+        totals(&own)[0]
+    });
+    // Each kind of strike meets each setting.
+    assert!(
+        first == 2 && (4 * 8..POSSIBLE).contains(&second) && third == POSSIBLE,
+        "{first}, {second}"
+    );
+}
+
+#[test]
+fn scenes_leave_a_crash_to_a_sweep_that_can_rebuild_it() {
+    use crate::call_coverage::{Cell, Harm};
+    let mut own = Scenes {
+        last_pass: Some(Pass::First),
+        ..scenes("raft-node", (1, 1))
+    };
+    let [crash, error] = [Harm::Crash, Harm::Error].map(|harm| Cell {
+        class: "fsync log".into(),
+        harm,
+    });
+    own.calls.offer(&crash, true);
+    exhaust(&mut own, true);
+    assert!(own.calls.claim(&crash) && !own.calls.claim(&error));
+}

@@ -1,0 +1,179 @@
+//! The summary of a hunt, from stored runs.
+
+use ordeal_checker::Verdict;
+use ordeal_store::exit::Exit;
+use ordeal_store::verdict::{Incident, Property};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use super::*;
+
+struct Hunted {
+    store: TempDir,
+    view: StoreView,
+}
+
+impl Hunted {
+    /// Each word of a run is a property that has failed, `!ERROR` for a crash, or `?ERROR` for an exit.
+    fn new(runs: &[&str]) -> Hunted {
+        let mut hunted = Hunted {
+            store: tempfile::tempdir().unwrap(),
+            view: StoreView::default(),
+        };
+        for words in runs {
+            let name = hunted.add(words, None).name();
+            hunted.view.searched.insert(name, Vec::new());
+        }
+        hunted
+    }
+
+    fn add(&self, words: &str, purpose: Option<String>) -> RunFolder {
+        let fixture = "/../tests/fixtures/fa31b004/store/20261230T114910-valid/run.json";
+        let mut record: Value =
+            ordeal_store::read_json((env!("CARGO_MANIFEST_DIR").to_owned() + fixture).as_ref())
+                .unwrap();
+        record["purpose"] = purpose.into();
+        let properties = words.split_whitespace().map(|word| {
+            let (behaviour, verdict, note): (_, _, fn(_, &mut _)) = match &word[..1] {
+                "!" => ("crashes", Verdict::Invalid, Incident::note_in),
+                "?" => ("exits", Verdict::Unknown, Incident::note_undecided_in),
+                _ => return Property::new(word, Verdict::Invalid, Some("wrong".into())),
+            };
+            let mut crashes = Property::new("crashes", verdict, None);
+            let incidents =
+                json!([{"behaviour": behaviour, "error": word[1..], "explanation": []}]);
+            note(
+                serde_json::from_value(incidents).unwrap(),
+                &mut crashes.report,
+            );
+            crashes
+        });
+        let folder = RunFolder::create(self.store.path(), "hunt").unwrap();
+        folder.write_json("run.json", &record).unwrap();
+        folder
+            .write_json(
+                "results.json",
+                &Results::unfinished(false).with_properties(properties.collect()),
+            )
+            .unwrap();
+        folder
+    }
+
+    fn summary(&mut self, patterns: &[&str]) -> Summary {
+        let mut summary = Summary {
+            faults: [("kill".into(), 1)].into(),
+            ..Summary::default()
+        };
+        summary.place.store = self.store.path().into();
+        let patterns: Vec<String> = patterns.iter().map(ToString::to_string).collect();
+        summary
+            .read(&mut self.view, &Known::default(), &patterns)
+            .unwrap();
+        summary
+    }
+}
+
+#[track_caller]
+fn assert_says(summary: &Summary, parts: &[&str]) {
+    let text = summary.to_string();
+    assert!(parts.iter().all(|it| text.contains(it)), "{text}");
+}
+
+#[test]
+fn a_failure_that_never_comes_alone_is_a_symptom_unless_it_is_a_crash_or_its_cause_is_known() {
+    for (runs, causes) in [
+        (&["set log bank"][..], 1),
+        (&["set log", "log"], 1),
+        (&["set", "log"], 2),
+        (&["set log", "set", "log"], 2),
+        (&["set", "set !torn"], 2),
+        (&["queue log", "queue"], 2),
+    ] {
+        let mut hunted = Hunted::new(runs);
+        let all = hunted.summary(&["queue"]).findings;
+        assert_eq!(
+            all.iter().filter(|it| it.symptom_of.is_none()).count(),
+            causes,
+            "{runs:?}"
+        );
+        let (of_store, _) =
+            ordeal_review::findings::of_store(hunted.store.path(), &Known::default()).unwrap();
+        let own: BTreeSet<_> = all
+            .into_iter()
+            .map(|it| (it.id, it.title, it.seen))
+            .collect();
+        assert_eq!(
+            own,
+            of_store
+                .into_iter()
+                .map(|it| (it.id, it.title, it.runs.len()))
+                .collect()
+        );
+    }
+}
+
+#[test]
+fn an_exit_in_a_run_of_the_shrinking_is_listed_and_one_in_another_run_is_not() {
+    let mut hunted = Hunted::new(&["?torn"]);
+    let own = ordeal_store::list(hunted.store.path()).unwrap().remove(0);
+    hunted.add("?unready", Some(crate::shrink::purpose(&own)));
+    hunted.add("?unrelated", None);
+    let summary = hunted.summary(&["torn"]);
+    assert_says(
+        &summary,
+        &[
+            "2 findings in 2 runs",
+            "2 runs ended as unknown",
+            "exits: torn (known)",
+            "exits: unready\n",
+        ],
+    );
+    assert_eq!(summary.exit(), Exit::Unknown);
+}
+
+#[test]
+fn known_findings_are_neither_shrunk_nor_fail_a_hunt_and_an_idle_pattern_is_named() {
+    for (runs, open, exit) in [
+        (["!full", "!full"], 0, Exit::Valid),
+        (["!full", "!torn"], 1, Exit::Invalid),
+    ] {
+        let mut hunted = Hunted::new(&runs);
+        let summary = hunted.summary(&["^crashes: full$", "tron"]);
+        assert_eq!(
+            (hunted.view.open(&summary.findings).len(), summary.exit()),
+            (open, exit)
+        );
+        assert_eq!(summary.unmatched, ["tron"]);
+        assert_says(&summary, &["no finding matches --known tron"]);
+    }
+}
+
+#[test]
+fn a_finding_names_its_faults_and_commands_for_its_store_and_cluster() {
+    let mut summary = Hunted::new(&["!torn"]).summary(&[]);
+    let shrunk = json!({"run": "small", "size": "", "failed": 0, "repeated": 0, "faults": vec!["kill: n1"; 8], "is_unfinished": true, "has_recipe": true});
+    summary.findings[0].smallest = serde_json::from_value(shrunk).unwrap();
+    summary.findings[0].id = "ID".into();
+    summary.place = Place {
+        selector: "vagrant".into(),
+        store: "my runs".into(),
+    };
+    assert_says(
+        &summary,
+        &[
+            "kill: n1\n              and 2 more",
+            "ordeal run 'my runs/small/recipe.yaml'",
+            "ordeal shrink ID --store 'my runs' --on vagrant",
+            "ordeal report ID --store 'my runs' --upstream",
+        ],
+    );
+}
+
+#[test]
+fn a_hunt_does_not_pass_unless_a_fault_had_an_effect() {
+    let mut summary = Hunted::new(&[""]).summary(&[]);
+    assert_eq!(summary.exit(), Exit::Valid);
+    summary.faults = [("kill".into(), 0)].into();
+    assert_eq!(summary.exit(), Exit::Unknown);
+    assert_says(&summary, &["proves nothing"]);
+}
