@@ -38,6 +38,8 @@ pub(super) struct Style {
     has_texts: bool,
     /// True if each error is unique.
     has_request_ids: bool,
+    /// What a read answers if it has no value, for whatever reason.
+    sentinel: Option<i64>,
     /// Fields that do not matter, each with its number of values.
     harmless: Vec<(String, u32)>,
     pub(super) mapping: Value,
@@ -64,6 +66,7 @@ impl Style {
             has_events: rng.random_bool(0.2),
             has_texts: rng.random(),
             has_request_ids: false,
+            sentinel: None,
             harmless,
             mapping: json!({}),
         }
@@ -100,6 +103,8 @@ impl Style {
                 }
             }
         }
+        style.sentinel =
+            (style.carrier != Answer && rng.random_bool(0.2)).then(|| -rng.random_range(1..1000));
         style
     }
 
@@ -154,6 +159,17 @@ impl Style {
             Some(number) if self.has_texts => json!(format!("v{number}")),
             _ => json!(it),
         });
+        let value = match self
+            .sentinel
+            .filter(|_| operation.f == "read" && value.is_null())
+        {
+            Some(sentinel) => {
+                let field = self.name(if self.has_output { "result" } else { "value" });
+                self.mapping["outcomes"][field][sentinel.to_string()] = "absent".into();
+                sentinel.into()
+            }
+            None => value,
+        };
         let mut call = json!({});
         let f = self.name(operation.f);
         self.mapping["operations"][&f] = operation.f.into();

@@ -27,7 +27,7 @@ const ONLY_IF: &str = "  # only for the values that tell an outcome";
 const CHARS_MAX: usize = 120;
 
 const FIELDS: &str = "\
-# Replace each OPEN, then run `ordeal check` with `--mapping` and this file.
+# Replace each OPEN that applies, then run `ordeal check` with `--mapping` and this file.
 # An OPEN that is left stays an open question. Add `--draft-mapping NEW` to list those that come up next.
 
 # The meaning of each field:
@@ -89,7 +89,8 @@ pub(in crate::history) fn draft(
         let values = values(survey, field);
         let is_clock = clock::of_field(field).is_some()
             && read.is_some_and(|history| history.ignored_fields().all(|it| it != field));
-        let meaning = mapping.field(field).map(|it| &*it.meaning).or(*role);
+        let usual = role.filter(|it| read.is_some() || !is_contested(survey, it));
+        let meaning = mapping.field(field).map(|it| &*it.meaning).or(usual);
         let _ = match meaning {
             Some("duration") if read.is_none() && mapping.unit(field).is_none() => {
                 writeln!(fields, "  {}: duration  # {UNIT}", scalar(field))
@@ -103,7 +104,10 @@ pub(in crate::history) fn draft(
                 examples(&values)
             ),
         };
-        let role = ROLES.iter().find(|it| Some(it.1) == *role).map(|it| it.0);
+        let role = ROLES
+            .iter()
+            .find(|it| Some(it.1) == meaning.and(*role))
+            .map(|it| it.0);
         let may_name_operations = role.is_none()
             && !has_operations
             && values.len() <= SHOWN_MAX
@@ -183,6 +187,19 @@ fn open_values(history: &History) -> HashMap<String, BTreeMap<String, Uses<'_>>>
             .count += 1;
     }
     asked
+}
+
+/// True if the names of two fields suggest a role that only one can have.
+fn is_contested(survey: &History, role: &str) -> bool {
+    let is_shared = ROLES.iter().any(|it| it.1 == role && it.0.tells_outcome());
+    !is_shared
+        && survey
+            .origin()
+            .fields
+            .iter()
+            .filter(|it| it.1 == Some(role))
+            .count()
+            > 1
 }
 
 fn is_word(value: &Value) -> bool {

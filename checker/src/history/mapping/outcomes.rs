@@ -52,6 +52,8 @@ struct Usage<'a> {
     affirmed: HashSet<(u16, usize)>,
     /// Flags that are false where that has no meaning, and errors that are empty beside an answer.
     fillers: HashSet<usize>,
+    /// The sentinels that reads return when nothing went wrong.
+    sentinels: Vec<Value>,
     /// By function: true if some answer is not zero.
     has_answer: Vec<bool>,
     /// By function: true if some answer is in the field `output`.
@@ -137,6 +139,7 @@ impl<'a> Usage<'a> {
             kinds,
             affirmed: HashSet::new(),
             fillers: HashSet::new(),
+            sentinels: Vec::new(),
             has_answer: vec![false; kinds.len()],
             has_output: vec![false; kinds.len()],
             has_null_error: false,
@@ -144,6 +147,14 @@ impl<'a> Usage<'a> {
         for (Ending { shape, .. }, signals) in endings {
             let f = usize::from(shape.f);
             for signal in signals {
+                let is_alone = || signals.iter().all(|it| it.is_ok() || it.is_sentinel());
+                if signal.is_sentinel()
+                    && signal.source == Source::Stated
+                    && is_alone()
+                    && !usage.sentinels.contains(signal.value)
+                {
+                    usage.sentinels.push(signal.value.clone());
+                }
                 if signal.is_ok() {
                     usage.affirmed.insert((shape.f, signal.field));
                 }
@@ -211,7 +222,16 @@ impl<'a> Usage<'a> {
         let troubles = signals
             .iter()
             .filter(|it| !it.is_ok() && !self.is_condition(it));
-        let mut trouble = troubles.clone().copied().reduce(Signal::refined_by)?;
+        // Such an answer does not explain the trouble that another field reports.
+        let is_blank = |it: &Signal| {
+            it.is_sentinel()
+                && (self.sentinels.contains(it.value)
+                    || it.value.as_i64().is_some_and(|it| it <= 0))
+        };
+        let telling = troubles.clone().copied().filter(|it| !is_blank(it));
+        let mut trouble = telling
+            .reduce(Signal::refined_by)
+            .or_else(|| troubles.clone().next().copied())?;
         if trouble.source != Source::Usual {
             return Some(trouble);
         }

@@ -70,6 +70,11 @@ impl<'a> Signal<'a> {
         self.outcomes == Outcomes::OK
     }
 
+    /// True for an answer that stands for "no value". Many tests also write it for a read that has failed.
+    pub(super) fn is_sentinel(&self) -> bool {
+        matches!(self.role, Role::Output | Role::Value) && self.outcomes == Outcomes::ABSENT
+    }
+
     /// True if it claims success, which an empty error does not.
     pub(super) fn affirms(&self) -> bool {
         self.is_ok() && matches!(self.role, Role::Status | Role::Ok)
@@ -98,6 +103,12 @@ impl<'a> Signal<'a> {
             outcomes: self.outcomes | detail.outcomes,
             ..detail
         };
+        let is_vague = |it: Self| {
+            it.source == Source::Generic || (it.outcomes == Outcomes::FAIL && !it.is_stated())
+        };
+        if detail.is_sentinel() && !is_vague(self) {
+            return both;
+        }
         if detail.source == Source::Generic {
             let is_better = self.source == Source::Generic && detail.outcomes.is_single();
             return if is_better { detail } else { self };
