@@ -27,8 +27,8 @@ pub struct Reminder {
 
 impl Reminder {
     pub fn of(work: impl Display) -> Self {
-        let (work, start) = (work.to_string(), Instant::now());
-        Self::with(move || format!("{work}: still working ({} s)", start.elapsed().as_secs()))
+        let line = format!("{work}: still working");
+        Self::with(move || line.clone())
     }
 
     pub fn with(line: impl Fn() -> String + Send + 'static) -> Self {

@@ -14,6 +14,9 @@ use crate::template::variables::MEMBER;
 /// Timeout of a request that changes the members.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// A system that adds only when healthy is also asked through its other voters after this time.
+const LEADER_ALONE: Duration = Duration::from_secs(8);
+
 /// Interval between checks whether a change has taken effect.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -139,10 +142,13 @@ impl Members {
             format!("the system `{system}` does not support `{}`", change.name())
         })?;
         let request = self.compile_change(request)?;
-        let deadline = Instant::now() + within;
+        let (start, is_new) = (
+            Instant::now(),
+            matches!(change, Change::Add | Change::AddLearner),
+        );
         let (mut tried, mut accepted) = (false, false);
         let mut problem = "there is no leader".to_owned();
-        while Instant::now() < deadline {
+        while start.elapsed() < within {
             let now = self.observe().await;
             let is_done = match (change, &now.configuration) {
                 (Change::Transfer, _) => now.leader.as_deref() == Some(target),
@@ -160,10 +166,10 @@ impl Members {
                     _ => Ok(()),
                 };
             }
-            if !accepted && let Some(leader) = self.coordinator(now, target) {
+            let deputy = self.deputy(&now, start.elapsed()).filter(|_| is_new);
+            if !accepted && let Some(leader) = deputy.or_else(|| self.coordinator(now, target)) {
                 tried = true;
                 // The cluster knows a member by its former address until it is readdressed.
-                let is_new = matches!(change, Change::Add | Change::AddLearner);
                 let known = |name: &str| {
                     let node = self.system.node(name)?;
                     Some(if is_new {
@@ -180,6 +186,8 @@ impl Members {
                         accepted = true;
                         self.start_added(change, target).await?;
                     }
+                    // It may only have refused because it does not lead.
+                    Err(_) if deputy.is_some() => {}
                     Err(Refusal::Final(why)) => return Err(format!("{name} {target}: {why}")),
                     Err(Refusal::Temporary(why)) => problem = why,
                 }
@@ -308,6 +316,19 @@ impl Members {
         let now = seen.configuration?;
         let mut voters = now.voters.intersection(&now.reachable);
         self.system.node(voters.find(|voter| *voter != target)?)
+    }
+
+    /// The follower whose turn it is to be asked for an addition. Each member of etcd judges the health by its own connections, and
+    /// can go on taking a peer for lost after that has moved.
+    fn deputy(&self, seen: &Observation, waited: Duration) -> Option<&Node> {
+        let turn = waited
+            .checked_sub(LEADER_ALONE)
+            .filter(|_| self.definition.adds_only_when_healthy)?;
+        let mut voters = seen.configuration.as_ref()?.voters.iter().cycle();
+        let voter = voters.nth(turn.as_secs() as usize)?;
+        self.system
+            .node(voter)
+            .filter(|_| seen.leader.as_ref().is_some_and(|it| it != voter))
     }
 
     async fn ask(
