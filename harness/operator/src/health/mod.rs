@@ -158,7 +158,7 @@ impl Operator<'_> {
     fn missing_evidence(&self, seen: &Snapshot) -> Vec<String> {
         let definition = &self.system.definition;
         let links = match definition.messages {
-            Some(_) => "this needs SSH, bash, an open port for peers, and at most 15 members",
+            Some(_) => "this needs SSH, an open port for peers, and at most 15 members",
             None => "the system file has no `messages.ports`",
         };
         let alarms = match definition.health.as_ref().and_then(|it| it.alarms.as_ref()) {

@@ -7,7 +7,9 @@ aim_at() { # PROCESSOR
     PATH=$tool/bin:$PATH target=$1-unknown-linux-gnu
     activate_rust
     unset CARGO_ENCODED_RUSTFLAGS
-    export RUSTFLAGS='-C target-feature=+crt-static' CARGO_BUILD_TARGET="$target" "CC_$1_unknown_linux_gnu=$1-conda-linux-gnu-gcc"
+    # This compiler gives a position-independent program a library path, with which a static one crashes as it starts.
+    export RUSTFLAGS='-C target-feature=+crt-static -C relocation-model=static'
+    export CARGO_BUILD_TARGET="$target" "CC_$1_unknown_linux_gnu=$1-conda-linux-gnu-gcc"
     export "CARGO_TARGET_$(echo "$1" | tr '[:lower:]' '[:upper:]')_UNKNOWN_LINUX_GNU_LINKER=$1-conda-linux-gnu-gcc"
 }
 
