@@ -128,9 +128,12 @@ replace:
 two-changes:
   parts: [the-leader]
   ways:
-    - - {disk: {on: [the-follower, the-rest], stall-fsync: 3s}, for: 3s, steps: heal}
-      - {membership: {do: demote, on: the-follower, unsafely: true}}
-      - {membership: {do: remove, on: the-follower, unsafely: true}, from: before-previous, at: 500ms}
+    - - {membership: *remove}
+      - {disk: {on: the-rest, stall-fsync: 3s}, from: recovery, for: 3s, steps: heal}
+      # This fault only times the changes: one at its start, and one at its end.
+      - {disk: {on: the-leader, stall-fsync: 10ms}, for: 500ms}
+      - {membership: {do: demote, on: the-leader, unsafely: true}, from: before-heal}
+      - {membership: {do: add-learner, on: the-follower, unsafely: true}}
 
 # The leader reaches only a member without a vote.
 learner:

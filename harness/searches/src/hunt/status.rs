@@ -38,7 +38,10 @@ impl Hunter {
         self.summary
             .suggestions
             .extend(self.summary.reach.suggestion());
-        self.summary.pass = (self.stages != [Stage::Episodes]).then(|| self.progress());
+        let has_passes = Pass::ALL
+            .iter()
+            .any(|it| self.effort(*it) != Effort::default());
+        self.summary.pass = has_passes.then(|| self.progress());
         self.summary.is_unfinished =
             self.options.last_pass.is_some() && self.summary.pass.iter().any(|it| it.percent < 100);
         Ok(())

@@ -55,6 +55,27 @@ fn two_panics_are_two_findings_that_become_known_fixed_and_back() {
     assert_eq!(field("state", 0), ["known", "fixed"]);
     assert_contains(&retest("").exits(1).stdout, &["is not fixed"]);
     assert_eq!(field("state", 1), ["known", "back"]);
+    let moved = retest("--set flaw=another-panic --runs 1").exits(1);
+    assert_contains(
+        &moved.stdout,
+        &["still fails", "now as `crashes: the index is empty`"],
+    );
+}
+
+#[test]
+fn a_panic_in_a_container_is_a_finding_with_its_title() {
+    let Some(site) = Site::compose() else { return };
+    site.shell("sed -i s/no-sync/two-panics/ compose.yaml")
+        .exits(0);
+    site.folder().write(
+        "test.yaml",
+        PLAYBOOK.replace(", with: {flaw: two-panics}", ""),
+    );
+    site.ordeal("run test.yaml").exits(1);
+    assert_contains(
+        &site.ordeal("findings").exits(0).stdout,
+        &["crashes: segment N is missing"],
+    );
 }
 
 #[test]

@@ -52,6 +52,9 @@ func main() {
 	if flaw == "two-panics" && count > 0 {
 		fmt.Printf([]string{"panic: page %d is torn\n", "panic: segment %d is missing\n"}[id%2], count)
 	}
+	if flaw == "another-panic" && count > 0 {
+		fmt.Println("panic: the index is empty")
+	}
 	if joins && count == 0 {
 		// Its data was deleted, so it skips the IDs that it may have given out.
 		count = 100000

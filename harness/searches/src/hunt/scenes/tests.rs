@@ -142,3 +142,14 @@ fn scenes_leave_a_crash_to_a_sweep_that_can_rebuild_it() {
     exhaust(&mut own, true);
     assert!(own.calls.claim(&crash) && !own.calls.claim(&error));
 }
+
+#[test]
+fn the_node_has_a_way_for_every_scene_but_the_upgrade() {
+    let subject = Subject::find("raft-node", &BTreeMap::new(), 1).unwrap();
+    let all = Scenes::new(&subject, &Grammar::new(&subject).unwrap().0, &[]).unwrap();
+    let lacking = all.suggestions();
+    assert!(
+        matches!(&lacking[..], [only] if only.starts_with("upgrade: needs")),
+        "{lacking:?}"
+    );
+}
