@@ -155,8 +155,9 @@ fn a_spare_turn_that_is_not_needed_is_not_reported_as_skipped() {
     let Some(lab) = Lab::up("spare", 1) else {
         return;
     };
-    let playbook = SLOW.replace("at: [2s, 4s]", "every: 4s");
-    lab.run(&playbook.replace("sleep 17", "sleep 9")).exits(0);
+    // With any seed, the first pause is due after 1 to 5 s, and the second after the planned 6 s.
+    let playbook = SLOW.replace("at: [2s, 4s]", "every: 5s");
+    lab.run(&playbook.replace("sleep 17", "sleep 10")).exits(0);
     assert_eq!(descriptions(&lab.results(), "pause"), ["n1 paused"]);
 }
 

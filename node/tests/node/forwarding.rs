@@ -23,15 +23,22 @@ async fn a_request_to_a_frozen_leader_fails_when_another_node_leads() {
 
 #[tokio::test]
 async fn a_request_that_was_not_sent_to_a_dead_leader_is_sent_to_the_next() {
-    // The long election timeout gives time to detect the broken connection. The follower does not
-    // stand for election itself, so there is only one candidate and no split vote.
-    let mut cluster = Cluster::new(3, &["--timeout-ms", "25000", "--election-ticks", "200"]);
-    let follower = 3;
-    cluster.start_node(1);
-    cluster.start_node(2);
-    cluster.start_node_with(follower, &["--priority", "never"]);
+    // The long election timeout gives time to detect the broken connection. With an even longer one, the
+    // follower waits through several elections, which do not need its vote.
+    let mut cluster = Cluster::new(5, &["--timeout-ms", "25000"]);
+    let follower = 5;
+    for id in 1..follower {
+        cluster.start_node_with(id, &["--election-ticks", "200"]);
+    }
+    cluster.start_node_with(
+        follower,
+        &["--priority", "never", "--election-ticks", "1000"],
+    );
     let leader = cluster.leader().await;
     cluster.put(follower, "k", "old").await;
+    for id in 1..follower {
+        cluster.wait_for_registration(id).await;
+    }
     let disconnects = |cluster: &Cluster| {
         let words = ["no connection", "lane=Urgent", &format!("peer={leader}")];
         let log = cluster.log(follower);
