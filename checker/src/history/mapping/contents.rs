@@ -6,7 +6,8 @@ use super::cell::Cell;
 use super::endings::Answer;
 use super::layout::{Cells, Layout, Record};
 use super::names::{Kind, Role, Word};
-use super::statements::Field;
+use super::statements::{Field, Meaning};
+use crate::history::question::Outcomes;
 use crate::history::steps::{as_invoked, is_transaction};
 use crate::history::{Type, Unexpected, ValueId, Values};
 
@@ -87,6 +88,30 @@ pub(super) fn answer<'a>(record: &'a Record, kind: Kind, layout: &Layout) -> Opt
     } else {
         (!output.is_null() || kind == Kind::Exchange || layout.has(Role::Output)).then_some(output)
     }
+}
+
+/// Fails for a read whose output is stated to be `ok`, and that has another value. Either can be what it has read.
+pub(super) fn require_one_answer(
+    record: &Record,
+    (field, answer): &(usize, Cell),
+    layout: &Layout,
+) -> Result<(), Unexpected> {
+    let (value, output) = (&record[Role::Value], &layout.names[*field]);
+    let is_ok = || {
+        layout
+            .entry(*field, answer)
+            .is_some_and(|it| it.1 == Meaning::Outcome(Outcomes::OK))
+    };
+    if value.is_zero() || value == answer || !is_ok() {
+        return Ok(());
+    }
+    let other = layout.field(Role::Value).unwrap_or_default();
+    Err(Unexpected::new(
+        "one answer of a read",
+        format!(
+            "one in {other:?} and one in {output:?}; write `{output}: outcome` in the mapping if that only tells how it ended, or else `{other}: input`"
+        ),
+    ))
 }
 
 #[inline]

@@ -10,7 +10,7 @@ use super::cell::Cell;
 use super::names::{ROLES, Role};
 use super::odd_answers::{odd_answers, without_numbers};
 use super::signals;
-use super::statements::{Mapping, OPEN};
+use super::statements::{Mapping, OPEN, PUT_IF_ABSENT};
 use crate::history::question::quoted;
 use crate::history::{History, clock, name};
 
@@ -21,7 +21,7 @@ const VALUES_MAX: usize = 20;
 const SHOWN_MAX: usize = 12;
 
 const UNIT: &str = "add its unit, as in duration_ms, unless the other time has none either";
-const ONLY_IF: &str = "  # only for the values that tell an outcome";
+const ONLY_IF: &str = "  # only for the values that tell an outcome, or are placeholders";
 
 /// A longer value gets a pattern.
 const CHARS_MAX: usize = 120;
@@ -43,17 +43,19 @@ fields:
 
 const OPERATIONS: &str = "
 # The model's name for each operation, as in `fetch: read`. `ordeal help check` lists the names.
+# `add: put-if-absent` is for a write that only succeeds if there is no value.
 operations:
 ";
 
 const OUTCOMES: &str = "
 # The meaning of each value, by field, as in `code: {0: ok, \"no such *\": absent}`. * stands for any text.
 #   ok         it succeeded
-#   absent     it found no value
+#   absent     it found no value; for a cas, also that it found another
 #   mismatch   its condition did not hold, as in a cas
-#   fail       it certainly had no effect
+#   fail       it was certainly not carried out, so it shows nothing
 #   unknown    it may have taken effect, as after a timeout
 #   invoke     in the field for `type`: it begins
+#   empty      in any field: a placeholder for no value, such as \"-\"
 outcomes:
 ";
 
@@ -75,11 +77,7 @@ pub(in crate::history) fn draft(
     let mut asked = read.map(open_values).unwrap_or_default();
     let [mut fields, mut operations, mut outcomes] =
         [FIELDS, OPERATIONS, OUTCOMES].map(str::to_owned);
-    let mut names: BTreeMap<String, String> = mapping
-        .renames
-        .iter()
-        .map(|it| (it.0.clone(), scalar(&it.1)))
-        .collect();
+    let mut names = stated_operations(mapping);
     let has_operations = survey
         .origin()
         .fields
@@ -89,7 +87,8 @@ pub(in crate::history) fn draft(
         let values = values(survey, field);
         let is_clock = clock::of_field(field).is_some()
             && read.is_some_and(|history| history.ignored_fields().all(|it| it != field));
-        let usual = role.filter(|it| read.is_some() || !is_contested(survey, it));
+        let is_status = *role == Some(Role::Output.name()) && are_few_words(&values);
+        let usual = role.filter(|it| read.is_some() || !(is_status || is_contested(survey, it)));
         let meaning = mapping.field(field).map(|it| &*it.meaning).or(usual);
         let _ = match meaning {
             Some("duration") if read.is_none() && mapping.unit(field).is_none() => {
@@ -151,8 +150,12 @@ pub(in crate::history) fn draft(
             }
         }
         // Without the other answers, nothing shows which of these values matter. Listing them saves a second draft.
-        let may_matter =
-            role.is_none() || (read.is_none() && matches!(role, Some(Role::Value | Role::Output)));
+        let may_matter = role.is_none()
+            || (read.is_none()
+                && matches!(
+                    role,
+                    Some(Role::Value | Role::Output | Role::Old | Role::End | Role::Duration)
+                ));
         if may_matter && !is_clock {
             let possible = possible_outcomes(&values, role.is_none());
             outcomes.push_str(&section(mapping, (field, ONLY_IF), possible, &[]));
@@ -200,6 +203,27 @@ fn is_contested(survey: &History, role: &str) -> bool {
             .filter(|it| it.1 == Some(role))
             .count()
             > 1
+}
+
+fn stated_operations(mapping: &Mapping) -> BTreeMap<String, String> {
+    let renames = mapping
+        .renames
+        .iter()
+        .map(|it| (it.0.clone(), scalar(&it.1)));
+    let insertions = mapping
+        .insertions
+        .iter()
+        .map(|it| (it.clone(), PUT_IF_ABSENT.to_owned()));
+    renames.chain(insertions).collect()
+}
+
+/// A `reply` with such values is more likely a status than what was read.
+fn are_few_words(values: &[(Value, Uses)]) -> bool {
+    (2..=SHOWN_MAX).contains(&values.len())
+        && values.iter().all(|it| {
+            it.0.as_str()
+                .is_some_and(|text| without_numbers(text) == text)
+        })
 }
 
 fn is_word(value: &Value) -> bool {

@@ -115,6 +115,8 @@ pub(super) struct Layout {
     firsts: [Option<usize>; ROLES.len()],
     /// The fields that the user has named as the key, if there are several.
     pub(super) key_parts: Vec<Field>,
+    /// The number of fields for which the mapping has placeholders.
+    placeholders: usize,
     /// True if some field has no role.
     pub(super) has_unknown: bool,
     /// True if a record is a whole operation, and false if it is an invocation or a completion.
@@ -130,6 +132,13 @@ impl Layout {
             key_parts: Some(keys.cloned().collect::<Vec<_>>())
                 .filter(|it| it.len() > 1)
                 .unwrap_or_default(),
+            placeholders: mapping
+                .outcomes
+                .iter()
+                .filter(|(field, entries)| {
+                    entries.iter().any(|it| mapping.is_placeholder(field, it.1))
+                })
+                .count(),
             mapping: mapping.clone(),
             ..Layout::default()
         }
@@ -161,6 +170,23 @@ impl Layout {
         let name = &self.names[field];
         (!self.mapping.outcomes_of(name).is_empty())
             .then(|| self.mapping.entry(name, &cell.name()))?
+    }
+
+    /// The cells with null for each placeholder. None if the mapping has none.
+    #[inline]
+    pub(super) fn without_placeholders<'a>(
+        &self,
+        cells: &Cells<'a>,
+    ) -> Option<Vec<(usize, Cell<'a>)>> {
+        let cleared = cells
+            .iter()
+            .map(|(field, cell)| match self.entry(*field, cell) {
+                Some((_, it)) if self.mapping.is_placeholder(&self.names[*field], *it) => {
+                    (*field, Cell::Null)
+                }
+                _ => (*field, cell.clone()),
+            });
+        (self.placeholders > 0).then(|| cleared.collect())
     }
 
     /// Whether the type of an event is that of an invocation. None if it is not known.
@@ -231,7 +257,11 @@ impl Layout {
     }
 
     fn role_of(&self, name: &str, first: &Cell) -> Option<Role> {
-        let has_outcomes = !self.mapping.outcomes_of(name).is_empty();
+        let has_outcomes = self
+            .mapping
+            .outcomes_of(name)
+            .iter()
+            .any(|it| it.1 != Meaning::Empty);
         let has_f = || {
             !self.mapping.has_by_flag(Role::F)
                 && self.names.iter().any(|it| Role::usual(it) == Some(Role::F))

@@ -121,6 +121,8 @@ impl Mapper {
         cells: &Cells,
         line: Option<u64>,
     ) -> Result<(), Unexpected> {
+        let cleared = self.layout.without_placeholders(cells);
+        let cells = cleared.as_deref().unwrap_or(cells);
         let record = &mut Record::empty();
         self.layout.fill(record, cells)?;
         let first = history.len();
@@ -181,8 +183,7 @@ impl Mapper {
         let time = self.time(history, start)?;
         let argument = self.invoke(history, record, head, time)?;
         let time = self.time(history, end)?;
-        self.complete(history, record, cells, head, (time, has_end), argument);
-        Ok(())
+        self.complete(history, record, cells, head, (time, has_end), argument)
     }
 
     fn push_event(
@@ -222,7 +223,7 @@ impl Mapper {
         } else {
             let invocation = self.clients.close(row, id, process)?;
             let head = self.head(history, record, cells, process, invocation)?;
-            self.complete(history, record, cells, head, (time, true), ValueId::NULL);
+            self.complete(history, record, cells, head, (time, true), ValueId::NULL)?;
         }
         if let Cell::Integer(index @ 0..) = record[Role::Index] {
             history.set_index(row, index as u64);
@@ -298,7 +299,7 @@ impl Mapper {
             _ if self.clock.add_stamp(history.len(), &cell.value()) => Ok(0),
             _ => Err(Unexpected::new(
                 "a time: a number with all its digits, a time of day or a date of RFC 3339",
-                cell.value(),
+                format!("{}; if that stands for no time, {ADVICE}", cell.value()),
             )),
         }
     }
@@ -312,7 +313,17 @@ impl Mapper {
         time: u64,
     ) -> Result<ValueId, Unexpected> {
         let kind = self.kinds[usize::from(head.f)];
-        let argument = contents::argument(record, kind, &self.layout, history.values_mut())?;
+        let mut insertions = self.layout.mapping.insertions.iter();
+        let argument = if insertions.any(|it| *it == history.functions()[usize::from(head.f)]) {
+            let new = record[Role::New]
+                .or(&record[Role::Input])
+                .or(&record[Role::Value]);
+            history
+                .values_mut()
+                .intern(&vec![Value::Null, new.value()].into())
+        } else {
+            contents::argument(record, kind, &self.layout, history.values_mut())?
+        };
         push_op(history, record, head, time, Type::Invoke, argument);
         Ok(argument)
     }
@@ -327,7 +338,7 @@ impl Mapper {
         head: Head,
         (time, has_end): (u64, bool),
         argument: ValueId,
-    ) {
+    ) -> Result<(), Unexpected> {
         let row = history.len();
         let kind = self.kinds[usize::from(head.f)];
         let answer = contents::answer(record, kind, &self.layout);
@@ -339,6 +350,9 @@ impl Mapper {
         };
         match answer.and_then(|it| contents::answer_as_signal(it, cells, kind, &self.layout)) {
             Some(signal) => {
+                if kind == Kind::Read {
+                    contents::require_one_answer(record, signal, &self.layout)?;
+                }
                 self.endings
                     .add(row, shape, &[&record.signals[..], &[signal]].concat());
             }
@@ -349,6 +363,7 @@ impl Mapper {
         if let Cell::Integer(revision @ 0..) = record[Role::Revision] {
             history.set_revision(row, revision as u64);
         }
+        Ok(())
     }
 
     /// Records the unknown fields, or `all`, for the ops from the row `first` on.
@@ -403,9 +418,10 @@ impl Mapper {
         }
         self.layout.require_stated()?;
         if self.layout.has_rows && !self.layout.has(Role::End) && !self.layout.has(Role::Duration) {
-            return Err(self
-                .layout
-                .lacks("the end or the duration of each operation", "end=NAME"));
+            return Err(self.layout.lacks(
+                "the end or the duration of each operation",
+                "end=NAME or duration_ms=NAME",
+            ));
         }
         self.settle_outcomes(history)?;
         self.endings = Endings::default();

@@ -393,6 +393,13 @@ impl<'a> Usage<'a> {
         if let Some(flag) = refusal.filter(|_| outcomes.intersects(Outcomes::OK)) {
             outcomes = outcomes.without(Outcomes::OK) | flag.outcomes;
         }
+        // A read has no condition. The same value can mean "no row" there, as a count of rows does.
+        if outcomes == Outcomes::MISMATCH
+            && matches!(self.kind(shape), Kind::Read | Kind::Delete)
+            && decisive.is_some_and(|it| it.is_stated())
+        {
+            outcomes = Outcomes::ABSENT | Outcomes::FAIL;
+        }
         let is_affirmed = signals.iter().any(Signal::affirms);
         if !shape.has_end {
             let claims_success = signals

@@ -12,6 +12,9 @@ use crate::history::question::Outcomes;
 /// Marks an open question in a mapping file. Such an entry says nothing.
 pub(super) const OPEN: &str = "OPEN";
 
+/// Stands for a `cas` that expects no value, and whose record has only the new one.
+pub(super) const PUT_IF_ABSENT: &str = "put-if-absent";
+
 /// The most entries in one section of a mapping file, which are searched linearly.
 const ENTRIES_MAX: usize = 1 << 10;
 
@@ -39,6 +42,8 @@ pub struct Mapping {
     /// By field: values or patterns, with their meanings.
     pub(super) outcomes: Vec<(String, Vec<(String, Meaning)>)>,
     pub(in crate::history) renames: Vec<(String, String)>,
+    /// The operations that are a [`PUT_IF_ABSENT`]. They are also renamed to `cas`.
+    pub(super) insertions: Vec<String>,
     /// If the input joins several files: the name of each, and the number of lines before it.
     pub(in crate::history) files: Vec<(String, u64)>,
     pub(in crate::history) mode: Mode,
@@ -69,6 +74,8 @@ pub(super) struct Field {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Meaning {
     Invoke,
+    /// It stands in a field that has no value, as `-` does.
+    Empty,
     Outcome(Outcomes),
 }
 
@@ -76,6 +83,7 @@ impl Meaning {
     pub(super) fn name(self) -> &'static str {
         match self {
             Meaning::Invoke => "invoke",
+            Meaning::Empty => "empty",
             Meaning::Outcome(outcome) => outcome.names()[0],
         }
     }
@@ -108,12 +116,22 @@ impl Mapping {
 
     /// Renames operations, each from the first name to the second.
     pub fn rename_functions(&mut self, names: &[(String, String)]) {
-        self.renames.extend_from_slice(names);
+        for (old, new) in names {
+            let is_insertion = new == PUT_IF_ABSENT;
+            self.insertions.extend(is_insertion.then(|| old.clone()));
+            self.renames.push((
+                old.clone(),
+                if is_insertion { "cas" } else { new }.to_owned(),
+            ));
+        }
     }
 
     /// True if even ops in Jepsen's form go through the mapping.
     pub(in crate::history) fn has_fields(&self) -> bool {
-        !self.fields.is_empty() || !self.outcomes.is_empty() || self.mode != Mode::Detect
+        !self.fields.is_empty()
+            || !self.outcomes.is_empty()
+            || !self.insertions.is_empty()
+            || self.mode != Mode::Detect
     }
 
     pub(super) fn has(&self, role: Role) -> bool {
@@ -145,6 +163,16 @@ impl Mapping {
     /// True if a field has a meaning, whether stated or usual.
     pub(in crate::history) fn knows(&self, field: &str) -> bool {
         self.role(field).or(Role::usual(field)).is_some()
+    }
+
+    /// True if a value with this meaning is no value of a field. An end that is `unknown` is none either.
+    pub(super) fn is_placeholder(&self, field: &str, meaning: Meaning) -> bool {
+        let is_time = || {
+            self.role(field)
+                .or_else(|| Role::usual(field))
+                .is_some_and(Role::is_time)
+        };
+        meaning == Meaning::Empty || (meaning == Meaning::Outcome(Outcomes::UNKNOWN) && is_time())
     }
 
     pub(super) fn outcomes_of(&self, field: &str) -> &[(String, Meaning)] {
@@ -250,11 +278,11 @@ impl TryFrom<String> for MeaningEntry {
     fn try_from(word: String) -> Result<Self, String> {
         let outcomes = Outcomes::NAMES.iter().map(|it| Meaning::Outcome(it.0));
         match outcomes
-            .chain([Meaning::Invoke])
+            .chain([Meaning::Invoke, Meaning::Empty])
             .find(|it| it.name() == word)
         {
             None if word != OPEN => Err(format!(
-                "unknown outcome {word:?}: must be one of {}, invoke",
+                "unknown outcome {word:?}: must be one of {}, invoke, empty",
                 Outcomes::ANY.names().join(", ")
             )),
             meaning => Ok(MeaningEntry(meaning)),
@@ -322,11 +350,12 @@ impl<'de> Deserialize<'de> for Mapping {
             (field, answered.collect::<Vec<_>>())
         });
         let renames = entries(file.operations).filter_map(|(old, new)| Some((old, new.0?)));
-        Ok(Mapping {
+        let mut mapping = Mapping {
             fields: fields.collect(),
             outcomes: outcomes.filter(|it| !it.1.is_empty()).collect(),
-            renames: renames.collect(),
             ..Mapping::default()
-        })
+        };
+        mapping.rename_functions(&renames.collect::<Vec<_>>());
+        Ok(mapping)
     }
 }

@@ -1,0 +1,42 @@
+//! Mappings that are true, and still leave something open.
+
+use ordeal_checker::Verdict::{self, Invalid, Unknown, Valid};
+use serde_json::{Value, json};
+
+fn verdict(csv: &str, mapping: &Value) -> Verdict {
+    let mapping = serde_json::from_value(mapping.clone()).unwrap();
+    super::report(&[("log.csv".into(), csv.into())], &mapping).verdict
+}
+
+#[test]
+fn a_read_has_no_condition_that_could_fail() {
+    let lost = "client,op,value,old,start,end,rows\n1,write,5,,1,2,1\n1,cas,7,6,3,4,0\n1,read,5,,5,6,1\n1,read,,,7,8,0\n";
+    let sound = lost.replace("read,,,7,8,0", "read,5,,7,8,1");
+    for (meaning, expected) in [("mismatch", Unknown), ("absent", Invalid)] {
+        let mapping = json!({"outcomes": {"rows": {"1": "ok", "0": meaning}}});
+        assert_eq!(
+            [lost, &sound].map(|it| verdict(it, &mapping)),
+            [expected, Valid]
+        );
+    }
+}
+
+#[test]
+fn a_reply_beside_a_value_is_not_taken_for_that_value() {
+    let sound = "client,op,value,start,end,reply\n1,add,5,1,2,STORED\n1,add,6,3,4,EXISTS\n1,read,5,5,6,VALUE\n1,delete,-,7,-,NONE\n";
+    let mut mapping = json!({
+        "operations": {"add": "put-if-absent"},
+        "outcomes": {
+            "reply": {"STORED": "ok", "VALUE": "ok", "EXISTS": "mismatch", "NONE": "unknown"},
+            "value": {"-": "empty"},
+            "end": {"-": "unknown"},
+        },
+    });
+    assert_eq!(verdict(sound, &mapping), Unknown);
+    mapping["fields"] = json!({"reply": "outcome"});
+    assert_eq!(verdict(sound, &mapping), Valid);
+    let twice = sound
+        .replace("EXISTS", "STORED")
+        .replace("read,5", "read,6");
+    assert_eq!(verdict(&twice, &mapping), Invalid);
+}
