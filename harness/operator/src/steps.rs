@@ -20,6 +20,7 @@ use ordeal_control::lock::{ClusterLock, LockError, Use};
 use ordeal_control::signals;
 use ordeal_control::stderr::note;
 use ordeal_store::exit::{Refused, Unfinished};
+use tokio::sync::SetOnce;
 
 /// How long a command waits for the step of another one.
 const TURN_TIMEOUT: Duration = Duration::from_secs(120);
@@ -42,7 +43,7 @@ struct State {
     left: String,
     has_begun: bool,
     /// The first signal, and when it arrived.
-    signal: Option<(&'static str, Instant)>,
+    signal: Arc<SetOnce<(&'static str, Instant)>>,
 }
 
 impl Default for Steps {
@@ -51,7 +52,7 @@ impl Default for Steps {
             step: None,
             left: "nothing was changed".into(),
             has_begun: false,
-            signal: None,
+            signal: Arc::default(),
         }))
     }
 }
@@ -68,7 +69,7 @@ impl Steps {
     pub fn rest(&self, left: String) -> anyhow::Result<()> {
         let mut state = self.0.borrow_mut();
         (state.step, state.left) = (None, left);
-        let signal = state.signal;
+        let signal = state.signal.get().copied();
         drop(state);
         signal.map_or(Ok(()), |(signal, _)| Err(self.interrupted(signal)))
     }
@@ -80,7 +81,13 @@ impl Steps {
 
     /// True if a signal waits for the end of the step.
     pub fn is_interrupted(&self) -> bool {
-        self.0.borrow().signal.is_some()
+        self.0.borrow().signal.initialized()
+    }
+
+    /// Waits for the first signal.
+    pub(crate) async fn interruption(&self) {
+        let signal = Arc::clone(&self.0.borrow().signal);
+        signal.wait().await;
     }
 
     fn unfinished(&self, why: impl std::fmt::Display) -> anyhow::Error {
@@ -113,11 +120,11 @@ impl Steps {
             };
             let (step, first) = {
                 let state = self.0.borrow();
-                (state.step.clone(), state.signal)
+                (state.step.clone(), state.signal.get().copied())
             };
             match (step, first) {
                 (Some(step), None) => {
-                    self.0.borrow_mut().signal = Some((signal, Instant::now()));
+                    let _ = self.0.borrow().signal.set((signal, Instant::now()));
                     note(format_args!(
                         "{signal}: finishing {step}; press Ctrl-C again to abandon it"
                     ));

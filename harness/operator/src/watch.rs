@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, bail, ensure};
 use futures::future::select_ok;
 use ordeal_control::cluster::Host;
-use ordeal_control::daemon::{Daemon, State};
+use ordeal_control::daemon::Daemon;
 use ordeal_system::ChangeStep;
 
 use super::daemons::{Verb, log_bytes, log_since};
@@ -155,18 +155,21 @@ impl Job<'_> {
         )));
         let offset = log_bytes(session, daemon).await;
         let start = Instant::now();
-        // The command that continues after Ctrl-C watches its own first node.
-        while start.elapsed() < period && !self.steps.is_interrupted() {
-            tokio::time::sleep(period.min(Duration::from_secs(1))).await;
-            for (_, part) in daemon.parts() {
-                if part.status(session).await? == State::Stopped {
-                    let seconds = start.elapsed().as_secs();
-                    bail!(
-                        "it exited {seconds} s after it was ready; {}",
-                        log_since(session, daemon, offset).await
-                    );
-                }
-            }
+        let ends = daemon
+            .parts()
+            .into_iter()
+            .map(|(_, part)| Box::pin(part.ends_within(session, period)));
+        let has_ended = tokio::select! {
+            (has_ended, ..) = futures::future::select_all(ends) => has_ended?,
+            // The command that continues after Ctrl-C watches its own first node.
+            () = self.steps.interruption() => false,
+        };
+        if has_ended {
+            let seconds = start.elapsed().as_secs();
+            bail!(
+                "it exited {seconds} s after it was ready; {}",
+                log_since(session, daemon, offset).await
+            );
         }
         Ok(())
     }

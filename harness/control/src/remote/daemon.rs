@@ -13,7 +13,7 @@ use std::time::Duration;
 
 pub use ordeal_injector::agent::daemons::{Activity, Exit, State};
 use ordeal_injector::agent::daemons::{
-    AwaitExit, DaemonRecords, DaemonSignal, DaemonStatus, ForgetDaemon, ListDaemons,
+    AwaitEnd, AwaitExit, DaemonRecords, DaemonSignal, DaemonStatus, ForgetDaemon, ListDaemons,
     MeasureActivity, ReadExitOutput, RecallDaemon, RegisterDaemon, SignalDaemon, StartDaemon,
 };
 use serde::{Deserialize, Serialize};
@@ -289,6 +289,27 @@ impl Daemon {
                 pidfile: self.path(),
             })
             .await
+    }
+
+    /// True as soon as its process has ended, and false if that runs for all this time.
+    pub async fn ends_within(
+        &self,
+        session: &Session,
+        mut time: Duration,
+    ) -> Result<bool, ControlError> {
+        const TURN: Duration = Duration::from_secs(20);
+        loop {
+            let has_ended = session
+                .ask(AwaitEnd {
+                    pidfile: self.path(),
+                    within: time.min(TURN),
+                })
+                .await?;
+            time = time.saturating_sub(TURN);
+            if has_ended || time.is_zero() {
+                return Ok(has_ended);
+            }
+        }
     }
 
     async fn signal(&self, session: &Session, signal: DaemonSignal) -> Result<State, ControlError> {

@@ -1,8 +1,10 @@
 //! Searches the logs of daemons and of the kernel.
 
+use std::collections::BTreeMap;
 use std::io::Read;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, SystemTime};
 
 use anyhow::{Result, ensure};
 use serde::{Deserialize, Serialize};
@@ -12,6 +14,12 @@ use super::host::{self, paths, tools};
 use crate::agent::{Effect, Exchange, Request};
 
 const TAIL_BYTES_MAX: u64 = 64 << 10;
+
+/// The patterns, the offset, and the size and the time of the log.
+type SearchInput = (Vec<String>, u64, u64, SystemTime);
+
+/// For each log, the last search that has found nothing. Repeating it starts no program.
+static FRUITLESS: Mutex<BTreeMap<PathBuf, SearchInput>> = Mutex::new(BTreeMap::new());
 
 /// Empty for a missing log.
 pub(super) fn read(log: &Path, extent: Extent) -> Result<String> {
@@ -55,6 +63,14 @@ impl Request for SearchLog {
         })
         .open(&self.log)?
         {
+            let (fruitless, now) = (
+                || FRUITLESS.lock().unwrap_or_else(PoisonError::into_inner),
+                file.get_ref().metadata()?,
+            );
+            let input = (self.patterns.clone(), offset, now.len(), now.modified()?);
+            if fruitless().get(&self.log) == Some(&input) {
+                return Ok(offset);
+            }
             let argv = [
                 "grep",
                 "-abE",
@@ -68,6 +84,7 @@ impl Request for SearchLog {
             let found = tools::attempt_on(&argv, file.into_inner())?;
             ensure!(matches!(found.code, Some(0 | 1)), "{}", found.stderr);
             exchange.send_output(&found.stdout[..])?;
+            fruitless().extend(found.stdout.is_empty().then_some((self.log, input)));
         }
         Ok(offset)
     }

@@ -37,6 +37,7 @@ const fn handler<R: Request>() -> Handler {
 const HANDLERS: &[Handler] = &[
     handler::<commands::RunCommand>(),
     handler::<daemons::AgeOfJob>(),
+    handler::<daemons::AwaitEnd>(),
     handler::<daemons::AwaitExit>(),
     handler::<daemons::DaemonStatus>(),
     handler::<daemons::ForgetDaemon>(),

@@ -195,3 +195,24 @@ impl Request for ReadExitOutput {
         logs::read(&self.log, extent)
     }
 }
+
+/// Waits until a daemon's process ends, for whatever reason. Replies with true if it has, or if there is none.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct AwaitEnd {
+    pub pidfile: PathBuf,
+    pub within: Duration,
+}
+
+impl Request for AwaitEnd {
+    type Reply = bool;
+    const NAME: &str = "await-end";
+    const EFFECT: Effect = Effect::None;
+    const LIMIT: Duration = Duration::from_secs(30);
+
+    fn apply(self, _: &Exchange) -> Result<bool> {
+        Ok(
+            Process::read(&self.pidfile)
+                .is_none_or(|it| it.await_end(Instant::now() + self.within)),
+        )
+    }
+}

@@ -20,7 +20,7 @@ use anyhow::Result;
 use serde::{Deserialize, Serialize};
 
 pub use container::AgeOfJob;
-pub use exits::{AwaitExit, Exit, ReadExitOutput};
+pub use exits::{AwaitEnd, AwaitExit, Exit, ReadExitOutput};
 pub use family::{Activity, MeasureActivity};
 pub(crate) use pidfile::Pidfile;
 pub use records::{DaemonRecords, ForgetDaemon, ListDaemons, RecallDaemon, RegisterDaemon};
