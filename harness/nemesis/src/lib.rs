@@ -105,6 +105,8 @@ pub struct Installed {
     pub settled: Fault,
     /// True if the fault has no lasting effect that could be healed.
     pub is_over: bool,
+    /// The time that the hosts have needed to install it.
+    pub took: Duration,
     /// The leader, if the fault was aimed at it.
     pub leader: Option<String>,
     /// The role whose daemons it acts on. None for all daemons of the targets.
@@ -281,6 +283,7 @@ impl Nemesis {
             plan.description = format!("{role} on {}", plan.description);
             plan.role = Some(role.to_owned());
         }
+        let began = std::time::Instant::now();
         let (id, notes) = self.execute(&plan).await.map_err(|mut error| {
             if let NemesisError::Indefinite { attempt, .. } = &mut error {
                 *attempt = Some(Box::new(Attempt {
@@ -293,6 +296,7 @@ impl Nemesis {
         })?;
         let is_target = |leader: &String| kind.targets_leader() && plan.targets.contains(leader);
         Ok(Installed {
+            took: began.elapsed(),
             id,
             kind: fault.kind(),
             is_over: fault.properties().is_instant,

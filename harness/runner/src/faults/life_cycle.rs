@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use futures::future::OptionFuture;
-use ordeal_nemesis::{Installed, NemesisError};
+use ordeal_nemesis::{Fault, Installed, NemesisError};
 use ordeal_playbook::{Cast, Cue, Until};
 use ordeal_store::verdict::{FaultRecord, Settled, TurnOutcome};
 use tokio::sync::{Mutex, MutexGuard, watch};
@@ -302,10 +302,15 @@ impl<'a> LifeCycle<'a> {
             return self.keep_order(true).await;
         }
         let (began, began_at) = (Instant::now(), shared.board.borrow().clock());
+        // A partition lasts until its rules are gone. Removing them takes at least as long as adding them: seconds on slow hosts.
+        let lead = match self.turn.entry.fault {
+            Fault::Partition(_) => installed.took.min(lasts / 2),
+            _ => Duration::ZERO,
+        };
         // The timetable stands still during a manual step.
         let held = || {
             if self.turn.is_timed() {
-                shared.board.borrow().clock().saturating_sub(began_at)
+                shared.board.borrow().clock().saturating_sub(began_at) + lead
             } else {
                 began.elapsed()
             }
