@@ -34,7 +34,8 @@ pub struct Damage {
     /// The nodes whose files are damaged.
     #[serde(default)]
     on: Target,
-    /// A shell pattern.
+    /// A shell pattern. Only `wipe` has none.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     files: String,
     /// The file to damage, if several match. Defaults to `newest`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -60,6 +61,8 @@ enum DamageKind {
     Flip,
     /// Replace all files and folders that match with older copies.
     Rollback,
+    /// Empty all data folders, as a new disk does.
+    Wipe,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -84,6 +87,11 @@ fn default_age() -> Span {
 impl Damage {
     /// Damage is never repaired, so the files must be in one of the system's data folders.
     fn check_confined(&self, data: &[String]) -> Result<(), String> {
+        if self.how == DamageKind::Wipe {
+            return (!data.is_empty())
+                .then_some(())
+                .ok_or_else(|| "`wipe` needs `data:` folders in the system file".into());
+        }
         let files = Path::new(&self.files);
         let is_inside = data.iter().any(|folder| files.starts_with(folder));
         if !is_inside || self.files.contains("..") {
@@ -110,6 +118,11 @@ impl FaultKind for Damage {
         if self.by.0 > Duration::from_secs(30) {
             return Err("expected at most 30s for `by`".into());
         }
+        if self.how == DamageKind::Wipe && (self.which.is_some() || !self.files.is_empty()) {
+            return Err("`wipe` empties all data folders; remove `files` and `which`".into());
+        } else if self.how != DamageKind::Wipe && self.files.is_empty() {
+            return Err("missing field `files`".into());
+        }
         if self.how == DamageKind::Rollback && self.which.is_some() {
             return Err("a rollback restores all files that match; remove `which`".into());
         }
@@ -127,6 +140,7 @@ impl FaultKind for Damage {
         let Self { files, how, by, .. } = &*self;
         let effect = match how {
             DamageKind::Rollback => format!("{files} as it was {by} earlier"),
+            DamageKind::Wipe => "empty data folders".into(),
             _ => format!("a damaged file in {files}"),
         };
         Plan::on_each(targets, &format!("killed, with {effect}"), |name| {
@@ -137,6 +151,8 @@ impl FaultKind for Damage {
             };
             if *how == DamageKind::Rollback {
                 return Ok(Action::AgentKill(HostFault::Rollback(files, by.0)));
+            } else if *how == DamageKind::Wipe {
+                return Ok(Action::AgentKill(HostFault::Wipe(files)));
             }
             let position_per_mille = rng.random_range(0..1000_u32);
             let damage = match how {

@@ -135,6 +135,13 @@ impl DamagedFiles {
             .with_context(|| format!("cannot damage {}", path.display()))
     }
 
+    pub(super) fn wipe(&self, log: &UndoLog) -> Result<()> {
+        let folders = || self.data_folders.iter().map(Path::new);
+        folders().try_for_each(|it| self.check_inside(it))?;
+        log.kill(&Pidfile::new(&self.daemon))?;
+        folders().try_for_each(|it| paths::empty_folder(it).and_then(|()| paths::sync_tree(it)))
+    }
+
     fn confined_matches(&self) -> Result<Vec<PathBuf>> {
         let all = self.matches()?;
         all.iter().try_for_each(|it| self.check_inside(it))?;

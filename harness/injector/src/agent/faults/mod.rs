@@ -80,6 +80,8 @@ pub enum HostFault {
     Damage(DamagedFiles, FileChoice, FileDamage),
     /// Replaces files with copies of this age.
     Rollback(DamagedFiles, Duration),
+    /// Empties all data folders, whatever the pattern.
+    Wipe(DamagedFiles),
     /// Gives a rule to the injector. A trigger names the daemon that it freezes.
     Inject {
         rule: Rule,
@@ -225,6 +227,7 @@ impl Request for Install {
             HostFault::Damage(files, choice, how) => {
                 return files.damage(log, choice, how).map(Remarks::note);
             }
+            HostFault::Wipe(files) => files.wipe(log)?,
             HostFault::Rollback(files, age) => files.roll_back(log, age)?,
             HostFault::Inject { rule, freezes } => {
                 log.inject(&rule, freezes.map(Pidfile::new).as_ref())?;
