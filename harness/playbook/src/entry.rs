@@ -76,6 +76,9 @@ pub struct When {
     /// With `from: recovery`: decide again which nodes `the-leader`, `the-follower` and `the-rest` are.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub recast: bool,
+    /// With `until: {writes: N}`: the clients on this machine make those writes as fast as the system takes them.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub hurry: bool,
 }
 
 /// The moment at which the single turn of a fault begins.
@@ -122,7 +125,7 @@ fn or_one(schema: &mut Schema) {
 }
 
 impl When {
-    pub const KEYS: [&str; 12] = [
+    pub const KEYS: [&str; 13] = [
         "every",
         "at",
         "for",
@@ -135,6 +138,7 @@ impl When {
         "within",
         "read_back",
         "recast",
+        "hurry",
     ];
 
     /// A single occurrence of a fixed duration.
@@ -184,6 +188,7 @@ impl When {
             "within" => self.within = Some(map.next_value()?),
             "read_back" => self.read_back = map.next_value()?,
             "recast" => self.recast = map.next_value()?,
+            "hurry" => self.hurry = map.next_value()?,
             _ => unreachable!("the caller checks the key"),
         }
         Ok(())

@@ -190,6 +190,8 @@ fn check_schedules(playbook: &Playbook, at: &Cursor) -> Result<(), YamlError> {
         let at = at.join(index);
         if when.within.is_some() && (when.from.is_none() || when.after.is_none()) {
             return Err(at.join("within").error("`within` needs `from` and `after`"));
+        } else if when.hurry && !matches!(when.until, Some(Until::Writes(_))) {
+            return Err(at.join("hurry").error("`hurry` needs `until: {writes: N}`"));
         } else if when.from.is_some() || when.read_back || when.recast {
             check_single_turn(playbook, index, &at)?;
         } else if let Some(every) = when.every {

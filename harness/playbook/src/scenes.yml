@@ -16,20 +16,20 @@ snapshot:
     a parameter in `promises.settings` that makes it take a snapshot and drop its log within 100 writes, or its
     log line as `snapshot-installed` in `promises.situations`
   ways:
-    - - &lag {partition: *follower, from: recovery, until: {writes: 120}, for: 30s, steps: heal}
+    - - &lag {partition: *follower, from: recovery, until: {writes: 120}, hurry: true, for: 30s, steps: heal}
     # After a restart, the others have forgotten the entries that they only kept in memory. They also restart at the
     # beginning, or the follower would get these entries from the buffers of its old connections.
     - - *lag
       - &forget {kill: &others [the-leader, the-rest], from: before-heal, for: 50ms}
       - &reset {kill: *others, for: 50ms}
-    - [{partition: *follower, until: {writes: 1100}, for: 60s, steps: heal}, *forget]
+    - [{partition: *follower, until: {writes: 1100}, hurry: true, for: 60s, steps: heal}, *forget]
 
 snapshot-twice:
   parts: [the-follower]
   shows: snapshot-installed
   needs: *snapshots
   ways:
-    - [&first {partition: *follower, until: {writes: 120}, for: 30s}, *lag]
+    - [&first {partition: *follower, until: {writes: 120}, hurry: true, for: 30s}, *lag]
     - [*first, *forget, *reset, *lag, *forget, *reset]
 
 # It learns of a change of members only from the snapshot.
@@ -53,7 +53,7 @@ stale-candidate:
 uneven-lag:
   parts: [the-follower, the-leader]
   ways:
-    - - {kill: the-follower, until: {writes: 40}, for: 15s, steps: heal}
+    - - {kill: the-follower, until: {writes: 40}, hurry: true, for: 15s, steps: heal}
       - {kill: the-rest, from: before-heal, for: 3s}
       - {kill: the-leader, at: 200ms, for: 50ms}
 
@@ -61,7 +61,7 @@ uneven-lag:
 bare-majority:
   parts: [the-leader, the-follower]
   ways:
-    - - {partition: &rest {shape: groups, groups: [[the-rest], [the-leader, the-follower]]}, until: {writes: 40}, for: 15s, steps: start}
+    - - {partition: &rest {shape: groups, groups: [[the-rest], [the-leader, the-follower]]}, until: {writes: 40}, hurry: true, for: 15s, steps: start}
 
 # Its clients go on writing to the old leader, so it returns with entries that are not committed.
 deposed-by-partition:

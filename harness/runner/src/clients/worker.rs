@@ -93,6 +93,11 @@ pub(crate) trait Sink: Send + Sync {
     /// True once all faults are healed.
     fn is_healed(&self) -> bool;
 
+    /// True if a client whose write has succeeded goes on at once, whatever its rate.
+    fn is_hurried(&self) -> bool {
+        false
+    }
+
     /// True if further operations are pointless.
     fn has_failed(&self) -> bool {
         false
@@ -147,6 +152,10 @@ impl Sink for Recording {
 
     fn is_healed(&self) -> bool {
         self.tally.read(Counts::is_healed)
+    }
+
+    fn is_hurried(&self) -> bool {
+        self.tally.read(Counts::is_hurried)
     }
 
     fn has_failed(&self) -> bool {
@@ -243,10 +252,12 @@ impl Worker {
         start: Instant,
     ) -> Worker {
         let (mut failing_since, mut patience) = (None, RECONNECT_AFTER);
+        let mut has_written = false;
         while self.left > 0 && !*stop.borrow_and_update() && !sink.has_failed() {
             let mut due = self
                 .pace
                 .as_mut()
+                .filter(|_| !(has_written && sink.is_hurried()))
                 .map(|pace| start + Duration::from_nanos(pace.take()));
             if let Some(due) = due
                 && !sleep_until(due, &mut stop).await
@@ -273,6 +284,7 @@ impl Worker {
             }
             self.left -= 1;
             let answer = self.operate(&invocation, due, &*sink).await;
+            has_written = answer.outcome == Outcome::Ok && !self.kind.is_read_only(&invocation);
             self.report(&invocation, &answer);
             let has_leader = self.follow_leader(&answer).await;
             if !self.is_failure(&invocation, &answer) || !sink.is_healed() {

@@ -150,10 +150,7 @@ impl Events {
             Until::Fail(f) => (f, Outcome::Fail),
             Until::Info(f) => (f, Outcome::Info),
             Until::Writes(count) => {
-                let writes = || {
-                    self.tally
-                        .read(|it| it.workload_writes.values().map(|it| it.ok).sum::<u64>())
-                };
+                let writes = || self.tally.read(crate::tally::Counts::writes_ok);
                 let enough = writes().saturating_add(*count);
                 while writes() < enough {
                     tokio::time::sleep(std::time::Duration::from_millis(20)).await;

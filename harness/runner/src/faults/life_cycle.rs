@@ -114,7 +114,14 @@ impl<'a> LifeCycle<'a> {
         }
         if let Some((installed, until)) = struck {
             self.shared.enter(self.at, Stage::Installed);
+            let (when, tally) = (&self.turn.entry.when, &self.shared.conditions.events.tally);
+            if let (true, Some(Until::Writes(count))) = (when.hurry, &when.until) {
+                tally.hurry(*count);
+            }
             let order = self.hold(&installed, until).await;
+            if when.hurry {
+                tally.hurry(0);
+            }
             self.let_arm(Cue::BeforeHeal, Stage::Ending).await;
             self.heal(installed, order).await;
         }

@@ -43,6 +43,8 @@ pub(crate) struct Tally(Mutex<Counts>);
 pub(crate) struct Counts {
     period: Period,
     waiters: Vec<Waiter>,
+    /// The clients ignore their rate until this many writes have succeeded.
+    hurry_until: u64,
     last_ok_ns: u64,
     longest_gap_ns: u64,
     /// End of the final heal.
@@ -106,6 +108,12 @@ impl Tally {
     /// Reads the counts while the run goes on.
     pub(crate) fn read<T>(&self, read: impl FnOnce(&Counts) -> T) -> T {
         read(&self.lock())
+    }
+
+    /// Makes the clients ignore their rate for some more writes.
+    pub(crate) fn hurry(&self, writes: u64) {
+        let mut counts = self.lock();
+        counts.hurry_until = counts.writes_ok().saturating_add(writes);
     }
 
     pub(crate) fn fault_begins(&self) {
@@ -195,6 +203,14 @@ impl Tally {
 }
 
 impl Counts {
+    pub(crate) fn writes_ok(&self) -> u64 {
+        self.workload_writes.values().map(|it| it.ok).sum()
+    }
+
+    pub(crate) fn is_hurried(&self) -> bool {
+        self.writes_ok() < self.hurry_until
+    }
+
     pub(crate) fn is_healed(&self) -> bool {
         self.healed_ns.is_some()
     }
